@@ -1,7 +1,7 @@
 import { MiniflareEdge } from "../test/edge/support/miniflare-edge.ts";
 import { Lab } from "../test/process/support/lab-room.ts";
 import { heavyRequests } from "./heavy-requests.ts";
-import { measureAll, otherPuts, sendBeside } from "./heavy-run.ts";
+import { measureAll, otherPuts, sendBeside, WARM_UP_MS } from "./heavy-run.ts";
 import { mostMemory } from "./isolate-memory.ts";
 
 const USAGE = `npx node bench/heavy-edge.ts [--only TEXT] [--scale 0.1]
@@ -21,7 +21,7 @@ await measureAll(USAGE, requests, ["memory at most"], async (heavy, scale) => {
   const term = await termNow();
   const port = Number(new URL(edge.url).port);
   const send = await heavy.prepare(port, scale);
-  const calmMs = await otherPuts(port, 500);
+  const calmMs = await otherPuts(port, WARM_UP_MS);
   const { most, result } = await mostMemory(inspectorPort, () => sendBeside(port, send));
   const cells = [`${(most / 1e6).toFixed(0)} MB`];
   return { ...result, cells, calmMs, elections: (await termNow()) - term };

@@ -37,7 +37,7 @@ export const heavyRequests: readonly HeavyRequest[] = [
     },
   },
   {
-    name: "the log of 1,000,000 entries",
+    name: "the whole log after 1,000,000 commands",
     async prepare(port, scale) {
       const requests = 1_000_000 * scale;
       const job = { dialect: "raft-lite", workload: PUT, ports: [port], clients: 64, requests } as const;

@@ -6,13 +6,17 @@ import { markdownHead, markdownRow } from "./tables.ts";
 
 /** For bench/heavy.ts and bench/heavy-edge.ts. */
 
-const AROUND_MS = 2000;
+/** A p99 is taken of so many puts, on both hosts: of a few hundred it would be the time of a single one. */
+const PUTS = 2000;
+/** The other clients are connected, and their way through the node is compiled, before their puts are measured. */
+export const WARM_UP_MS = 2000;
+const SHORTEST_MS = 2000;
 const LONGEST_MS = 10 * 60_000;
 
-/** Four clients that put through this port for two seconds. Resolves with the p99 in milliseconds. */
-export async function otherPuts(port: number, warmUpMs = 0): Promise<number> {
+/** Four clients that put through this port. Resolves with the p99 in milliseconds. */
+export async function otherPuts(port: number, warmUpMs = 0, onMeasuring?: () => void): Promise<number> {
   const job = { dialect: "raft-lite", workload: PUT, ports: [port], clients: 4 } as const;
-  return (await load({ ...job, warmUpMs, measureMs: AROUND_MS })).p99Ms;
+  return (await load({ ...job, warmUpMs, requests: PUTS, measureMs: LONGEST_MS }, onMeasuring)).p99Ms;
 }
 
 /** Sends the request beside four clients that put. Their puts are measured until it is answered, and for two seconds at least. */
@@ -20,14 +24,18 @@ export async function sendBeside(
   port: number,
   send: () => Promise<unknown>,
 ): Promise<{ readonly tookMs: number; readonly p99Ms: number }> {
-  const startedAt = performance.now();
+  const measuring = Promise.withResolvers<void>();
+  const begunAt = performance.now();
   let tookMs = 0;
-  const done = send().then(() => {
+  const done = measuring.promise.then(async () => {
+    const startedAt = performance.now();
+    await send();
     tookMs = performance.now() - startedAt;
   });
-  let p99Ms = 0;
-  do p99Ms = Math.max(p99Ms, await otherPuts(port));
-  while (tookMs === 0 && performance.now() - startedAt < LONGEST_MS);
+  let p99Ms = await otherPuts(port, WARM_UP_MS, measuring.resolve);
+  const passedMs = () => performance.now() - begunAt - WARM_UP_MS;
+  while (passedMs() < (tookMs === 0 ? LONGEST_MS : SHORTEST_MS))
+    p99Ms = Math.max(p99Ms, await otherPuts(port));
   await done;
   return { tookMs, p99Ms };
 }

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MEMBERS, RaftLiteCluster } from "./clusters.ts";
 import { heavyRequests } from "./heavy-requests.ts";
-import { measureAll, otherPuts, sendBeside } from "./heavy-run.ts";
+import { measureAll, otherPuts, sendBeside, WARM_UP_MS } from "./heavy-run.ts";
 import { holdFile } from "./loop-watch.ts";
 import { forgetMostMemory, memoryOf } from "./process-usage.ts";
 
@@ -18,7 +18,7 @@ await measureAll(USAGE, heavyRequests, ["longest hold of a loop", "more memory"]
   const send = await heavy.prepare(port, scale);
   await cluster.ready();
   const term = await cluster.term();
-  const calmMs = await otherPuts(port, 500);
+  const calmMs = await otherPuts(port, WARM_UP_MS);
   await longestHold(cluster);
   const before = MEMBERS.map((member) => memoryOf(cluster.pid(member)).now);
   for (const member of MEMBERS) forgetMostMemory(cluster.pid(member));

@@ -1,15 +1,22 @@
 import type { Pacer } from "./pacer.ts";
 
 /** A piece is about this long, in characters: what is on its way stays small, however long the whole gets. */
-const PIECE_LENGTH = 128 * 1024;
+export const PIECE_LENGTH = 128 * 1024;
 const PIECE_STEPS = 256;
 /** To make so many characters takes about as long as a step. */
 const CHARACTERS_PER_STEP = 1024;
 
 const encoder = new TextEncoder();
 
+/** An item that is longer than a piece. It is made when it is sent, so a reply that the host refuses has cost little. */
+interface LongItem {
+  /** About so many characters. */
+  readonly length: number;
+  make(): string;
+}
+
 /** The next item, as JSON; null where a step has brought none. The first step brings one. */
-export type JsonItems = Iterator<string | null, void>;
+export type JsonItems = Iterator<string | LongItem | null, void>;
 
 /** Of an array within an object: what goes before the array, and what behind it. */
 export interface Around {
@@ -28,18 +35,21 @@ export function jsonArrayBody(
 ): string | ReadableStream<Uint8Array> | null {
   let isEmpty = true;
   let isOver = false;
+  /** It follows `text`. */
+  let long: LongItem | null = null;
   let text = take(`${around?.before ?? ""}[`);
   if (isOver) return isEmpty && around === undefined ? null : text;
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
         // A stream that is given nothing does not ask again.
-        while (text === "") {
+        while (text === "" && long === null) {
           await pacer.turn();
           text = take("");
         }
-        controller.enqueue(encoder.encode(text));
+        controller.enqueue(encoder.encode(text + (long?.make() ?? "")));
         text = "";
+        long = null;
         if (isOver) controller.close();
       },
       cancel() {
@@ -55,7 +65,7 @@ export function jsonArrayBody(
     let piece = opening;
     let steps = 0;
     try {
-      for (; steps < PIECE_STEPS && piece.length < PIECE_LENGTH; steps++) {
+      for (; steps < PIECE_STEPS && piece.length < PIECE_LENGTH && long === null; steps++) {
         const { value, done } = items.next();
         if (done) {
           isOver = true;
@@ -63,12 +73,14 @@ export function jsonArrayBody(
           break;
         }
         if (value === null) continue;
-        piece += isEmpty ? value : `,${value}`;
+        if (!isEmpty) piece += ",";
+        if (typeof value === "string") piece += value;
+        else long = value;
         isEmpty = false;
       }
       return piece;
     } finally {
-      pacer.done(steps + Math.floor(piece.length / CHARACTERS_PER_STEP));
+      pacer.done(steps + Math.floor((piece.length + (long?.length ?? 0)) / CHARACTERS_PER_STEP));
     }
   }
 }

@@ -2,7 +2,7 @@ import { quote } from "../store/quote.ts";
 import type { HttpContext } from "./context.ts";
 import { httpError } from "./http-error.ts";
 import type { JsonItems } from "./json-array.ts";
-import { jsonArrayBody } from "./json-array.ts";
+import { jsonArrayBody, PIECE_LENGTH } from "./json-array.ts";
 import type { ReadForm } from "./kv-parameters.ts";
 import { kvProblem, kvReply, rawReply, rowText } from "./kv-reply.ts";
 import { jsonText } from "./reply.ts";
@@ -79,7 +79,9 @@ function rows({ store }: HttpContext, prefix: string): JsonItems {
   return {
     next() {
       const { done, value } = found.next();
-      return done ? { done, value: undefined } : { value: rowText(value) };
+      if (done) return { done, value: undefined };
+      const { length } = value.value;
+      return { value: length > PIECE_LENGTH ? { length, make: () => rowText(value) } : rowText(value) };
     },
     return() {
       found.return();

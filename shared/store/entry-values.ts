@@ -26,6 +26,10 @@ export class EntryValues {
 
   /** A copy of the value. Throws `storage-damaged` if the entry is not as it was written. */
   read(state: KeyState): Uint8Array {
+    return this.#view(state).slice();
+  }
+
+  #view(state: KeyState): Uint8Array {
     const { revision, valueOffset, valueLength } = state;
     const body = this.#held(revision) ?? this.#load([revision])[0]!;
     // The log must keep an entry as long as a key refers to it. Otherwise reads would show a key as absent that is not.
@@ -34,7 +38,7 @@ export class EntryValues {
       "a key's value is in its entry",
       () => `entry ${revision} does not hold ${valueLength} bytes at ${valueOffset}`,
     );
-    return body.slice(valueOffset, valueOffset + valueLength);
+    return body.subarray(valueOffset, valueOffset + valueLength);
   }
 
   /** The states with their values, a few at a time, because one statement reads several entries at half the cost. */
@@ -56,7 +60,9 @@ export class EntryValues {
   }
 
   #withValue(state: KeyState): KeyValue {
-    return hasValue(state) ? state : { ...state, value: this.read(state) };
+    if (hasValue(state)) return state;
+    // A thousand lists may come to the same large value at once.
+    return { ...state, value: state.valueLength > TOGETHER_BYTES ? this.#view(state) : this.read(state) };
   }
 
   #held(revision: number): Uint8Array | undefined {
