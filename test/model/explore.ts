@@ -1,17 +1,35 @@
-import type { Message } from "../../shared/raft/types.ts";
+import type { Message, NodeId } from "../../shared/raft/types.ts";
 import { describeMessage } from "../raft/support/describe.ts";
-import { Interned, mixed, renamings } from "./interned.ts";
-import { localKey, messageKey } from "./keys.ts";
-import type { Core, Local, Opening, Outcome } from "./local.ts";
-import { campaign, crash, ids, open, persist, propose, receive, timeout, transfer } from "./local.ts";
+import { allRenamings, Interned, mixed, noRenaming } from "./interned.ts";
+import { localKey, localKeyWithRounds, messageKey, messageKeyWithRound } from "./keys.ts";
+import type { Core, Local, MemberRequest, Opening, Outcome } from "./local.ts";
+import {
+  campaign,
+  crash,
+  ids,
+  open,
+  persist,
+  propose,
+  receive,
+  request,
+  timeout,
+  transfer,
+  votersOf,
+} from "./local.ts";
 import { NumberSet } from "./number-set.ts";
 import type { Facts, History } from "./promises.ts";
-import { broken, factsOf, historyAfter, noHistory } from "./promises.ts";
+import { broken, factsOf, firstHistory, historyAfter } from "./promises.ts";
 
 /** What is tried out, and how far. Whatever fits into these bounds is visited, in every order. */
 export interface Bounds {
-  /** How A, B and C stand at the beginning. */
-  readonly openings: readonly [Opening, Opening, Opening];
+  /** How A, B and C stand at the beginning, and D where members change. */
+  readonly openings: readonly [Opening, Opening, Opening, ...([] | [Opening])];
+  /** What leaders are asked for, in this order. A removal is asked for twice: the first request begins its roll call. */
+  readonly requests?: readonly MemberRequest[];
+  /** The nodes that may stand, for each candidacy in turn. Absent: all. */
+  readonly candidates?: readonly (readonly NodeId[])[];
+  /** Pairs of nodes between which every message is lost, such as "AB". */
+  readonly cuts?: readonly string[];
   /** Candidacies, in all. */
   readonly campaigns: number;
   readonly proposals: number;
@@ -37,6 +55,8 @@ export interface Report {
   readonly messages: number;
   readonly depth: number;
   readonly seconds: number;
+  /** The sets of voters that have committed an entry, such as "ABD". */
+  readonly voters: readonly string[];
   readonly complete: boolean;
   readonly violation: {
     readonly rule: string;
@@ -55,6 +75,7 @@ interface World {
   readonly duplicates: number;
   readonly heartbeats: number;
   readonly transfers: number;
+  readonly requests: number;
 }
 
 interface Step {
@@ -72,18 +93,25 @@ const kind = {
   heartbeat: 5,
   repeat: 6,
   transfer: 7,
+  request: 8,
 } as const;
 
 /** Breadth-first over everything that can happen within the bounds, renamings of the nodes apart. */
 export function explore(core: Core, bounds: Bounds): Report {
   const began = performance.now();
   const facts: Facts[] = [];
+  const [renamings, keyOfLocal, keyOfMessage] =
+    bounds.openings.length > 3
+      ? [noRenaming, localKeyWithRounds, messageKeyWithRound]
+      : [allRenamings, localKey, messageKey];
   const locals = new Interned<Local>(
-    (local, rename) => `${rename(local.id)}:${localKey(local, rename)}`,
+    renamings,
+    (local, rename) => `${rename(local.id)}:${keyOfLocal(local, rename)}`,
     (local) => facts.push(factsOf(local)),
   );
-  const letters = new Interned<Message>(messageKey);
+  const letters = new Interned<Message>(renamings, keyOfMessage);
   const histories = new Interned<History>(
+    renamings,
     ({ leaders, committed }, rename) =>
       `${leaders.map((id) => (id === null ? "-" : rename(id))).join("")}|${committed.join()}`,
   );
@@ -99,12 +127,10 @@ export function explore(core: Core, bounds: Bounds): Report {
 
   const hashOf = (world: World): number => {
     let least = Number.POSITIVE_INFINITY;
-    const budgets = mixed(
-      (((world.campaigns * 8 + world.proposals) * 8 + world.crashes) * 8 + world.duplicates) * 8 +
-        world.heartbeats,
-    );
+    const spent = ((world.campaigns * 8 + world.proposals) * 8 + world.crashes) * 8 + world.duplicates;
+    const budgets = mixed(((spent * 8 + world.heartbeats) * 8 + world.transfers) * 8 + world.requests);
     const history = histories.hashes[world.history] as Uint32Array;
-    for (let i = 0; i < 2 * renamings; i += 2) {
+    for (let i = 0; i < 2 * renamings.length; i += 2) {
       let low = budgets + (history[i] as number);
       let high = history[i + 1] as number;
       for (const node of world.nodes) {
@@ -149,6 +175,7 @@ export function explore(core: Core, bounds: Bounds): Report {
     let result = under;
     for (const letter of sent) {
       const { from, to } = letters.values[letter] as Message;
+      if (bounds.cuts?.some((pair) => pair.includes(from) && pair.includes(to))) continue;
       const { durableTerm } = facts[nodes[ids.indexOf(to)] as number] as Facts;
       if (result.includes(letter) || isOver(letter, durableTerm)) continue;
       const same = result.filter((other) => {
@@ -221,7 +248,7 @@ export function explore(core: Core, bounds: Bounds): Report {
     for (const letter of world.letters) {
       const message = letters.values[letter] as Message;
       const at = ids.indexOf(message.to);
-      const step = stepOf(world.nodes[at] as number, 16 + letter, world.crashes, (local) =>
+      const step = stepOf(world.nodes[at] as number, 24 + letter, world.crashes, (local) =>
         receive(local, message),
       );
       const rest = world.letters.filter((other) => other !== letter);
@@ -232,12 +259,13 @@ export function explore(core: Core, bounds: Bounds): Report {
       }
     }
     for (const [at, node] of world.nodes.entries()) {
-      const { role, writes } = facts[node] as Facts;
+      const { id, role, writes } = facts[node] as Facts;
       if (writes > 0) {
         const step = stepOf(node, 1, world.crashes, persist);
         if (!go(world, number, at, code(kind.persist, at, 0), step, {})) return false;
       }
-      if (world.campaigns < bounds.campaigns && role !== "Leader") {
+      const mayStand = bounds.candidates?.[world.campaigns]?.includes(id) ?? true;
+      if (world.campaigns < bounds.campaigns && role !== "Leader" && mayStand) {
         const step = stepOf(node, 2, world.crashes, bounds.preVotes ? timeout : campaign);
         const campaigns = world.campaigns + 1;
         if (!go(world, number, at, code(kind.campaign, at, 0), step, { campaigns })) return false;
@@ -256,6 +284,14 @@ export function explore(core: Core, bounds: Bounds): Report {
         const step = stepOf(node, 5, world.crashes, transfer);
         const transfers = world.transfers + 1;
         if (!go(world, number, at, code(kind.transfer, at, 0), step, { transfers })) return false;
+      }
+      const asked = bounds.requests?.[world.requests];
+      if (asked !== undefined && role === "Leader") {
+        const step = stepOf(node, 16 + world.requests, world.crashes, (local) => request(local, asked));
+        const next = { requests: world.requests + 1 };
+        // A request that changes nothing is made again later, as a node does it.
+        if (step.local !== node && !go(world, number, at, code(kind.request, at, world.requests), step, next))
+          return false;
       }
       for (let kept = 0; world.crashes < bounds.crashes && kept <= writes; kept++) {
         const step = stepOf(node, 6 + kept, world.crashes + 1, (local) => ({
@@ -295,24 +331,28 @@ export function explore(core: Core, bounds: Bounds): Report {
           return `${id} sends a heartbeat`;
         case kind.transfer:
           return `${id} is told to hand over`;
+        case kind.request:
+          return `${id} is asked: ${JSON.stringify(bounds.requests?.[rest])}`;
         default:
           return `${id} crashes and starts again, ${rest} of its writes done`;
       }
     });
   };
 
-  const opened = ids.map((id, i) => locals.number(open(core, id, bounds.openings[i] as Opening)));
+  const opened = bounds.openings.map((opening, i) => locals.number(open(core, ids[i] as NodeId, opening)));
+  const founders = votersOf(locals.values[0]?.log[0]?.configuration ?? null);
   visit(
     {
       nodes: opened,
       letters: [],
-      history: histories.number(noHistory),
+      history: histories.number(firstHistory(founders)),
       campaigns: 0,
       proposals: 0,
       crashes: 0,
       duplicates: 0,
       heartbeats: 0,
       transfers: 0,
+      requests: 0,
     },
     -1,
     0,
@@ -326,7 +366,9 @@ export function explore(core: Core, bounds: Bounds): Report {
     }
     depth++;
   }
+  const voters = histories.values.flatMap(({ committed }) => committed.map(([, , all]) => all.join("")));
   return {
+    voters: [...new Set(voters)].sort(),
     states: seen.size,
     transitions,
     locals: locals.values.length,

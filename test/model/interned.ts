@@ -11,10 +11,11 @@ const permutations: readonly (readonly NodeId[])[] = [
   ["C", "A", "B"],
   ["C", "B", "A"],
 ];
-const renames: readonly Rename[] = permutations.map((to) => (id) => to[ids.indexOf(id)] ?? id);
+/** The ways in which three nodes can change places. */
+export const allRenamings: readonly Rename[] = permutations.map((to) => (id) => to[ids.indexOf(id)] ?? id);
 const identity: Rename = (id) => id;
-/** In how many ways the nodes can change places. */
-export const renamings = renames.length;
+/** Where members change, the nodes have different parts and cannot change places. */
+export const noRenaming: readonly Rename[] = [identity];
 
 /** A value is stored once and known by its number; beside it its hash under each renaming of the nodes. */
 export class Interned<Value> {
@@ -22,10 +23,16 @@ export class Interned<Value> {
   /** Two lanes of 32 bits for each renaming. */
   readonly hashes: Uint32Array[] = [];
   readonly #numbers = new Map<string, number>();
+  readonly #renamings: readonly Rename[];
   readonly #key: (value: Value, rename: Rename) => string;
   readonly #onNew: (value: Value) => void;
 
-  constructor(key: (value: Value, rename: Rename) => string, onNew: (value: Value) => void = () => {}) {
+  constructor(
+    renamings: readonly Rename[],
+    key: (value: Value, rename: Rename) => string,
+    onNew: (value: Value) => void = () => {},
+  ) {
+    this.#renamings = renamings;
     this.#key = key;
     this.#onNew = onNew;
   }
@@ -37,8 +44,8 @@ export class Interned<Value> {
     const number = this.values.length;
     this.#numbers.set(key, number);
     this.values.push(value);
-    const lanes = new Uint32Array(2 * renames.length);
-    for (const [i, rename] of renames.entries()) {
+    const lanes = new Uint32Array(2 * this.#renamings.length);
+    for (const [i, rename] of this.#renamings.entries()) {
       const hash = hashText(this.#key(value, rename));
       lanes[2 * i] = mixed(hash >>> 0);
       lanes[2 * i + 1] = mixed(Math.floor(hash / 0x1_0000_0000) ^ 0x5bd1e995);

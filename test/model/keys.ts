@@ -1,5 +1,5 @@
 import type { LeaderState, RaftState } from "../../shared/raft/core.ts";
-import type { Message, NodeId } from "../../shared/raft/types.ts";
+import type { Entry, Message, NodeId } from "../../shared/raft/types.ts";
 import type { Local } from "./local.ts";
 
 /**
@@ -10,9 +10,34 @@ import type { Local } from "./local.ts";
 
 export type Rename = (id: NodeId) => NodeId;
 
-const terms = (entries: readonly { readonly term: number }[]) => entries.map(({ term }) => term).join("");
+const terms = (entries: readonly Entry[]) => entries.map(entryKey).join("");
 const name = (rename: Rename, id: NodeId | null) => (id === null ? "-" : rename(id));
 const names = (rename: Rename, all: readonly NodeId[]) => all.map(rename).sort().join("");
+
+/** The first entry is the same everywhere. Later configurations occur only where no node is renamed. */
+function entryKey({ index, term, configuration }: Entry): string {
+  if (configuration === undefined || index === 1) return `${term}`;
+  const { slots, learners = [] } = configuration;
+  return `${term}${JSON.stringify([slots, learners], ["id", "replaces", "stays"])}`;
+}
+
+/** Where members change, a leader also goes by rounds (before a removal) and by its last heartbeat (before a promotion). */
+export function localKeyWithRounds(local: Local, rename: Rename): string {
+  const { role } = JSON.parse(local.core.encode()) as RaftState;
+  const key = `${localKey(local, rename)}|${local.held.map(({ message }) => roundOf(message))}`;
+  if (role.type !== "leader") return key;
+  const called = role.rollCall?.round ?? Number.POSITIVE_INFINITY;
+  const answers = role.progress.map(({ ackedRound }) => ackedRound >= called);
+  return `${key}|${role.round},${called},${role.beatCommit},${answers}`;
+}
+
+export function messageKeyWithRound(message: Message, rename: Rename): string {
+  return `${messageKey(message, rename)}#${roundOf(message)}`;
+}
+
+function roundOf(message: Message): number {
+  return "round" in message ? message.round : 0;
+}
 
 /** The state of one node. */
 export function localKey(local: Local, rename: Rename): string {

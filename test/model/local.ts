@@ -1,5 +1,14 @@
+import { members } from "../../shared/raft/quorum.ts";
 import type { Raft } from "../../shared/raft/raft.ts";
-import type { Entry, Message, NodeId, OutgoingMessage, Persist, RaftEvent } from "../../shared/raft/types.ts";
+import type {
+  Configuration,
+  Entry,
+  Message,
+  NodeId,
+  OutgoingMessage,
+  Persist,
+  RaftEvent,
+} from "../../shared/raft/types.ts";
 import type { Image } from "../raft/support/disk.ts";
 import { restoredFrom, written } from "../raft/support/disk.ts";
 import { configurationEntry, configurationOf, settingsFor } from "../raft/support/settings.ts";
@@ -7,8 +16,8 @@ import { configurationEntry, configurationOf, settingsFor } from "../raft/suppor
 /** The core under examination: the shipping one, or a mutant of it. */
 export type Core = typeof Raft;
 
-export const ids: readonly NodeId[] = ["A", "B", "C"];
-export const quorum = 2;
+/** D takes part only where members change. */
+export const ids: readonly NodeId[] = ["A", "B", "C", "D"];
 
 /** No chance is drawn: a timeout is as long as it is, and which comes first is what the explorer tries out. */
 const settings = { electionTimeoutMinMs: 500, electionTimeoutMaxMs: 500 };
@@ -38,19 +47,22 @@ export interface Opening {
   readonly term: number;
   readonly votedFor: NodeId | null;
   readonly log: readonly number[];
+  /** The entries that are configurations, by index. Absent: the first entry names A, B and C. */
+  readonly configurations?: Readonly<Record<number, Configuration>>;
 }
-
-const first = configurationEntry(1, 1, configurationOf(ids));
 
 export function open(core: Core, id: NodeId, opening: Opening): Local {
-  const log = opening.log.map(
-    (term, i): Entry => (i === 0 ? first : { index: i + 1, term, kind: "noop", size: 64 }),
-  );
-  const { term, votedFor } = opening;
-  return started(core, id, { hardState: { term, votedFor }, log }, 1);
+  const { term, votedFor, configurations = { 1: configurationOf(["A", "B", "C"]) } } = opening;
+  const log = opening.log.map((entryTerm, i): Entry => {
+    const configuration = configurations[i + 1];
+    if (configuration !== undefined) return configurationEntry(i + 1, entryTerm, configuration);
+    return { index: i + 1, term: entryTerm, kind: "noop", size: 64 };
+  });
+  return started(core, id, { hardState: { term, votedFor }, log });
 }
 
-function started(Core: Core, id: NodeId, image: Image, commitIndex: number): Local {
+function started(Core: Core, id: NodeId, image: Image): Local {
+  const commitIndex = Math.min(1, image.log.length);
   const core = Core.restore(settingsFor(id, settings), restoredFrom(image, commitIndex), 1, 0);
   const { deadline } = core.takeWork();
   return { id, core, now: 0, deadline, log: image.log, image, pending: [], held: [] };
@@ -60,7 +72,7 @@ function started(Core: Core, id: NodeId, image: Image, commitIndex: number): Loc
 export function crash(core: Core, local: Local, kept: number): Local {
   let { image } = local;
   for (const persist of local.pending.slice(0, kept)) image = afterWrite(image, persist);
-  return started(core, local.id, image, 1);
+  return started(core, local.id, image);
 }
 
 function afterWrite(image: Image, persist: Persist): Image {
@@ -144,11 +156,27 @@ export function campaign(local: Local): Outcome {
       preVote: true,
     },
   });
-  return turn(asked, asked.now, ...ids.filter((id) => id !== local.id).map(grant));
+  return turn(
+    asked,
+    asked.now,
+    ...votersOf(asked.core.configuration)
+      .filter((id) => id !== local.id)
+      .map(grant),
+  );
 }
 
 export function propose(local: Local): Outcome {
   return turn(local, local.now, { type: "propose", proposals: [{ size: 0 }] });
+}
+
+export function votersOf(configuration: Configuration | null): NodeId[] {
+  return configuration === null ? [] : members(configuration).map(({ id }) => id);
+}
+
+export type MemberRequest = Extract<RaftEvent, { type: "join" | "remove" }>;
+
+export function request(local: Local, event: MemberRequest): Outcome {
+  return turn(local, local.now, event);
 }
 
 export function transfer(local: Local): Outcome {

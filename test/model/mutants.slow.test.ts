@@ -19,6 +19,8 @@ test.concurrent.each([
   ["core-own-match-before-durability", "two crashes", "committed is durable"],
   ["core-truncation-without-conflict", "messages twice and late", "committed is durable"],
   ["core-previous-not-compared", "elections", "log matching"],
+  ["core-member-before-first-commit", "rival removals", "leader completeness"],
+  ["core-member-swapped", "a promotion", "leader completeness"],
 ])("%s is caught in %s: %s", { timeout: 120_000 }, async (name, scope, rule) => {
   using faulty = mutant(name);
   const { violation } = await explored(join(faulty.directory, "shared/raft/raft.ts"), scope);

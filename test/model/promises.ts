@@ -1,6 +1,6 @@
 import type { NodeId, RoleName } from "../../shared/raft/types.ts";
 import type { Local } from "./local.ts";
-import { quorum } from "./local.ts";
+import { votersOf } from "./local.ts";
 
 /** The promises of paper Figure 3, judged from outside on terms and indexes: an entry is known by both. */
 
@@ -14,6 +14,8 @@ export interface Facts {
   readonly disk: readonly number[];
   readonly durableTerm: number;
   readonly writes: number;
+  /** By the newest configuration in its log. */
+  readonly voters: readonly NodeId[];
 }
 
 export function factsOf({ id, core, log, image, pending }: Local): Facts {
@@ -28,18 +30,21 @@ export function factsOf({ id, core, log, image, pending }: Local): Facts {
     disk: terms(image.log),
     durableTerm: image.hardState.term,
     writes: pending.length,
+    voters: votersOf(log.findLast(({ kind }) => kind === "configuration")?.configuration ?? null),
   };
 }
 
-/** What was seen so far: who led which term, and each committed entry's term with the term it was committed in. */
+/** What was seen so far: who led which term, and each committed entry's term with the term and the voters of its commit. */
 export interface History {
   readonly leaders: readonly (NodeId | null)[];
-  readonly committed: readonly (readonly [term: number, inTerm: number])[];
+  readonly committed: readonly (readonly [term: number, inTerm: number, voters: readonly NodeId[]])[];
 }
 
-export const noHistory: History = { leaders: [], committed: [[1, 1]] };
+export function firstHistory(founders: readonly NodeId[]): History {
+  return { leaders: [], committed: [[1, 1, founders]] };
+}
 
-export function historyAfter(history: History, { id, role, term, commitIndex, log }: Facts): History {
+export function historyAfter(history: History, { id, role, term, commitIndex, log, voters }: Facts): History {
   let { leaders, committed } = history;
   if (role === "Leader" && (leaders[term] ?? null) === null) {
     leaders = Array.from({ length: Math.max(leaders.length, term + 1) }, (_, i) =>
@@ -47,7 +52,9 @@ export function historyAfter(history: History, { id, role, term, commitIndex, lo
     );
   }
   if (commitIndex > committed.length) {
-    const more = log.slice(committed.length, commitIndex).map((entryTerm) => [entryTerm, term] as const);
+    const more = log
+      .slice(committed.length, commitIndex)
+      .map((entryTerm) => [entryTerm, term, voters] as const);
     committed = [...committed, ...more];
   }
   return leaders === history.leaders && committed === history.committed ? history : { leaders, committed };
@@ -91,9 +98,9 @@ export function broken(before: History, nodes: readonly Facts[], at: number): Br
       };
     }
   }
-  for (const [i, [entryTerm]] of committed.entries()) {
-    const holders = nodes.filter(({ disk }) => disk[i] === entryTerm);
-    if (holders.length < quorum) {
+  for (const [i, [entryTerm, , voters]] of committed.entries()) {
+    const holders = nodes.filter((node) => node.disk[i] === entryTerm && voters.includes(node.id));
+    if (2 * holders.length <= voters.length) {
       const where = holders.map((node) => node.id).join(" and ") || "nobody";
       return { rule: "committed is durable", detail: `${i + 1}@${entryTerm} is on the disk of ${where}` };
     }
