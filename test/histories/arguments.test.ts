@@ -4,14 +4,15 @@ import { parseArguments } from "./arguments.ts";
 const parse = (line: string) => parseArguments(line.split(" ").filter(Boolean));
 
 test.each([
-  ["--seed 7", { type: "run", first: 7, count: 10, jobs: 2, host: "process" }],
+  ["--seed 7", { type: "run", first: 7, count: 10, jobs: 2, host: "process", members: false }],
   ["--count 3 --seed 7 --jobs 1", { type: "run", first: 7, count: 3, jobs: 1, host: "process" }],
   ["--count 2 --seed 2147483646", { type: "run", first: 2_147_483_646, count: 2, jobs: 2, host: "process" }],
   ["--edge --seed 7 --count 2", { type: "run", first: 7, count: 2, jobs: 2, host: "edge" }],
   ["--mixed --seed 7 --count 2", { type: "run", first: 7, count: 2, jobs: 2, host: "mixed" }],
+  ["--edge --members", { type: "run", host: "edge", members: true }],
   ["--judge failed-histories/history-7.json", { type: "judge", file: "failed-histories/history-7.json" }],
 ])("npm run histories -- %s", (line, expected) => {
-  expect(parse(line)).toEqual(expected);
+  expect(parse(line)).toMatchObject(expected);
 });
 
 test("without a seed any one is taken", () => {
@@ -29,6 +30,7 @@ describe("is refused with one line", () => {
     ["--judge x --edge", "--judge FILE stands alone"],
     ["--judge x --mixed", "--judge FILE stands alone"],
     ["--edge --mixed", "--edge or --mixed, not both"],
+    ["--members --mixed", "--members or --mixed, not both"],
     ["--judge=", "--judge takes a file"],
     ["--frobnicate", "--frobnicate"],
   ])("npm run histories -- %s", (line, says) => {

@@ -10,6 +10,8 @@ export type Arguments =
       /** Histories at a time. */
       readonly jobs: number;
       readonly host: HistoryHost;
+      /** Members change in every history. */
+      readonly members: boolean;
     }
   | { readonly type: "judge"; readonly file: string };
 
@@ -18,12 +20,13 @@ export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-export const usage = `usage: npm run histories [-- --count N --seed S --jobs J --edge|--mixed] | -- --judge FILE
+export const usage = `usage: npm run histories [-- --count N --seed S --jobs J --edge|--mixed --members] | -- --judge FILE
   --count N     so many histories, of seeds S to S+N-1 (10 unless given)
   --seed S      any one unless given
   --jobs J      so many at a time (2)
   --edge        of Durable Objects in workerd, not of processes
   --mixed       of both kinds in one cluster
+  --members     members join, are replaced and removed in every history, not in every fourth (not with --mixed)
   --judge FILE  judges a recorded history, and runs none
 Seeds are whole numbers from 0 to 2147483647.`;
 
@@ -31,15 +34,16 @@ const mostSeeds = 2 ** 31;
 
 /** Throws UsageError. */
 export function parseArguments(args: readonly string[]): Arguments {
-  const { count, seed, jobs, judge, edge, mixed } = flags(args);
+  const { count, seed, jobs, judge, edge, mixed, members = false } = flags(args);
   if (judge !== undefined) {
-    if (count !== undefined || seed !== undefined || jobs !== undefined || edge || mixed) {
+    if (count !== undefined || seed !== undefined || jobs !== undefined || edge || mixed || members) {
       throw new UsageError("--judge FILE stands alone");
     }
     if (judge === "") throw new UsageError("--judge takes a file");
     return { type: "judge", file: judge };
   }
   if (edge && mixed) throw new UsageError("--edge or --mixed, not both");
+  if (members && mixed) throw new UsageError("--members or --mixed, not both");
   const histories = count === undefined ? 10 : wholeNumber("--count", count, 1, 10_000);
   const last = mostSeeds - histories;
   const first = seed === undefined ? Math.floor(Math.random() * last) : wholeNumber("--seed", seed, 0, last);
@@ -49,6 +53,7 @@ export function parseArguments(args: readonly string[]): Arguments {
     count: histories,
     jobs: jobs === undefined ? 2 : wholeNumber("--jobs", jobs, 1, 16),
     host: edge ? "edge" : mixed ? "mixed" : "process",
+    members,
   };
 }
 
@@ -59,12 +64,21 @@ interface Flags {
   readonly judge?: string;
   readonly edge?: boolean;
   readonly mixed?: boolean;
+  readonly members?: boolean;
 }
 
 function flags(args: readonly string[]): Flags {
   const option = { type: "string" } as const;
-  const host = { type: "boolean" } as const;
-  const options = { count: option, seed: option, jobs: option, judge: option, edge: host, mixed: host };
+  const flag = { type: "boolean" } as const;
+  const options = {
+    count: option,
+    seed: option,
+    jobs: option,
+    judge: option,
+    edge: flag,
+    mixed: flag,
+    members: flag,
+  };
   try {
     return parseArgs({ args: [...args], options }).values;
   } catch (error) {

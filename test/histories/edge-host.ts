@@ -1,13 +1,17 @@
 import type { Random } from "../../sim/random.ts";
-import type { EdgeNode } from "../edge/support/edge-node.ts";
+import { EdgeNode } from "../edge/support/edge-node.ts";
 import { MiniflareEdge } from "../edge/support/miniflare-edge.ts";
 import type { Lab } from "../process/support/lab-room.ts";
+import { until } from "../process/support/until.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
+import type { MemberHost } from "./member-changes.ts";
+import { memberChanges } from "./member-changes.ts";
 import { objectStrikes } from "./object-strikes.ts";
 import { PromiseWatch } from "./promise-watch.ts";
 import type { Runs } from "./runs.ts";
 import type { Stage } from "./stage.ts";
+import { SteadyWrites } from "./steady-writes.ts";
 
 /** The handout's timing, or one that costs less. */
 const TIMINGS = [
@@ -21,6 +25,36 @@ export async function edgeStage(lab: Lab, random: Random, runs: Runs): Promise<S
   const watch = new PromiseWatch(edge);
   const faults = new Faults(edge.cluster, kinds(edge, watch, runs), random.fork("faults"));
   return { cluster: edge.cluster, faults, broken: () => watch.verdict() };
+}
+
+/** Objects that join, are replaced and are removed. A new name in RAFT_NODES starts all objects again, as a deployment does. */
+export async function edgeMembersStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<EdgeNode>> {
+  const edge = await MiniflareEdge.open(lab, { vars: random.pick(TIMINGS) });
+  const { cluster } = edge;
+  const host: MemberHost<EdgeNode> = {
+    async join(id, replaces) {
+      const node = new EdgeNode(edge, id);
+      for (const each of cluster.nodes) runs.ending(each);
+      await edge.restart({
+        RAFT_NODES: [...cluster.nodes, node].map((each) => `${each.id}=do`).join(),
+        RAFT_REPLACE: replaces === null ? "" : `${id}=${replaces.id}`,
+      });
+      for (const each of cluster.nodes) runs.begun(each);
+      return node;
+    },
+    kill: (node) => node.kill(),
+    async left(node) {
+      await until(`${node.id} says that it was removed`, () =>
+        node.lines.some((line) => line.includes(`node ${node.id} was removed`)),
+      );
+    },
+  };
+  const watch = new PromiseWatch(edge);
+  // All objects share one thread here.
+  const writes = new SteadyWrites(cluster, 50);
+  const [stop] = kinds(edge, watch, runs);
+  const faults = new Faults(cluster, [stop, ...memberChanges(cluster, host, writes)], random.fork("faults"));
+  return { cluster, faults, writes, broken: () => watch.verdict() };
 }
 
 function kinds(

@@ -13,6 +13,15 @@ export interface Fault<Node extends TestNode> {
   strike(node: Node, forMs: number): Promise<void>;
 }
 
+/** Of the strikes that the returned function wraps, each waits until the one before is over. */
+export function oneByOne<Node extends TestNode>(): (strike: Fault<Node>["strike"]) => Fault<Node>["strike"] {
+  let last: Promise<void> = Promise.resolve();
+  return (strike) => (node, forMs) => {
+    last = last.then(() => strike(node, forMs));
+    return last;
+  };
+}
+
 /** By kind, and by whom it struck, how often. */
 export type FaultCounts = Readonly<Record<string, { readonly leader: number; readonly follower: number }>>;
 

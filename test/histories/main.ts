@@ -19,11 +19,11 @@ async function main(args: readonly string[]): Promise<number> {
     return 2;
   }
   if (parsed.type === "judge") return judge(parsed.file);
-  const { first, count, jobs, host } = parsed;
+  const { first, count, jobs, host, members } = parsed;
   let next = first;
   let failed = 0;
   const work = async () => {
-    while (next < first + count) if (!(await run(next++, host))) failed++;
+    while (next < first + count) if (!(await run(next++, host, members))) failed++;
   };
   await Promise.all(Array.from({ length: Math.min(jobs, count) }, work));
   console.log(`\nhistories passed: ${count - failed}\nhistories failed: ${failed}`);
@@ -31,12 +31,13 @@ async function main(args: readonly string[]): Promise<number> {
 }
 
 /** Returns whether it passed. */
-async function run(seed: number, host: HistoryHost): Promise<boolean> {
+async function run(seed: number, host: HistoryHost, members: boolean): Promise<boolean> {
   // Only here: it brings workerd along, which takes longer to load than a history to judge.
   const { runHistory } = await import("./run-history.ts");
-  const { history, failure, transcript } = await runHistory(seed, host);
+  const { history, failure, transcript, writes } = await runHistory(seed, host, members);
   const verdict = verdictOn(history);
   console.log(describeVerdict(history, verdict));
+  if (writes !== null) console.log(`  ${writes}`);
   if (failure !== null) console.log(`FAILED: ${failure}`);
   if (verdict.refutation === null && verdict.counts && failure === null) return true;
   mkdirSync(folder, { recursive: true });

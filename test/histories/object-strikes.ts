@@ -3,6 +3,7 @@ import type { EdgeNode } from "../edge/support/edge-node.ts";
 import type { MiniflareEdge } from "../edge/support/miniflare-edge.ts";
 import { until } from "../process/support/until.ts";
 import type { Fault } from "./faults.ts";
+import { oneByOne } from "./faults.ts";
 import type { PromiseWatch } from "./promise-watch.ts";
 import type { Runs } from "./runs.ts";
 
@@ -25,13 +26,7 @@ export function objectStrikes(edge: MiniflareEdge, watch: PromiseWatch, runs: Ru
     return until(`${what} of ${node.id}`, () => act().then(() => true as const));
   };
   // Deaths come one by one, or nobody could say which of two it was that a node has come back from.
-  let last: Promise<void> = Promise.resolve();
-  const inTurn = (die: Strike): Strike => {
-    return (node, forMs) => {
-      last = last.then(() => die(node, forMs));
-      return last;
-    };
-  };
+  const inTurn = oneByOne<EdgeNode>();
   return {
     async stop(node, forMs) {
       runs.ending(node);

@@ -6,8 +6,11 @@ import type { WiredCluster } from "../process/support/wires.ts";
 import { wired } from "../process/support/wires.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
+import type { MemberHost } from "./member-changes.ts";
+import { memberChanges } from "./member-changes.ts";
 import type { Runs } from "./runs.ts";
 import type { Stage } from "./stage.ts";
+import { SteadyWrites } from "./steady-writes.ts";
 
 /** Three processes, each reaching each other one through a wire of its own: killed, stopped, cut off. */
 export async function processStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<LabNode>> {
@@ -15,6 +18,48 @@ export async function processStage(lab: Lab, random: Random, runs: Runs): Promis
   const faults = new Faults(network.cluster, kinds(network, random, runs), random.fork("faults"));
   network.cluster.start();
   return { cluster: network.cluster, faults };
+}
+
+/** Processes that join, are replaced and are removed, and are killed meanwhile. */
+export async function processMembersStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<LabNode>> {
+  const flags = ["--host", "127.0.0.1", ...(random.chance(0.5) ? ["--lab-timing"] : [])];
+  const cluster = await lab.cluster("ABC", flags);
+  const host: MemberHost<LabNode> = {
+    async join(id, replaces) {
+      const [port] = await lab.ports(1);
+      const words = [...flags, "--join", cluster.nodes.map(({ url }) => url).join()];
+      if (replaces !== null) words.push("--replace", replaces.id);
+      const node = lab.node({ id, port: port!, words });
+      node.start();
+      return node;
+    },
+    kill: (node) => node.kill(),
+    async left({ id, process }) {
+      const { code } = await process.ended();
+      if (code !== 0) throw new Error(`${id} was removed, and ended with exit code ${code}`);
+    },
+  };
+  const writes = new SteadyWrites(cluster, 1000);
+  const faults = new Faults(
+    cluster,
+    [kill(runs), ...memberChanges(cluster, host, writes)],
+    random.fork("faults"),
+  );
+  cluster.start();
+  return { cluster, faults, writes };
+}
+
+function kill(runs: Runs): Fault<LabNode> {
+  return {
+    name: "kill",
+    lengthMs: [50, 1200],
+    async strike(node, forMs) {
+      await node.kill();
+      await sleep(forMs);
+      runs.begun(node);
+      node.start();
+    },
+  };
 }
 
 function kinds(
@@ -28,16 +73,7 @@ function kinds(
     heal();
   };
   return [
-    {
-      name: "kill",
-      lengthMs: [50, 1200],
-      async strike(node, forMs) {
-        await node.kill();
-        await sleep(forMs);
-        runs.begun(node);
-        node.start();
-      },
-    },
+    kill(runs),
     {
       name: "pause",
       lengthMs: [400, 2600],

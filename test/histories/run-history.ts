@@ -6,9 +6,9 @@ import { Lab } from "../process/support/lab-room.ts";
 import type { TestNode } from "../process/support/test-node.ts";
 import { until } from "../process/support/until.ts";
 import { HttpClient } from "./client.ts";
-import { edgeStage } from "./edge-host.ts";
+import { edgeMembersStage, edgeStage } from "./edge-host.ts";
 import { mixedStage } from "./mixed-host.ts";
-import { processStage } from "./process-host.ts";
+import { processMembersStage, processStage } from "./process-host.ts";
 import type { RecordedHistory } from "./recorded-history.ts";
 import { format } from "./recorded-history.ts";
 import { Recorder } from "./recorder.ts";
@@ -24,6 +24,8 @@ export interface HistoryRun {
   /** What went wrong on the way, beside what the judge may find; null when nothing did. */
   readonly failure: string | null;
   readonly transcript: string;
+  /** One line about the writes beside the history; null where there were none. */
+  readonly writes: string | null;
 }
 
 /** Where the nodes are: processes, Durable Objects in workerd, or some of each. */
@@ -37,13 +39,20 @@ const STAGES: Readonly<Record<HistoryHost, OpenStage>> = {
   edge: edgeStage,
   mixed: mixedStage,
 };
+const MEMBER_STAGES: Readonly<Partial<Record<HistoryHost, OpenStage>>> = {
+  process: processMembersStage,
+  edge: edgeMembersStage,
+};
+/** Members change in the history of every seed that is a multiple of this. */
+const MEMBERS_EVERY = 4;
 
 /**
  * Starts three real nodes and lets clients use them over HTTP while faults befall the nodes. What is done and in which
- * order follows from `seed`; how it falls out does not.
+ * order follows from `seed`; how it falls out does not. `members`: they change at any seed.
  */
-export function runHistory(seed: number, host: HistoryHost): Promise<HistoryRun> {
-  return runHistoryOn(STAGES[host], seed, host);
+export function runHistory(seed: number, host: HistoryHost, members = false): Promise<HistoryRun> {
+  const changing = members || seed % MEMBERS_EVERY === 0 ? MEMBER_STAGES[host] : undefined;
+  return runHistoryOn(changing ?? STAGES[host], seed, host);
 }
 
 /** The same with nodes of the caller's; `name` is a part of the seed. */
@@ -62,7 +71,7 @@ export async function runHistoryOn(open: OpenStage, seed: number, name: string):
     const before = termsLed(cluster);
     await use(stage, recorder, runs, random, () => termsLed(cluster) > before);
     leaderChanges = termsLed(cluster) - before;
-    failure = (await stage.broken?.()) ?? null;
+    failure = (await stage.broken?.()) ?? (await stage.writes?.loss()) ?? null;
   } catch (error) {
     failure = String((error as Error)?.stack ?? error);
   }
@@ -70,7 +79,7 @@ export async function runHistoryOn(open: OpenStage, seed: number, name: string):
   await lab.dispose();
   const { calls } = recorder;
   const history: RecordedHistory = { format, seed, leaderChanges, faults: stage?.faults.counts ?? {}, calls };
-  return { history, failure, transcript };
+  return { history, failure, transcript, writes: stage?.writes?.summary ?? null };
 }
 
 async function use(
@@ -123,8 +132,8 @@ function readsOfAll({ directories, keys }: ReturnType<typeof drawShape>): StoreO
 }
 
 /** How many terms have had a leader, by what the nodes have printed. */
-function termsLed({ nodes }: Cluster<TestNode>): number {
-  const terms = nodes.flatMap(({ lines }) => {
+function termsLed({ nodes, former }: Cluster<TestNode>): number {
+  const terms = [...nodes, ...former].flatMap(({ lines }) => {
     return lines.flatMap((line) => /Became Leader \(term (\d+)\)/.exec(line)?.[1] ?? []);
   });
   return new Set(terms).size;

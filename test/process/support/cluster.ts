@@ -1,13 +1,40 @@
+import type { MemberStatus } from "../../../shared/node/api.ts";
+import { call } from "./http.ts";
 import type { LabNode } from "./node.ts";
 import type { Status, TestNode } from "./test-node.ts";
 import { until } from "./until.ts";
 
 /** Nodes that list each other. */
 export class Cluster<Node extends TestNode = LabNode> {
-  readonly nodes: readonly Node[];
+  readonly nodes: Node[];
+  /** Nodes that are members no longer. */
+  readonly former: Node[] = [];
 
   constructor(nodes: readonly Node[]) {
-    this.nodes = nodes;
+    this.nodes = [...nodes];
+  }
+
+  add(node: Node): void {
+    this.nodes.push(node);
+  }
+
+  drop(node: Node): void {
+    this.former.push(...this.nodes.splice(this.nodes.indexOf(node), 1));
+  }
+
+  /** These nodes are the voters, as the last of them tells. */
+  async untilVoters(nodes: readonly Node[]): Promise<void> {
+    const names = (all: readonly { readonly id: string }[]) =>
+      all
+        .map(({ id }) => id)
+        .sort()
+        .join();
+    await until(`the voters ${names(nodes)}`, async () => {
+      const { status, text } = await call(`${nodes.at(-1)!.url}/v1/members`);
+      const members = status === 200 ? (JSON.parse(text) as MemberStatus[]) : [];
+      if (names(members.filter(({ role }) => role === "voter")) !== names(nodes)) throw new Error(text);
+      return true;
+    });
   }
 
   node(id: string): Node {
