@@ -8,52 +8,65 @@ const LOOK_EVERY_MS = 250;
 const TELL_EVERY_MS = 1000;
 const PATIENCE_MS = 30_000;
 
+export type JoiningNode = Pick<RaftNode, "id" | "status" | "members">;
+
 /**
  * Follows a node that comes into a cluster, until it is a member in its final role. Throws `join-refused` when the cluster does
- * not take it in, and `no-cluster` when none has answered for 30 s. Its data directory stays usable.
+ * not take it in, and `no-cluster` when no leader has answered for 30 s. Its data directory stays usable.
  */
 export async function followJoining(
-  node: RaftNode,
+  node: JoiningNode,
   stays: boolean,
   tell: (trace: NodeTrace) => void,
   stopped: AbortSignal,
 ): Promise<void> {
-  const giveUpAt = performance.now() + PATIENCE_MS;
-  // A member is started by the same line as ever.
-  if (isTakenIn(node) && (await ownRole(node)) === (stays ? "learner" : "voter")) return;
-  while (!isTakenIn(node)) {
-    const { problem } = node.status(0).raft;
-    if (problem !== null) throw new RaftLiteError("join-refused", problem);
-    if (performance.now() > giveUpAt) {
-      const seconds = PATIENCE_MS / 1000;
-      throw new RaftLiteError(
-        "no-cluster",
-        `no cluster to join has answered for ${seconds} s: check the addresses`,
-      );
-    }
-    if (!(await pause(LOOK_EVERY_MS, stopped))) return;
-  }
-  for (let toldAt = 0; ; ) {
+  // A member is started by the same line as ever, and says nothing about joining.
+  let isJoining = !isTakenIn(node);
+  if (!(await untilTakenIn(node, stopped))) return;
+  let told: { readonly at: number; readonly lag: number | null } | null = null;
+  let caughtUpAt = Number.POSITIVE_INFINITY;
+  do {
     const own = (await node.members(null, 5000).catch(() => [])).find(({ id }) => id === node.id);
-    if (own !== undefined && (own.role === "voter" || (stays && own.lag === 0))) {
-      tell({ type: "joined", role: own.role });
+    if (own === undefined) continue;
+    const { role, lag } = own;
+    const now = performance.now();
+    if (lag === 0) caughtUpAt = Math.min(caughtUpAt, now);
+    // A node that came with --learner stays one, also when it is started without that flag.
+    const staysLearner = stays ? !isJoining || lag === 0 : now > caughtUpAt + PATIENCE_MS;
+    if (role === "voter" || staysLearner) {
+      if (isJoining) tell({ type: "joined", role });
       return;
     }
-    if (performance.now() > toldAt + TELL_EVERY_MS) {
-      toldAt = performance.now();
-      tell({ type: "joining", lag: own?.lag ?? null });
+    isJoining = true;
+    if (told === null || (lag !== told.lag && now > told.at + TELL_EVERY_MS)) {
+      told = { at: now, lag };
+      tell({ type: "joining", lag });
     }
-    if (!(await pause(LOOK_EVERY_MS, stopped))) return;
-  }
+  } while (await pause(LOOK_EVERY_MS, stopped));
 }
 
-async function ownRole(node: RaftNode): Promise<"voter" | "learner" | undefined> {
-  const members = await node.members(null, 5000).catch(() => []);
-  return members.find(({ id }) => id === node.id)?.role;
+/** Returns false when the node was stopped first. */
+async function untilTakenIn(node: JoiningNode, stopped: AbortSignal): Promise<boolean> {
+  let heardAt = performance.now();
+  while (!isTakenIn(node)) {
+    const { leader, raft } = node.status(0);
+    // A leader calls only nodes that it has taken in. Its snapshot may take any time.
+    if (leader !== null) heardAt = performance.now();
+    else if (raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);
+    if (performance.now() > heardAt + PATIENCE_MS) {
+      const advice = "check the addresses, that the cluster has a leader, and that it can reach this node";
+      throw new RaftLiteError(
+        "no-cluster",
+        `no cluster to join has answered for ${PATIENCE_MS / 1000} s: ${advice}`,
+      );
+    }
+    if (!(await pause(LOOK_EVERY_MS, stopped))) return false;
+  }
+  return true;
 }
 
 /** The cluster's first entry is committed here. */
-function isTakenIn(node: RaftNode): boolean {
+function isTakenIn(node: JoiningNode): boolean {
   return node.status(0).raft.clusterId !== null;
 }
 

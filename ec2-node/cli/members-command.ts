@@ -38,11 +38,18 @@ function removeCommand(): Command {
     .option("--url <url>", "any node of the cluster", DEFAULT_URL)
     .option(...TOKEN_FLAG)
     .option("--json", "print JSON")
-    .action(async (id: string, flags: { url: string; tokenFile?: string; json?: boolean }) => {
+    .action(async (id: string, _flags: unknown, command: Command) => {
+      // `members` has --token-file and --json too, and takes them wherever they stand.
+      const flags = command.optsWithGlobals<{ url: string; tokenFile?: string; json?: boolean }>();
       const url = readUrl("--url", flags.url);
       const path = `/v1/members/${encodeURIComponent(id)}?timeout=${REMOVE_TIMEOUT_MS}`;
       const request = { method: "DELETE", token: tokenOf(flags), timeoutMs: 2 * REMOVE_TIMEOUT_MS } as const;
-      const members = await ask(url, path, request);
+      const members = await ask(url, path, request).catch((error: unknown) => {
+        // A Worker may have given the request to the very object that it ends. A removal may be asked for twice.
+        if (error instanceof RaftLiteError && error.code === "node-unreachable")
+          return ask(url, path, request);
+        throw error;
+      });
       if (!flags.json) process.stdout.write(`${printable(id)} is removed\n`);
       print(members, flags.json ?? false);
     });
@@ -85,6 +92,7 @@ function print(members: readonly MemberStatus[], asJson: boolean): void {
 const HEAD = ["id", "role", "state", "address", "lag", "last heard"];
 
 function rowOf({ id, role, state, address, lag, contactMs }: MemberStatus): string[] {
-  const heard = contactMs === null ? "never" : `${(contactMs / 1000).toFixed(1)} s ago`;
+  const heard =
+    contactMs === null ? (lag === null ? "?" : "never") : `${(contactMs / 1000).toFixed(1)} s ago`;
   return [id, role, state, address, lag === null ? "?" : String(lag), state === "Leader" ? "" : heard];
 }

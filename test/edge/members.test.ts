@@ -41,6 +41,24 @@ async function untilVoters(url: string, wanted: readonly string[]): Promise<void
     .toEqual(wanted);
 }
 
+test("a process joins objects, and the leading object is removed through the Worker", async ({ lab }) => {
+  const env = { RAFT_SECRET: "swordfish" };
+  const edge = await MiniflareEdge.open(lab, { vars: env, knowsUrl: true });
+  const leader = await edge.cluster.leader();
+  await leader.insist("SET x=1");
+  const [port] = await lab.ports(1);
+  const words = ["--host", "127.0.0.1", "--join", edge.url, "--advertise", `http://127.0.0.1:${port}`];
+  const d = lab.node({ id: "D", port: port!, words, env });
+  await d.start().line("[Node D] Has joined the cluster as a voter");
+  const removal = lab.raftLite("remove", ["members", "remove", leader.id, "--url", edge.url]);
+  expect((await removal.ended()).code).toBe(0);
+  await untilVoters(
+    d.url,
+    [...edge.cluster.others(leader), d].map(({ id }) => id),
+  );
+  expect(await d.insist("GET x")).toMatchObject({ result: "1" });
+});
+
 test("a name that is added to RAFT_NODES joins, and one can take another's place", async ({ lab }) => {
   const edge = await MiniflareEdge.open(lab);
   await (await edge.cluster.leader()).insist("SET x=1");

@@ -135,7 +135,7 @@ export class MemberRequests {
       return {
         id,
         role: findMember(configuration, id) === undefined ? "learner" : "voter",
-        state: isSelf ? "Leader" : "Follower",
+        state: id === raft.leader ? "Leader" : "Follower",
         address: (isSelf ? directory.advertisedAddress : directory.addressOf(id)) ?? "",
         lag: isSelf ? 0 : known === undefined ? null : lastIndex - known.matchIndex,
         contactMs: isSelf ? 0 : wholeMs(known?.contactMs),
@@ -144,7 +144,13 @@ export class MemberRequests {
   }
 
   rejectAll(error: RaftLiteError): void {
-    for (const { reject } of this.#waiting.values()) reject(error);
+    const { id } = this.#context;
+    for (const { remove, resolve, reject } of this.#waiting.values()) {
+      // The leader does not answer a node that it has removed. Its refusal proves that the removal is committed.
+      if (remove === id && this.#peers.history.isRemoved)
+        resolve(this.#list().filter((one) => one.id !== id));
+      else reject(error);
+    }
     this.#waiting.clear();
   }
 }

@@ -141,6 +141,10 @@ export class PeerHistory {
     }
   }
 
+  get isRemoved(): boolean {
+    return this.#records.isRemoved;
+  }
+
   /** Peers say that this node was removed. It notes that on its disk, and ends. */
   recordRemoval(): void {
     if (this.#records.isRemoved) return;

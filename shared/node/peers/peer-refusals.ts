@@ -78,7 +78,7 @@ export function introductionRefusal(
     return refuse(
       "wrong-store",
       `${who} has another data directory than the node that joined as ${other.id}: it was wiped or replaced; ` +
-        "bring it back with its own data, or under a new id",
+        "bring it back with its own data, or under a new id with --join and --replace",
     );
   }
   const knownLevel = other.level ?? FIRST_LEVEL;
@@ -111,7 +111,7 @@ export function expectedStoreRefusal(self: Introduction, { id, toStoreId }: Exch
   return refuse(
     "wrong-store",
     `node ${id} knows this node, ${self.id}, with another data directory: it was wiped or replaced; ` +
-      "bring it back with its own data, or under a new id",
+      "bring it back with its own data, or under a new id with --join and --replace",
   );
 }
 

@@ -45,7 +45,7 @@ export function placeRefusal(
     if (!other.noPlace || configuration !== null) return null;
     return refuse(
       NOT_A_MEMBER,
-      `node ${id} is no member and takes no part: the cluster of ${named(other, address)} is complete without it`,
+      `node ${id} is no member and takes no part: the cluster of ${named(other, address)} is complete without it. Start it with --join to add it`,
     );
   }
   if (other.clusterId !== null || configuration === null || other.joins !== undefined) return null;

@@ -5,7 +5,7 @@ import { cluster, isCaughtUp } from "../support/world.ts";
 /** A node that lists the members of a cluster which is complete without it. */
 
 const SAYS =
-  /^node D is no member and takes no part: the cluster of node [ABC] at .* is complete without it$/;
+  /^node D is no member and takes no part: the cluster of node [ABC] at .* is complete without it\. Start it with --join to add it$/;
 
 /** A, B and C, which are a cluster, and D, which lists `peers`. */
 async function withOneMore(peers = ["A", "B", "C"]) {

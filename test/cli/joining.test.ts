@@ -1,0 +1,61 @@
+import { afterEach, expect, test, vi } from "vitest";
+import type { JoiningNode } from "../../ec2-node/join-cluster.ts";
+import { followJoining } from "../../ec2-node/join-cluster.ts";
+import type { MemberStatus, NodeStatus } from "../../shared/node/api.ts";
+import type { NodeTrace } from "../../shared/node/observe/events.ts";
+
+const time = vi.hoisted(() => ({ now: 0 }));
+vi.mock("node:timers/promises", () => ({
+  async setTimeout(ms: number) {
+    time.now += ms;
+  },
+}));
+afterEach(() => vi.restoreAllMocks());
+
+/** Seconds after its start at which a node hears a leader, has the data, and has a vote. Absent: never. */
+type Course = Partial<Record<"leader" | "data" | "vote", number>>;
+
+async function told(course: Course): Promise<NodeTrace[]> {
+  time.now = 0;
+  vi.spyOn(performance, "now").mockImplementation(() => time.now);
+  const stop = new AbortController();
+  const has = (what: keyof Course) => {
+    if (time.now > 600_000) stop.abort();
+    return time.now >= 1000 * (course[what] ?? Number.POSITIVE_INFINITY);
+  };
+  const node: JoiningNode = {
+    id: "D",
+    status: () =>
+      ({
+        leader: has("leader") ? "A" : null,
+        raft: { clusterId: has("data") ? "c" : null, problem: null },
+      }) as NodeStatus,
+    async members() {
+      if (!has("leader")) throw new Error("no leader");
+      return [{ id: "D", role: has("vote") ? "voter" : "learner", lag: 0 } as MemberStatus];
+    },
+  };
+  const traces: NodeTrace[] = [];
+  await followJoining(node, false, (trace) => traces.push(trace), stop.signal);
+  return traces;
+}
+
+test("a node gives up when no cluster has answered for 30 s", async () => {
+  await expect(told({})).rejects.toMatchObject({ code: "no-cluster" });
+  expect(Math.round(time.now / 1000)).toBe(30);
+});
+
+test("a snapshot may take longer than that", async () => {
+  expect(await told({ leader: 1, data: 120, vote: 120 })).toEqual([{ type: "joined", role: "voter" }]);
+});
+
+test("a member that starts before there is a leader says nothing about joining", async () => {
+  expect(await told({ leader: 60, data: 0, vote: 0 })).toEqual([]);
+});
+
+test("a learner that is started without --learner says once that it is one", async () => {
+  expect(await told({ leader: 0, data: 0 })).toEqual([
+    { type: "joining", lag: 0 },
+    { type: "joined", role: "learner" },
+  ]);
+});
