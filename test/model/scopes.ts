@@ -84,7 +84,7 @@ export const scopes = {
   "figure 8": { ...still, openings: figure8, campaigns: 3 },
   "torn logs": { ...still, openings: torn, proposals: 1 },
   "an addition": addition,
-  "a promotion": { ...replacement, heartbeats: 1 },
+  "a promotion": { ...replacement, heartbeats: 1, cuts: ["AC", "BD"] },
   "a replacement": replacement,
   "rival removals": rivalRemovals,
 } satisfies Record<string, Bounds>;
