@@ -51,8 +51,9 @@ async function untilTakenIn(node: JoiningNode, stopped: AbortSignal): Promise<bo
   while (!isTakenIn(node)) {
     const { leader, raft } = node.status(0);
     // A leader calls only nodes that it has taken in. Its snapshot may take any time.
-    if (leader !== null) heardAt = performance.now();
-    else if (raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);
+    const isCut = raft.peers.some(({ id, problem }) => id === leader && problem !== undefined);
+    if (leader !== null && !isCut) heardAt = performance.now();
+    if (leader === null && raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);
     if (performance.now() > heardAt + PATIENCE_MS) {
       const advice = "check the addresses, that the cluster has a leader, and that it can reach this node";
       throw new RaftLiteError(

@@ -12,8 +12,8 @@ vi.mock("node:timers/promises", () => ({
 }));
 afterEach(() => vi.restoreAllMocks());
 
-/** Seconds after its start at which a node hears a leader, has the data, and has a vote. Absent: never. */
-type Course = Partial<Record<"leader" | "data" | "vote", number>>;
+/** Seconds after its start at which a node hears a leader, has the data, has a vote, and loses its leader. Absent: never. */
+type Course = Partial<Record<"leader" | "data" | "vote" | "cut", number>>;
 
 async function told(course: Course): Promise<NodeTrace[]> {
   time.now = 0;
@@ -28,8 +28,12 @@ async function told(course: Course): Promise<NodeTrace[]> {
     status: () =>
       ({
         leader: has("leader") ? "A" : null,
-        raft: { clusterId: has("data") ? "c" : null, problem: null },
-      }) as NodeStatus,
+        raft: {
+          clusterId: has("data") ? "c" : null,
+          problem: null,
+          peers: [{ id: "A", ...(has("cut") && { problem: "does not answer" }) }],
+        },
+      }) as unknown as NodeStatus,
     async members() {
       if (!has("leader")) throw new Error("no leader");
       return [{ id: "D", role: has("vote") ? "voter" : "learner", lag: 0 } as MemberStatus];
@@ -47,6 +51,11 @@ test("a node gives up when no cluster has answered for 30 s", async () => {
 
 test("a snapshot may take longer than that", async () => {
   expect(await told({ leader: 1, data: 120, vote: 120 })).toEqual([{ type: "joined", role: "voter" }]);
+});
+
+test("a node whose leader dies during the snapshot gives up 30 s later", async () => {
+  await expect(told({ leader: 1, cut: 50 })).rejects.toMatchObject({ code: "no-cluster" });
+  expect(Math.round(time.now / 1000)).toBe(80);
 });
 
 test("a member that starts before there is a leader says nothing about joining", async () => {
