@@ -9,6 +9,8 @@ export interface Fault<Node extends TestNode> {
   readonly name: string;
   /** Milliseconds. A pause must be longer than an election takes, or the leader would only seem to have stopped. */
   readonly lengthMs: readonly [low: number, high: number];
+  /** It takes long, so it strikes a leader or a follower, not both. */
+  readonly once?: boolean;
   /** Resolves when it has been taken back. */
   strike(node: Node, forMs: number): Promise<void>;
 }
@@ -55,10 +57,9 @@ export class Faults<Node extends TestNode> {
   /** Every kind once at a leader and once at a follower, in any order, and all of it taken back. */
   async strikeAll(): Promise<void> {
     const random = this.#random;
-    const plan = this.#kinds.flatMap((kind) => [
-      { kind, atLeader: true },
-      { kind, atLeader: false },
-    ]);
+    const plan = this.#kinds.flatMap((kind) =>
+      (kind.once ? [random.chance(0.5)] : [true, false]).map((atLeader) => ({ kind, atLeader })),
+    );
     const open: Promise<void>[] = [];
     for (const { kind, atLeader } of random.shuffle(plan)) {
       await sleep(random.between(...gapMs));

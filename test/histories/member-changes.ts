@@ -58,6 +58,7 @@ export function memberChanges<Node extends TestNode>(
   return Object.entries(changes).map(([name, change]) => ({
     name,
     lengthMs: [0, 0],
+    once: true,
     strike: inTurn(change),
   }));
 }
