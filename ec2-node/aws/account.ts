@@ -34,7 +34,7 @@ export interface CallOptions {
  * repeated while AWS is busy. It throws RaftLiteErrors of one line; the SDK's error is their cause.
  */
 export class Account {
-  /** Without that patience. */
+  /** The services without repeated requests. */
   readonly clients: AwsClients;
   readonly region: string;
   readonly ec2: EC2;
@@ -50,6 +50,8 @@ export class Account {
   /** ARN of the user or role that the credentials belong to. */
   readonly caller: string;
   readonly names: ResourceNames;
+  /** The cluster's bucket, as requests to S3 name it. */
+  readonly bucket: { readonly Bucket: string; readonly ExpectedBucketOwner: string };
 
   private constructor(clients: AwsClients, pace: Pace, cluster: string, id: string, caller: string) {
     this.clients = clients;
@@ -65,6 +67,7 @@ export class Account {
     this.caller = caller;
     this.partition = caller.split(":")[1] || "aws";
     this.names = resourceNames(cluster, id, clients.region);
+    this.bucket = { Bucket: this.names.bucket, ExpectedBucketOwner: id };
   }
 
   /** Asks AWS whose the credentials are. Throws an error of one line where there are none, or AWS refuses them. */
@@ -94,15 +97,10 @@ export class Account {
 
   /** As `call`, but resolves with undefined for an error whose code is one of `codes`. */
   ask<T>(codes: RegExp, request: () => Promise<T>, options: CallOptions = {}): Promise<T | undefined> {
-    const asked = async (): Promise<T | undefined> => {
-      try {
-        return await request();
-      } catch (error) {
-        if (codes.test(awsCode(error))) return undefined;
-        throw error;
-      }
+    const ignore = (error: unknown): undefined => {
+      if (!codes.test(awsCode(error))) throw error;
     };
-    return this.call(asked, options);
+    return this.call(() => request().catch(ignore), options);
   }
 
   /** A value for a `ClientToken` parameter: the same words give the same token, in this cluster alone. */

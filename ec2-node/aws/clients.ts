@@ -34,7 +34,9 @@ export async function openClients(region: string | undefined): Promise<AwsClient
   const hasOwnEndpoint = Boolean(process.env.AWS_ENDPOINT_URL || process.env.AWS_ENDPOINT_URL_S3);
   const ec2 = new EC2(settings);
   return {
-    region: await readRegion(ec2),
+    region: await ec2.config.region().catch(() => {
+      throw usageError("no region is set: give --region, such as --region us-east-1, or set AWS_REGION");
+    }),
     ec2,
     iam: new IAM(settings),
     // An endpoint that is not AWS's rarely has a host name for each bucket.
@@ -43,12 +45,4 @@ export async function openClients(region: string | undefined): Promise<AwsClient
     sts: new STS(settings),
     quotas: new ServiceQuotas(settings),
   };
-}
-
-async function readRegion(client: EC2): Promise<string> {
-  try {
-    return await client.config.region();
-  } catch {
-    throw usageError("no region is set: give --region, such as --region us-east-1, or set AWS_REGION");
-  }
 }

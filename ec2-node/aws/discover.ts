@@ -7,7 +7,6 @@ import type {
   Tag,
   Volume,
 } from "@aws-sdk/client-ec2";
-import type { GetParameterCommandOutput } from "@aws-sdk/client-ssm";
 import type { Account } from "./account.ts";
 import { awsCode, httpStatus } from "./explain.ts";
 import type {
@@ -38,10 +37,10 @@ const TAGS_WITHIN_MS = 30_000;
 
 /** Finds the cluster's resources by tag and by name. Changes nothing. Throws RaftLiteErrors of one line each. */
 export async function discover(account: Account): Promise<Found> {
-  const [record, hasSecret, bucket, role, profile, group, interfaces, volumes, addresses, instances] =
+  const [record, secret, bucket, role, profile, group, interfaces, volumes, addresses, instances] =
     await Promise.all([
       findRecord(account),
-      findSecret(account),
+      findParameter(account, account.names.secret),
       findBucket(account),
       findRole(account),
       findProfile(account),
@@ -52,10 +51,10 @@ export async function discover(account: Account): Promise<Found> {
       findInstances(account),
     ]);
   // Where there is a record, a group without tags was most likely made a moment ago, and its tags are not shown yet.
-  const shown = record === null || !group.isUntagged ? group : await awaitTags(account, group);
+  const shown = record === null || !group.isUntagged ? group : await awaitTags(account);
   return {
     record,
-    hasSecret,
+    hasSecret: secret !== undefined,
     bucket,
     role: role.own,
     profile: profile.own,
@@ -78,42 +77,31 @@ const NOTHING = { own: null, foreign: [] } as const;
 
 /** Null where there is none. Throws `record-unreadable`. */
 export async function findRecord(account: Account): Promise<ClusterRecord | null> {
-  const found = await findParameter(account, account.names.record);
-  const text = found?.Parameter?.Value;
+  const text = await findParameter(account, account.names.record);
   return text === undefined ? null : readRecord(text, account.names.record);
 }
 
-async function findSecret(account: Account): Promise<boolean> {
-  // Without decryption: only the nodes need the secret itself.
-  return (await findParameter(account, account.names.secret)) !== undefined;
-}
-
-async function findParameter(account: Account, Name: string): Promise<GetParameterCommandOutput | undefined> {
-  return account.ask(/^ParameterNotFound$/, () => account.ssm.getParameter({ Name }));
+/** Without decryption: only the nodes need the secret itself. */
+export async function findParameter(account: Account, Name: string): Promise<string | undefined> {
+  const found = await account.ask(/^ParameterNotFound$/, () => account.ssm.getParameter({ Name }));
+  return found?.Parameter?.Value;
 }
 
 async function findBucket(account: Account): Promise<Found["bucket"]> {
-  const bucket = { Bucket: account.names.bucket, ExpectedBucketOwner: account.id };
-  const exists = await account.call(
-    async () => {
-      try {
-        await account.s3.headBucket(bucket);
-        return true;
-      } catch (error) {
-        // The answer to HEAD has no body, so the status says what a code would.
-        if (httpStatus(error) === 404 || awsCode(error) === "NoSuchBucket") return false;
-        throw error;
-      }
-    },
-    { subject: `the bucket ${bucket.Bucket}, which may be another account's` },
-  );
-  if (!exists) return null;
+  const { bucket } = account;
+  // The answer to HEAD has no body, so the status says what a code would.
+  const ignoreAbsence = (error: unknown): undefined => {
+    if (httpStatus(error) !== 404 && awsCode(error) !== "NoSuchBucket") throw error;
+  };
+  const subject = `the bucket ${bucket.Bucket}, which may be another account's`;
+  const head = await account.call(() => account.s3.headBucket(bucket).catch(ignoreAbsence), { subject });
+  if (head === undefined) return null;
   const tagging = await account.ask(/^NoSuchTagSet|^NoSuchBucket$/, () =>
     account.s3.getBucketTagging(bucket),
   );
   const pages = await Array.fromAsync(account.s3.paginateListObjectsV2({ ...bucket, Prefix: "bundles/" }));
   return {
-    isTagged: tagOf(tagging?.TagSet, CLUSTER_TAG) === account.cluster,
+    isTagged: isOwn(account, tagging?.TagSet),
     bundles: pages
       .flatMap(({ Contents = [] }) => Contents)
       .flatMap(({ Key = "" }) => /^bundles\/([0-9a-f]{64})\./.exec(Key)?.[1] ?? []),
@@ -149,17 +137,9 @@ interface NamedGroup extends Named<FoundGroup> {
 }
 
 /** Looks again until every group of the name has tags. Resolves with the last look when that takes too long. */
-async function awaitTags(account: Account, first: NamedGroup): Promise<NamedGroup> {
-  let last = first;
-  await poll(
-    account.pace,
-    async () => {
-      last = await findGroup(account);
-      return last.isUntagged ? undefined : true;
-    },
-    { withinMs: TAGS_WITHIN_MS },
-  );
-  return last;
+function awaitTags(account: Account): Promise<NamedGroup> {
+  const until = ({ isUntagged }: NamedGroup): boolean => !isUntagged;
+  return poll(account.pace, () => findGroup(account), { withinMs: TAGS_WITHIN_MS, until });
 }
 
 async function findGroup(account: Account): Promise<NamedGroup> {
@@ -239,12 +219,13 @@ async function findAddresses(account: Account): Promise<FoundAddress[]> {
 }
 
 export async function findInstances(account: Account): Promise<FoundInstance[]> {
-  const Filters = ownFilter(account);
+  const instances = await listInstances(account, ownFilter(account));
+  return instances.map(readInstance).filter(({ state }) => state !== "terminated");
+}
+
+export async function listInstances(account: Account, Filters: Filter[]): Promise<Instance[]> {
   const pages = await Array.fromAsync(account.ec2.paginateDescribeInstances({ Filters }));
-  return pages
-    .flatMap(({ Reservations = [] }) => Reservations)
-    .flatMap(({ Instances = [] }) => Instances.map(readInstance))
-    .filter(({ state }) => state !== "terminated");
+  return pages.flatMap(({ Reservations = [] }) => Reservations).flatMap(({ Instances = [] }) => Instances);
 }
 
 export function readInstance(found: Instance): FoundInstance {

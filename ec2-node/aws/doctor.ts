@@ -11,7 +11,7 @@ import { checkAddresses } from "./preflight.ts";
 import { isStandardFamily, vcpuQuota, vcpusOf, vcpusRunning } from "./quotas.ts";
 import { simulateOperator } from "./simulate.ts";
 import type { LaunchPlace } from "./trials.ts";
-import { trials, tryOut } from "./trials.ts";
+import { addressTrial, groupTrial, launchTrial, tryOut, volumeTrial } from "./trials.ts";
 import type { Wishes } from "./wanted.ts";
 import { DEFAULT_INSTANCE_TYPE, DEFAULT_NODES } from "./wanted.ts";
 
@@ -54,7 +54,10 @@ export async function examine(account: Account, wishes: Wishes, tell: (check: Ch
   const place = await check("instance type", () => checkInstanceType(account, instanceType, size, network));
   await check("vCPUs", () => checkVcpus(account, instanceType, lacking));
   if (!isPrivate) await check("addresses", () => checkElasticIps(account, found, size));
-  for (const trial of trials(account, place, network, isPrivate)) {
+  const trials = network === undefined ? [] : [groupTrial(account, network)];
+  if (!isPrivate) trials.push(addressTrial(account));
+  if (place !== undefined) trials.push(volumeTrial(account, place), launchTrial(account, place));
+  for (const trial of trials) {
     await check(trial.action, async () =>
       (await tryOut(account, trial))
         ? ok("allowed, tried without being carried out")

@@ -25,6 +25,8 @@ export interface NodeHealth {
 export interface ClusterHealth {
   readonly nodes: readonly NodeHealth[];
   readonly view: ClusterView;
+  /** No node answers here. */
+  readonly isBlind: boolean;
 }
 
 /** The URL by which clients reach a node; null where it has no address. */
@@ -54,7 +56,7 @@ export async function askCluster(session: Session, cluster: Cluster): Promise<Cl
     const lag = status.quiet ? 0 : lagOf(status, view.leader);
     return { id, url: report.url, status, reason: status.problem ?? "", lag };
   });
-  return { nodes, view };
+  return { nodes, view, isBlind: nodes.every(({ status }) => status === null) };
 }
 
 async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId): Promise<NodeReport> {

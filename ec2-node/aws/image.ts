@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
+import { findParameter } from "./discover.ts";
 import { architectureOf } from "./network.ts";
 
 /** The public SSM parameters in which AWS names the newest image of Amazon Linux 2023. */
@@ -14,23 +15,16 @@ export async function findImage(
   instanceType: string,
 ): Promise<{ id: string; rootDevice: string; rootGb: number }> {
   const architecture = await architectureOf(account, instanceType);
-  const named = await account.ask(/^ParameterNotFound$/, () =>
-    account.ssm.getParameter({ Name: `${PARAMETER}${architecture}` }),
-  );
-  const { Images = [] } = await account.ec2.describeImages(
-    named?.Parameter?.Value === undefined
-      ? {
-          Owners: ["amazon"],
-          Filters: [
-            { Name: "name", Values: ["al2023-ami-2023.*-kernel-*"] },
-            { Name: "architecture", Values: [architecture] },
-            { Name: "state", Values: ["available"] },
-          ],
-        }
-      : { ImageIds: [named.Parameter.Value] },
-  );
+  const named = await findParameter(account, `${PARAMETER}${architecture}`);
+  const Filters = [
+    { Name: "name", Values: ["al2023-ami-2023.*-kernel-*"] },
+    { Name: "architecture", Values: [architecture] },
+    { Name: "state", Values: ["available"] },
+  ];
+  const wanted = named === undefined ? { Owners: ["amazon"], Filters } : { ImageIds: [named] };
+  const { Images = [] } = await account.ec2.describeImages(wanted);
   const newest = Images.toSorted((a, b) => ((a.CreationDate ?? "") < (b.CreationDate ?? "") ? 1 : -1))[0];
-  const id = newest?.ImageId ?? named?.Parameter?.Value;
+  const id = newest?.ImageId ?? named;
   if (id === undefined) {
     throw new RaftLiteError(
       "no-image",

@@ -15,9 +15,9 @@ function askMembers(
   except: NodeId | null = null,
 ): Promise<readonly MemberStatus[] | null> {
   const asked = cluster.record.nodes.filter(({ id }) => id !== except);
-  return Promise.any(asked.map(({ id }) => askNode(session, cluster, id))).catch((error: unknown) => {
-    const failures = error instanceof AggregateError ? error.errors : [error];
-    const unforeseen = failures.find((one) => !(one instanceof RaftLiteError));
+  const answers = asked.map(({ id }) => askNode(session, cluster, id));
+  return Promise.any(answers).catch(({ errors }: AggregateError) => {
+    const unforeseen = errors.find((one) => !(one instanceof RaftLiteError));
     if (unforeseen !== undefined) throw unforeseen;
     return null;
   });
@@ -50,7 +50,7 @@ export async function markFounded(session: Session, cluster: Cluster): Promise<C
   return isFounded ? { ...record, isFounded } : record;
 }
 
-/** Has nodes join until there are so many, each in the zone that has the fewest. Throws `not-founded`. */
+/** Adds nodes to the record until it has `count`, each in the zone that has the fewest. Throws `not-founded`. */
 export async function withMoreNodes(
   session: Session,
   cluster: Cluster,
@@ -72,12 +72,12 @@ export interface Replacement {
   readonly node: NodeId;
 }
 
-/** Has a new node take the place of one whose data is lost. Throws `not-founded`. */
+/** Puts a new node into the record, in the place of one whose data is lost. Throws `not-founded`. */
 export async function withNewNode(session: Session, cluster: Cluster, lost: NodeId): Promise<Replacement> {
   const { record } = cluster;
   const members = await requireMembers(session, cluster, lost);
   const id = newId(record.nodes, members);
-  // One that was lost before it had joined leaves its own task to the new one.
+  // If the lost node had not joined yet, the new one replaces the member that the lost one was to replace.
   const isMember = (one: NodeId | null): boolean => members.some((member) => member.id === one);
   const nodes = record.nodes.map((one) => {
     if (one.id !== lost) return one;

@@ -5,21 +5,22 @@ export interface Pace {
   sleep(ms: number): Promise<void>;
 }
 
-/**
- * Calls `ask` until it resolves with a value other than undefined, with pauses that double from `firstMs` to
- * `longestMs`. Resolves with undefined after `withinMs`. Calls `ask` at least once.
- */
-export async function poll<T>(
-  pace: Pace,
-  ask: () => Promise<T | undefined>,
-  { withinMs, firstMs = 500, longestMs = 5_000 }: { withinMs: number; firstMs?: number; longestMs?: number },
-): Promise<T | undefined> {
+interface Polling<T> {
+  readonly withinMs: number;
+  /** Whether this is the answer that is waited for. By default any other than undefined is. */
+  readonly until?: (answer: T) => boolean;
+  readonly firstMs?: number;
+  readonly longestMs?: number;
+}
+
+/** Asks at least once, with pauses that double from `firstMs` to `longestMs`. Resolves with the last answer. */
+export async function poll<T>(pace: Pace, ask: () => Promise<T>, polling: Polling<T>): Promise<T> {
+  const { withinMs, until = (answer) => answer !== undefined, firstMs = 500, longestMs = 5_000 } = polling;
   const deadline = pace.now() + withinMs;
   for (let pauseMs = firstMs; ; pauseMs = Math.min(pauseMs * 2, longestMs)) {
     const answer = await ask();
-    if (answer !== undefined) return answer;
     const leftMs = deadline - pace.now();
-    if (leftMs <= 0) return undefined;
+    if (until(answer) || leftMs <= 0) return answer;
     await pace.sleep(Math.min(pauseMs, leftMs));
   }
 }

@@ -1,4 +1,3 @@
-import { isDeepStrictEqual } from "node:util";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type {
   ClusterRecord,
@@ -11,7 +10,7 @@ import type {
 } from "./model.ts";
 import type { NodeId } from "./names.ts";
 import { nameTaken, rankOf } from "./names.ts";
-import type { OwnRule, Plan, Step } from "./steps.ts";
+import type { Plan, Step } from "./steps.ts";
 
 /** What `up` is to bring about. */
 export interface Wanted {
@@ -31,7 +30,7 @@ export function planUp(wanted: Wanted, found: Found): Plan {
   const { record } = wanted;
   const lost = record.nodes.map(({ id }) => id).filter((id) => hasLostData(id, found));
   const nodes = record.nodes.filter(({ id }) => !lost.includes(id));
-  // They need the others.
+  // A node that joins needs the others to run.
   const joiningLast = nodes.toSorted((a, b) => Number(isNewcomer(a, found)) - Number(isNewcomer(b, found)));
   const steps: Step[] = [
     ...planIdentity(wanted, found),
@@ -40,7 +39,7 @@ export function planUp(wanted: Wanted, found: Found): Plan {
     ...nodes.flatMap((node) => planPlace(record, node, found)),
     ...joiningLast.flatMap((node) => planInstance(node, found)),
   ];
-  // Only then: the other nodes may be needed for a majority, and must not wait for one that cannot come back.
+  // Lost data is refused only when no step is left, because the other nodes may be needed for a majority.
   if (steps.length === 0) for (const node of lost) refuseLostData(node, found);
   const notes = [...lost.map(lostDataText), ...notesOnCredentials(found)];
   for (const rule of found.group?.rules ?? []) {
@@ -100,16 +99,12 @@ function planIdentity({ record, rolePolicy }: Wanted, found: Found): Step[] {
   return steps;
 }
 
-function planGroup({ record, clientCidrs }: Wanted, { group }: Found): Step[] {
-  const wanted: OwnRule[] = [
-    { kind: "peers" },
-    ...(clientCidrs ?? []).map((cidr) => ({ kind: "clients" as const, cidr })),
-  ];
-  const missing = wanted.filter((rule) => !group?.rules.some((one) => isDeepStrictEqual(one, rule)));
-  return [
-    ...(group === null ? [{ kind: "create-group" as const, vpcId: record.vpcId }] : []),
-    ...missing.map((rule) => ({ kind: "open-port" as const, rule })),
-  ];
+function planGroup({ record, clientCidrs }: Wanted, found: Found): Step[] {
+  const { group } = found;
+  const steps: Step[] = group === null ? [{ kind: "create-group", vpcId: record.vpcId }] : [];
+  const isOpen = group?.rules.some(({ kind }) => kind === "peers");
+  if (!isOpen) steps.push({ kind: "open-port", rule: { kind: "peers" } });
+  return [...steps, ...planAuthorize(clientCidrs ?? [], true, found)];
 }
 
 /**

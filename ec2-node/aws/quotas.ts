@@ -1,6 +1,7 @@
 import type { _InstanceType } from "@aws-sdk/client-ec2";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
+import { listInstances } from "./discover.ts";
 import { VCPU_QUOTA } from "./policies.ts";
 
 /** How many types one request of `DescribeInstanceTypes` may name. */
@@ -25,10 +26,7 @@ export async function vcpuQuota(account: Account): Promise<number | string> {
 /** vCPUs of all instances of the account in the region that count against that quota. */
 export async function vcpusRunning(account: Account): Promise<number> {
   const Filters = [{ Name: "instance-state-name", Values: ["pending", "running"] }];
-  const pages = await Array.fromAsync(account.ec2.paginateDescribeInstances({ Filters }));
-  const types = pages
-    .flatMap(({ Reservations = [] }) => Reservations)
-    .flatMap(({ Instances = [] }) => Instances)
+  const types = (await listInstances(account, Filters))
     .filter(({ InstanceLifecycle }) => InstanceLifecycle === undefined)
     .map(({ InstanceType = "" }) => InstanceType)
     .filter(isStandardFamily);

@@ -47,17 +47,12 @@ export async function runRemotely(
     );
   }
   const invocation = { CommandId: sent.Command?.CommandId ?? "", InstanceId: instanceId };
-  const result = await poll(
-    account.pace,
-    async () => {
-      const found = await account.ask(/^InvocationDoesNotExist$/, () =>
-        account.ssm.getCommandInvocation(invocation),
-      );
-      return PENDING.test(found?.Status ?? "Pending") ? undefined : found;
-    },
-    { withinMs: (DELIVERY_SECONDS + script.withinSeconds) * 1000, longestMs: 3_000 },
-  );
-  if (result === undefined) {
+  const ask = () =>
+    account.ask(/^InvocationDoesNotExist$/, () => account.ssm.getCommandInvocation(invocation));
+  const withinMs = (DELIVERY_SECONDS + script.withinSeconds) * 1000;
+  const hasEnded = (found?: { Status?: string | undefined }) => !PENDING.test(found?.Status ?? "Pending");
+  const result = await poll(account.pace, ask, { withinMs, longestMs: 3_000, until: hasEnded });
+  if (result === undefined || !hasEnded(result)) {
     throw new RaftLiteError(
       "remote-timeout",
       `what was asked of ${instanceId} through Systems Manager has not ended: it may yet (command ${invocation.CommandId})`,

@@ -102,18 +102,15 @@ export class Session {
    * first error, after a line that says how many steps are done, and `advice`.
    */
   async apply(found: Found, steps: readonly Step[], advice: string): Promise<Found> {
-    const work: Work = { account: this.account, found, loadBundle: this.tools.loadBundle };
-    let done = 0;
-    try {
-      for (const step of steps) {
-        await this.progress.task(stepText(step, this.account.names), async (note) => {
-          note(await applyStep(work, step));
-        });
-        done += 1;
+    const work: Work = { account: this.account, found: { ...found }, loadBundle: this.tools.loadBundle };
+    for (const [done, step] of steps.entries()) {
+      const title = stepText(step, this.account.names);
+      try {
+        await this.progress.task(title, async (note) => note(await applyStep(work, step)));
+      } catch (error) {
+        this.say(`${done} of ${steps.length} steps are done, and what they made is kept. ${advice}`);
+        throw error;
       }
-    } catch (error) {
-      this.say(`${done} of ${steps.length} steps are done, and what they made is kept. ${advice}`);
-      throw error;
     }
     return work.found;
   }

@@ -1,4 +1,3 @@
-import type { ContextEntry } from "@aws-sdk/client-iam";
 import type { Account } from "./account.ts";
 import { explain } from "./explain.ts";
 import type { Statement } from "./policies.ts";
@@ -49,15 +48,11 @@ async function deniedOf(
   source: string,
   { Action, Resource, Condition }: Statement,
 ): Promise<string[]> {
-  const context = Object.values(Condition ?? {}).flatMap((keys) =>
-    Object.entries(keys).map(
-      ([key, values]): ContextEntry => ({
-        ContextKeyName: key,
-        ContextKeyType: "string",
-        ContextKeyValues: many(values).slice(0, 1),
-      }),
-    ),
-  );
+  const context = Object.entries(Condition?.StringEquals ?? {}).map(([ContextKeyName, values]) => ({
+    ContextKeyName,
+    ContextKeyType: "string" as const,
+    ContextKeyValues: many(values).slice(0, 1),
+  }));
   const pages = account.clients.iam.paginateSimulatePrincipalPolicy({
     PolicySourceArn: source,
     ActionNames: [...many(Action)],
@@ -65,13 +60,10 @@ async function deniedOf(
     ResourceArns: many(Resource).map((resource) => resource.replace("*", "any")),
     ...(context.length > 0 && { ContextEntries: context }),
   });
-  const denied: string[] = [];
-  for await (const { EvaluationResults = [] } of pages) {
-    for (const { EvalActionName = "", EvalDecision } of EvaluationResults) {
-      if (EvalDecision !== "allowed") denied.push(EvalActionName);
-    }
-  }
-  return denied;
+  return (await Array.fromAsync(pages))
+    .flatMap(({ EvaluationResults = [] }) => EvaluationResults)
+    .filter(({ EvalDecision }) => EvalDecision !== "allowed")
+    .map(({ EvalActionName = "" }) => EvalActionName);
 }
 
 /** The user, or the role behind a session, whose policies IAM is to judge by. Null for any other caller. */

@@ -7,21 +7,13 @@ export type OwnRule = Exclude<IngressRule, { kind: "other" }>;
 /** One change at AWS. Each may be repeated after a crash in the middle of it. */
 export type Step =
   | { readonly kind: "write-record"; readonly record: ClusterRecord; readonly isNew: boolean }
-  | { readonly kind: "create-secret" }
-  | { readonly kind: "create-bucket" }
-  | { readonly kind: "tag-bucket" }
+  | { readonly kind: "create-secret" | "create-bucket" | "tag-bucket" }
   | { readonly kind: "upload-bundle"; readonly bundle: BundleName }
-  | { readonly kind: "create-role" }
-  | { readonly kind: "write-role-policy" }
-  | { readonly kind: "create-profile" }
-  | { readonly kind: "add-role-to-profile" }
+  | { readonly kind: "create-role" | "write-role-policy" | "create-profile" | "add-role-to-profile" }
   | { readonly kind: "create-group"; readonly vpcId: string }
-  | { readonly kind: "open-port"; readonly rule: OwnRule }
-  | { readonly kind: "close-port"; readonly rule: OwnRule }
-  | { readonly kind: "create-interface"; readonly node: NodeId }
-  | { readonly kind: "record-address"; readonly node: NodeId }
-  | { readonly kind: "allocate-address"; readonly node: NodeId }
-  | { readonly kind: "associate-address"; readonly node: NodeId }
+  | { readonly kind: "open-port" | "close-port"; readonly rule: OwnRule }
+  | { readonly kind: "create-interface" | "record-address"; readonly node: NodeId }
+  | { readonly kind: "allocate-address" | "associate-address"; readonly node: NodeId }
   | { readonly kind: "release-address"; readonly allocationId: string; readonly address: string }
   | { readonly kind: "create-volume"; readonly node: NodeId }
   | { readonly kind: "retire-volume"; readonly node: NodeId; readonly volumeId: string }
@@ -42,13 +34,9 @@ export type Step =
       readonly sizeGb: number;
     }
   | { readonly kind: "delete-group"; readonly groupId: string }
-  | { readonly kind: "delete-profile" }
-  | { readonly kind: "delete-role" }
-  | { readonly kind: "delete-bucket" }
-  | { readonly kind: "delete-secret" }
-  | { readonly kind: "delete-record" };
+  | { readonly kind: "delete-profile" | "delete-role" | "delete-bucket" | "delete-secret" | "delete-record" };
 
-export type StepOf<Kind extends Step["kind"]> = Extract<Step, { kind: Kind }>;
+export type StepOf<Kind extends Step["kind"]> = Step & { readonly kind: Kind };
 
 export interface Plan {
   readonly steps: readonly Step[];

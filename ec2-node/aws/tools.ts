@@ -4,10 +4,8 @@ import { sendCommand } from "../cli/command-command.ts";
 import { membersAt } from "../cli/members-command.ts";
 import type { NodeReport } from "../cli/node-report.ts";
 import { reportOf } from "../cli/node-report.ts";
-import type { Bundle } from "./bundle/load-bundle.ts";
 import { loadBundle } from "./bundle/load-bundle.ts";
 import { operatorCidr } from "./client-cidr.ts";
-import type { AwsClients } from "./clients.ts";
 import { openClients } from "./clients.ts";
 import { confirm } from "./confirm.ts";
 import type { Pace } from "./pace.ts";
@@ -15,7 +13,7 @@ import type { OutputStream } from "./progress.ts";
 
 /** Everything outside this program that the commands use. Tests replace it. */
 export interface Tools {
-  readonly openClients: (region: string | undefined) => Promise<AwsClients>;
+  readonly openClients: typeof openClients;
   readonly pace: Pace;
   /** Milliseconds since 1970. */
   readonly wallTime: () => number;
@@ -23,7 +21,7 @@ export interface Tools {
   readonly stderr: OutputStream;
   readonly confirm: (question: string) => Promise<boolean>;
   readonly operatorCidr: () => Promise<string>;
-  readonly loadBundle: () => Promise<Bundle>;
+  readonly loadBundle: typeof loadBundle;
   /** Asks a node for its status; never rejects. */
   readonly report: (url: string) => Promise<NodeReport>;
   /** Asks a node for the members of its cluster. Throws RaftLiteErrors. */

@@ -4,7 +4,10 @@ import { findImage } from "./image.ts";
 import type { Network } from "./network.ts";
 import type { SubnetChoice } from "./placement.ts";
 
-/** A request that AWS can judge without carrying it out (`DryRun`). */
+/**
+ * A request that AWS can judge without carrying it out (`DryRun`). None ends or deletes anything, because an endpoint
+ * that is not AWS's may ignore `DryRun`.
+ */
 export interface Trial {
   /** IAM's name for it. */
   readonly action: string;
@@ -30,51 +33,38 @@ export async function tryOut(account: Account, { subject, send }: Trial): Promis
   return false;
 }
 
-/**
- * The requests to EC2 that `doctor` tries out. None of them ends or deletes anything, because an endpoint that is not
- * AWS's may ignore `DryRun`.
- */
-export function trials(
-  account: Account,
-  place: LaunchPlace | undefined,
-  network: Network | undefined,
-  isPrivate: boolean,
-): Trial[] {
-  const list: Trial[] = [];
-  if (network !== undefined) {
-    list.push({
-      action: "ec2:CreateSecurityGroup",
-      send: async () => {
-        const { GroupId } = await account.ec2.createSecurityGroup({
-          DryRun: true,
-          GroupName: `${account.names.group}-trial`,
-          Description: "raft-lite tries whether it may",
-          VpcId: network.vpcId,
-          TagSpecifications: [tagged("security-group", account)],
-        });
-        return () => account.ec2.deleteSecurityGroup({ GroupId });
-      },
-    });
-  }
-  if (!isPrivate) {
-    list.push({
-      action: "ec2:AllocateAddress",
-      send: async () => {
-        const TagSpecifications = [tagged("elastic-ip", account)];
-        const { AllocationId } = await account.ec2.allocateAddress({
-          DryRun: true,
-          Domain: "vpc",
-          TagSpecifications,
-        });
-        return () => account.ec2.releaseAddress({ AllocationId });
-      },
-    });
-  }
-  if (place !== undefined) list.push(volumeTrial(account, place), launchTrial(account, place));
-  return list;
+export function groupTrial(account: Account, { vpcId }: Network): Trial {
+  return {
+    action: "ec2:CreateSecurityGroup",
+    send: async () => {
+      const { GroupId } = await account.ec2.createSecurityGroup({
+        DryRun: true,
+        GroupName: `${account.names.group}-trial`,
+        Description: "raft-lite tries whether it may",
+        VpcId: vpcId,
+        TagSpecifications: [tagged("security-group", account)],
+      });
+      return () => account.ec2.deleteSecurityGroup({ GroupId });
+    },
+  };
 }
 
-function volumeTrial(account: Account, { zone }: LaunchPlace): Trial {
+export function addressTrial(account: Account): Trial {
+  return {
+    action: "ec2:AllocateAddress",
+    send: async () => {
+      const TagSpecifications = [tagged("elastic-ip", account)];
+      const { AllocationId } = await account.ec2.allocateAddress({
+        DryRun: true,
+        Domain: "vpc",
+        TagSpecifications,
+      });
+      return () => account.ec2.releaseAddress({ AllocationId });
+    },
+  };
+}
+
+export function volumeTrial(account: Account, { zone }: LaunchPlace): Trial {
   return {
     action: "ec2:CreateVolume",
     send: async () => {

@@ -80,19 +80,19 @@ function environmentFile(launch: NodeLaunch): string {
     ? `http://${launch.privateAddress}:${PEER_PORT}`
     : `http://${launch.publicAddress ?? launch.privateAddress}:${CLIENT_PORT}`;
   const peers = launch.peers.map((peer) => `${peer.id}=http://${peer.address}:${PEER_PORT}`);
-  const variables: readonly (readonly [name: string, value: string])[] = [
-    ["RAFT_CLUSTER", launch.cluster],
-    ["RAFT_ID", launch.id],
-    ["RAFT_PORT", String(PEER_PORT)],
-    ["RAFT_CLIENT_PORT", String(CLIENT_PORT)],
-    ["RAFT_PEERS", peers.join(",")],
-    ...(isFounded ? [["RAFT_PEERS_FLAG", "--join"] as const] : []),
-    ...(joins?.replaces ? [["RAFT_REPLACE_FLAG", `--replace=${joins.replaces}`] as const] : []),
-    ["RAFT_ADVERTISE", url],
-    ["RAFT_VOLUME", launch.volumeId],
-    ["RAFT_SECRET_PARAMETER", launch.secretParameter],
-    ["AWS_REGION", launch.region],
-  ];
+  const variables = Object.entries({
+    RAFT_CLUSTER: launch.cluster,
+    RAFT_ID: launch.id,
+    RAFT_PORT: String(PEER_PORT),
+    RAFT_CLIENT_PORT: String(CLIENT_PORT),
+    RAFT_PEERS: peers.join(","),
+    ...(isFounded && { RAFT_PEERS_FLAG: "--join" }),
+    ...(joins?.replaces && { RAFT_REPLACE_FLAG: `--replace=${joins.replaces}` }),
+    RAFT_ADVERTISE: url,
+    RAFT_VOLUME: launch.volumeId,
+    RAFT_SECRET_PARAMETER: launch.secretParameter,
+    AWS_REGION: launch.region,
+  });
   return variables.map(([name, value]) => `${name}=${plain(name, value)}\n`).join("");
 }
 

@@ -41,8 +41,8 @@ const ACTIONS: {
   "delete-profile": deletion.deleteProfile,
   "delete-role": deletion.deleteRole,
   "delete-bucket": deletion.deleteBucket,
-  "delete-secret": deletion.deleteSecret,
-  "delete-record": deletion.deleteRecord,
+  "delete-secret": (work) => deletion.deleteParameter(work, "secret"),
+  "delete-record": (work) => deletion.deleteParameter(work, "record"),
 };
 
 /**

@@ -1,5 +1,4 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { Account } from "../account.ts";
 import type { StepOf } from "../steps.ts";
 import type { Work } from "./work.ts";
 
@@ -62,7 +61,7 @@ export async function deleteRole({ account }: Work): Promise<void> {
 
 /** Deletes all versions of all objects too, because a user may have turned versioning on. */
 export async function deleteBucket({ account }: Work): Promise<void> {
-  const bucket = { Bucket: account.names.bucket, ExpectedBucketOwner: account.id };
+  const { bucket } = account;
   for (;;) {
     const page = await account.ask(/^NoSuchBucket$/, () => account.s3.listObjectVersions(bucket));
     const objects = [...(page?.Versions ?? []), ...(page?.DeleteMarkers ?? [])].map(
@@ -86,14 +85,6 @@ export async function deleteBucket({ account }: Work): Promise<void> {
   });
 }
 
-export function deleteSecret({ account }: Work): Promise<void> {
-  return deleteParameter(account, account.names.secret);
-}
-
-export function deleteRecord({ account }: Work): Promise<void> {
-  return deleteParameter(account, account.names.record);
-}
-
-async function deleteParameter(account: Account, Name: string): Promise<void> {
-  await account.ask(/^ParameterNotFound$/, () => account.ssm.deleteParameter({ Name }));
+export async function deleteParameter({ account }: Work, which: "secret" | "record"): Promise<void> {
+  await account.ask(/^ParameterNotFound$/, () => account.ssm.deleteParameter({ Name: account.names[which] }));
 }

@@ -25,15 +25,11 @@ export async function writeRecord(work: Work, { record, isNew }: StepOf<"write-r
   const { account } = work;
   if (!isNew) await requireUnchanged(work);
   const parameter = { Name: account.names.record, Value: JSON.stringify(record), Type: "String" as const };
-  const written = await account.ask(/^ParameterAlreadyExists$/, () =>
-    // AWS takes tags only with a new parameter.
-    account.ssm.putParameter({
-      ...parameter,
-      ...(isNew ? { Tags: tags(account) } : { Overwrite: true }),
-    }),
-  );
+  // AWS takes tags only with a new parameter.
+  const input = isNew ? { ...parameter, Tags: tags(account) } : { ...parameter, Overwrite: true };
+  const written = await account.ask(/^ParameterAlreadyExists$/, () => account.ssm.putParameter(input));
   if (written === undefined) throw changedMeanwhile(account);
-  work.found = { ...work.found, record };
+  work.found.record = record;
 }
 
 /**
@@ -85,16 +81,12 @@ export async function createBucket({ account }: Work): Promise<void> {
     IgnorePublicAcls: true,
     RestrictPublicBuckets: true,
   };
-  const block = { Bucket, ExpectedBucketOwner: account.id, PublicAccessBlockConfiguration };
+  const block = { ...account.bucket, PublicAccessBlockConfiguration };
   await account.call(() => account.s3.putPublicAccessBlock(block), BUCKET_NOT_YET);
 }
 
 export async function tagBucket({ account }: Work): Promise<void> {
-  const tagging = {
-    Bucket: account.names.bucket,
-    ExpectedBucketOwner: account.id,
-    Tagging: { TagSet: tags(account) },
-  };
+  const tagging = { ...account.bucket, Tagging: { TagSet: tags(account) } };
   await account.call(() => account.s3.putBucketTagging(tagging), BUCKET_NOT_YET);
 }
 
@@ -111,8 +103,7 @@ export async function uploadBundle(
     );
   }
   const object = {
-    Bucket: account.names.bucket,
-    ExpectedBucketOwner: account.id,
+    ...account.bucket,
     Key: bundleKey(own.sha256),
     Body: own.bytes,
     ContentLength: own.bytes.length,

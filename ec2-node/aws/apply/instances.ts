@@ -34,7 +34,7 @@ export async function runInstance(work: Work, { node }: StepOf<"run-instance">):
     if (launched === null) continue;
     await setTag(work.account, own.id, GENERATION_TAG, String(generation));
     changeInterface(work, own.id, { generation, instanceId: launched.id });
-    work.found = { ...work.found, instances: [...work.found.instances, launched] };
+    work.found.instances = [...work.found.instances, launched];
     return launched.id;
   }
   throw new RaftLiteError(
@@ -130,10 +130,9 @@ export async function startInstance(work: Work, { instanceId }: StepOf<"start-in
   await account.call(() => account.ec2.startInstances({ InstanceIds: [instanceId] }), {
     notYet: /^IncorrectInstanceState$/,
   });
-  const instances = work.found.instances.map((one) =>
+  work.found.instances = work.found.instances.map((one) =>
     one.id === instanceId ? { ...one, state: "pending" as const } : one,
   );
-  work.found = { ...work.found, instances };
 }
 
 /** Waits until the instances are terminated, because their interfaces and volumes are free only then. */
@@ -159,26 +158,25 @@ export async function waitForInstance(
   states: readonly InstanceStateName[],
 ): Promise<void> {
   const wantsGone = states.includes("terminated");
-  let last: InstanceStateName | undefined;
-  const state = await poll(
-    account.pace,
-    async () => {
-      const found = await account.ask(/^InvalidInstanceID\.NotFound$/, () =>
-        account.ec2.describeInstances({ InstanceIds: [id] }),
-      );
-      const instance = found?.Reservations?.[0]?.Instances?.[0];
-      last = instance?.State?.Name ?? (wantsGone ? "terminated" : undefined);
-      if (last === "terminated" && !wantsGone) {
-        throw new RaftLiteError(
-          "instance-ended",
-          `the instance ${id} was ended (${printable(instance?.StateReason?.Message ?? "AWS gives no reason")}): run \`raft-lite ec2 up\` again`,
-        );
-      }
-      return last !== undefined && states.includes(last) ? last : undefined;
-    },
-    { withinMs: STATE_WITHIN_MS, firstMs: 1_000 },
-  );
-  if (state !== undefined) return;
+  const readState = async (): Promise<InstanceStateName | undefined> => {
+    const found = await account.ask(/^InvalidInstanceID\.NotFound$/, () =>
+      account.ec2.describeInstances({ InstanceIds: [id] }),
+    );
+    const { State, StateReason } = found?.Reservations?.[0]?.Instances?.[0] ?? {};
+    if (wantsGone) return State?.Name ?? "terminated";
+    if (State?.Name !== "terminated") return State?.Name;
+    throw new RaftLiteError(
+      "instance-ended",
+      `the instance ${id} was ended (${printable(StateReason?.Message ?? "AWS gives no reason")}): run \`raft-lite ec2 up\` again`,
+    );
+  };
+  const isWanted = (state?: InstanceStateName): boolean => state !== undefined && states.includes(state);
+  const last = await poll(account.pace, readState, {
+    withinMs: STATE_WITHIN_MS,
+    firstMs: 1_000,
+    until: isWanted,
+  });
+  if (isWanted(last)) return;
   throw new RaftLiteError(
     "instance-stuck",
     `the instance ${id} is ${last ?? "not to be found"} and not ${states[0]} after ${STATE_WITHIN_MS / 1000} s: run the same line again`,
@@ -188,7 +186,7 @@ export async function waitForInstance(
 /** Marks the node's interface with the instance that is being replaced, or takes the mark off. */
 export async function markReplacement(
   work: Work,
-  step: StepOf<"begin-replacement"> | StepOf<"end-replacement">,
+  step: StepOf<"begin-replacement" | "end-replacement">,
 ): Promise<void> {
   const own = interfaceOf(work.found, step.node);
   if (own === null) return;
@@ -199,8 +197,7 @@ export async function markReplacement(
 }
 
 function changeInterface(work: Work, id: string, change: Partial<FoundInterface>): void {
-  const interfaces = work.found.interfaces.map((one) => (one.id === id ? { ...one, ...change } : one));
-  work.found = { ...work.found, interfaces };
+  work.found.interfaces = work.found.interfaces.map((one) => (one.id === id ? { ...one, ...change } : one));
 }
 
 export async function setTag(account: Account, resource: string, Key: string, Value: string): Promise<void> {

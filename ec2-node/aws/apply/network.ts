@@ -25,10 +25,9 @@ export async function createGroup(work: Work, { vpcId }: StepOf<"create-group">)
       TagSpecifications: [tagged("security-group", account)],
     }),
   );
-  const found =
-    made?.GroupId === undefined ? await existingGroup(work, vpcId) : { id: made.GroupId, rules: [] };
-  work.found = { ...work.found, group: found };
-  return found.id;
+  const id = made?.GroupId;
+  work.found.group = id === undefined ? await existingGroup(work, vpcId) : { id, rules: [] };
+  return work.found.group.id;
 }
 
 /** The group with the cluster's name, once AWS shows its tags. A new group is first shown without them. */
@@ -59,7 +58,7 @@ export async function openPort(work: Work, { rule }: StepOf<"open-port">): Promi
       }),
     { notYet: /^InvalidGroup(Id)?\.NotFound$/ },
   );
-  work.found = { ...work.found, group: { ...group, rules: [...group.rules, rule] } };
+  work.found.group = { ...group, rules: [...group.rules, rule] };
 }
 
 export async function closePort(work: Work, { rule }: StepOf<"close-port">): Promise<void> {
@@ -69,7 +68,7 @@ export async function closePort(work: Work, { rule }: StepOf<"close-port">): Pro
     account.ec2.revokeSecurityGroupIngress(permission(rule, group.id)),
   );
   const rules = group.rules.filter((one) => !isDeepStrictEqual(one, rule));
-  work.found = { ...work.found, group: { ...group, rules } };
+  work.found.group = { ...group, rules };
 }
 
 function permission(rule: OwnRule, GroupId: string): { GroupId: string; IpPermissions: object[] } {
@@ -83,7 +82,7 @@ function permission(rule: OwnRule, GroupId: string): { GroupId: string; IpPermis
 
 export async function createInterface(work: Work, { node }: StepOf<"create-interface">): Promise<string> {
   const made = await makeInterface(work, node).catch((error: unknown) => waitForInterface(work, node, error));
-  work.found = { ...work.found, interfaces: [...work.found.interfaces, made] };
+  work.found.interfaces = [...work.found.interfaces, made];
   return `${made.id}, ${made.privateAddress}`;
 }
 
@@ -141,7 +140,7 @@ export async function recordAddress(work: Work, { node }: StepOf<"record-address
   if (record === null) throw new RaftLiteError("record-missing", "the cluster has no record: run `up` again");
   const privateAddress = interfaceOf(work.found, node)?.privateAddress ?? null;
   const nodes = record.nodes.map((one) => (one.id === node ? { ...one, privateAddress } : one));
-  work.found = { ...work.found, record };
+  work.found.record = record;
   await writeRecord(work, { kind: "write-record", record: { ...record, nodes }, isNew: false });
 }
 
@@ -159,7 +158,7 @@ export async function allocateAddress(work: Work, { node }: StepOf<"allocate-add
     interfaceId: null,
     associationId: null,
   };
-  work.found = { ...work.found, addresses: [...work.found.addresses, made] };
+  work.found.addresses = [...work.found.addresses, made];
   return PublicIp;
 }
 
@@ -175,10 +174,9 @@ export async function associateAddress(work: Work, { node }: StepOf<"associate-a
   const made = await account.call(() => account.ec2.associateAddress(association), {
     notYet: /^(InvalidAllocationID|InvalidNetworkInterfaceID)\.NotFound$/,
   });
-  const addresses = found.addresses.map((one) =>
+  work.found.addresses = found.addresses.map((one) =>
     one === address ? { ...one, interfaceId, associationId: made.AssociationId ?? null } : one,
   );
-  work.found = { ...found, addresses };
 }
 
 /** Disassociates the address first: EC2 releases no associated one, even where no instance uses the interface. */
@@ -195,8 +193,7 @@ export async function releaseAddress(work: Work, { allocationId }: StepOf<"relea
     () => account.ec2.releaseAddress({ AllocationId: allocationId }),
     { notYet: /^InvalidIPAddress\.InUse$/ },
   );
-  const addresses = work.found.addresses.filter((one) => one.allocationId !== allocationId);
-  work.found = { ...work.found, addresses };
+  work.found.addresses = work.found.addresses.filter((one) => one.allocationId !== allocationId);
 }
 
 export function placedNode({ record }: Found, node: NodeId): PlacedNode {

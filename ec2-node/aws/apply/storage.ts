@@ -44,15 +44,14 @@ export async function createVolume(work: Work, { node }: StepOf<"create-volume">
       return living && { ...readVolume(living), node };
     },
   });
-  work.found = { ...work.found, volumes: [...work.found.volumes, made] };
+  work.found.volumes = [...work.found.volumes, made];
   return made.id;
 }
 
 /** A new node has replaced the one that the volume belonged to, so no later cluster is to take the volume up again. */
 export async function retireVolume(work: Work, { node, volumeId }: StepOf<"retire-volume">): Promise<void> {
   await setTag(work.account, volumeId, REPLACED_TAG, node);
-  const volumes = work.found.volumes.map((one) => (one.id === volumeId ? { ...one, node: null } : one));
-  work.found = { ...work.found, volumes };
+  work.found.volumes = work.found.volumes.map((one) => (one.id === volumeId ? { ...one, node: null } : one));
 }
 
 /** Waits until the instance can take a volume and the volume is free. */
@@ -68,33 +67,28 @@ export async function attachVolume(work: Work, { node }: StepOf<"attach-volume">
   }
   await waitForInstance(account, instance.id, ["running", "stopped"]);
   const attachment = { VolumeId: volume.id, InstanceId: instance.id, Device: DATA_DEVICE };
-  const attached = await poll(
-    account.pace,
-    async (): Promise<true | undefined> => {
-      const { Volumes = [] } = await account.ec2.describeVolumes({ VolumeIds: [volume.id] });
-      const own = Volumes[0]?.Attachments?.find(({ InstanceId }) => InstanceId === instance.id);
-      if (own !== undefined) return own.State === "attached" ? true : undefined;
-      if (Volumes[0]?.State === "available") {
-        await account.ask(
-          // Another run was faster, or the volume or the instance is not ready after all. The next look shows it.
-          /^(VolumeInUse|IncorrectState|IncorrectInstanceState)$/,
-          () => account.ec2.attachVolume(attachment),
-          { notYet: /^Invalid(Volume|InstanceID)\.NotFound$/ },
-        );
-      }
-      return undefined;
-    },
-    { withinMs: ATTACHED_WITHIN_MS },
-  );
-  if (attached === undefined) {
+  const attach = async (): Promise<boolean> => {
+    const { Volumes = [] } = await account.ec2.describeVolumes({ VolumeIds: [volume.id] });
+    const own = Volumes[0]?.Attachments?.find(({ InstanceId }) => InstanceId === instance.id);
+    if (own !== undefined) return own.State === "attached";
+    if (Volumes[0]?.State === "available") {
+      await account.ask(
+        // Another run was faster, or the volume or the instance is not ready after all. The next look shows it.
+        /^(VolumeInUse|IncorrectState|IncorrectInstanceState)$/,
+        () => account.ec2.attachVolume(attachment),
+        { notYet: /^Invalid(Volume|InstanceID)\.NotFound$/ },
+      );
+    }
+    return false;
+  };
+  if (!(await poll(account.pace, attach, { withinMs: ATTACHED_WITHIN_MS, until: Boolean }))) {
     throw new RaftLiteError(
       "volume-not-attached",
       `the data volume of ${node} (${volume.id}) could not be attached to ${instance.id} within ${ATTACHED_WITHIN_MS / 1000} s: ` +
         "run the same line again; if it is attached elsewhere, detach it there first",
     );
   }
-  const volumes = work.found.volumes.map((one) =>
+  work.found.volumes = work.found.volumes.map((one) =>
     one.id === volume.id ? { ...one, instanceId: instance.id } : one,
   );
-  work.found = { ...work.found, volumes };
 }

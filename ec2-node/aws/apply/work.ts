@@ -10,7 +10,7 @@ import { CLUSTER_TAG, NODE_TAG } from "../names.ts";
 export interface Work {
   readonly account: Account;
   /** Steps add the record, addresses and ids that later steps need. */
-  found: Found;
+  found: { -readonly [Part in keyof Found]: Found[Part] };
   /** Called only where a bundle must be uploaded. */
   readonly loadBundle: () => Promise<Bundle>;
 }

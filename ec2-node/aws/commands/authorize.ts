@@ -20,7 +20,7 @@ export function authorize(
   { clientCidr, add = false, ...options }: AuthorizeOptions,
   tools: Tools,
 ): Promise<number> {
-  const given = clientCidr === "auto" ? null : readCidrs(clientCidr);
+  const given = givenCidrs(clientCidr);
   return Session.run(options, tools, async (session) => {
     const found = await session.existing();
     const cidrs = given ?? (await ownCidrs(session));
@@ -31,6 +31,11 @@ export function authorize(
     session.document({ clientCidrs: cidrs, steps: session.stepsDocument(steps) });
     return 0;
   });
+}
+
+/** The blocks that `--client-cidr` names; null for `auto`. */
+export function givenCidrs(text = "auto"): string[] | null {
+  return text === "auto" ? null : readCidrs(text);
 }
 
 /** The address of the user's machine, as a list of one block. */

@@ -55,16 +55,7 @@ export function destroy(options: DestroyOptions, tools: Tools): Promise<number> 
 }
 
 /** AWS may list deleted resources for a while. Looks again until nothing is left, or that takes too long. */
-async function lookAtRest({ account }: Session, deleteData: boolean): Promise<Found> {
-  let last = await discover(account);
-  await poll(
-    account.pace,
-    async () => {
-      if (planDestroy(last, deleteData).length === 0) return true;
-      last = await discover(account);
-      return undefined;
-    },
-    { withinMs: GONE_WITHIN_MS },
-  );
-  return last;
+function lookAtRest({ account }: Session, deleteData: boolean): Promise<Found> {
+  const until = (left: Found): boolean => planDestroy(left, deleteData).length === 0;
+  return poll(account.pace, () => discover(account), { withinMs: GONE_WITHIN_MS, until });
 }

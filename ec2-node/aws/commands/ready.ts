@@ -6,6 +6,7 @@ import { askCluster, missing, urlOf } from "../health.ts";
 import { lackingMembers } from "../members.ts";
 import type { Cluster } from "../model.ts";
 import type { NodeId } from "../names.ts";
+import { poll } from "../pace.ts";
 import { instanceOf, interfaceOf } from "../plan.ts";
 import type { Session } from "../session.ts";
 
@@ -40,18 +41,16 @@ export async function awaitHealth(
   waitSeconds: number,
 ): Promise<true | null> {
   if (waitSeconds === 0) return null;
-  const { pace } = session.tools;
-  const deadline = pace.now() + waitSeconds * 1000;
+  const pauses = { withinMs: waitSeconds * 1000, firstMs: ASK_EVERY_MS, longestMs: ASK_EVERY_MS };
   const title = ids.length === 1 ? `wait for ${ids[0]}` : "wait for a leader and for all nodes";
-  const { health, lacking } = await session.progress.task(title, async (note) => {
-    for (;;) {
+  const { health, lacking } = await session.progress.task(title, (note) => {
+    const ask = async () => {
       const health = await askCluster(session, cluster);
       const lacking = missing(health, ids) || (await lackingMembers(session, cluster, ids));
-      const leftMs = deadline - pace.now();
       note(lacking || `${health.view.leader?.node ?? "a quiet cluster"} leads`);
-      if (lacking === "" || leftMs <= 0) return { health, lacking };
-      await pace.sleep(Math.min(ASK_EVERY_MS, leftMs));
-    }
+      return { health, lacking };
+    };
+    return poll(session.tools.pace, ask, { ...pauses, until: ({ lacking }) => lacking === "" });
   });
   if (lacking === "") return true;
   const failing = health.nodes.find(({ id, status }) => ids.includes(id) && status === null)?.id ?? ids[0];

@@ -73,8 +73,7 @@ export function replace(options: ReplaceOptions, tools: Tools): Promise<number> 
     await session.apply(ended, plan(ended), goOn);
     const after = { ...(await discover(session.account)), record };
     for (const line of nodeLines(after)) session.say(line);
-    const isBlind = health.nodes.every(({ status }) => status === null);
-    const waitSeconds = options.wait ?? (isBlind ? 0 : USUAL_WAIT_SECONDS);
+    const waitSeconds = options.wait ?? (health.isBlind ? 0 : USUAL_WAIT_SECONDS);
     const ready = await awaitHealth(session, after, [node], waitSeconds);
     if (ready === null) {
       session.say(`Not waited for: \`${session.commandLine("status")}\` says when ${node} is back.`);
@@ -151,7 +150,7 @@ async function withInstanceType(
 
 /** Throws where the other nodes have no majority without this one. Where no node answers, it only says so. */
 function judgeOthers(session: Session, health: ClusterHealth, node: NodeId, force: boolean): void {
-  if (health.nodes.every(({ status }) => status === null)) {
+  if (health.isBlind) {
     session.say(
       "note: no node answers here, so it cannot be told whether the others have a majority meanwhile",
     );

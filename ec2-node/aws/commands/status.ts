@@ -14,14 +14,14 @@ const HEADING = "node,zone,instance,state,address,role,term,commit,lag,version,u
 export function status(options: CommonOptions, tools: Tools): Promise<number> {
   return Session.run(options, tools, async (session) => {
     const cluster = await session.existing();
-    const { nodes, view } = await showHealth(session, cluster);
+    const { nodes, view, isBlind } = await showHealth(session, cluster);
     const now = tools.wallTime();
     const rows = nodes.map((node) => describe(node, cluster, now));
     for (const line of textTable([HEADING, ...rows.map(cellsOf)])) session.say(line);
     for (const { id, reason, status } of nodes) {
       if (reason !== "") session.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
     }
-    if (nodes.every((node) => node.status === null)) {
+    if (isBlind) {
       session.say(
         `No node answers here. Has your own address changed? \`${session.commandLine("authorize")}\` lets it in.`,
       );
@@ -76,16 +76,9 @@ function cellsOf(row: Row): string[] {
 
 /** `3d 4h`, `5h 12m`, `40m`, `12s`. */
 function durationText(seconds: number): string {
-  const units = [
-    [Math.floor(seconds / 86_400), "d"],
-    [Math.floor(seconds / 3_600) % 24, "h"],
-    [Math.floor(seconds / 60) % 60, "m"],
-    [seconds % 60, "s"],
-  ] as const;
-  const first = units.findIndex(([count]) => count > 0);
-  if (first === -1) return "0s";
-  return units
-    .slice(first, first === 0 || first === 1 ? first + 2 : first + 1)
-    .map(([count, unit]) => `${count}${unit}`)
-    .join(" ");
+  const minutes = Math.floor(seconds / 60);
+  const hours = Math.floor(minutes / 60);
+  if (hours >= 24) return `${Math.floor(hours / 24)}d ${hours % 24}h`;
+  if (hours > 0) return `${hours}h ${minutes % 60}m`;
+  return minutes > 0 ? `${minutes}m` : `${seconds}s`;
 }

@@ -1,6 +1,5 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { CHANGED_MEANWHILE } from "../apply/identity.ts";
-import { readCidrs } from "../client-cidr.ts";
 import { discover } from "../discover.ts";
 import { markFounded, withMoreNodes } from "../members.ts";
 import type { Cluster, ClusterRecord, Found } from "../model.ts";
@@ -16,7 +15,7 @@ import type { Plan } from "../steps.ts";
 import type { Tools } from "../tools.ts";
 import type { Wishes } from "../wanted.ts";
 import { checkWishes, recordOfNew } from "../wanted.ts";
-import { ownCidrs, warnIfOpen } from "./authorize.ts";
+import { givenCidrs, ownCidrs, warnIfOpen } from "./authorize.ts";
 import { awaitHealth, describeNodes, nodeLines } from "./ready.ts";
 
 export interface UpOptions extends CommonOptions {
@@ -35,11 +34,11 @@ const PLANS = 3;
 /** `raft-lite ec2 up`: makes what is missing of a cluster, and waits until the cluster can be used. */
 export function up(options: UpOptions, tools: Tools): Promise<number> {
   // Checked before the first request to AWS.
-  if (options.clientCidr !== undefined && options.clientCidr !== "auto") readCidrs(options.clientCidr);
+  const given = givenCidrs(options.clientCidr);
   return Session.run(options, tools, async (session) => {
     for (let attempt = 1; ; attempt++) {
       try {
-        return await bringUp(session, options);
+        return await bringUp(session, options, given);
       } catch (error) {
         const changed = error instanceof RaftLiteError && error.code === CHANGED_MEANWHILE;
         if (!changed || attempt === PLANS) throw error;
@@ -48,12 +47,14 @@ export function up(options: UpOptions, tools: Tools): Promise<number> {
   });
 }
 
-async function bringUp(session: Session, options: UpOptions): Promise<number> {
+async function bringUp(session: Session, options: UpOptions, given: string[] | null): Promise<number> {
   const { account, tools } = session;
   const found = await session.look();
   const local = await session.progress.task("make the bundle", () => tools.loadBundle());
   const decided = await decideRecord(session, options, found, local);
-  const clientCidrs = await decideClients(session, options, found);
+  const hasClients = found.group?.rules.some(({ kind }) => kind === "clients");
+  const keepsClients = hasClients && options.clientCidr === undefined;
+  const clientCidrs = keepsClients ? null : (given ?? (await ownCidrs(session)));
   const planFor = (record: ClusterRecord): Plan =>
     planUp({ record, clientCidrs, rolePolicy: instancePolicy(account) }, found);
   const first = planFor(decided);
@@ -126,17 +127,6 @@ async function decideRecord(
   // An earlier run died before it uploaded its bundle. No instance runs that one, so this one takes its place.
   const isLost = !found.bucket?.bundles.includes(record.bundle.sha256) && found.instances.length === 0;
   return isLost ? { ...record, bundle } : record;
-}
-
-async function decideClients(
-  session: Session,
-  { clientCidr }: UpOptions,
-  { group }: Found,
-): Promise<readonly string[] | null> {
-  if (clientCidr !== undefined && clientCidr !== "auto") return readCidrs(clientCidr);
-  const isSet = group?.rules.some(({ kind }) => kind === "clients") ?? false;
-  if (clientCidr === undefined && isSet) return null;
-  return ownCidrs(session);
 }
 
 function showPlan(session: Session, record: ClusterRecord, plan: Plan): void {

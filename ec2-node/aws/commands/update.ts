@@ -71,9 +71,7 @@ export function update(options: UpdateOptions, tools: Tools): Promise<number> {
 
 async function updated(session: Session, cluster: Cluster): Promise<ClusterRecord> {
   const { record } = cluster;
-  const { sha256, version } = await session.progress.task("make the bundle", () =>
-    session.tools.loadBundle(),
-  );
+  const { sha256, version } = await session.progress.task("make the bundle", session.tools.loadBundle);
   if (sha256 === record.bundle.sha256) return record;
   const previousBundle = bundleBefore(cluster, sha256);
   return { ...record, bundle: { sha256, version }, previousBundle, isRolledBack: false };
@@ -148,18 +146,13 @@ async function updateNode(
 
 /** Throws unless all other nodes have caught up, so that two are never down at once. */
 async function requireOthers(session: Session, cluster: Cluster, id: NodeId): Promise<void> {
-  let behind: readonly NodeHealth[] = [];
-  const areReady = await poll(
-    session.tools.pace,
-    async () => {
-      const { nodes } = await askCluster(session, cluster);
-      const isBlind = nodes.every(({ status }) => status === null);
-      behind = isBlind ? [] : nodes.filter((other) => other.id !== id && !isCaughtUp(other));
-      return behind.length === 0 || undefined;
-    },
-    { withinMs: OTHERS_WITHIN_MS },
-  );
-  if (areReady) return;
+  const findBehind = async (): Promise<NodeHealth[]> => {
+    const { nodes, isBlind } = await askCluster(session, cluster);
+    return isBlind ? [] : nodes.filter((other) => other.id !== id && !isCaughtUp(other));
+  };
+  const until = (behind: NodeHealth[]): boolean => behind.length === 0;
+  const behind = await poll(session.tools.pace, findBehind, { withinMs: OTHERS_WITHIN_MS, until });
+  if (behind.length === 0) return;
   throw new RaftLiteError(
     "others-not-ready",
     `${behind.map((other) => `${other.id} ${other.reason || "is behind"}`).join(", ")}, and never two nodes are to be down`,

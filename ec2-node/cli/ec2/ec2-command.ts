@@ -1,15 +1,7 @@
 import { Command } from "commander";
 import { wholeNumber } from "../../../shared/config/numbers.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { AuthorizeOptions } from "../../aws/commands/authorize.ts";
-import type { DestroyOptions } from "../../aws/commands/destroy.ts";
-import type { DoctorOptions } from "../../aws/commands/doctor.ts";
-import type { LogsOptions } from "../../aws/commands/logs.ts";
-import type { ReplaceOptions } from "../../aws/commands/replace.ts";
-import type { UpOptions } from "../../aws/commands/up.ts";
-import type { UpdateOptions } from "../../aws/commands/update.ts";
 import { DEFAULT_CLUSTER_NAME, readClusterName } from "../../aws/names.ts";
-import type { CommonOptions } from "../../aws/session.ts";
 import type { Tools } from "../../aws/tools.ts";
 import type { Wishes } from "../../aws/wanted.ts";
 import { onStopSignals } from "../stop-signals.ts";
@@ -22,6 +14,7 @@ const MOST_LINES = 10_000;
 
 type Commands = Awaited<ReturnType<typeof loadCommands>>;
 type Name = Exclude<keyof Commands, "realTools">;
+type Options<Chosen extends Name> = Parameters<Commands[Chosen]>[0];
 
 /** `raft-lite ec2 …`: a cluster on EC2. */
 export function ec2Command(): Command {
@@ -63,12 +56,12 @@ function up(): Command {
     )
     .option("--dry-run", "show the plan and what it costs, and change nothing")
     .option("--yes", "do not ask")
-    .action((flags: UpOptions & Wishes) => run("up", { ...flags, wishes: flags }));
+    .action((flags: Options<"up"> & Wishes) => run("up", { ...flags, wishes: flags }));
 }
 
 function status(): Command {
   return subcommand("status", "show instances and nodes; exit code 1 without a quorum").action(
-    (flags: CommonOptions) => run("status", flags),
+    (flags: Options<"status">) => run("status", flags),
   );
 }
 
@@ -77,7 +70,7 @@ function logs(): Command {
     .option("-f, --follow", "go on until CTRL+C")
     .option("--node <id>", "of one node (default: all)")
     .option("--lines <count>", "of each node, to begin with", readLines, 200)
-    .action((flags: LogsOptions) => run("logs", flags));
+    .action((flags: Options<"logs">) => run("logs", flags));
 }
 
 function readLines(text: string): number {
@@ -87,7 +80,7 @@ function readLines(text: string): number {
 function command(): Command {
   return subcommand("command", 'run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
     .argument("<command...>", "the command; best in quotes")
-    .action((words: string[], flags: CommonOptions) => run("command", { ...flags, words }));
+    .action((words: string[], flags: Options<"command">) => run("command", { ...flags, words }));
 }
 
 function update(): Command {
@@ -100,7 +93,7 @@ function update(): Command {
       DEFAULT_WAIT_SECONDS,
     )
     .option("--yes", "do not ask")
-    .action((flags: UpdateOptions) => run("update", flags));
+    .action((flags: Options<"update">) => run("update", flags));
 }
 
 function replace(): Command {
@@ -118,21 +111,21 @@ function replace(): Command {
     .option("--new-node", "its data is damaged: start a new node with another id in its place")
     .option("--force", "also where the others have no majority without it")
     .option("--yes", "do not ask")
-    .action((node: string, flags: ReplaceOptions) => run("replace", { ...flags, node }));
+    .action((node: string, flags: Options<"replace">) => run("replace", { ...flags, node }));
 }
 
 function authorize(): Command {
   return subcommand("authorize", "say who may reach the clients' port from now on")
     .option("--client-cidr <cidr>", "auto is this machine", "auto")
     .option("--add", "beside those who may now")
-    .action((flags: AuthorizeOptions) => run("authorize", flags));
+    .action((flags: Options<"authorize">) => run("authorize", flags));
 }
 
 function destroy(): Command {
   return subcommand("destroy", "take the cluster away; its data volumes stay unless told otherwise")
     .option("--delete-data", "the data volumes, too")
     .option("--yes", "do not ask")
-    .action((flags: DestroyOptions) => run("destroy", flags));
+    .action((flags: Options<"destroy">) => run("destroy", flags));
 }
 
 function doctor(): Command {
@@ -149,14 +142,11 @@ function doctor(): Command {
       readSubnets,
     )
     .option("--private", "without public addresses")
-    .action((flags: DoctorOptions & Wishes) => run("doctor", { ...flags, wishes: flags }));
+    .action((flags: Options<"doctor"> & Wishes) => run("doctor", { ...flags, wishes: flags }));
 }
 
 /** Runs a command until it ends or the user stops it. All flags are checked before the SDK is loaded. */
-async function run<Chosen extends Name>(
-  name: Chosen,
-  options: Parameters<Commands[Chosen]>[0],
-): Promise<void> {
+async function run<Chosen extends Name>(name: Chosen, options: Options<Chosen>): Promise<void> {
   const commands = await loadCommands();
   const command = commands[name] as (options: object, tools: Tools) => Promise<number>;
   const stop = new AbortController();
