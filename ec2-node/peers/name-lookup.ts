@@ -1,6 +1,7 @@
 import type { LookupAddress } from "node:dns";
 import dns from "node:dns";
 import type { LookupFunction } from "node:net";
+import { getOrAdd } from "../../shared/get-or-add.ts";
 
 /**
  * The system looks names up on the threads that also sync the disk, two names at a time, and a lookup cannot be
@@ -21,7 +22,7 @@ type Answer = (error: Error | null, addresses: readonly LookupAddress[]) => void
 
 interface Name {
   readonly text: string;
-  /** As last found; empty before. They outlive later failures: a resolver that is down says nothing of the peer. */
+  /** The last that were found. They are kept after a failure: the resolver may be down while the peer is up. */
   addresses: readonly LookupAddress[];
   /** Of the last lookup. */
   error: Error | null;
@@ -52,7 +53,9 @@ export class NameLookup {
       else if (options.all) done(null, [...addresses]);
       else done(null, first.address, first.family);
     };
-    const name = this.#name(text);
+    const name = getOrAdd(this.#names, text, (): Name => {
+      return { text, addresses: [], error: null, freshUntil: 0, isPending: false, asked: [] };
+    });
     if (!name.isPending && this.#now() >= name.freshUntil) this.#begin(name);
     if (name.addresses.length === 0 && name.isPending) name.asked.push(answer);
     // A socket expects its answer after `connect` has returned.
@@ -62,15 +65,6 @@ export class NameLookup {
   /** Whether a call to `host` fails, or waits, because no address of that name is known. */
   isUnresolved(host: string): boolean {
     return this.#names.get(host)?.addresses.length === 0;
-  }
-
-  #name(text: string): Name {
-    let name = this.#names.get(text);
-    if (name === undefined) {
-      name = { text, addresses: [], error: null, freshUntil: 0, isPending: false, asked: [] };
-      this.#names.set(text, name);
-    }
-    return name;
   }
 
   #begin(name: Name): void {

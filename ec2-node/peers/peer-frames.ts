@@ -42,8 +42,8 @@ export class FrameReader {
   /** The beginning of a frame that is not whole. */
   #parts: Buffer[] = [];
   #size = 0;
-  /** Length of the frame that is being read, its header included; 0 while that is not known. */
-  #wanted = 0;
+  /** Length of the frame that is being read, its header included; the header's alone while that is not known. */
+  #wanted = HEADER_BYTES;
   #broken = false;
 
   constructor(limitBytes: number, sink: FrameSink) {
@@ -58,21 +58,14 @@ export class FrameReader {
 
   push(chunk: Buffer): void {
     if (this.#broken) return;
-    if (this.#size > 0) {
-      this.#parts.push(chunk);
-      this.#size += chunk.length;
-      if (this.#size < Math.max(this.#wanted, HEADER_BYTES)) return;
-      this.#read(Buffer.concat(this.#parts, this.#size));
-    } else {
-      this.#read(chunk);
-    }
-  }
-
-  #read(bytes: Buffer): void {
+    this.#parts.push(chunk);
+    this.#size += chunk.length;
+    if (this.#size < this.#wanted) return;
+    const bytes = this.#parts.length === 1 ? chunk : Buffer.concat(this.#parts, this.#size);
     let at = 0;
     this.#parts = [];
     this.#size = 0;
-    this.#wanted = 0;
+    this.#wanted = HEADER_BYTES;
     while (at + HEADER_BYTES <= bytes.length) {
       const length = bytes.readUInt32BE(at);
       if (length > this.#limitBytes) {
@@ -90,25 +83,21 @@ export class FrameReader {
       at = end;
     }
     if (at === bytes.length) return;
-    this.#parts = [at === 0 ? bytes : bytes.subarray(at)];
+    this.#parts = [bytes.subarray(at)];
     this.#size = bytes.length - at;
   }
 
   #frame(bytes: Buffer, at: number, end: number): void {
     const status = bytes.readUInt16BE(at + 4);
-    const body = bytes.subarray(at + HEADER_BYTES, end);
-    if (bytes[at + 6] === BYTES) {
-      this.#sink.frame(status, body);
-      return;
-    }
-    let text: string;
+    const content = bytes.subarray(at + HEADER_BYTES, end);
+    let body: ExchangeBody;
     try {
-      text = bodyText(body, decodeUtf8);
+      body = bytes[at + 6] === BYTES ? content : bodyText(content, decodeUtf8);
     } catch (error) {
       this.#broken = true;
       this.#sink.badText(error);
       return;
     }
-    this.#sink.frame(status, text);
+    this.#sink.frame(status, body);
   }
 }

@@ -4,18 +4,8 @@ import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
 import { peerNames } from "./name-lookup.ts";
 import { encodeFrame, FrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
-import { CONNECT_WITHIN_MS, noReply } from "./transport.ts";
-
-/** Where a peer is asked for a stream, and with what. */
-export interface StreamTarget {
-  /** Base URL, for errors. */
-  readonly address: string;
-  readonly host: string;
-  readonly port: string;
-  readonly path: string;
-  /** Value of the authorization header; undefined for none. */
-  readonly authorization: string | undefined;
-}
+import type { Target } from "./transport.ts";
+import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS } from "./transport.ts";
 
 export interface StreamHooks {
   /** It can carry the next call. */
@@ -32,9 +22,6 @@ interface Call {
   readonly deadline: number;
 }
 
-/** TCP's own: finds a peer whose machine vanished. */
-const TCP_KEEP_ALIVE_MS = 5_000;
-
 /**
  * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. It carries one call at a time, as a
  * connection of HTTP does, so that what waits for a slow disk never stands in the way of a heartbeat; next to HTTP it
@@ -45,19 +32,19 @@ export class PeerStream {
   readonly #address: string;
   readonly #hooks: StreamHooks;
   #call: Call | null = null;
-  /** Set for the deadline of an earlier call, mostly; when it fires, it is set for the call under way. */
+  /** Not set anew for each call. When it fires too early, it is set for the deadline of the call under way. */
   #timer: NodeJS.Timeout | null = null;
   #timerAt = 0;
   #failure: TransportError | null = null;
 
-  constructor(socket: Socket, address: string, replyLimitBytes: number, hooks: StreamHooks) {
+  constructor(socket: Socket, address: string, hooks: StreamHooks) {
     this.#socket = socket;
     this.#address = address;
     this.#hooks = hooks;
-    const reader = new FrameReader(replyLimitBytes, {
+    const reader = new FrameReader(REPLY_LIMIT_BYTES, {
       frame: (status, body) => this.#finish(status, body),
       badText: () => this.#fail("broken", "the reply is not UTF-8"),
-      tooLarge: () => this.#fail("broken", `the reply is larger than ${replyLimitBytes} bytes`),
+      tooLarge: () => this.#fail("broken", `the reply is larger than ${REPLY_LIMIT_BYTES} bytes`),
     });
     socket.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS).setTimeout(0);
     socket.on("data", (chunk: Buffer) => reader.push(chunk));
@@ -129,23 +116,18 @@ export type NoStream = "plain" | "silent";
  * the error of the connection, or with a TransportError where no connection was made in time.
  */
 export function openStream(
-  target: StreamTarget,
+  { address, host, port, path }: Target,
+  credentials: Readonly<Record<string, string>>,
   timeoutMs: number,
   signal: AbortSignal,
 ): Promise<Socket | NoStream> {
-  const { address, host, port, path, authorization } = target;
   const openMs = Math.min(timeoutMs, CONNECT_WITHIN_MS);
   return new Promise((resolve, reject) => {
-    const headers = {
-      connection: "upgrade",
-      upgrade: PEER_PROTOCOL,
-      ...(authorization !== undefined && { authorization }),
-    };
+    const headers = { connection: "upgrade", upgrade: PEER_PROTOCOL, ...credentials };
     const { lookup } = peerNames;
     const call = request({ agent: false, host, port, lookup, path, method: "GET", headers, signal });
-    let isConnected = false;
     const giveUp = () => {
-      if (isConnected) {
+      if (call.socket?.pending === false) {
         resolve("silent");
         call.destroy();
       } else if (performance.now() < end) timer = setTimeout(giveUp, end - performance.now());
@@ -153,11 +135,6 @@ export function openStream(
     };
     const end = performance.now() + openMs;
     let timer = setTimeout(giveUp, openMs / 2);
-    call.on("socket", (socket) => {
-      socket.once("connect", () => {
-        isConnected = true;
-      });
-    });
     call.on("upgrade", (_reply, socket) => resolve(socket as Socket));
     call.on("response", (reply) => {
       resolve("plain");

@@ -6,6 +6,7 @@ import type { ExchangeReply } from "../../shared/node/api.ts";
 import { problemReply } from "../../shared/node/peers/problem-reply.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
 import { encodeFrame, FrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
+import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
 
 export interface PeerStreamsInOptions {
   /** A caller that asks for a stream must show it, where set. */
@@ -18,7 +19,6 @@ export interface PeerStreamsInOptions {
 
 /** A frame that has begun must be whole within this time, as an HTTP request must. */
 const FRAME_WITHIN_MS = 60_000;
-const TCP_KEEP_ALIVE_MS = 5_000;
 /** A refused caller has this long to read why. */
 const LINGER_MS = 2_000;
 
@@ -83,7 +83,7 @@ export class PeerStreamsIn {
         isBusy = true;
         void this.#options.exchange(body, from).then(answer);
       },
-      badText: (error) => refuse(error),
+      badText: refuse,
       tooLarge: () => refuse(bodyTooLarge(RAFT_BODY_LIMIT_BYTES)),
     });
     const read = (chunk: Buffer) => {

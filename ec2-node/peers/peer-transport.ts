@@ -1,11 +1,10 @@
 import type { Socket } from "node:net";
-import { authorization } from "../../shared/http/auth.ts";
+import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
-import type { NoStream } from "./peer-stream.ts";
 import { openStream, PeerStream } from "./peer-stream.ts";
 import type { HttpTransportOptions, Target } from "./transport.ts";
-import { classify, HttpTransport, parseTarget, REPLY_LIMIT_BYTES } from "./transport.ts";
+import { classify, HttpTransport, parseTarget } from "./transport.ts";
 
 /** A peer that speaks plain HTTP only is asked again for a stream after this time: it may have been replaced. */
 const PLAIN_FOR_MS = 60_000;
@@ -14,8 +13,6 @@ const SILENT_FOR_MS = 5_000;
 
 interface Peer {
   readonly target: Target;
-  /** null where no stream is asked for: behind TLS or a path prefix there is no node process itself. */
-  readonly path: string | null;
   readonly idle: PeerStream[];
   /** Calls go over plain HTTP until then, by `performance.now()`. */
   plainUntil: number;
@@ -27,7 +24,6 @@ interface Peer {
  */
 export class PeerTransport implements Transport {
   readonly #plain: HttpTransport;
-  readonly #authorization: string | undefined;
   readonly #peers = new Map<string, Peer>();
   readonly #streams = new Set<PeerStream>();
   readonly #end = new AbortController();
@@ -35,7 +31,6 @@ export class PeerTransport implements Transport {
   /** Throws as HttpTransport does. */
   constructor(options: HttpTransportOptions = {}) {
     this.#plain = new HttpTransport(options);
-    this.#authorization = options.secret === undefined ? undefined : authorization(options.secret);
   }
 
   /** Over a stream, whose protocol knows packed exchanges. */
@@ -51,31 +46,26 @@ export class PeerTransport implements Transport {
   }
 
   async #begin(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
-    const peer = this.#peer(address);
+    const peer = getOrAdd(this.#peers, address, () => newPeer(address));
     const startedAt = performance.now();
-    if (peer.path === null || startedAt < peer.plainUntil || this.#end.signal.aborted) {
+    if (startedAt < peer.plainUntil || this.#end.signal.aborted) {
       return await this.#plain.post(address, body, timeoutMs);
     }
-    const socket = await this.#open(address, peer, peer.path, timeoutMs);
+    const { signal } = this.#end;
+    const socket = await openStream(peer.target, this.#plain.credentials, timeoutMs, signal).catch(
+      (error) => {
+        if (signal.aborted) throw new TransportError("broken", "the transport was closed");
+        throw classify(address, error);
+      },
+    );
     const leftMs = startedAt + timeoutMs - performance.now();
     if (typeof socket !== "string") return await this.#streamOn(socket, address, peer).post(body, leftMs);
     peer.plainUntil = performance.now() + (socket === "plain" ? PLAIN_FOR_MS : SILENT_FOR_MS);
     return await this.#plain.post(address, body, leftMs);
   }
 
-  async #open(address: string, peer: Peer, path: string, timeoutMs: number): Promise<Socket | NoStream> {
-    const { host, port } = peer.target;
-    const target = { address, host, port, path, authorization: this.#authorization };
-    try {
-      return await openStream(target, timeoutMs, this.#end.signal);
-    } catch (error) {
-      if (this.#end.signal.aborted) throw new TransportError("broken", "the transport was closed");
-      throw classify(address, error as Error);
-    }
-  }
-
   #streamOn(socket: Socket, address: string, { idle }: Peer): PeerStream {
-    const stream = new PeerStream(socket, address, REPLY_LIMIT_BYTES, {
+    const stream = new PeerStream(socket, address, {
       onIdle: (free) => idle.push(free),
       onEnd: (ended) => {
         this.#streams.delete(ended);
@@ -94,14 +84,11 @@ export class PeerTransport implements Transport {
     for (const stream of this.#streams) stream.destroy("the transport was closed");
     this.#plain.close();
   }
+}
 
-  #peer(address: string): Peer {
-    const known = this.#peers.get(address);
-    if (known !== undefined) return known;
-    const target = parseTarget(address);
-    const isNodeItself = !target.tls && target.path === "/raft";
-    const peer = { target, path: isNodeItself ? target.path : null, idle: [], plainUntil: 0 };
-    this.#peers.set(address, peer);
-    return peer;
-  }
+function newPeer(address: string): Peer {
+  const target = parseTarget(address);
+  // Behind TLS or a path prefix there is no node process itself, so no stream is asked for.
+  const isNodeItself = !target.tls && target.path === "/raft";
+  return { target, idle: [], plainUntil: isNodeItself ? 0 : Number.POSITIVE_INFINITY };
 }

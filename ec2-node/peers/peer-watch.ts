@@ -13,7 +13,7 @@ export interface KnownLeader {
 /**
  * Tells a leader that crashed from a connection that merely closed (docs/architecture.md, "Peer lost"): its process
  * is gone when the connection of the *current* leader closed and one immediate redial is refused. A silent host, a
- * reset or an idle close prove nothing, and what a proxy does is the proxy's affair.
+ * reset or an idle close prove nothing, nor does a refusal by a proxy.
  */
 export class PeerWatch {
   readonly #leader: () => KnownLeader | null;
@@ -51,6 +51,6 @@ export class PeerWatch {
 
 /** A path prefix is a Durable Object's or a proxy's, and TLS is ended by a proxy: nodes themselves speak plain HTTP. */
 function isDirect(address: string): boolean {
-  const url = URL.canParse(address) ? new URL(address) : null;
+  const url = URL.parse(address);
   return url !== null && url.protocol === "http:" && url.pathname === "/";
 }

@@ -1,6 +1,7 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { Agent, request as requestHttp } from "node:http";
 import { request as requestHttps, Agent as TlsAgent } from "node:https";
+import { getOrAdd } from "../../shared/get-or-add.ts";
 import { authorization, checkCredential } from "../../shared/http/auth.ts";
 import { RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
@@ -10,10 +11,10 @@ import { peerNames } from "./name-lookup.ts";
 /** A reply may be a little larger than the largest request: it carries a batch of its own. */
 export const REPLY_LIMIT_BYTES = RAFT_BODY_LIMIT_BYTES + 1_048_576;
 /** So that a connection that was cut silently is noticed before the next heartbeat's timeout. */
-const TCP_KEEP_ALIVE_MS = 5_000;
+export const TCP_KEEP_ALIVE_MS = 5_000;
 /**
- * A large message has a long time to arrive; a connection takes none of that, and the peer's next messages wait behind
- * it. Long enough for two packets to be lost.
+ * Limits connecting, also where a large message has a longer timeout: the peer's next messages wait behind it. Long
+ * enough for two packets to be lost.
  */
 export const CONNECT_WITHIN_MS = 3_000;
 
@@ -24,6 +25,8 @@ export interface HttpTransportOptions {
 
 /** Where a peer is called. */
 export interface Target {
+  /** Base URL. */
+  readonly address: string;
   readonly tls: boolean;
   readonly host: string;
   readonly port: string;
@@ -42,20 +45,21 @@ export class HttpTransport implements Transport {
   readonly #tlsAgent = new TlsAgent({ keepAlive: true, keepAliveMsecs: TCP_KEEP_ALIVE_MS });
   readonly #targets = new Map<string, Target>();
   readonly #open = new Set<ClientRequest>();
-  readonly #secret: string | undefined;
+  /** The header with the cluster's secret, where there is one. */
+  readonly credentials: Readonly<Record<string, string>>;
   #closed = false;
 
   /** Throws `bad-credential` for a secret that no header can carry. */
-  constructor(options: HttpTransportOptions = {}) {
-    if (options.secret !== undefined) checkCredential("secret", options.secret);
-    this.#secret = options.secret;
+  constructor({ secret }: HttpTransportOptions = {}) {
+    if (secret !== undefined) checkCredential("secret", secret);
+    this.credentials = secret === undefined ? {} : { authorization: authorization(secret) };
   }
 
   post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
     return new Promise((resolve, reject) => {
       if (typeof body !== "string") throw new TransportError("broken", "only text travels by plain HTTP");
       if (this.#closed) throw new TransportError("broken", "the transport is closed");
-      const target = this.#target(address);
+      const target = getOrAdd(this.#targets, address, () => parseTarget(address));
       const startedAt = performance.now();
       const call = (target.tls ? requestHttps : requestHttp)({
         agent: target.tls ? this.#tlsAgent : this.#agent,
@@ -64,7 +68,11 @@ export class HttpTransport implements Transport {
         lookup: peerNames.lookup,
         path: target.path,
         method: "POST",
-        headers: this.#headers(body),
+        headers: {
+          "content-type": "application/json",
+          "content-length": Buffer.byteLength(body),
+          ...this.credentials,
+        },
       });
       this.#open.add(call);
       const giveUp = () => call.destroy(noReply(address, target.host, performance.now() - startedAt));
@@ -100,33 +108,17 @@ export class HttpTransport implements Transport {
     this.#agent.destroy();
     this.#tlsAgent.destroy();
   }
-
-  #target(address: string): Target {
-    const known = this.#targets.get(address);
-    if (known !== undefined) return known;
-    const target = parseTarget(address);
-    this.#targets.set(address, target);
-    return target;
-  }
-
-  #headers(body: string): Record<string, string | number> {
-    const headers: Record<string, string | number> = {
-      "content-type": "application/json",
-      "content-length": Buffer.byteLength(body),
-    };
-    if (this.#secret !== undefined) headers.authorization = authorization(this.#secret);
-    return headers;
-  }
 }
 
 /** Throws a TransportError for what is no base URL of a node. */
 export function parseTarget(address: string): Target {
-  const url = URL.canParse(address) ? new URL(address) : null;
+  const url = URL.parse(address);
   if (url === null || (url.protocol !== "http:" && url.protocol !== "https:")) {
     throw new TransportError("broken", `${address} is not an http address`);
   }
   const tls = url.protocol === "https:";
   return {
+    address,
     tls,
     host: url.hostname.replace(/^\[(.*)\]$/, "$1"),
     port: url.port === "" ? (tls ? "443" : "80") : url.port,
@@ -151,14 +143,12 @@ function collect(reply: IncomingMessage, call: ClientRequest, whole: (reply: Tra
   reply.on("error", (cause) => call.destroy(cause));
 }
 
-/** What it means that nothing came from the peer for so long. */
+/** The error for a call that got no reply within `ms`. */
 export function noReply(address: string, host: string, ms: number): TransportError {
+  const within = `within ${Math.round(ms)} ms`;
   return peerNames.isUnresolved(host)
-    ? new TransportError(
-        "unresolved",
-        `${address}: no address was found for its name within ${Math.round(ms)} ms`,
-      )
-    : new TransportError("timeout", `no reply from ${address} within ${Math.round(ms)} ms`);
+    ? new TransportError("unresolved", `${address}: no address was found for its name ${within}`)
+    : new TransportError("timeout", `no reply from ${address} ${within}`);
 }
 
 /** What an error of a connection means to the caller. */

@@ -55,7 +55,6 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
   let timer: NodeJS.Timeout | undefined;
   let writing: Promise<void> | null = null;
   let isFailing = false;
-  let isClosing = false;
   let closed: Promise<void> | null = null;
   /** The recorder itself has thrown: nothing more is recorded. */
   let isBroken = false;
@@ -85,7 +84,6 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
   }
 
   async function close(): Promise<void> {
-    isClosing = true;
     clearTimeout(timer);
     const timeout = new Promise<void>((resolve) => setTimeout(resolve, CLOSE_WITHIN_MS).unref());
     await Promise.race([finish(), timeout]);
@@ -114,7 +112,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
 
   function schedule(): void {
     if (due === "nothing" || writing !== null) return;
-    if (isFailing || isClosing || isBroken) return;
+    if (isFailing || closed !== null || isBroken) return;
     startAfter(due === "now" ? 0 : GATHER_MS);
   }
 
@@ -124,7 +122,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
   }
 
   function start(): void {
-    if (isClosing) return;
+    if (closed !== null) return;
     due = "nothing";
     writing = write().finally(() => {
       writing = null;
@@ -145,7 +143,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
       fileBytes = isFirst ? bytes.length : fileBytes + bytes.length;
       // Before the write: what happens during it belongs into the next file.
       if (fileBytes >= segmentBytes) recorder.rotate();
-      if (isFirst) await begin(lines.segment);
+      if (isFirst) await begin(directory!.fileOf(lines.segment));
       await append(bytes);
       newFile = null;
       if (isFailing) notice(`records to ${options.directory} again`);
@@ -156,9 +154,8 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
     }
   }
 
-  async function begin(segment: number): Promise<void> {
+  async function begin(path: string): Promise<void> {
     await closeFile();
-    const path = directory!.fileOf(segment);
     file = await open(path, "ax", 0o600);
     newFile = path;
   }
@@ -197,7 +194,7 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
       notice(`cannot write to ${options.directory} (${code ?? message}); nothing is recorded`);
     }
     isFailing = true;
-    if (!isClosing) startAfter(options.retryMs ?? RETRY_MS);
+    if (closed === null) startAfter(options.retryMs ?? RETRY_MS);
   }
 
   function notice(message: string): void {
