@@ -10,7 +10,7 @@ import type { Call, Terms } from "./perform.ts";
 import { perform } from "./perform.ts";
 import { getCall, keysCall, listCall } from "./reads.ts";
 import type { Watch, WatchedKey, WatchedPrefix, WatchOptions } from "./watch.ts";
-import { keySubject, prefixSubject, watch } from "./watch.ts";
+import { watchKey, watchPrefix } from "./watch.ts";
 import type { BatchResult, Operation, WriteResult } from "./writes.ts";
 import { batchCall, writeCall } from "./writes.ts";
 
@@ -93,12 +93,12 @@ export class Client {
 
   /** The entry of a key; null when there is no such key. Linearizable, unless `stale`. */
   async get(key: string, options: ReadOptions = {}): Promise<Entry | null> {
-    return (await this.#perform(getCall(key, options.stale), options)).value;
+    return (await this.#perform(getCall(key, options.stale), options)).rows[0] ?? null;
   }
 
   /** All entries whose key begins with `prefix`, in the order of their keys' bytes, all of the same moment. */
   async list(prefix: string, options: ReadOptions = {}): Promise<readonly Entry[]> {
-    return (await this.#perform(listCall(prefix, options.stale), options)).value;
+    return (await this.#perform(listCall(prefix, options.stale), options)).rows;
   }
 
   /**
@@ -109,7 +109,7 @@ export class Client {
     prefix: string,
     options: ReadOptions & { readonly separator?: string | undefined } = {},
   ): Promise<readonly string[]> {
-    return (await this.#perform(keysCall(prefix, options.separator, options.stale), options)).value;
+    return (await this.#perform(keysCall(prefix, options.separator, options.stale), options)).rows;
   }
 
   /**
@@ -129,8 +129,7 @@ export class Client {
     checkCount("from", options.from);
     checkMs("waitMs", options.waitMs, LONGEST_WAIT_MS);
     const terms = { connection: this.#connection, timeoutMs: this.#timeoutMs, options };
-    if (typeof subject === "string") return watch(terms, keySubject(subject));
-    return watch(terms, prefixSubject(subject?.prefix));
+    return typeof subject === "string" ? watchKey(terms, subject) : watchPrefix(terms, subject?.prefix);
   }
 
   /** Stores a value. `ok` is false only when `cas` did not match. */

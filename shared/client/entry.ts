@@ -50,15 +50,9 @@ export function readEntries(rows: unknown): Entry[] | null {
 }
 
 function readEntry(row: unknown): Entry | null {
-  const {
-    Key: key,
-    Value: base64,
-    Flags: flags,
-    CreateIndex: createIndex,
-    ModifyIndex: modifyIndex,
-  } = members(row);
+  const { Key: key, Value, Flags: flags, CreateIndex: createIndex, ModifyIndex: modifyIndex } = members(row);
   // Consul writes null for an empty value.
-  const value = base64 === null ? new Uint8Array() : typeof base64 === "string" ? fromBase64(base64) : null;
+  const value = Value === null ? new Uint8Array() : typeof Value === "string" ? fromBase64(Value) : null;
   if (typeof key !== "string" || value === null) return null;
   if (!isCount(flags) || !isCount(createIndex) || !isCount(modifyIndex)) return null;
   return new Entry({ key, value: value as Uint8Array<ArrayBuffer>, flags, createIndex, modifyIndex });

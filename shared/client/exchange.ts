@@ -87,22 +87,14 @@ async function received(send: Send, request: Request, patience: Limit): Promise<
   }
 }
 
-/** Ends when the signal fires, even if `send` ignores signals, because an unread body holds its connection. */
+/** Ends when the request's own signal fires, even if `send` ignores signals, because an unread body holds its connection. */
 async function readBody({ body }: Response, signal: AbortSignal): Promise<Uint8Array<ArrayBuffer>> {
   if (body === null) return new Uint8Array();
   const reader = body.getReader();
   const cancel = (): void => void reader.cancel(signal.reason).catch(() => undefined);
   if (signal.aborted) cancel();
   else signal.addEventListener("abort", cancel);
-  try {
-    const parts: Uint8Array[] = [];
-    for (;;) {
-      const { done, value } = await reader.read();
-      if (done) break;
-      parts.push(value);
-    }
-    return joinBytes(parts);
-  } finally {
-    signal.removeEventListener("abort", cancel);
-  }
+  const parts: Uint8Array[] = [];
+  for (let part = await reader.read(); !part.done; part = await reader.read()) parts.push(part.value);
+  return joinBytes(parts);
 }

@@ -56,11 +56,7 @@ export function checkCount(name: string, value: unknown): asserts value is numbe
 }
 
 /** Milliseconds, or undefined. */
-export function checkMs(
-  name: string,
-  value: unknown,
-  mostMs = LONGEST_TIMER_MS,
-): asserts value is number | undefined {
+export function checkMs(name: string, value: unknown, mostMs = LONGEST_TIMER_MS): void {
   if (value === undefined) return;
   if (typeof value === "number" && value >= 1 && value <= mostMs) return;
   throw badInput(
@@ -91,15 +87,11 @@ function nodeUrl(text: unknown): string {
     throw badInput("bad-nodes", `the node ${shown(text)} is not a URL; ${example}`);
   }
   const { protocol, username, password, search, hash, origin, pathname } = new URL(text);
-  const wrong =
-    protocol !== "http:" && protocol !== "https:"
-      ? `has the scheme ${protocol}//, which is neither http nor https`
-      : username !== "" || password !== ""
-        ? "holds a user name; give a token by the option token"
-        : search !== "" || hash !== ""
-          ? "has a ? or a #, which no base URL has"
-          : null;
-  if (wrong !== null) throw badInput("bad-nodes", `the node at ${shown(origin)} ${wrong}; ${example}`);
+  const wrong = (what: string) => badInput("bad-nodes", `the node at ${shown(origin)} ${what}; ${example}`);
+  if (!/^https?:$/.test(protocol))
+    throw wrong(`has the scheme ${protocol}//, which is neither http nor https`);
+  if (username !== "" || password !== "") throw wrong("holds a user name; give a token by the option token");
+  if (search !== "" || hash !== "") throw wrong("has a ? or a #, which no base URL has");
   return origin + pathname.replace(/\/+$/, "");
 }
 

@@ -56,13 +56,5 @@ export class Limit {
 /** Resolves after `ms`, or when the signal fires. */
 export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
-  await new Promise<void>((resolve) => {
-    const done = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", done);
-      resolve();
-    };
-    const timer = setTimeout(done, ms);
-    signal.addEventListener("abort", done);
-  });
+  await new Promise((resolve) => new Limit(ms, signal).signal.addEventListener("abort", resolve));
 }

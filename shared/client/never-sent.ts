@@ -1,3 +1,5 @@
+import { members } from "../json.ts";
+
 /**
  * Whether a rejection of `fetch` proves that the request was not sent, because no connection could be opened.
  *
@@ -8,38 +10,23 @@
  * way. So there every failure counts as "perhaps sent".
  */
 export function wasNeverSent(error: unknown): boolean {
-  return isBeforeConnection(fieldOf(error, "cause"));
+  return isBeforeConnection(members(error).cause);
 }
 
 function isBeforeConnection(cause: unknown): boolean {
+  const { errors, syscall, code } = members(cause);
   // One error for each address of the host.
-  const attempts = fieldOf(cause, "errors");
-  if (Array.isArray(attempts)) return attempts.length > 0 && attempts.every(isBeforeConnection);
-  const syscall = fieldOf(cause, "syscall");
-  return (
-    syscall === "connect" || syscall === "getaddrinfo" || fieldOf(cause, "code") === "UND_ERR_CONNECT_TIMEOUT"
-  );
+  if (Array.isArray(errors)) return errors.length > 0 && errors.every(isBeforeConnection);
+  return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }
 
 /** Why a connection failed, in a few words. */
 export function networkReason(error: unknown): string {
-  const cause = fieldOf(error, "cause");
-  switch (fieldOf(cause, "code")) {
-    case "ECONNREFUSED":
-      return "connection refused";
-    case "ENOTFOUND":
-    case "EAI_AGAIN":
-      return "no such host";
-    case "UND_ERR_CONNECT_TIMEOUT":
-      return "no connection in time";
-    default: {
-      const [inner, outer] = [fieldOf(cause, "message"), fieldOf(error, "message")];
-      if (typeof inner === "string" && inner !== "") return inner;
-      return typeof outer === "string" && outer !== "" ? outer : "the connection failed";
-    }
-  }
-}
-
-function fieldOf(value: unknown, name: string): unknown {
-  return typeof value === "object" && value !== null ? Reflect.get(value, name) : undefined;
+  const { cause, message: outer } = members(error);
+  const { code, message: inner } = members(cause);
+  if (code === "ECONNREFUSED") return "connection refused";
+  if (code === "ENOTFOUND" || code === "EAI_AGAIN") return "no such host";
+  if (code === "UND_ERR_CONNECT_TIMEOUT") return "no connection in time";
+  if (typeof inner === "string" && inner !== "") return inner;
+  return typeof outer === "string" && outer !== "" ? outer : "the connection failed";
 }

@@ -7,8 +7,8 @@ import type { Call } from "./perform.ts";
 /** GET /v1/kv as calls. */
 
 /** A read's result, and the store's index then (X-Consul-Index). */
-export interface Found<Value> {
-  readonly value: Value;
+export interface Found<Row> {
+  readonly rows: readonly Row[];
   readonly index: number;
 }
 
@@ -19,41 +19,39 @@ export interface Hold {
 }
 
 /** How the rows of a reply are read; null for a body that is no answer. */
-type Parse<Value> = (body: unknown) => Value | null;
+type Parse<Row> = (body: unknown) => readonly Row[] | null;
 
-export function getCall(key: string, stale = false, hold: Hold | null = null): Call<Found<Entry | null>> {
+/** Finds one entry, or none. */
+export function getCall(key: string, stale = false, hold?: Hold): Call<Found<Entry>> {
   checkKey(key);
-  const parse: Parse<Entry | null> = (body) => readEntries(body)?.[0] ?? null;
-  return readCall<Entry | null>(key, [], null, parse, stale, hold);
+  const parse: Parse<Entry> = (body) => {
+    const entry = readEntries(body)?.[0];
+    return entry === undefined ? null : [entry];
+  };
+  return readCall(key, [], parse, stale, hold);
 }
 
-export function listCall(
-  prefix: string,
-  stale = false,
-  hold: Hold | null = null,
-): Call<Found<readonly Entry[]>> {
+export function listCall(prefix: string, stale = false, hold?: Hold): Call<Found<Entry>> {
   checkPrefix(prefix);
-  return readCall<readonly Entry[]>(prefix, ["recurse"], [], readEntries, stale, hold);
+  return readCall(prefix, ["recurse"], readEntries, stale, hold);
 }
 
-export function keysCall(prefix: string, separator = "", stale = false): Call<Found<readonly string[]>> {
+export function keysCall(prefix: string, separator = "", stale = false): Call<Found<string>> {
   checkPrefix(prefix);
   checkText(separator, "separator");
   const parameters = separator === "" ? ["keys"] : ["keys", `separator=${encodeURIComponent(separator)}`];
-  const parse: Parse<readonly string[]> = (body) =>
+  const parse: Parse<string> = (body) =>
     Array.isArray(body) && body.every((key) => typeof key === "string") ? body : null;
-  return readCall(prefix, parameters, [], parse, stale, null);
+  return readCall(prefix, parameters, parse, stale);
 }
 
-/** `absent` is the result for a key or prefix without entries. */
-function readCall<Value>(
+function readCall<Row>(
   key: string,
   parameters: readonly string[],
-  absent: Value,
-  parse: Parse<Value>,
+  parse: Parse<Row>,
   stale: boolean,
-  hold: Hold | null,
-): Call<Found<Value>> {
+  hold?: Hold,
+): Call<Found<Row>> {
   const query = [
     ...parameters,
     ...(stale ? ["stale"] : []),
@@ -67,15 +65,15 @@ function readCall<Value>(
     },
     safety: "read",
     // Requests that wait are spread over all nodes, so that a failure of the leader does not end all of them.
-    ask: stale || hold !== null ? "anyone" : "leader",
+    ask: stale || hold ? "anyone" : "leader",
     holdMs: hold?.holdMs ?? 0,
     read: ({ status, headers, body }) => {
       const index = Number(headers.get("x-consul-index") ?? Number.NaN);
       if (!isCount(index)) return null;
       // A 404 with an index is the store's answer. Without one the route is unknown.
-      if (status === 404) return { value: { value: absent, index } };
-      const value = status === 200 ? parse(parseJson(body)) : null;
-      return value === null ? null : { value: { value, index } };
+      if (status === 404) return { value: { rows: [], index } };
+      const rows = status === 200 ? parse(parseJson(body)) : null;
+      return rows === null ? null : { value: { rows, index } };
     },
   };
 }

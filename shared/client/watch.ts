@@ -4,9 +4,8 @@ import { ClientError } from "./errors.ts";
 import type { Connection } from "./exchange.ts";
 import { sleep } from "./limit.ts";
 import type { KnownNode } from "./nodes.ts";
-import type { Call } from "./perform.ts";
 import { perform } from "./perform.ts";
-import type { Found, Hold } from "./reads.ts";
+import type { Found } from "./reads.ts";
 import { getCall, listCall } from "./reads.ts";
 
 export interface WatchOptions {
@@ -44,29 +43,6 @@ export interface WatchedPrefix {
   readonly index: number;
 }
 
-/** What is watched: its call, the entries by which its states are compared, and the form in which they are shown. */
-interface Subject<Value, Shown> {
-  readonly call: (hold: Hold | null) => Call<Found<Value>>;
-  readonly entriesOf: (value: Value) => readonly Entry[];
-  readonly show: (found: Found<Value>) => Shown;
-}
-
-export function keySubject(key: string): Subject<Entry | null, WatchedKey> {
-  return {
-    call: (hold) => getCall(key, false, hold),
-    entriesOf: (entry) => (entry === null ? [] : [entry]),
-    show: ({ value, index }) => ({ entry: value, index }),
-  };
-}
-
-export function prefixSubject(prefix: string): Subject<readonly Entry[], WatchedPrefix> {
-  return {
-    call: (hold) => listCall(prefix, false, hold),
-    entriesOf: (entries) => entries,
-    show: ({ value, index }) => ({ entries: value, index }),
-  };
-}
-
 interface WatchTerms {
   readonly connection: Connection;
   readonly timeoutMs: number;
@@ -84,12 +60,20 @@ const LONGEST_RETRY_AFTER_MS = 60_000;
 const STOPPED = Symbol("stopped");
 
 /** A node's answer, and how long it took. */
-interface Heard<Value> {
-  readonly found: Found<Value>;
+interface Heard {
+  readonly found: Found<Entry>;
   /** The node was asked to wait for a change. */
   readonly wasHeld: boolean;
   /** It was, and answered before the wait was over. */
   readonly isEarly: boolean;
+}
+
+export function watchKey(terms: WatchTerms, key: string): Watch<WatchedKey> {
+  return watch(terms, getCall, key, ({ rows, index }) => ({ entry: rows[0] ?? null, index }));
+}
+
+export function watchPrefix(terms: WatchTerms, prefix: string): Watch<WatchedPrefix> {
+  return watch(terms, listCall, prefix, ({ rows, index }) => ({ entries: rows, index }));
 }
 
 /**
@@ -100,7 +84,12 @@ interface Heard<Value> {
  * A generator alone is not enough: its `return` waits for the `next` that is running, which lasts as long as nothing
  * changes.
  */
-export function watch<Value, Shown>(terms: WatchTerms, subject: Subject<Value, Shown>): Watch<Shown> {
+function watch<Shown>(
+  terms: WatchTerms,
+  callFor: typeof listCall,
+  path: string,
+  show: (found: Found<Entry>) => Shown,
+): Watch<Shown> {
   const { connection, options } = terms;
   const stop = new AbortController();
   const holdMs = options.waitMs ?? DEFAULT_WAIT_MS;
@@ -111,8 +100,6 @@ export function watch<Value, Shown>(terms: WatchTerms, subject: Subject<Value, S
   let node: KnownNode | null = null;
   /** Number of pauses in a row. */
   let pauses = 0;
-  /** The `retry-after` of the last failure. */
-  let retryAfterMs = 0;
 
   const shown = states();
   return {
@@ -146,39 +133,39 @@ export function watch<Value, Shown>(terms: WatchTerms, subject: Subject<Value, S
       const heard = await ask();
       if (heard !== null && isNews(heard)) {
         pauses = 0;
-        return subject.show(heard.found);
+        return show(heard.found);
       }
-      if (heard === null || heard.isEarly) await pause();
+      if (heard?.isEarly) await pause(0);
     }
   }
 
-  /** Resolves with null when the node failed, and another attempt may succeed. */
-  async function ask(): Promise<Heard<Value> | null> {
+  /** Resolves with null after a pause when the node failed, and another attempt may succeed. */
+  async function ask(): Promise<Heard | null> {
     // A node that this watch has not asked yet is first asked for the present state. If it hangs, that shows soon, and
     // not only after the long wait of a held request.
-    const hold = node === null || index === undefined ? null : { index, holdMs };
+    const hold = node === null || index === undefined ? undefined : { index, holdMs };
     node ??= connection.nodes.pick(new Set(), "anyone", performance.now())!;
-    const call = { ...subject.call(hold), ask: node };
-    const timeoutMs = terms.timeoutMs + (hold === null ? 0 : holdMs);
+    const call = { ...callFor(path, false, hold), ask: node };
+    const timeoutMs = terms.timeoutMs + (hold?.holdMs ?? 0);
     const { signal } = stop;
     const startedAt = performance.now();
     try {
       const once = { timeoutMs, signal, retryUnknown: false, isOnce: true };
       const found = await perform(connection, call, once);
-      const wasHeld = hold !== null;
+      const wasHeld = hold !== undefined;
       return { found, wasHeld, isEarly: wasHeld && performance.now() - startedAt < holdMs };
     } catch (error) {
       // After an abort the error is the signal's reason, which may be a ClientError of another call.
       if (signal.aborted || !(error instanceof ClientError) || !isTemporary(error)) throw error;
       node = null;
-      retryAfterMs = Math.min(LONGEST_RETRY_AFTER_MS, error.retryAfterMs);
       options.onRetry?.(error);
+      await pause(Math.min(LONGEST_RETRY_AFTER_MS, error.retryAfterMs));
       return null;
     }
   }
 
-  function isNews({ found, wasHeld, isEarly }: Heard<Value>): boolean {
-    const entries = subject.entriesOf(found.value);
+  function isNews({ found, wasHeld, isEarly }: Heard): boolean {
+    const entries = found.rows;
     if (known === null && mayBeOld(found.index, entries)) {
       // An entry deleted since `from` leaves no trace here. But a held request is answered early if there was a
       // deletion.
@@ -201,10 +188,8 @@ export function watch<Value, Shown>(terms: WatchTerms, subject: Subject<Value, S
   }
 
   /** Longer each time, and partly random, so that watches do not all return at the same moment. */
-  function pause(): Promise<void> {
+  function pause(askedMs: number): Promise<void> {
     const ms = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** pauses++);
-    const askedMs = retryAfterMs;
-    retryAfterMs = 0;
     return sleep(askedMs + ms * (0.5 + Math.random() / 2), stop.signal);
   }
 }
