@@ -29,7 +29,7 @@ export interface PendingCommand {
   /** false: it is answered by a leader or not at all, never sent on. */
   readonly forward: boolean;
   attempt: Attempt;
-  /** Calls of which it is not certain that they ended in no log and never will. */
+  /** Calls that may have brought it into a log, or may yet. */
   openCalls: readonly OpenCall[];
   /** It has been in this node's own log as leader. */
   proposed: boolean;
@@ -44,14 +44,14 @@ const answerPatienceMs = 1000;
 /** After a refusal, before the next attempt. */
 const refusalPauseMs = 20;
 
-/** At most so many that no longer wait may stand among those that do. */
+/** `#unsent` is cleaned when it holds this many more answered commands than waiting ones. */
 const mostStale = 64;
 
 export class Commands {
   readonly #node: NodeId;
   readonly #boot: number;
   readonly #pending = new SequenceMap<PendingCommand>();
-  /** Sequences of those that wait for a leader, in their order, among some that do not any more. */
+  /** Sequences of the commands that wait for a leader, in order. Some may have been answered since. */
   #unsent: number[] = [];
   #unsentCount = 0;
   #nextSequence = 1;
@@ -94,7 +94,7 @@ export class Commands {
     return this.#unsentCount > 0;
   }
 
-  /** Not before then does a refused command go out again. */
+  /** The earliest time at which a refused command is sent again. */
   get holdUntil(): number {
     return this.#holdUntil;
   }
@@ -180,7 +180,7 @@ export class Commands {
     this.#unsent = this.#unsent.filter((sequence) => this.#pending.has(sequence));
   }
 
-  /** Makes one message to the leader of these. `toRun`: the leader's present start, as far as it is known. */
+  /** Puts the commands into one message to the leader. `toRun`: the leader's present start, as far as it is known. */
   forward(commands: readonly PendingCommand[], to: NodeId, toRun: string | undefined, now: number): Forward {
     const call = this.#nextCall++;
     const open: OpenCall = { call, toRun };

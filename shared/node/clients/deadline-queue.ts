@@ -2,7 +2,7 @@
 export interface Due {
   /** In the host's clock. */
   readonly deadline: number;
-  /** The queue's own: where it stands there, -1 when it does not. */
+  /** Its position in the queue, which sets it; -1 outside of the queue. */
   position: number;
 }
 

@@ -23,9 +23,8 @@ export class EmbeddedNode<Machine extends StateMachine> {
   }
 
   /**
-   * Has the cluster carry out a command, whoever leads it. Resolves once it is on the disks of a majority and applied
-   * here, with what the state machine returned. A string is a
-   * command as POST /command takes it.
+   * Has the cluster carry out a command, at whichever node leads. Resolves once it is on the disks of a majority and applied
+   * here, with what the state machine returned. A string is a command as POST /command takes it.
    *
    * Throws RaftLiteErrors: what the state machine refused, and all that `NodeApi.execute` throws. With
    * `details.outcome` "none", or a status below 500, nothing has come of the command and nothing will; with "unknown"
@@ -84,11 +83,6 @@ function complete({
   forward = true,
 }: Partial<RequestOptions>): RequestOptions {
   if (timeoutMs >= 1 && timeoutMs <= MAX_TIMEOUT_MS) return { timeoutMs, forward };
-  throw new RaftLiteError(
-    "bad-timeout",
-    `timeoutMs is ${timeoutMs}; it must be from 1 to ${MAX_TIMEOUT_MS}`,
-    {
-      status: 400,
-    },
-  );
+  const message = `timeoutMs is ${timeoutMs}; it must be from 1 to ${MAX_TIMEOUT_MS}`;
+  throw new RaftLiteError("bad-timeout", message, { status: 400 });
 }

@@ -1,16 +1,13 @@
-import type { CommandOutcome, RequestOptions, Subscribe, WaitEnd, WaitOptions } from "../api.ts";
+import type { CommandOutcome, NodeApi, RequestOptions } from "../api.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Command } from "../state-machine/command.ts";
 import { isNewer } from "../state-machine/common-version.ts";
 import { noLeaderError, olderMembersError } from "./refusals.ts";
 
-/** So long does a command that not all members are known to know wait where there is a leader. */
+/** How long a command waits for the leader to find that all members know it. */
 const PATIENCE_MS = 1000;
 
-interface Requests {
-  wait(subscribe: Subscribe, options: WaitOptions): Promise<WaitEnd>;
-  execute(schema: number, bytes: Uint8Array, options: RequestOptions): Promise<CommandOutcome>;
-}
+type Requests = Pick<NodeApi, "wait" | "execute">;
 
 /**
  * Clients' commands that came with a later version of the state machine than all members are known to run. If all do run it,

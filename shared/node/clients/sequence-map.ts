@@ -10,19 +10,19 @@ const free = -1;
 
 /**
  * Values by sequence: whole numbers given out one after the other, of which most leave in about the order in which they
- * came. A table with open addressing. Numbers in a row have places far apart: were they neighbours, each that is taken
- * would have all behind it looked at, whether they have to move up.
+ * came. A table with open addressing. Consecutive numbers get places far apart: as neighbours they would form one long
+ * run, which every removal has to go through.
  *
- * Not a Map, because tens of thousands come and go each second: a Map makes itself anew every few dozen times, its former
- * selves lead from each to the next, and once one of them has been moved to the garbage collector's old generation all
- * that come after it follow, with everything they held.
+ * Not a Map, because tens of thousands come and go each second. A Map replaces its table every few dozen changes, and each
+ * old table points to the next. Once one is in the garbage collector's old generation, all later ones follow it there with
+ * their values.
  */
 export class SequenceMap<Value> {
   #sequences = freeSequences(leastCapacity);
   #values: (Value | undefined)[] = freeValues(leastCapacity);
   #mask = leastCapacity - 1;
   #size = 0;
-  /** None that is here is lower. */
+  /** No sequence in the table is lower. */
   #floor = 0;
 
   get size(): number {

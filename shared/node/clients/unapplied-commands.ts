@@ -13,7 +13,7 @@ interface FromOneBoot {
 
 /** Commands in the log that are not applied yet, by their origin. */
 export class UnappliedCommands {
-  /** As many as nodes, or a few more: no text is made to look one up. */
+  /** About one for each node. A list, because a Map would need a string as key for each lookup. */
   #origins: FromOneBoot[] = [];
 
   add(origin: Key, index: LogIndex): void {
@@ -34,16 +34,14 @@ export class UnappliedCommands {
    * sequences may stay until these are applied, too.
    */
   release(applied: LogIndex): void {
-    let isEmpty = false;
     for (const { indexes } of this.#origins) {
       for (let lowest = indexes.lowest; lowest !== null; lowest = indexes.lowest) {
         if ((indexes.get(lowest) as LogIndex) > applied) break;
         indexes.take(lowest);
       }
-      if (indexes.size === 0) isEmpty = true;
     }
-    // An earlier boot of some node does not come back; one that has nothing here now may have in a moment.
-    if (isEmpty && this.#origins.length > mostEmpty) {
+    // Earlier boots stay empty for ever. A few empty origins are kept, because present boots soon send more.
+    if (this.#origins.length > mostEmpty) {
       this.#origins = this.#origins.filter(({ indexes }) => indexes.size > 0);
     }
   }
@@ -54,5 +52,5 @@ export class UnappliedCommands {
   }
 }
 
-/** So many that are empty are kept. */
+/** With more origins than this the empty ones are removed. */
 const mostEmpty = 8;

@@ -2,7 +2,8 @@ import { RaftLiteError } from "../../errors.ts";
 import { FIRST_LEVEL } from "../../raft/level.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { refusal } from "../../refusal.ts";
-import type { LogEntry, Payload } from "../../storage/entry.ts";
+import type { LogEntry } from "../../storage/entry.ts";
+import type { Command } from "./command.ts";
 import type { StateMachine } from "./state-machine.ts";
 
 /**
@@ -55,8 +56,6 @@ export class CommonVersion {
       : this.#stateMachine.apply(entry);
   }
 }
-
-type Command = Pick<Payload, "schema" | "bytes">;
 
 /** Whether a command came with a later version than all members run, as `configuration` says it. */
 export function isNewer(

@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { joinBytes } from "../../join-bytes.ts";
+import { parseJson } from "../../json.ts";
 import type { LogIndex } from "../../raft/types.ts";
 import { refusal } from "../../refusal.ts";
 import type { LogEntry } from "../../storage/entry.ts";
@@ -261,10 +262,8 @@ function encode(name: string, argument: unknown): TextCommand<never> {
 
 function decodeArgument(name: string, json: string): unknown {
   if (json.trim() === "") return undefined;
-  let argument: unknown;
-  try {
-    argument = JSON.parse(json);
-  } catch {
+  const argument = parseJson(json);
+  if (argument === undefined) {
     throw badRequest("bad-argument", `the argument of ${name} is not JSON; send e.g. ${name} {"by":5}`);
   }
   if (isDeeper(argument, DEEPEST_ARGUMENT)) {
@@ -278,7 +277,7 @@ function isDeeper(value: unknown, levels: number): boolean {
   return levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1));
 }
 
-/** A result of its own: what a handler returns may be a part of the state, which goes on changing. */
+/** Copies a result: what a handler returns may be a part of the state, which goes on changing. */
 function asJson(name: string, result: unknown): unknown {
   if (typeof result === "bigint" || typeof result === "function" || typeof result === "symbol") {
     throw new TypeError(`the result of ${name} is a ${typeof result} and not JSON`);

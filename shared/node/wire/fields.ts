@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
+import { isCount, parseJson } from "../../json.ts";
 
 const LONGEST_NAME = 256;
 
@@ -32,9 +33,7 @@ export class Fields {
   /** A whole number from 0 to 2^53 - 1: indexes, terms, counts, milliseconds. */
   count(name: string): number {
     const value = this.#values[name];
-    if (typeof value !== "number" || !Number.isSafeInteger(value) || value < 0) {
-      throw this.#wrong(name, "a whole number from 0");
-    }
+    if (!isCount(value)) throw this.#wrong(name, "a whole number from 0");
     return value;
   }
 
@@ -106,11 +105,7 @@ export function badMessage(message: string): RaftLiteError {
 
 /** A JSON object; anything else is a RaftLiteError `bad-message`, 400. */
 export function parseObject(text: string): Fields {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    throw badMessage("the body is not JSON");
-  }
+  const value = parseJson(text);
+  if (value === undefined) throw badMessage("the body is not JSON");
   return Fields.of(value, "the body");
 }

@@ -16,13 +16,12 @@ import { decodeEntries, decodePayload, packEntries, unpackEntries } from "./wire
 interface Draft {
   [name: string]: unknown;
   readonly from: NodeId;
-  readonly term?: Term;
+  term?: Term;
   readonly prevLogIndex?: LogIndex;
   logClusterId?: string;
   quiesce?: true;
   snapshot?: true;
   entries?: readonly Entry[];
-  readIndex?: LogIndex | null;
 }
 
 interface Part {
@@ -31,9 +30,9 @@ interface Part {
   readonly unpack: (reader: PackedReader, draft: Draft) => void;
 }
 
-/** Terms rise by one an election: far from here to 2^53, where numbers end, and no node may be sent there. */
+/** A message must not bring a term near 2^53, where counting ends. Elections, at one term each, never reach this. */
 const HIGHEST_TERM = 2 ** 48;
-/** A leader that beat more seldom than once a minute would keep its followers from ever electing another. */
+/** A longer interval would keep the followers from ever electing another leader. */
 const LONGEST_HEARTBEAT_MS = 60_000;
 
 /** A whole number from 0. `absent`: its value where JSON leaves it out, or the name of the field that has that value. */
@@ -50,23 +49,18 @@ function count(name: string, absent?: number | string): Part {
   };
 }
 
-const checkTerm = ({ term }: Draft): void => {
-  if (term !== undefined && term > HIGHEST_TERM) throw badMessage(`field "term" is above ${HIGHEST_TERM}`);
-};
-const plainTerm = count("term");
+function setTerm(draft: Draft, term: Term): void {
+  if (term > HIGHEST_TERM) throw badMessage(`field "term" is above ${HIGHEST_TERM}`);
+  draft.term = term;
+}
+
 const term: Part = {
-  read: (fields, draft) => {
-    plainTerm.read(fields, draft);
-    checkTerm(draft);
-  },
-  pack: plainTerm.pack,
-  unpack: (reader, draft) => {
-    plainTerm.unpack(reader, draft);
-    checkTerm(draft);
-  },
+  read: (fields, draft) => setTerm(draft, fields.count("term")),
+  pack: (message, writer) => writer.number(message.term as Term),
+  unpack: (reader, draft) => setTerm(draft, reader.count()),
 };
 
-/** A node stands, or leads, in its own name alone. Packed messages do not repeat it. */
+/** The id of a candidate or leader, which must be the sender's. Packed messages do not repeat it. */
 function sender(name: string): Part {
   return {
     read: (fields, draft) => {
@@ -274,7 +268,7 @@ interface PackedForm {
 }
 
 /** Messages that carry commands, or come with every group of them. */
-const PACKED_FORMS: { readonly [type: string]: PackedForm | undefined } = {
+const PACKED_FORMS: Readonly<Record<string, PackedForm>> = {
   AppendEntries: {
     kind: 1,
     parts: [
@@ -318,6 +312,18 @@ function readMember(value: unknown): MemberStatus {
   };
 }
 
+function readMembers(fields: Fields, draft: Draft): void {
+  if (fields.has("members")) draft.members = fields.list("members").map(readMember);
+}
+
+function field(name: string, kind: "nameOrNull" | "countOrNull"): Pick<Part, "read"> {
+  return {
+    read: (fields, draft) => {
+      draft[name] = fields[kind](name);
+    },
+  };
+}
+
 /** The others travel as JSON in packed exchanges too. */
 const JSON_FORMS: { readonly [type: string]: readonly Pick<Part, "read">[] | undefined } = {
   RequestVote: [
@@ -334,34 +340,11 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<Part, "read">[] | und
     count("requestTerm", "term"),
   ],
   TimeoutNow: [term],
-  MembersRequest: [
-    count("call"),
-    {
-      read: (fields, draft) => {
-        draft.remove = fields.nameOrNull("remove");
-      },
-    },
-  ],
-  MembersResponse: [
-    count("call"),
-    {
-      read: (fields, draft) => {
-        if (fields.has("members")) draft.members = fields.list("members").map(readMember);
-        draft.problem = fields.nameOrNull("problem");
-      },
-    },
-  ],
+  MembersRequest: [count("call"), field("remove", "nameOrNull")],
+  MembersResponse: [count("call"), { read: readMembers }, field("problem", "nameOrNull")],
   SnapshotRequest: [count("snapshot"), count("offset"), count("maxBytes"), count("after")],
   ReadIndex: [term, count("readId")],
-  ReadIndexResponse: [
-    term,
-    count("readId"),
-    {
-      read: (fields, draft) => {
-        draft.readIndex = fields.countOrNull("readIndex");
-      },
-    },
-  ],
+  ReadIndexResponse: [term, count("readId"), field("readIndex", "countOrNull")],
 };
 
 /** null for a type of message that this version does not know. */
@@ -390,7 +373,7 @@ export function packMessage(message: NodeMessage, writer: PackedWriter): boolean
 }
 
 const FORMS_BY_KIND = new Map(
-  Object.entries(PACKED_FORMS).map(([type, form]) => [form?.kind, { type, form }]),
+  Object.entries(PACKED_FORMS).map(([type, form]) => [form.kind, { type, ...form }]),
 );
 
 /** null for a kind of message that this version does not know. */
@@ -401,8 +384,8 @@ export function unpackMessage(
   to: NodeId,
 ): NodeMessage | null {
   const known = FORMS_BY_KIND.get(kind);
-  if (known?.form === undefined) return null;
+  if (known === undefined) return null;
   const draft: Draft = { type: known.type, from, to };
-  for (const { unpack } of known.form.parts) unpack(reader, draft);
+  for (const { unpack } of known.parts) unpack(reader, draft);
   return draft as unknown as NodeMessage;
 }

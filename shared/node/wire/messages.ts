@@ -7,16 +7,16 @@ import type { KnownStore } from "../../storage/peer-records.ts";
  * peer's batch back.
  */
 
+type Addressed = Pick<Message, "from" | "to">;
+
 /** A command on its way to the leader. Its origin is the sender, in the boot that the message names. */
 export interface ForwardedCommand extends Pick<Payload, "schema" | "bytes"> {
   readonly sequence: number;
   readonly floor: number;
 }
 
-export interface Forward {
+export interface Forward extends Addressed {
   readonly type: "Forward";
-  readonly from: NodeId;
-  readonly to: NodeId;
   readonly boot: number;
   /** Rises with every Forward of a boot: a receiver ignores a call that it has taken in, and older ones. */
   readonly call: number;
@@ -34,10 +34,8 @@ export type ForwardResult =
   | { readonly sequence: number; readonly outcome: "applied" }
   | { readonly sequence: number; readonly outcome: "refused"; readonly reason: string };
 
-export interface ForwardResponse {
+export interface ForwardResponse extends Addressed {
   readonly type: "ForwardResponse";
-  readonly from: NodeId;
-  readonly to: NodeId;
   readonly boot: number;
   readonly call: number;
   /** The start that took the call in: `toRun` of the call. */
@@ -46,10 +44,8 @@ export interface ForwardResponse {
 }
 
 /** A node that needs entries which the leader no longer has asks for a part of its snapshot (snapshots/). */
-export interface SnapshotRequest {
+export interface SnapshotRequest extends Addressed {
   readonly type: "SnapshotRequest";
-  readonly from: NodeId;
-  readonly to: NodeId;
   /** The number that the leader gave the snapshot; 0: a new one. */
   readonly snapshot: number;
   /** The first byte that is asked for, and how many at most. */
@@ -59,10 +55,8 @@ export interface SnapshotRequest {
   readonly after: LogIndex;
 }
 
-export interface SnapshotPart {
+export interface SnapshotPart extends Addressed {
   readonly type: "SnapshotPart";
-  readonly from: NodeId;
-  readonly to: NodeId;
   /** 0: there is no snapshot of the number that was asked for, and another one has to be begun. */
   readonly snapshot: number;
   readonly offset: number;
@@ -84,18 +78,14 @@ export interface MemberStatus {
 }
 
 /** Asks the leader for the list of members, or for the removal of one. */
-export interface MembersRequest {
+export interface MembersRequest extends Addressed {
   readonly type: "MembersRequest";
-  readonly from: NodeId;
-  readonly to: NodeId;
   readonly call: number;
   readonly remove: NodeId | null;
 }
 
-export interface MembersResponse {
+export interface MembersResponse extends Addressed {
   readonly type: "MembersResponse";
-  readonly from: NodeId;
-  readonly to: NodeId;
   readonly call: number;
   /** Once what was asked for is done. */
   readonly members?: readonly MemberStatus[];
@@ -172,7 +162,7 @@ export interface ExchangeRequest extends Introduction {
 }
 
 export interface ExchangeResponse extends Introduction {
-  /** The start that the call asks for is none of this directory: it runs from a copy. */
+  /** The start in `asksFor` was not made from this directory, so it runs from a copy. */
   readonly denied?: true;
   readonly messages: readonly NodeMessage[];
 }

@@ -8,7 +8,7 @@ import { badMessage } from "./fields.ts";
 const utf8 = new TextEncoder();
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Memory of its own that is written before it is read: where the runtime can leave out the zeros, it does. */
+/** Unshared memory. It is written before it is read, so it is not zeroed where the runtime allows that. */
 const { Buffer } = globalThis as { Buffer?: { allocUnsafeSlow(length: number): Uint8Array<ArrayBuffer> } };
 const allocate = (length: number): Uint8Array<ArrayBuffer> =>
   Buffer === undefined ? new Uint8Array(length) : new Uint8Array(Buffer.allocUnsafeSlow(length).buffer);
@@ -49,9 +49,7 @@ export class PackedWriter {
   /** Bytes with their length before them. */
   sized(bytes: Uint8Array): void {
     this.length(bytes.length);
-    this.#reserve(bytes.length);
-    this.#bytes.set(bytes, this.#at);
-    this.#at += bytes.length;
+    this.raw(bytes);
   }
 
   text(text: string): void {
@@ -144,13 +142,7 @@ export class PackedReader {
     return decodeUtf8(this.sized());
   }
 
-  /** What is left, as text. */
-  rest(): string {
-    const at = this.#take(this.#end - this.#at);
-    return decodeUtf8(this.#bytes.subarray(at, this.#end));
-  }
-
-  /** As many as a length announces; each takes a byte at least, so that a lie soon comes to the end of the message. */
+  /** Reads a length and that many items. Each takes a byte at least, so a false length fails at the message's end. */
   list<Item>(read: () => Item): Item[] {
     const items: Item[] = [];
     for (let left = this.length(); left > 0; left--) items.push(read());

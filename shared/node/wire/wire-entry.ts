@@ -156,7 +156,7 @@ const HAS_ORIGIN = 0x10;
 
 /** What the entries of one message were packed into: the same array goes to every follower. */
 const packedEntries = new WeakMap<readonly LogEntry[], Uint8Array>();
-/** Fewer are packed again sooner than they are looked up. */
+/** Packing fewer entries again is faster than looking them up. */
 const fewestKept = 4;
 
 export function packEntries(entries: readonly LogEntry[], writer: PackedWriter): void {
@@ -170,7 +170,7 @@ export function packEntries(entries: readonly LogEntry[], writer: PackedWriter):
 }
 
 function packEach(entries: readonly LogEntry[], writer: PackedWriter): void {
-  // Few nodes take all commands: their names stand once.
+  // Commands come from few nodes, so each name is written once.
   const origins: NodeId[] = [];
   for (const { data } of entries) {
     if (data.origin !== null && !origins.includes(data.origin.node)) origins.push(data.origin.node);

@@ -130,11 +130,10 @@ function unpack(
   const messages: NodeMessage[] = [];
   while (!reader.atEnd) {
     const kind = reader.byte();
-    const content = reader.section();
     const message =
       kind === JSON_MESSAGE
-        ? decodeMessage(parseObject(content.rest()), head.id, self)
-        : unpackMessage(kind, content, head.id, self);
+        ? decodeMessage(parseObject(reader.text()), head.id, self)
+        : unpackMessage(kind, reader.section(), head.id, self);
     if (message !== null) messages.push(message);
   }
   return { ...head, messages };

@@ -18,7 +18,7 @@ import { encodeEntry, encodePayload } from "./wire-entry.ts";
 
 /** Exchanges as JSON, with the paper's field names; unknown fields and unknown messages are ignored. */
 
-/** Of an exchange that does not tell; otherwise it is the level of the sender's log (level.ts). */
+/** The version of an exchange that names none. A named version is the level of the sender's log (level.ts). */
 export const protocolVersion = FIRST_LEVEL;
 
 export function encodeExchange(exchange: ExchangeRequest | ExchangeResponse): string {
@@ -100,22 +100,17 @@ function decodeKnownStore(value: unknown, position: number): KnownStore {
 
 /** `self` is who receives: messages carry neither sender nor receiver, the exchange does. */
 export function decodeRequest(text: string, self: NodeId): ExchangeRequest {
-  const fields = parseObject(text);
-  const head = decodeRequestHead(fields);
-  return { ...head, messages: decodeMessages(fields, head.id, self) };
+  return decodeExchange(parseObject(text), decodeRequestHead, self) as ExchangeRequest;
 }
 
 export function decodeResponse(text: string, self: NodeId): ExchangeResponse {
-  const fields = parseObject(text);
-  const head = decodeResponseHead(fields);
-  return { ...head, messages: decodeMessages(fields, head.id, self) };
+  return decodeExchange(parseObject(text), decodeResponseHead, self);
 }
 
-function decodeMessages(fields: Fields, from: NodeId, to: NodeId): NodeMessage[] {
-  const messages: NodeMessage[] = [];
-  fields.list("messages").forEach((value, position) => {
-    const message = decodeMessage(Fields.of(value, `message ${position}`), from, to);
-    if (message) messages.push(message);
-  });
-  return messages;
+function decodeExchange(fields: Fields, decodeHead: typeof decodeIntroduction, to: NodeId): ExchangeResponse {
+  const head = decodeHead(fields);
+  const messages = fields
+    .list("messages")
+    .flatMap((value, position) => decodeMessage(Fields.of(value, `message ${position}`), head.id, to) ?? []);
+  return { ...head, messages };
 }
