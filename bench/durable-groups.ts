@@ -59,7 +59,7 @@ async function besideTheLoop(directory: string, size: number): Promise<Round> {
 }
 
 async function onTheLoop(directory: string, size: number): Promise<Round> {
-  const database = new DatabaseSync(join(directory, "full.sqlite"));
+  using database = new DatabaseSync(join(directory, "full.sqlite"));
   database.exec(
     "PRAGMA journal_mode=WAL; PRAGMA synchronous=FULL; CREATE TABLE entries (idx INTEGER PRIMARY KEY, body BLOB)",
   );
@@ -69,11 +69,7 @@ async function onTheLoop(directory: string, size: number): Promise<Round> {
     for (let i = 0; i < size; i++) insert.run(body);
     database.exec("COMMIT");
   };
-  try {
-    return await run(write, () => Promise.resolve());
-  } finally {
-    database.close();
-  }
+  return await run(write, () => Promise.resolve());
 }
 
 const ways = [

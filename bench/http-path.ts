@@ -11,7 +11,7 @@ import { CALLERS, SERVERS } from "./http-path-child.ts";
 import { HttpReplyReader } from "./http-reply.ts";
 import { markdownHead, markdownRow } from "./tables.ts";
 
-const USAGE = `node bench/http-path.ts [--rounds 7] [--seconds 2] [--hono DIR]
+const USAGE = `node bench/http-path.ts [--rounds 7] [--seconds 2]
 
 What an HTTP exchange costs a node in processor time: ways into a handler, and ways out to a peer (docs/performance.md). Each way
 runs in a process of its own, and this process is the other end. They take turns, round by round, so that changes of the
@@ -31,29 +31,25 @@ const REQUEST = [
 ].join("\r\n");
 
 /** Each connection sends its next request when the reply is complete. Resolves with the number of replies. */
-function load(port: number, forMs: number): Promise<number> {
-  return new Promise((resolve) => {
-    let replies = 0;
-    let open = CONNECTIONS;
-    const end = performance.now() + forMs;
-    for (let i = 0; i < CONNECTIONS; i++) {
-      const reader = new HttpReplyReader();
-      const socket = connect(port, "127.0.0.1").setNoDelay(true);
-      socket.on("data", (bytes: Buffer) => {
-        const status = reader.take(bytes, bytes.length);
-        if (status === null) return;
-        if (status !== 200) throw new Error(`unexpected reply: HTTP ${status} ${reader.text}`);
-        replies += 1;
-        if (performance.now() > end) socket.destroy();
-        else socket.write(REQUEST);
-      });
-      socket.on("close", () => {
-        open -= 1;
-        if (open === 0) resolve(replies);
-      });
-      socket.write(REQUEST);
-    }
-  });
+async function load(port: number, forMs: number): Promise<number> {
+  let replies = 0;
+  const end = performance.now() + forMs;
+  const converse = (): Promise<unknown> => {
+    const reader = new HttpReplyReader();
+    const socket = connect(port, "127.0.0.1").setNoDelay(true);
+    socket.on("data", (bytes: Buffer) => {
+      const status = reader.take(bytes, bytes.length);
+      if (status === null) return;
+      if (status !== 200) throw new Error(`unexpected reply: HTTP ${status} ${reader.text}`);
+      replies += 1;
+      if (performance.now() > end) socket.destroy();
+      else socket.write(REQUEST);
+    });
+    socket.write(REQUEST);
+    return once(socket, "close");
+  };
+  await Promise.all(Array.from({ length: CONNECTIONS }, converse));
+  return replies;
 }
 
 type Process = Child<typeof httpWays>;

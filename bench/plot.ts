@@ -19,18 +19,17 @@ const LETTER_WIDTH = 7;
 const COLUMNS = 3;
 const HEAD_HEIGHT = 64;
 
-interface Point {
+interface Bar {
+  readonly system: System;
   readonly label: string;
   readonly value: Spread;
 }
-
-type Series = Partial<Record<System, readonly Point[]>>;
 
 type Figure = "perSecond" | "p50Ms" | "p99Ms";
 
 interface Panel {
   readonly title: string;
-  readonly series: Series;
+  readonly bars: readonly Bar[];
   /** What the labels count; "" where they are names. */
   readonly axis: string;
 }
@@ -74,30 +73,24 @@ function panelsOf({ speed, gaps }: Results): Panel[] {
   const others = speed.filter(
     ({ at, workload: { readPercent } }) => at === "all" || (readPercent > 0 && readPercent < 100),
   );
-  const names = seriesOf(others, "perSecond", ({ workload, at }) =>
+  const names = barsOf(others, "perSecond", ({ workload, at }) =>
     at === "all" ? `${workload.name}s at all nodes` : workload.name,
   );
-  panels.push({ title: "64 clients, other loads, a second", series: names, axis: "" });
-  const series: Series = {};
-  for (const { system, way, gapMs } of gaps) {
-    series[system] = [...(series[system] ?? []), { label: way, value: gapMs }];
-  }
-  panels.push({ title: "Gap when the leader goes, ms", series, axis: "" });
-  return panels.filter(({ series }) => Object.values(series).some((points) => points.length > 0));
+  panels.push({ title: "64 clients, other loads, a second", bars: names, axis: "" });
+  const bars = gaps.map(({ system, way, gapMs }) => ({ system, label: way, value: gapMs }));
+  panels.push({ title: "Gap when the leader goes, ms", bars, axis: "" });
+  return panels.filter(({ bars }) => bars.length > 0);
 }
 
 function byClients(title: string, rows: readonly SpeedRow[], figure: Figure): Panel {
-  return { title, series: seriesOf(rows, figure, ({ clients }) => String(clients)), axis: "clients" };
+  return { title, bars: barsOf(rows, figure, ({ clients }) => String(clients)), axis: "clients" };
 }
 
-function seriesOf(rows: readonly SpeedRow[], figure: Figure, label: (row: SpeedRow) => string): Series {
-  const series: Series = {};
-  for (const row of rows) {
-    for (const [system, figures] of Object.entries(row.systems) as [System, SpeedFigures][]) {
-      series[system] = [...(series[system] ?? []), { label: label(row), value: figures[figure] }];
-    }
-  }
-  return series;
+function barsOf(rows: readonly SpeedRow[], figure: Figure, label: (row: SpeedRow) => string): Bar[] {
+  return rows.flatMap((row) => {
+    const systems = Object.entries(row.systems) as [System, SpeedFigures][];
+    return systems.map(([system, figures]) => ({ system, label: label(row), value: figures[figure] }));
+  });
 }
 
 function head({ date, machine, settings }: Results): string {
@@ -124,11 +117,10 @@ function head({ date, machine, settings }: Results): string {
 }
 
 /** A bar for each figure, with its median above it, and the range of the rounds as a line. */
-function draw({ title, series, axis }: Panel): string {
-  const systems = Object.entries(series) as [System, readonly Point[]][];
-  const points = systems.flatMap(([, own]) => own);
-  const labels = [...new Set(points.map(({ label }) => label))];
-  const largest = Math.max(...points.map(({ value }) => value.max));
+function draw({ title, bars, axis }: Panel): string {
+  const systems = [...new Set(bars.map(({ system }) => system))];
+  const labels = [...new Set(bars.map(({ label }) => label))];
+  const largest = Math.max(...bars.map(({ value }) => value.max));
   const height = (value: number) => round((value / largest) * (BOTTOM - TOP));
   const step = (RIGHT - LEFT) / labels.length;
   const width = Math.min(36, (0.8 * step) / systems.length);
@@ -144,16 +136,14 @@ function draw({ title, series, axis }: Panel): string {
       parts.push(text(centre(label), BOTTOM + 16 + 13 * at, 'text-anchor="middle"', row));
     });
   }
-  for (const [position, [system, own]] of systems.entries()) {
-    for (const { label, value } of own) {
-      const x = round(centre(label) + (position - (systems.length - 1) / 2) * width);
-      const [low, middle, high] = [value.min, value.median, value.max].map((one) => BOTTOM - height(one));
-      parts.push(
-        `<rect x="${x - width / 2 + 1}" y="${middle}" width="${width - 2}" height="${height(value.median)}" fill="${COLOURS[system]}"/>`,
-        `<line x1="${x}" x2="${x}" y1="${low}" y2="${high}" stroke="${INK}" stroke-opacity="0.45"/>`,
-        text(x, high! - 4, 'text-anchor="middle" font-size="10"', short(value.median)),
-      );
-    }
+  for (const { system, label, value } of bars) {
+    const x = round(centre(label) + (systems.indexOf(system) - (systems.length - 1) / 2) * width);
+    const [low, middle, high] = [value.min, value.median, value.max].map((one) => BOTTOM - height(one));
+    parts.push(
+      `<rect x="${x - width / 2 + 1}" y="${middle}" width="${width - 2}" height="${height(value.median)}" fill="${COLOURS[system]}"/>`,
+      `<line x1="${x}" x2="${x}" y1="${low}" y2="${high}" stroke="${INK}" stroke-opacity="0.45"/>`,
+      text(x, high! - 4, 'text-anchor="middle" font-size="10"', short(value.median)),
+    );
   }
   return parts.join("");
 }

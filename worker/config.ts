@@ -143,6 +143,7 @@ function parse(settings: Settings): Config {
       `RAFT_NODES: the platform calls no IP addresses, so name node ${byAddress.id} by a host name, not ${byAddress.url}`,
     );
   }
+  const named = (name: keyof Settings, absent: string) => [name, settings[name] ?? absent] as const;
   return {
     nodes,
     replacements: parseReplacements(settings.RAFT_REPLACE ?? "", nodes),
@@ -151,25 +152,14 @@ function parse(settings: Settings): Config {
       edgeTimings,
       { heartbeat: "RAFT_HEARTBEAT", election: "RAFT_ELECTION_TIMEOUT" },
     ),
-    quiesceAfterMs: readQuiesceAfter(
-      "RAFT_QUIESCE_AFTER",
-      settings.RAFT_QUIESCE_AFTER ?? String(QUIESCE_AFTER_MS),
-    ),
-    electionPriority: readElectionPriority(
-      "RAFT_ELECTION_PRIORITY",
-      settings.RAFT_ELECTION_PRIORITY ?? "normal",
-    ),
-    quota: readSize(
-      "RAFT_QUOTA",
-      settings.RAFT_QUOTA ?? DEFAULT_QUOTA,
-      LEAST_QUOTA_BYTES,
-      LARGEST_QUOTA_BYTES,
-    ),
+    quiesceAfterMs: readQuiesceAfter(...named("RAFT_QUIESCE_AFTER", String(QUIESCE_AFTER_MS))),
+    electionPriority: readElectionPriority(...named("RAFT_ELECTION_PRIORITY", "normal")),
+    quota: readSize(...named("RAFT_QUOTA", DEFAULT_QUOTA), LEAST_QUOTA_BYTES, LARGEST_QUOTA_BYTES),
     url,
     allowOrigins: readOrigins("RAFT_ALLOW_ORIGIN", listOf(settings.RAFT_ALLOW_ORIGIN)),
     hostNames: readHostNames("RAFT_HOST_NAME", listOf(settings.RAFT_HOST_NAME)),
-    log: oneOf("RAFT_LOG", settings.RAFT_LOG ?? "text", ["text", "json", "verbose"]),
-    chaos: oneOf("RAFT_CHAOS", settings.RAFT_CHAOS ?? "0", ["0", "1"]) === "1",
+    log: oneOf(...named("RAFT_LOG", "text"), ["text", "json", "verbose"]),
+    chaos: oneOf(...named("RAFT_CHAOS", "0"), ["0", "1"]) === "1",
     secret,
     token,
   };
@@ -184,13 +174,13 @@ function listOf(text: string | undefined): string[] {
   return text === undefined ? [] : [text];
 }
 
-function parseNodes(text: string, locations: string | undefined): ConfiguredNode[] {
+function parseNodes(text: string, locations = ""): ConfiguredNode[] {
   const pairs = parsePairs("RAFT_NODES", text, NODES_EXAMPLE);
   if (pairs.size === 0) throw usageError(`RAFT_NODES names no node: ${NODES_EXAMPLE}`);
   if (pairs.size > MOST_NODES) {
     throw usageError(`RAFT_NODES names ${pairs.size} nodes, the most is ${MOST_NODES}`);
   }
-  const places = locations === undefined ? new Map<string, Location>() : parseLocations(locations);
+  const places = parseLocations(locations);
   const nodes: ConfiguredNode[] = [];
   for (const [id, where] of pairs) {
     const problem = nodeIdProblem(id);

@@ -13,20 +13,16 @@ export function presented(
   const showOrNull = (address: string | null) => (address === null ? null : show(address));
   const shown = <Status extends Pick<NodeStatus, "raft">>(status: Status) =>
     shownStatus(status, problemsOf(status.raft), show);
-  const orExplain = async <Result>(asked: Promise<Result>): Promise<Result> => {
-    try {
-      return await asked;
-    } catch (error) {
-      throw shownError(error, show);
-    }
+  const explain = (error: unknown): never => {
+    throw shownError(error, show);
   };
   return {
     id: node.id,
     get firstIndex() {
       return node.firstIndex ?? 1;
     },
-    execute: (schema, bytes, options) => orExplain(node.execute(schema, bytes, options)),
-    read: (options) => orExplain(node.read(options)),
+    execute: (schema, bytes, options) => node.execute(schema, bytes, options).catch(explain),
+    read: (options) => node.read(options).catch(explain),
     wait: (subscribe, options) => node.wait(subscribe, options),
     undecided() {
       try {
@@ -35,13 +31,13 @@ export function presented(
         throw shownError(error, show);
       }
     },
-    ...(node.backup && { backup: (options: BackupOptions) => orExplain(node.backup!(options)) }),
+    ...(node.backup && { backup: (options: BackupOptions) => node.backup!(options).catch(explain) }),
     exchange: (body) => node.exchange(body),
     single: (type, body) => node.single(type, body),
     status: (logLimit) => shown(node.status(logLimit)),
     picture: (logLimit) => shown(node.picture?.(logLimit) ?? node.status(logLimit)),
     members: async (remove, timeoutMs) => {
-      const members = await orExplain(node.members!(remove, timeoutMs));
+      const members = await node.members!(remove, timeoutMs).catch(explain);
       return members.map((member) => ({ ...member, address: show(member.address) }));
     },
     health: () => node.health(),
