@@ -40,8 +40,9 @@ export class RecordedClusters {
   }
 
   /** This configuration was in a log of its cluster. */
-  configured({ clusterId, voters }: RecordedConfiguration): void {
-    const { members } = this.of(clusterId);
+  configured({ index, clusterId, voters }: RecordedConfiguration): void {
+    const { members, log } = this.of(clusterId);
+    log.configured(index, voters);
     for (const voter of voters) {
       if (voter !== null) getOrAdd(members, voter[0], () => new Set()).add(voter[1]);
     }

@@ -15,12 +15,14 @@ interface CommitClaim {
   readonly term: Term;
   /** Of the node's newest configuration. */
   readonly voters: readonly RecordedVoter[];
+  /** Index of the configuration that is in force at `from`; 0: not known. */
+  readonly since: LogIndex;
   readonly node: NodeId;
   readonly where: Where;
 }
 
 /** A range of committed entries of one term. */
-interface Committed extends Stretch, Pick<CommitClaim, "voters" | "node" | "where"> {
+interface Committed extends Stretch, Pick<CommitClaim, "voters" | "since" | "node" | "where"> {
   /** The term of `node` when it knew them to be committed. */
   readonly knownIn: Term;
 }
@@ -70,6 +72,8 @@ export class RecordedLog {
   readonly #committed: Committed[] = [];
   /** For each term, the highest commit index that a node had in it. */
   readonly #commits = new Map<Term, CommitClaim>();
+  /** Each set of voters that a log had, with the highest index at which it stood. */
+  readonly #electorates = new Map<string, { index: LogIndex; readonly voters: readonly RecordedVoter[] }>();
   readonly removals: Removal[] = [];
   readonly holdings: Holdings[] = [];
 
@@ -110,6 +114,11 @@ export class RecordedLog {
     this.#findings.add("log-matching", message, other, where);
   }
 
+  configured(index: LogIndex, voters: readonly RecordedVoter[]): void {
+    const known = getOrAdd(this.#electorates, JSON.stringify(voters), () => ({ index, voters }));
+    known.index = Math.max(known.index, index);
+  }
+
   commits(claim: CommitClaim): void {
     if (getOrAdd(this.#commits, claim.term, () => claim).index < claim.index) {
       this.#commits.set(claim.term, claim);
@@ -117,14 +126,14 @@ export class RecordedLog {
     for (const stretch of claim.runs.stretches(claim.from, claim.index)) this.#commit(stretch, claim);
   }
 
-  #commit({ term, first, last }: Stretch, { term: knownIn, voters, node, where }: CommitClaim): void {
+  #commit({ term, first, last }: Stretch, { term: knownIn, voters, since, node, where }: CommitClaim): void {
     let next = first;
     let at = this.#firstAtOrAfter(first);
     while (next <= last) {
       const other = this.#committed[at];
       if (other === undefined || other.first > next) {
         const end = Math.min(last, (other?.first ?? Number.POSITIVE_INFINITY) - 1);
-        at = this.#insert(at, { term, first: next, last: end, knownIn, voters, node, where });
+        at = this.#insert(at, { term, first: next, last: end, knownIn, voters, since, node, where });
         next = end + 1;
         continue;
       }
@@ -147,6 +156,7 @@ export class RecordedLog {
       before.term === part.term &&
       before.knownIn === part.knownIn &&
       before.node === part.node &&
+      before.since === part.since &&
       before.voters === part.voters;
     // The later record commits all entries before it too, so it stands for both.
     this.#committed.splice(continues ? at - 1 : at, continues ? 1 : 0, {
@@ -216,12 +226,16 @@ export class RecordedLog {
   /** A finding only where enough recordings show that their nodes cannot have had the entry when it was committed. */
   #judgeMajority(part: Committed): void {
     const { voters, term, first, last } = part;
+    // A leader counts by its newest configuration: the one in force at the entry, or one that it appended later.
+    const possible = [...this.#electorates.values()].filter(({ index }) => index >= part.since);
     const ends = this.holdings.flatMap(({ held }) => held.get(term)?.last ?? []);
     for (const index of [first, ...ends.map((end) => end + 1)]) {
       if (index < first || index > last) continue;
-      const lacking = voters.filter((voter) => this.#lacks(voter, index, part));
-      if (voters.length === 0 || voters.length - lacking.length >= quorumOf(voters)) continue;
-      const names = lacking.map(nameOf).join(", ");
+      const lacks = (voter: RecordedVoter) => this.#lacks(voter, index, part);
+      const mayHold = (all: readonly RecordedVoter[]) =>
+        all.length - all.filter(lacks).length >= quorumOf(all);
+      if (voters.length === 0 || mayHold(voters) || possible.some((one) => mayHold(one.voters))) continue;
+      const names = voters.filter(lacks).map(nameOf).join(", ");
       const message = `${part.node} calls entry ${index} of term ${term} committed, which was never durable at ${names}`;
       this.#findings.add("committed-on-quorum", message, part.where);
       return;

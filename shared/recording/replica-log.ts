@@ -269,6 +269,7 @@ export class ReplicaLog {
       runs: this.runs,
       term,
       voters,
+      since: this.#configurations.findLast(({ index }) => index <= this.#reached.commit + 1)?.index ?? 0,
       node,
       where,
     });

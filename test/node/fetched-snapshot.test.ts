@@ -68,6 +68,14 @@ class Reader {
     return this.#fetched.finish() !== null;
   }
 
+  /** Puts the snapshot in place. Returns the indexes in the log then. */
+  takeOver(): number[] {
+    this.storage.transactionSync(this.#fetched.finish()!);
+    return [...this.storage.sql.exec<{ idx: number }>("SELECT idx FROM entries ORDER BY idx")].map(
+      ({ idx }) => idx,
+    );
+  }
+
   get entries(): number[] {
     const rows = this.storage.sql.exec<{ idx: number }>("SELECT idx FROM incoming_entries ORDER BY idx");
     return rows.toArray().map(({ idx }) => idx);
@@ -119,7 +127,7 @@ test("takes the place of entries that were never committed", () => {
   reader.raft.snapshotFrom = "A";
   reader.ask();
   reader.take("A", [head(2, 4), entries(2, 3, 4), end(4, 2)], true);
-  expect(reader.isComplete).toBe(true);
+  expect(reader.takeOver()).toEqual([2, 3, 4]);
 });
 
 test("does not take a state that is older than one for which the earlier sender has removed entries", () => {

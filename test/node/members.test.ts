@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import type { Machine } from "./support/machine.ts";
+import { addressOf } from "./support/machine.ts";
 import { Waiting } from "./support/waiting.ts";
 import { cluster, isCaughtUp, World } from "./support/world.ts";
 
@@ -219,4 +220,101 @@ test("without a leader the members are not told, and a removal may still come", 
   const ask = (id: string | null) => world.answer(new Waiting(one.node.members(id, 1000)));
   await expect(ask(null)).rejects.toMatchObject({ code: "no-leader", details: { outcome: "none" } });
   await expect(ask("B")).rejects.toMatchObject({ code: "no-leader", details: { outcome: "unknown" } });
+});
+
+test("a node joins that knows the leader by another address than the members do", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const post = world.post.bind(world);
+  world.post = (call, settle) =>
+    post(call.address === addressOf("alias") ? { ...call, address: leader.address } : call, settle);
+  // The follower names the leader's usual address before the leader can call.
+  world.fate = ({ from }, to) => (from === leader && to?.id === "D" ? { afterMs: 50 } : "arrives");
+  const D = world.add("D", ["alias", world.followers[0]!.id]);
+  D.joins = {};
+  await D.start();
+  await untilVoters(world, "A", "B", "C", "D");
+  expect(D.eventsOf("refused")).toEqual([]);
+});
+
+test("a node asks again when the entry that took it in is lost with its leader", async () => {
+  const world = await cluster();
+  const { leader, followers } = world;
+  for (const follower of followers) world.part(leader, follower);
+  const D = await join(world, "D", leader.id);
+  await world.until(() => D.raft.clusterId !== null);
+  leader.crash();
+  await world.until(() => world.leaders.length === 1);
+  await untilVoters(world, "A", "B", "C", "D");
+});
+
+test("a removed node that still answers is no problem of those that list it", async () => {
+  const world = await cluster();
+  const [gone, stays] = world.followers as [Machine, Machine];
+  world.fate = ({ from }) => (from === gone ? "lost" : "arrives");
+  await remove(world, world.leader, gone.id);
+  await world.run(3000);
+  gone.crash();
+  await world.run(3000);
+  expect([world.leader.raft.problem, stays.raft.problem]).toEqual([null, null]);
+});
+
+test("a member that was away follows a leader that came meanwhile, at the address of a node that it lists", async () => {
+  const world = await cluster(["A", "B", "C", "D", "E"]);
+  const [away, old] = world.followers as [Machine, Machine];
+  const rest = world.machines.filter((machine) => machine !== away && machine !== old);
+  const F = world.add("F", [world.leader.id], old.address);
+  world.isolate(away);
+  old.crash({ wipe: true });
+  F.joins = { replaces: old.id };
+  await F.start();
+  await untilVoters(world, away.id, "F", ...rest.map(({ id }) => id));
+  // Only F can be elected.
+  for (const one of rest) for (const other of rest) world.part(one, other);
+  await world.until(() => F.leads);
+  world.heal();
+  await world.until(() => isCaughtUp(world, away));
+});
+
+test("a list of members that was asked for before a restart is no answer to a removal", async () => {
+  const world = await cluster();
+  const [asked, other] = world.followers as [Machine, Machine];
+  const post = world.post.bind(world);
+  let earlier: string | undefined;
+  // The request of the earlier start arrives late, and that of the later one is lost.
+  world.post = (call, settle) => {
+    if (!call.body.includes("MembersRequest")) return post(call, settle);
+    earlier ??= call.body;
+    const body = JSON.stringify({ ...JSON.parse(call.body), messages: JSON.parse(earlier).messages });
+    post({ ...call, body }, settle);
+  };
+  await membersAt(world, asked);
+  asked.crash();
+  await asked.start();
+  const removal = new Waiting(asked.node.members(other.id, 2000));
+  await expect(world.answer(removal)).rejects.toMatchObject({ details: { outcome: "unknown" } });
+});
+
+test("a node that cannot join yet, because the release of a lost member is not known, is told how long that takes", async () => {
+  const world = new World(["A", "B", "C", "D", "E"]);
+  const [lost, ...rest] = world.machines.slice(0, 4) as [Machine, ...Machine[]];
+  for (const machine of [lost, ...rest]) await machine.start();
+  await world.until(() => [lost, ...rest].every((machine) => isCaughtUp(world, machine)));
+  for (const machine of [lost, ...rest]) machine.crash();
+  for (const machine of rest) await machine.start();
+  const F = await join(world, "F", "B", { replaces: lost.id });
+  await world.until(() => F.raft.problem !== null);
+  expect(F.raft.problem).toMatch(/or has not answered.*ten minutes/);
+});
+
+test("a node ends when its disk fails as it notes its removal", async () => {
+  const world = await cluster();
+  const [gone] = world.followers as [Machine];
+  world.isolate(gone);
+  await remove(world, world.leader, gone.id);
+  await world.run(3000);
+  gone.storage.failNextWrite();
+  world.heal();
+  await world.until(() => gone.fatal !== null, 5000);
+  expect(gone.fatal).toMatchObject({ code: "storage-failed" });
 });

@@ -10,6 +10,7 @@ import { noLeaderError } from "./refusals.ts";
 
 /** After this time the leader is asked again. It may have changed, or have a change under way. */
 const ASK_EVERY_MS = 200;
+const CALLS_PER_START = 2 ** 24;
 
 interface Waiting {
   /** The member that is to be removed; null: only the list is asked for. */
@@ -31,11 +32,13 @@ export class MemberRequests {
   readonly #context: NodeContext;
   readonly #peers: Peers;
   readonly #waiting = new Map<number, Waiting>();
-  #last = 0;
+  #last: number;
 
   constructor(context: NodeContext, peers: Peers) {
     this.#context = context;
     this.#peers = peers;
+    // A late answer to an earlier start must not pass for the answer to a request of this one.
+    this.#last = context.log.boot * CALLS_PER_START;
   }
 
   /** Resolves with all members; with `remove` once that one has gone. */
@@ -159,7 +162,10 @@ const REASONS: { readonly [reason in ChangeRefusal | "unknown-member"]?: readonl
   "unknown-member": [404, "there is no member of that name"],
   "last-voter": [409, "it is the last voter"],
   "no-majority": [409, "those that would be left and answer are no majority; start one of them first"],
-  "older-members": [409, "a member runs a release that does not know such changes; upgrade it first"],
+  "older-members": [
+    409,
+    "a member runs a release that does not know such changes, or has not answered; upgrade or start it. The leader waits ten minutes for one that is away",
+  ],
 };
 
 function refusalText(remove: NodeId | null, problem: string): RaftLiteError {

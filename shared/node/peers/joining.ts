@@ -16,7 +16,10 @@ export function joinRefusal(
   address: string | null,
 ): Refusal | null {
   const no = (why: string) => refuse("join-refused", `node ${id} cannot join: ${why}`);
-  if (!knowsChanges) return no("a member runs a release that does not know how nodes join; upgrade it first");
+  if (!knowsChanges)
+    return no(
+      "a member runs a release that does not know how nodes join, or has not answered; upgrade or start it. The leader waits ten minutes for one that is away",
+    );
   if (configuration.removed?.some((one) => one.id === id))
     return no(`a node of the name ${id} was removed from this cluster; give the new one a name of its own`);
   if (address === null) return no("it does not say where it is reached; start it with --advertise URL");

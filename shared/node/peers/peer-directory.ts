@@ -1,6 +1,6 @@
 import { findNode } from "../../raft/configuration.ts";
 import { FIRST_LEVEL } from "../../raft/level.ts";
-import { members } from "../../raft/quorum.ts";
+import { isMember, members } from "../../raft/quorum.ts";
 import type { Configuration, Learner, Member, NodeId, Slot } from "../../raft/types.ts";
 import type { Introduction, NodeMessage } from "../wire/messages.ts";
 import { isTakenIn, joinRefusal } from "./joining.ts";
@@ -12,6 +12,7 @@ import type { Refusal } from "./peer-refusals.ts";
 import {
   introductionRefusal,
   onlyItselfRefusal,
+  REMOVED,
   removedRefusal,
   sizeRefusal,
   wrongListRefusal,
@@ -60,6 +61,8 @@ export class PeerDirectory {
   readonly #newcomers = new Map<NodeId, Member>();
   /** The data directories of removed nodes, as far as that is committed. */
   #removed = new Set<string>();
+  /** A committed configuration names this node. */
+  #isTakenIn = false;
 
   constructor(options: DirectoryOptions) {
     this.#options = options;
@@ -85,8 +88,16 @@ export class PeerDirectory {
   }
 
   /** A configuration is committed: nodes that it has removed are told so from now on. */
-  setCommitted({ removed = [] }: Configuration): void {
-    this.#removed = new Set(removed.map(({ storeId }) => storeId));
+  setCommitted(configuration: Configuration): void {
+    this.#removed = new Set(configuration.removed?.map(({ storeId }) => storeId));
+    this.#isTakenIn = findNode(configuration, this.#options.id) !== undefined;
+  }
+
+  /** The entry that took this node in may be lost with its leader, after the node has got a part of the log. */
+  #mustAskAgain(): boolean {
+    const { joins, hasLeader, id } = this.#options;
+    if (this.#isTakenIn || joins === undefined || this.#configuration === null) return false;
+    return !isMember(this.#configuration, id) && hasLeader?.() === false;
   }
 
   /** The entry that carries the id is committed: from now on this node belongs to that cluster. */
@@ -101,6 +112,7 @@ export class PeerDirectory {
       this.levels.inForce,
       clusterId,
       clusterId === null ? this.#knownSize() : undefined,
+      clusterId === null || this.#mustAskAgain(),
     );
   }
 
@@ -126,8 +138,9 @@ export class PeerDirectory {
       if (slot.id === null && this.#list.at(slot.address) === undefined) addresses.push(slot.address);
     }
     // A learner that was removed hears nothing any more, and asks why.
-    if (this.#isLearner() && this.#options.hasLeader?.() === false)
-      for (const { address } of this.peers()) if (!addresses.includes(address)) addresses.push(address);
+    if (this.#mustAskAgain() || (this.#isLearner() && this.#options.hasLeader?.() === false))
+      for (const { address } of [...this.peers(), ...this.#list.others])
+        if (!addresses.includes(address)) addresses.push(address);
     this.moved.addAddressesToAsk(addresses);
     return addresses;
   }
@@ -343,13 +356,13 @@ export class PeerDirectory {
    * machine that got a new disk comes back as a new node.
    */
   #isAtHome({ id, storeId }: Introduction, address: string): boolean {
-    const member = this.#configuration && findNode(this.#configuration, id);
+    const member = (this.#configuration && findNode(this.#configuration, id)) ?? this.#newcomers.get(id);
     return member?.storeId === storeId && member.address === address;
   }
 
   /** The leader of the cluster that this node asks to be taken into is said to be there. */
   recordLeaderAt(address: string): void {
-    if (this.#isUnfounded()) this.#list.add(address);
+    if (this.#isUnfounded() || this.#mustAskAgain()) this.#list.add(address);
   }
 
   /** Whether this node takes messages from the one introduced, which has passed `refusalOf`. */
@@ -453,8 +466,17 @@ export class PeerDirectory {
     const [first] = this.#list.all;
     if (first && this.#findsOnlyItself()) return onlyItselfRefusal(this.#options.id, first.address).message;
     // One more in the list than in the cluster is no loss to a member.
-    const problems = this.#list.all.flatMap(({ problem }) => problem ?? []);
+    const problems = this.#list.all.flatMap((one) =>
+      one.problem === null || this.#isOutdated(one) ? [] : one.problem,
+    );
     return (this.outside ?? problems.find(({ code }) => code !== NOT_A_MEMBER))?.message ?? null;
+  }
+
+  /** The address has served for joining only, or its node was removed. */
+  #isOutdated({ expectedId, found, problem, isHint }: Listed): boolean {
+    if (!this.#isTakenIn) return false;
+    if (isHint || problem?.code === REMOVED) return true;
+    return this.#configuration?.removed?.some(({ id }) => id === (found?.id ?? expectedId)) === true;
   }
 
   /** Whether the introduced node matters to this node's cluster: it is a member, or there is a slot for it. */

@@ -150,9 +150,13 @@ export class PeerHistory {
     if (this.#records.isRemoved) return;
     this.#records.isRemoved = true;
     const { options, id } = this.#context;
-    options.storage.transactionSync(() => this.#records.save());
     const end = (error: unknown) => this.#context.failRead(error);
-    options.storage.sync().then(() => end(removedError(id)), end);
+    try {
+      options.storage.transactionSync(() => this.#records.save());
+      options.storage.sync().then(() => end(removedError(id)), end);
+    } catch (error) {
+      end(error);
+    }
   }
 
   /** Whether this store was started under that id, now or before. */

@@ -29,6 +29,8 @@ export interface Listed {
   problem: Refusal | null;
   /** Another entry of the list leads to the same node. */
   isTwin: boolean;
+  /** A member named it as the leader's. It may be a second address of a listed node, and is then no mistake of the list. */
+  readonly isHint?: true;
 }
 
 export class PeerList {
@@ -46,7 +48,7 @@ export class PeerList {
 
   /** Another address at which a member was said to be. */
   add(address: string): void {
-    if (this.at(address) === undefined) this.all.push(newlyListed(address, null, false));
+    if (this.at(address) === undefined) this.all.push({ ...newlyListed(address, null, false), isHint: true });
   }
 
   /** Without entries that have turned out to be this node itself. */
@@ -84,7 +86,7 @@ export class PeerList {
   /** Why the list contradicts the node found at an address; null when it does not. */
   refusalOf(address: string, other: Introduction): Refusal | null {
     const listed = this.at(address);
-    if (!listed) return null;
+    if (!listed || listed.isHint) return null;
     if (listed.expectedId !== null && listed.expectedId !== other.id) {
       return refuse(
         "wrong-id",
@@ -97,7 +99,7 @@ export class PeerList {
         `${address} answered as node ${listed.found.id} and now answers as node ${other.id}`,
       );
     }
-    const twin = this.all.find((one) => one !== listed && one.found?.id === other.id);
+    const twin = this.all.find((one) => one !== listed && !one.isHint && one.found?.id === other.id);
     if (!twin) return null;
     return twin.found?.storeId === other.storeId
       ? refuse(

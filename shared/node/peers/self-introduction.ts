@@ -43,23 +43,30 @@ export class SelfIntroduction {
     return this.#options.advertise ?? this.#learnedAddress ?? this.#options.fallbackAddress();
   }
 
-  /** The same object as long as nothing of it changes. */
-  make(version: number, clusterId: string | null, size: number | undefined): Introduction {
+  /** The same object as long as nothing of it changes. `isJoining`: it tells its wish to join. */
+  make(
+    version: number,
+    clusterId: string | null,
+    size: number | undefined,
+    isJoining: boolean,
+  ): Introduction {
     const address = this.#options.announcedAddress?.();
     const histories = this.#options.histories?.();
     const diskFull = this.#options.isFull?.() === true || undefined;
+    const joins = isJoining ? this.#options.joins : undefined;
     const made = this.#made;
     if (
       made?.version === version &&
       made.clusterId === clusterId &&
       made.size === size &&
+      made.joins === joins &&
       made.address === address &&
       made.diskFull === diskFull &&
       this.#histories === histories
     )
       return made;
     this.#histories = histories;
-    const { id, storeId, run, joins, stateMachineVersion = 1 } = this.#options;
+    const { id, storeId, run, stateMachineVersion = 1 } = this.#options;
     this.#made = {
       version,
       level: KNOWN_LEVEL,
@@ -68,7 +75,7 @@ export class SelfIntroduction {
       id,
       storeId,
       ...(size !== undefined && { size }),
-      ...(clusterId === null && joins !== undefined && { joins }),
+      ...(joins !== undefined && { joins }),
       ...(address !== undefined && { address }),
       ...(run !== undefined && { run }),
       ...(diskFull && { diskFull }),

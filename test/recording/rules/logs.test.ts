@@ -5,6 +5,7 @@ import {
   elects,
   entries,
   healthy,
+  healthyState,
   hears,
   judge,
   progress,
@@ -113,6 +114,28 @@ describe("logs", () => {
     expect(verdict.findings[0]?.message).toBe(
       "A calls entry 11 of term 1 committed, which was never durable at B, C",
     );
+  });
+
+  test("a commitment counts by the voters of its time, not by those added in the same record", async () => {
+    const [a, b, c] = healthy();
+    const four: typeof cluster = { ...cluster, index: 12, voters: [...cluster.voters, ["D", "storeD"]] };
+    a.add(progress({ ...entries(11, 12, 1), configurations: [four], durable: 12, commit: 11 }));
+    const d = new Tape("D").open("started", healthyState("D"));
+    for (const tape of [c, d]) tape.add(...hears("A", 2));
+    const lacking = healthy()[1].add(...hears("A", 2));
+    expect(brokenRules(await judge(a, lacking, c, d))).toEqual(["committed-on-quorum"]);
+    b.add(progress({ ...entries(11, 11, 1), durable: 11 }));
+    expect((await judge(a, b, c, d)).findings).toEqual([]);
+  });
+
+  test("a removed voter does not count for later entries", async () => {
+    const [a, b, c] = healthy();
+    const two = { ...cluster, index: 11, voters: cluster.voters.slice(0, 2) };
+    for (const tape of [a, b, c])
+      tape.add(progress({ ...entries(11, 11, 1), configurations: [two], durable: 11, commit: 11 }));
+    for (const tape of [a, c]) tape.add(progress({ ...entries(12, 12, 1), durable: 12, commit: 12 }));
+    b.add(...hears("A", 2));
+    expect(brokenRules(await judge(a, b, c))).toEqual(["committed-on-quorum"]);
   });
 
   test("a slot that nobody has taken has no disk", async () => {
