@@ -72,7 +72,8 @@ export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machi
     this.#ask(this.#machine, operation, { timeoutMs, forward: !random.chance(0.1) }, ({ outcome }) => {
       this.isWaiting = false;
       if (outcome.type !== "ok" || random.chance(0.05)) {
-        if (random.chance(0.7)) this.#machine = random.pick(this.#ground.cluster.machines);
+        if (random.chance(0.7))
+          this.#machine = random.pick(this.#ground.cluster.machines.filter(({ isRetired }) => !isRetired));
         if (outcome.type === "none" && random.chance(0.5)) this.#again = operation;
       }
       this.#think(outcome.type === "ok" ? longestThinkMs : longestPauseMs);

@@ -10,17 +10,19 @@ const refusedShare = 0.06;
 /**
  * Faults of whole data directories: lost disks, or one kind of refused directory. A run has one of these at most: two
  * together could take so many directories that committed data may be lost.
+ *
+ * Returns what tells whether members may change now: not before a refused directory is told, for which its peers must stay.
  */
-export function startDirectoryFaults(seed: number, cluster: Cluster, faults: Faults): void {
+export function startDirectoryFaults(seed: number, cluster: Cluster, faults: Faults): () => boolean {
   const lost = new Random(seed, "directory faults");
   const refused = new Random(seed, "copied directories");
-  if (cluster.machines.length < 3) return;
+  if (cluster.machines.length < 3) return () => true;
   if (lost.chance(lostShare)) {
     loseDisks(lost, cluster);
-    return;
+    return () => true;
   }
   const kind = refusedKinds[Math.floor(refused.float() / refusedShare)];
-  if (kind !== undefined) refuseDirectory(kind, refused, cluster, faults);
+  return kind === undefined ? () => true : refuseDirectory(kind, refused, cluster, faults);
 }
 
 const latestLossMs = 12_000;

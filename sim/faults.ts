@@ -39,7 +39,6 @@ export class Faults {
   };
 
   readonly #cluster: Cluster;
-  readonly #ids: readonly NodeId[];
   readonly #random: Random;
   readonly #enabled: readonly string[];
   /** Mean time between two faults. */
@@ -51,7 +50,6 @@ export class Faults {
 
   constructor(cluster: Cluster, random: Random) {
     this.#cluster = cluster;
-    this.#ids = cluster.machines.map(({ id }) => id);
     this.#random = random;
     this.#calm = cluster.network.profile;
     const possible = Object.keys(Faults.kinds).filter(
@@ -61,7 +59,31 @@ export class Faults {
     const enabled = possible.filter(() => random.chance(0.55));
     this.#enabled = enabled.length > 0 ? enabled : [random.pick(possible)];
     this.#gapMs = random.between(120, 900);
-    for (const machine of cluster.machines) machine.onExit = () => this.#restartLater(machine);
+    for (const machine of cluster.machines) this.supervise(machine);
+  }
+
+  get #ids(): NodeId[] {
+    return this.#cluster.machines.filter(({ isRetired }) => !isRetired).map(({ id }) => id);
+  }
+
+  /** The machine's process is started again when it has ended by itself. */
+  supervise(machine: SimulatedMachine): void {
+    machine.onExit = () => this.#restartLater(machine);
+  }
+
+  keepDown(machine: SimulatedMachine, forMs: number): void {
+    this.#crash(machine, this.#random.chance(0.5), forMs);
+  }
+
+  /** Crashes a leader that has just changed the configuration, or cuts it off with the newest machine. */
+  strike(id: NodeId): void {
+    const { machines, monitor, counts, faultsHaveEnded } = this.#cluster;
+    if (faultsHaveEnded || this.#held) return;
+    monitor.does(id, "fault: during a change of members");
+    counts.add("fault: during a change of members");
+    const part = [id, machines.at(-1)?.id];
+    if (this.#random.chance(0.5)) this.#cut((from, to) => part.includes(from) !== part.includes(to));
+    else this.#crash(machines.find((one) => one.id === id)!, this.#random.chance(0.5));
   }
 
   start(): void {

@@ -1,8 +1,11 @@
+import { RaftLiteError } from "../shared/errors.ts";
 import type { Timings } from "../shared/node/defaults.ts";
 import { RaftNode } from "../shared/node/node.ts";
 import type { ListedPeer } from "../shared/node/peers/peer-list.ts";
+import { REMOVED } from "../shared/node/peers/peer-refusals.ts";
 import type { ExchangeBody } from "../shared/node/ports.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
+import type { JoinWish } from "../shared/node/wire/messages.ts";
 import type { ElectionPriority, RaftLimits } from "../shared/raft/core.ts";
 import type { NodeId } from "../shared/raft/types.ts";
 import { CrashingStorage } from "./crashing-storage.ts";
@@ -22,6 +25,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly address: string;
   readonly peers: readonly ListedPeer[];
   readonly advertise: string | null;
+  /** It tells its peers its address, as members that come and go need to. */
+  readonly announces?: boolean;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
@@ -35,7 +40,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
 
 /** The machines of a simulation, and what they share. */
 export interface Cluster<Machine extends StateMachine = StateMachine> extends World {
-  readonly machines: readonly SimulatedMachine<Machine>[];
+  /** Machines that join are added; none is taken out. */
+  readonly machines: SimulatedMachine<Machine>[];
   /** No new faults: the nodes recover and are compared. */
   faultsHaveEnded: boolean;
 }
@@ -70,6 +76,10 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   failureIsDue = false;
   /** The machine stays away for good. */
   hasLostDisk = false;
+  /** Its node was told that it is removed, and has ended. */
+  isRetired = false;
+  /** As `--join`, for the next starts; null: it is one of the founders. */
+  joins: { readonly via: SimulatedMachine; readonly wish: JoinWish } | null = null;
   /** Called when a process has ended by itself. */
   onExit: (why: "failed" | "stopped") => void = () => {};
   readonly #world: World;
@@ -117,7 +127,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
 
   /** `quiet`: the node was quiet when it lost its memory. */
   start(quiet = false): void {
-    if (this.process !== null || this.hasLostDisk) return;
+    if (this.process !== null || this.hasLostDisk || this.isRetired) return;
     this.#power = true;
     const { id, clock, createStateMachine } = this.options;
     const { scheduler, counts } = this.#world;
@@ -148,6 +158,12 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     RaftNode.open({
       // Peers, timings, limits and priority have the same names there.
       ...options,
+      ...(this.joins && {
+        peers: [{ address: this.joins.via.options.address, id: null }],
+        joins: this.joins.wish,
+        neverFounds: true,
+      }),
+      announcedAddress: () => (options.announces ? options.address : undefined),
       quiet,
       fallbackAddress: () => options.address,
       // Some machines write what they applied at once, others hardly ever in so short a run.
@@ -320,8 +336,12 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   #onFatal(process: SimulatedProcess<Machine>, error: unknown): void {
     if (!process.isAlive || process.givenUp) return;
     process.givenUp = true;
-    if (!process.storageFailed) this.#witness.failed(this.id, error);
-    this.#world.counts.add("failed nodes");
+    this.isRetired = error instanceof RaftLiteError && error.code === REMOVED;
+    if (this.isRetired) this.#world.monitor.retired(this.id);
+    else {
+      if (!process.storageFailed) this.#witness.failed(this.id, error);
+      this.#world.counts.add("failed nodes");
+    }
     // The host ends the process: exit 1.
     this.#world.scheduler.after(0, () => {
       if (!process.isAlive) return;

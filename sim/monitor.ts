@@ -10,6 +10,7 @@ import type { HistoryRecord } from "./history.ts";
 import { EffectInvariants } from "./invariants/effects.ts";
 import { ElectionInvariants } from "./invariants/elections.ts";
 import { LogInvariants } from "./invariants/logs.ts";
+import { roleIn } from "./invariants/members.ts";
 import { statusCheck } from "./invariants/status.ts";
 import type { InvariantName, Report } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
@@ -19,6 +20,10 @@ import type { WireMessage } from "./wire-exchange.ts";
 import { readExchange } from "./wire-exchange.ts";
 
 type ClientRecord = HistoryRecord<{ readonly name: string }>;
+
+/** Refusals that are right while members come and go. A node that is refused wrongly is missed by recovery.ts. */
+const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
+const refusalsAtReusedAddress = ["wrong-store", "wrong-id", "two-ids-at-one-address"];
 
 interface MonitorOptions {
   readonly now: () => number;
@@ -71,6 +76,10 @@ export class Monitor {
   onLeader: ((id: NodeId) => void) | null = null;
   /** Called once, with the next node that grants a vote. */
   onVote: ((id: NodeId) => void) | null = null;
+  /** Called with each leader that changes the configuration; null in runs in which no members come and go. */
+  onChange: ((id: NodeId) => void) | null = null;
+  /** A new node stands at the address of an earlier one, where peers may still look for that one. */
+  hasReusedAddress = false;
   /** Called once, when the first entry of all is written. */
   readonly onFounding: (() => void)[] = [];
 
@@ -78,7 +87,7 @@ export class Monitor {
     this.#options = options;
     this.#counts = options.counts;
     this.logs = new LogInvariants(ids, this.report);
-    this.elections = new ElectionInvariants(ids.length, this.report);
+    this.elections = new ElectionInvariants(this.logs, this.report);
     this.effects = new EffectInvariants(this.report);
     this.#checkStatus = statusCheck(this.report);
   }
@@ -120,6 +129,13 @@ export class Monitor {
   ended(id: NodeId): void {
     this.does(id, "ends");
     this.logs.leadsNoMore(id);
+  }
+
+  /** A node ends because it was told that it is removed. */
+  retired(id: NodeId): void {
+    this.#counts.add("members: told of their removal");
+    if (roleIn(this.logs.committedConfiguration, id) === "removed") return;
+    this.report("nobody-is-refused", `${id} ends as a removed node, and its removal is not committed`);
   }
 
   /** A node gave up, though its storage did not fail. */
@@ -188,12 +204,19 @@ export class Monitor {
       case "vote-granted":
         if (!event.preVote) callOnce(this, "onVote", id);
         break;
+      case "configuration":
+        if (this.logs.of(id).leads === null) break;
+        this.logs.proposes(id, event.index, event.configuration);
+        if (event.index > 1) this.onChange?.(id);
+        break;
       case "truncated":
         this.#counts.add("truncations");
         this.logs.truncated(id, event.from);
         break;
       case "snapshot-taken":
         this.#counts.add("snapshots taken in");
+        if (roleIn(this.logs.committedConfiguration, id) === "learner")
+          this.#counts.add("snapshots taken in by learners");
         // The node has started again from its storage.
         this.started(id, this.#durable.get(id) ?? noContent);
         this.effects.started(id, this.#opened.get(id) ?? 0);
@@ -238,7 +261,9 @@ export class Monitor {
   leaves(id: NodeId, to: NodeId, body: ExchangeBody): void {
     const durable = this.#durable.get(id);
     if (durable === undefined) return;
-    const { clusterId, messages } = readExchange(body, to);
+    const { clusterId, messages, toStoreId } = readExchange(body, to);
+    // It is meant for the node that had this address before.
+    if (this.hasReusedAddress && toStoreId && toStoreId !== this.#durable.get(to)?.storeId) return;
     if (clusterId) this.#noteCluster(id, clusterId);
     for (const message of messages ?? []) {
       this.does(id, `→ ${to}`, message);
@@ -292,6 +317,8 @@ export class Monitor {
    * gets its own answer. This must end: recovery.ts checks that no problem remains.
    */
   #noteRefusal(id: NodeId, code: string, message: string): void {
+    if (this.onChange !== null && refusalsOfChanges.includes(code)) return;
+    if (this.hasReusedAddress && refusalsAtReusedAddress.includes(code)) return;
     if (code === "peer-lists-differ") this.#counts.add("lists that seemed to differ");
     else this.report("nobody-is-refused", `${id}: ${code}: ${message}`);
   }

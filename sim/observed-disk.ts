@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../shared/errors.ts";
-import type { LogIndex, NodeId, Term } from "../shared/raft/types.ts";
+import type { Configuration, LogIndex, NodeId, Term } from "../shared/raft/types.ts";
 import type { DurableStorage, SqlStorage } from "../shared/storage/port.ts";
 import type { CrashingStorage } from "./crashing-storage.ts";
 
@@ -8,6 +8,8 @@ export interface StoredEntry {
   readonly term: Term;
   readonly time: number;
   readonly checksum: number;
+  /** The one in force in a log that ends with this entry. */
+  readonly configuration?: Configuration | undefined;
 }
 
 /** What a node has on its disk. */
@@ -37,7 +39,17 @@ interface DiskObserver {
   failed(): void;
 }
 
-type EntryRow = Record<"idx" | "term" | "time" | "checksum", number>;
+type EntryRow = Record<"idx" | "term" | "time" | "checksum", number> & { configuration: string | null };
+
+const ENTRIES_FROM = `SELECT idx, term, time, checksum, CASE kind WHEN 2 THEN CAST(body AS TEXT) END AS configuration
+  FROM entries WHERE idx >= ? ORDER BY idx`;
+
+/** One row, because it is read after every transaction. */
+const STATE = `SELECT term, voted_for AS votedFor, ${["storeId", "boot", "applied", "clusterId", "logStart"]
+  .map((key) => `(SELECT value FROM meta WHERE key = '${key}') AS ${key}`)
+  .join(", ")} FROM hard_state`;
+
+type StateRow = Omit<DiskContent, "log" | "start"> & { logStart: string | null };
 
 export const noContent: DiskContent = {
   log: [],
@@ -117,24 +129,13 @@ export class ObservedDisk implements DurableStorage {
   }
 
   #read(): DiskContent {
-    const tables = this.sql.exec("SELECT 1 AS found FROM sqlite_schema WHERE name = 'entries'").toArray();
-    if (tables.length === 0) return noContent;
-    const rows = this.sql.exec<{ key: string; value: string | number }>("SELECT key, value FROM meta");
-    const meta = new Map([...rows].map(({ key, value }) => [key, value]));
-    const hard = this.sql
-      .exec<{ term: number; voted_for: string | null }>("SELECT term, voted_for FROM hard_state")
+    const findTable = "SELECT 1 AS found FROM sqlite_schema WHERE name = 'entries'";
+    if (this.written === noContent && this.sql.exec(findTable).toArray().length === 0) return noContent;
+    const { term, votedFor, storeId, boot, applied, clusterId, logStart } = this.sql
+      .exec<StateRow>(STATE)
       .one();
-    const start = startOf(meta.get("logStart"));
-    return {
-      log: this.#readLog(start),
-      start,
-      term: hard.term,
-      votedFor: hard.voted_for,
-      storeId: meta.get("storeId") as string,
-      boot: meta.get("boot") as number,
-      applied: meta.get("applied") as number,
-      clusterId: (meta.get("clusterId") as string | undefined) ?? null,
-    };
+    const start = startOf(logStart);
+    return { log: this.#readLog(start), start, term, votedFor, storeId, boot, applied, clusterId };
   }
 
   /** Reads from the end back to the first known entry. Up to `start` the log has been shortened. */
@@ -142,23 +143,32 @@ export class ObservedDisk implements DurableStorage {
     const known = this.written.log;
     for (let back = 1; ; back *= 4) {
       const from = Math.max(start + 1, known.length + 1 - back);
-      const rows = this.sql
-        .exec<EntryRow>("SELECT idx, term, time, checksum FROM entries WHERE idx >= ? ORDER BY idx", from)
-        .toArray();
+      const rows = this.sql.exec<EntryRow>(ENTRIES_FROM, from).toArray();
       const first = rows[0];
       const isKnown = first !== undefined && first.idx === from && isEqual(known[from - 1], first);
       if (isKnown && rows.length === 1 && from === known.length) return known;
-      if (isKnown) return known.slice(0, from - 1).concat(rows);
-      if (from === start + 1) return this.#observer.committed(start).concat(rows);
+      if (isKnown) return extended(known.slice(0, from - 1), rows);
+      if (from === start + 1) return extended([...this.#observer.committed(start)], rows);
     }
   }
 }
 
-function startOf(stored: string | number | undefined): LogIndex {
-  return stored === undefined ? 0 : (JSON.parse(String(stored)) as { index: LogIndex }).index;
+function extended(log: StoredEntry[], rows: readonly EntryRow[]): StoredEntry[] {
+  for (const { term, time, checksum, configuration: text } of rows) {
+    const configuration = text === null ? log.at(-1)?.configuration : (JSON.parse(text) as Configuration);
+    log.push({ term, time, checksum, configuration });
+  }
+  return log;
 }
 
-export function isEqual(a: StoredEntry | undefined, b: StoredEntry | undefined): boolean {
+function startOf(stored: string | null): LogIndex {
+  return stored === null ? 0 : (JSON.parse(stored) as { index: LogIndex }).index;
+}
+
+export function isEqual(
+  a: StoredEntry | undefined,
+  b: Pick<StoredEntry, "term" | "checksum"> | undefined,
+): boolean {
   return a !== undefined && b !== undefined && a.term === b.term && a.checksum === b.checksum;
 }
 

@@ -102,6 +102,8 @@ class RecordingDisk {
         failsUntil = now + random.between(1, longestFailureMs);
         return;
       }
+      // Not before: a process may end before its node has opened its data.
+      this.#recorder = recorder;
       const text = lines.write(records);
       lastWrite = text.length;
       const isFirst = "format" in records[0];
@@ -110,7 +112,6 @@ class RecordingDisk {
       if (segment.length >= segmentCharacters) recorder.rotate();
       if (recorder.hasNextFile) write(now);
     };
-    this.#recorder = recorder;
     this.end = () => {
       isAlive = false;
       this.end = () => {};

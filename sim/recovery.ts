@@ -1,7 +1,9 @@
 import { getOrAdd } from "../shared/get-or-add.ts";
 import type { NodeStatus } from "../shared/node/api.ts";
+import type { NodeId } from "../shared/raft/types.ts";
 import type { HistoryRecord } from "./history.ts";
 import { isUpToDate } from "./invariants/logs.ts";
+import { hasMajority, roleIn } from "./invariants/members.ts";
 import { Violation } from "./invariants/violation.ts";
 import type { Cluster, SimulatedMachine } from "./machine.ts";
 import type { StoredEntry } from "./observed-disk.ts";
@@ -34,13 +36,27 @@ const stopMs = 4000;
 /** One after the other: reads and commands. */
 const requestsPerNode = 4;
 
+/** Changes of members that have begun come to their end. Resolves with false as `awaitLeader` does. */
+export async function awaitMembers(
+  recovery: Recovery,
+  unfinished: () => readonly NodeId[],
+): Promise<boolean> {
+  if (await recovery.runUntil(() => unfinished().length === 0, catchUpMs)) return true;
+  if (lacksMajority(recovery)) return false;
+  throw fail(
+    recovery,
+    "liveness",
+    `the change of ${unfinished()} has not ended after ${catchUpMs} ms: ${describe(recovery)}`,
+  );
+}
+
 /**
  * All nodes find one leader. Resolves with false when lost disks left no majority of members, so that the cluster has to
  * stand still.
  */
 export async function awaitLeader(recovery: Recovery): Promise<boolean> {
   if (await recovery.runUntil(() => hasLeader(recovery), recoveryMs)) return true;
-  if (lacksMajority(recovery.cluster.machines)) return false;
+  if (lacksMajority(recovery)) return false;
   throw fail(recovery, "liveness", `no leader of all after ${recoveryMs} ms: ${describe(recovery)}`);
 }
 
@@ -56,7 +72,7 @@ export async function catchUp(recovery: Recovery): Promise<void> {
 /** The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. */
 export async function finish(recovery: Recovery): Promise<void> {
   await agree(recovery);
-  for (const machine of recovery.cluster.machines) {
+  for (const machine of members(recovery)) {
     for (let request = 0; request < requestsPerNode; request++) {
       if (machine.process !== null) await serve(recovery, machine);
     }
@@ -89,14 +105,14 @@ async function serve(recovery: Recovery, machine: SimulatedMachine): Promise<voi
 }
 
 function compare(recovery: Recovery): void {
-  const { machines, monitor } = recovery.cluster;
+  const { monitor } = recovery.cluster;
   let first: { id: string; log: string; state: string } | undefined;
-  for (const { id, process, options } of machines) {
+  for (const { id, process, options } of members(recovery)) {
     if (process === null) continue;
     if (monitor.logs.of(id).matched < monitor.logs.committedIndex) {
       throw fail(recovery, "replicas-agree", `${id} does not hold all that was committed`);
     }
-    const log = JSON.stringify(process.disk.written.log);
+    const log = JSON.stringify(process.disk.written.log, ["term", "time", "checksum"]);
     const state = options.dump(process.stateMachine);
     first ??= { id, log, state };
     if (log !== first.log) throw fail(recovery, "replicas-agree", `the logs of ${first.id} and ${id} differ`);
@@ -107,7 +123,7 @@ function compare(recovery: Recovery): void {
 }
 
 async function stop(recovery: Recovery): Promise<void> {
-  const running = recovery.cluster.machines.filter(({ process }) => process !== null);
+  const running = members(recovery).filter(({ process }) => process !== null);
   for (const machine of running) {
     machine.onExit = () => {};
     machine.stop();
@@ -119,7 +135,7 @@ async function stop(recovery: Recovery): Promise<void> {
 /** Nodes that have applied the same log have stored the same data, in every table that depends on the log alone. */
 function compareStored(recovery: Recovery): void {
   const byApplied = new Map<number, { readonly id: string; readonly tables: string }>();
-  for (const machine of recovery.cluster.machines.filter(({ hasLostDisk }) => !hasLostDisk)) {
+  for (const machine of members(recovery).filter(({ hasLostDisk }) => !hasLostDisk)) {
     const { applied, tables } = machine.stored();
     const other = getOrAdd(byApplied, applied, () => ({ id: machine.id, tables }));
     if (other.tables === tables) continue;
@@ -132,15 +148,24 @@ function compareStored(recovery: Recovery): void {
  * Whether lost disks left too few members to elect a leader. The members are those of the newest log among the remaining
  * machines, as only its node could win. A listed machine that was never taken in is not a member.
  */
-function lacksMajority(machines: readonly SimulatedMachine[]): boolean {
+function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   if (!machines.some(({ hasLostDisk }) => hasLostDisk)) return false;
   const remaining = machines.filter(({ process }) => process !== null);
   const ids = new Set(remaining.map(({ id }) => id));
-  const newest = remaining.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
-  const status = newest.node?.status(0);
-  if (status === undefined) return false;
-  const members = 1 + status.raft.peers.filter(({ id }) => id !== null && ids.has(id)).length;
-  return members <= status.raft.clusterSize / 2;
+  const voters = remaining.filter(({ id }) => monitor.logs.electorateAt(id).voters.includes(id));
+  if (voters.length === 0) return true;
+  const newest = voters.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
+  return !hasMajority(monitor.logs.electorateAt(newest.id), (id) => ids.has(id));
+}
+
+/** All machines but those that were removed, and founders whose open slot was dropped before they came. */
+function members({ cluster: { machines, monitor } }: Recovery): SimulatedMachine[] {
+  const configuration = monitor.logs.committedConfiguration;
+  const hasOpenSlot = configuration?.slots.some(({ id }) => id === null) ?? true;
+  return machines.filter(({ id, joins }) => {
+    const role = roleIn(configuration, id);
+    return role === null ? hasOpenSlot || joins !== null : role !== "removed";
+  });
 }
 
 function logOf({ process }: SimulatedMachine): readonly StoredEntry[] {
@@ -148,8 +173,10 @@ function logOf({ process }: SimulatedMachine): readonly StoredEntry[] {
 }
 
 /** Of each running process; null while it starts. */
-function statuses({ cluster }: Recovery): (NodeStatus | null)[] {
-  return cluster.machines.flatMap(({ process, node }) => (process === null ? [] : [node?.status(0) ?? null]));
+function statuses(recovery: Recovery): (NodeStatus | null)[] {
+  return members(recovery).flatMap(({ process, node }) =>
+    process === null ? [] : [node?.status(0) ?? null],
+  );
 }
 
 function hasLeader(recovery: Recovery): boolean {
@@ -165,13 +192,14 @@ function hasLeader(recovery: Recovery): boolean {
 }
 
 function isSettled(recovery: Recovery): boolean {
-  const last = statuses(recovery)[0]?.raft.lastIndex;
+  const all = statuses(recovery);
+  const last = all[0]?.raft.lastIndex;
   const isLevel = (status: NodeStatus | null) =>
     status?.raft.lastIndex === last &&
     status?.raft.commitIndex === last &&
     status?.raft.appliedIndex === last &&
     status?.raft.durableIndex === last;
-  return hasLeader(recovery) && statuses(recovery).every(isLevel);
+  return all.every(isLevel) && hasLeader(recovery);
 }
 
 function describe(recovery: Recovery): string {

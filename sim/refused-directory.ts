@@ -28,16 +28,25 @@ const meanReadGapMs = 300;
  * What is promised: if a living member knows the original's last run, the other directory is told that it is refused, and
  * it never votes, leads, acknowledges or serves. The cluster goes on. What no living member saw cannot be known. So the
  * directory first appears while all others can be reached. Later faults must not bring it back in.
+ *
+ * Returns what tells whether the directory was told.
  */
-export function refuseDirectory(kind: RefusedKind, random: Random, cluster: Cluster, faults: Faults): void {
+export function refuseDirectory(
+  kind: RefusedKind,
+  random: Random,
+  cluster: Cluster,
+  faults: Faults,
+): () => boolean {
   const { machines, scheduler, network, monitor, counts } = cluster;
   const original = random.pick(machines);
+  let isTold = false;
   if (kind === "wiped disk" && random.chance(0.5)) {
     faults.hold();
     const afterMs = random.exponential(random.pick(meanAfterFoundingMs));
     const wipe = () => replace(new CrashingStorage(), "while founding");
     monitor.onFounding.push(() => when(hasJoined, joinedPollMs, () => scheduler.after(afterMs, wipe)));
   } else scheduler.at(random.between(copiedAtMs.low, copiedAtMs.high), copy);
+  return () => isTold;
 
   function copy(): void {
     if (kind === "wiped disk") {
@@ -122,6 +131,7 @@ export function refuseDirectory(kind: RefusedKind, random: Random, cluster: Clus
 
   function awaitTold(machine: SimulatedMachine, witness: RefusedWitness, until: number): void {
     if (witness.isTold) {
+      isTold = true;
       faults.release();
       crashLater(machine);
     } else if (scheduler.now > until) {

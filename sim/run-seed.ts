@@ -26,6 +26,8 @@ export interface SeedResult {
   } | null;
 }
 
+const shareOfMemberChanges = 0.4;
+
 /** Small, so that the store writes its table of keys in so short a run, while nodes crash. */
 const storeLimits = { dirtyKeys: 5, dirtyChanges: 30, keysPerFlush: 1, deletedKeys: 1 };
 
@@ -52,11 +54,12 @@ export async function runSeed(
   const random = new Random(seed, "clients");
   const clients = keyValueClients(random.int(4, 12), drawShape(random));
   const Store = seed % 10 === 7 ? PreparingStore : KeyValueStore;
+  const memberChanges = new Random(seed, "members").chance(shareOfMemberChanges);
   try {
     const { violation, counts, history, leaderChanges, events, virtualMs } = await simulate(
       () => new Store(storeLimits),
       clients,
-      { seed, ...options },
+      { seed, memberChanges, ...options },
     );
     const calls = callsOf(history);
     for (const kind of kindsOf(calls)) counts.add(kind);

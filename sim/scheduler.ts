@@ -13,6 +13,12 @@ export class Scheduler {
   events = 0;
   /** The next one is the last. */
   readonly #due: Scheduled[] = [];
+  readonly #eventsPerTurn: number;
+
+  /** `eventsPerTurn`: of Node's event loop. More than 1 is faster, where events wait for nothing but promises. */
+  constructor(eventsPerTurn = 1) {
+    this.#eventsPerTurn = eventsPerTurn;
+  }
 
   /** Events at the same time happen in the order in which they were scheduled. */
   at(wanted: number, run: () => void): void {
@@ -38,8 +44,9 @@ export class Scheduler {
     this.now = next.time;
     this.events++;
     next.run();
-    // After one turn of Node's event loop no microtask is left.
-    await new Promise((resolve) => setImmediate(resolve));
+    // No microtask is left after a turn of the event loop, nor at a tick that a microtask has asked for.
+    if (this.events % this.#eventsPerTurn === 0) await new Promise((resolve) => setImmediate(resolve));
+    else await new Promise((resolve) => Promise.resolve(resolve).then(process.nextTick));
     return true;
   }
 }

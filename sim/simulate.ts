@@ -14,12 +14,13 @@ import { Violation } from "./invariants/violation.ts";
 import { Lulls } from "./lulls.ts";
 import type { Cluster } from "./machine.ts";
 import { SimulatedMachine } from "./machine.ts";
+import { MemberChanges } from "./member-changes.ts";
 import { Monitor } from "./monitor.ts";
 import { Network } from "./network.ts";
 import { Random } from "./random.ts";
 import type { Recordings } from "./recordings.ts";
 import type { Recovery } from "./recovery.ts";
-import { awaitLeader, catchUp, finish } from "./recovery.ts";
+import { awaitLeader, awaitMembers, catchUp, finish } from "./recovery.ts";
 import { repeatCalls } from "./repeated-calls.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { World } from "./world.ts";
@@ -31,6 +32,8 @@ export interface SimulationOptions {
   readonly trace?: ((line: string) => void) | undefined;
   /** Only these invariants are checked; left out: all. */
   readonly watched?: readonly InvariantName[] | undefined;
+  /** Nodes join, are replaced and are removed during the faults. Left out: the members stay. */
+  readonly memberChanges?: boolean | undefined;
   /** Takes the nodes' recordings. */
   readonly recordings?: Recordings | undefined;
 }
@@ -54,6 +57,7 @@ const minOperations = 500;
 const faultsMs = { low: 10_000, high: 30_000 };
 /** The faults last no longer than this, also when the cluster has answered too few operations by then. */
 const longestFaultsMs = 40_000;
+const eventsPerTurn = 256;
 const eventsPerLook = 40;
 
 /**
@@ -66,13 +70,13 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   clients: Clients<Machine, Op>,
   options: SimulationOptions,
 ): Promise<SimulationReport<Op>> {
-  const { seed, trace, watched, recordings } = options;
+  const { seed, trace, watched, recordings, memberChanges = false } = options;
   if (!Number.isInteger(seed) || seed < 0 || seed > LARGEST_SEED) {
     const message = `seed is ${seed}; it must be a whole number from 0 to ${LARGEST_SEED}`;
     throw new RaftLiteError("bad-seed", message, { status: 400 });
   }
   const random = new Random(seed, "simulation");
-  const scheduler = new Scheduler();
+  const scheduler = new Scheduler(eventsPerTurn);
   const counts = new Counts();
   const behaviour = { createStateMachine, dump: (machine: Machine) => clients.dump(machine) };
   const plan = drawCluster(random.fork("cluster"), scheduler, behaviour);
@@ -119,7 +123,10 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
       const limits = { ...planned.limits, ...lulls.drawLimits() };
       const electionPriority = someAreLow && priorities.chance(0.4) ? "low" : "normal";
       if (electionPriority === "low") counts.add("machines of low priority");
-      const machine = new SimulatedMachine({ ...planned, limits, electionPriority }, world);
+      const machine = new SimulatedMachine(
+        { ...planned, limits, electionPriority, announces: memberChanges },
+        world,
+      );
       network.add(machine, addresses);
       if (startsAt !== null) scheduler.at(startsAt, () => machine.start());
       else if (plan.latecomerComes) latecomers.push(machine);
@@ -132,7 +139,9 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   async function play(): Promise<void> {
     faults.start();
     lulls.start(cluster);
-    startDirectoryFaults(seed, cluster, faults);
+    const mayChange = startDirectoryFaults(seed, cluster, faults);
+    const changes = memberChanges ? new MemberChanges(seed, cluster, faults) : null;
+    changes?.start(mayChange);
     repeatCalls(seed, cluster);
     const emptyDisks = fillDisks(seed, cluster);
     for (const loop of loops) loop.start();
@@ -148,7 +157,8 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
       runUntil,
       ask: (machine, heard) => patient.askOnce(machine as SimulatedMachine<Machine>, heard),
     };
-    const serves = await awaitLeader(recovery);
+    const hasMembers = changes === null || (await awaitMembers(recovery, () => changes.unfinished));
+    const serves = hasMembers && (await awaitLeader(recovery));
     if (serves) await catchUp(recovery);
     if (serves) await runUntil(hasEnough, longestFaultsMs);
     else counts.add("clusters without a majority of members");

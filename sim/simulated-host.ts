@@ -59,11 +59,19 @@ export function createSimulatedHost(
         const to = network.at(address);
         if (to !== undefined) witness.leaves(machine.id, to.id, body);
         return new Promise((resolve, reject) => {
+          // Nearly every timeout comes after the reply, and an error is costly to make.
+          let isAnswered = false;
           const fail = (failure: "refused" | "broken" | "timeout") =>
-            process.deliver(() => reject(new TransportError(failure, `${address}: ${failure}`)));
+            process.deliver(
+              () => isAnswered || reject(new TransportError(failure, `${address}: ${failure}`)),
+            );
           scheduler.after(clock.trueMs(timeoutMs), () => fail("timeout"));
           network.post(machine, address, body, {
-            replied: (reply) => process.deliver(() => resolve(reply)),
+            replied: (reply) =>
+              process.deliver(() => {
+                isAnswered = true;
+                resolve(reply);
+              }),
             failed: fail,
           });
         });

@@ -1,5 +1,5 @@
 import type { ExchangeBody } from "../shared/node/ports.ts";
-import { unpackRequest } from "../shared/node/wire/wire-packed.ts";
+import { KnownHeads, unpackRequest } from "../shared/node/wire/wire-packed.ts";
 import type { NodeId } from "../shared/raft/types.ts";
 
 /** The fields of messages that the invariants look at. */
@@ -17,10 +17,13 @@ export interface WireMessage {
 
 interface WireExchange {
   readonly clusterId?: string | null;
+  readonly toStoreId?: string;
   readonly messages?: readonly WireMessage[];
 }
 
+const knownHeads = new KnownHeads();
+
 /** The body of an exchange to the node `to`. */
 export function readExchange(body: ExchangeBody, to: NodeId): WireExchange {
-  return (typeof body === "string" ? JSON.parse(body) : unpackRequest(body, to)) as WireExchange;
+  return (typeof body === "string" ? JSON.parse(body) : unpackRequest(body, to, knownHeads)) as WireExchange;
 }

@@ -1,6 +1,8 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { NodeId, Term } from "../../shared/raft/types.ts";
 import type { DiskContent } from "../observed-disk.ts";
+import type { LogInvariants } from "./logs.ts";
+import { hasMajority } from "./members.ts";
 import type { Report } from "./violation.ts";
 
 /** Leaders and votes (paper 5.2), from what the nodes report and what they send to each other. */
@@ -9,12 +11,12 @@ export class ElectionInvariants {
   readonly #leaders = new Map<Term, string>();
   readonly #votes = new Map<string, NodeId>();
   readonly #terms = new Map<NodeId, Term>();
-  readonly #quorum: number;
+  readonly #logs: LogInvariants;
   /** Votes of data directories that must be refused, as "candidate term". */
   readonly #void = new Set<string>();
 
-  constructor(size: number, report: Report) {
-    this.#quorum = Math.floor(size / 2) + 1;
+  constructor(logs: LogInvariants, report: Report) {
+    this.#logs = logs;
     this.#report = report;
   }
 
@@ -49,11 +51,20 @@ export class ElectionInvariants {
   }
 
   #checkVotes(id: NodeId, term: Term): void {
-    if (!this.#void.has(`${id} ${term}`)) return;
-    const others = [...this.#votes].filter(([key, to]) => to === id && key.endsWith(` ${term}`)).length;
-    if (1 + others >= this.#quorum) return;
-    const problem = `${id} leads term ${term} by the vote of a directory that had to be refused`;
-    this.#report("refused-directory-stays-out", problem);
+    const electorate = this.#logs.electorateAt(id);
+    const hasVoted = (voter: NodeId) =>
+      voter === id || this.#votes.get(`${this.#logs.of(voter).durable.storeId} ${term}`) === id;
+    if (electorate.voters.includes(id) && hasMajority(electorate, hasVoted)) return;
+    if (this.#void.has(`${id} ${term}`)) {
+      const problem = `${id} leads term ${term} by the vote of a directory that had to be refused`;
+      this.#report("refused-directory-stays-out", problem);
+    } else if (this.#logs.of(id).written.log.at(-1)?.configuration !== undefined) {
+      const { voters } = electorate;
+      this.#report(
+        "only-voters-count",
+        `${id} leads term ${term} by ${voters.filter(hasVoted)} of the voters ${voters}`,
+      );
+    }
   }
 
   /** `id` sends a vote for `candidate`. `durable`: what is on its disk. */

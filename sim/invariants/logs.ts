@@ -1,7 +1,9 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
-import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
+import type { Configuration, LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
 import type { DiskContent, StoredEntry } from "../observed-disk.ts";
 import { isEqual, noContent } from "../observed-disk.ts";
+import type { Electorate } from "./members.ts";
+import { electorateOf, electorateOfSlots, hasMajority, majoritiesOverlap, roleIn } from "./members.ts";
 import type { Report } from "./violation.ts";
 
 /** The log of one node. It outlives the node's processes. */
@@ -11,6 +13,8 @@ interface Replica {
   durable: DiskContent;
   /** The term that it says it leads. */
   leads: Term | null;
+  /** The newest configuration that it has appended while it leads. That is in force before it is written. */
+  proposed: { readonly index: LogIndex; readonly configuration: Configuration } | null;
   commit: LogIndex;
   /** Up to this index its written log is equal to the committed log. */
   matched: LogIndex;
@@ -24,7 +28,8 @@ interface Replica {
  */
 export class LogInvariants {
   readonly #report: Report;
-  readonly #quorum: number;
+  /** Counts for a log that has no configuration. */
+  readonly #founders: Electorate;
   readonly #replicas = new Map<NodeId, Replica>();
   /** Every entry that was ever written, by index and term, with the term of the entry before it. */
   readonly #known = new Map<string, { readonly checksum: number; readonly previousTerm: Term }>();
@@ -35,12 +40,20 @@ export class LogInvariants {
 
   constructor(ids: readonly NodeId[], report: Report) {
     this.#report = report;
-    this.#quorum = Math.floor(ids.length / 2) + 1;
-    for (const id of ids) {
-      const disk = { written: noContent, durable: noContent };
-      const dropped = Number.POSITIVE_INFINITY;
-      this.#replicas.set(id, { id, ...disk, leads: null, commit: 0, matched: 0, dropped });
-    }
+    this.#founders = electorateOfSlots(ids);
+    for (const id of ids) this.add(id);
+  }
+
+  /** A machine with an empty disk. */
+  add(id: NodeId): void {
+    const disk = { written: noContent, durable: noContent };
+    const dropped = Number.POSITIVE_INFINITY;
+    this.#replicas.set(id, { id, ...disk, leads: null, proposed: null, commit: 0, matched: 0, dropped });
+  }
+
+  /** The newest one that is committed. */
+  get committedConfiguration(): Configuration | undefined {
+    return this.committedLog.at(-1)?.configuration;
   }
 
   /** The highest commit index of all nodes. */
@@ -61,7 +74,7 @@ export class LogInvariants {
     if (content.term < replica.durable.term) {
       this.#report("monotonic-term", `${id} lost term ${replica.durable.term}, it is ${content.term} again`);
     }
-    replica.leads = null;
+    this.leadsNoMore(id);
     replica.commit = Math.max(content.applied, content.clusterId === null ? 0 : 1);
     // Written entries that were not synced may be lost.
     replica.written = replica.durable;
@@ -104,7 +117,39 @@ export class LogInvariants {
   }
 
   leadsNoMore(id: NodeId): void {
-    this.#replica(id).leads = null;
+    const replica = this.#replica(id);
+    replica.leads = null;
+    replica.proposed = null;
+  }
+
+  /** The leader `id` appends a configuration (thesis 4.1, and its erratum on changes across terms). */
+  proposes(id: NodeId, index: LogIndex, configuration: Configuration): void {
+    const replica = this.#replica(id);
+    const { proposed, commit, leads } = replica;
+    const [before, after] = [this.electorateAt(id), electorateOf(configuration)];
+    replica.proposed = { index, configuration };
+    if (index === 1) return;
+    const unsafe = (how: string) =>
+      this.#report("one-change-at-a-time", `${id} changes the members at ${index} ${how}`);
+    if (this.committedTerm(commit) !== leads) unsafe("before an entry of its term is committed");
+    if (proposed !== null && proposed.index > commit)
+      unsafe(`before the change at ${proposed.index} is committed`);
+    if (!majoritiesOverlap(before, after)) unsafe(`from ${before.voters} to ${after.voters}`);
+    for (const { id: gone } of this.committedLog[commit - 1]?.configuration?.removed ?? []) {
+      if (roleIn(configuration, gone) === "removed") continue;
+      this.#report("only-voters-count", `${id} takes the removal of ${gone} back at ${index}`);
+    }
+  }
+
+  /** By the configuration that is in force at `id`. */
+  electorateAt(id: NodeId): Electorate {
+    const { proposed, written } = this.#replica(id);
+    return proposed === null ? this.#electorateAfter(written.log) : electorateOf(proposed.configuration);
+  }
+
+  #electorateAfter(log: readonly StoredEntry[]): Electorate {
+    const configuration = log.at(-1)?.configuration;
+    return configuration === undefined ? this.#founders : electorateOf(configuration);
   }
 
   committed(id: NodeId, index: LogIndex, previous: LogIndex): void {
@@ -115,7 +160,7 @@ export class LogInvariants {
     replica.commit = index;
     while (this.committedLog.length < index) {
       const next = this.committedLog.length + 1;
-      const entry = this.#onQuorum(next);
+      const entry = this.#onQuorum(next, this.electorateAt(id));
       if (entry === undefined) {
         this.#report("committed-on-quorum", `${id} calls entry ${next} committed: ${this.#holdersOf(next)}`);
         return;
@@ -215,19 +260,21 @@ export class LogInvariants {
   #checkElectable(): void {
     for (const candidate of this.#replicas.values()) {
       if (candidate.matched >= this.committedLog.length || candidate.written.boot === 0) continue;
-      const votes = [...this.#replicas.values()].filter(
-        ({ durable }) => durable.boot > 0 && isUpToDate(candidate.written.log, durable.log),
-      ).length;
-      if (votes < this.#quorum) continue;
-      const problem = `${candidate.id} could be elected by ${votes} nodes without committed entry ${this.#describe(candidate.matched + 1)}`;
+      const electorate = this.#electorateAfter(candidate.written.log);
+      const wouldVote = (id: NodeId) => {
+        const { durable } = this.#replica(id);
+        return durable.boot > 0 && isUpToDate(candidate.written.log, durable.log);
+      };
+      if (!electorate.voters.includes(candidate.id) || !hasMajority(electorate, wouldVote)) continue;
+      const problem = `${candidate.id} could be elected among ${electorate.voters} without committed entry ${this.#describe(candidate.matched + 1)}`;
       this.#report("leader-completeness", problem);
       return;
     }
   }
 
-  #onQuorum(index: LogIndex): StoredEntry | undefined {
-    const held = [...this.#replicas.values()].map(({ durable }) => durable.log[index - 1]);
-    return held.find((entry) => held.filter((other) => isEqual(entry, other)).length >= this.#quorum);
+  #onQuorum(index: LogIndex, { voters, quorum }: Electorate): StoredEntry | undefined {
+    const held = voters.map((id) => this.#replica(id).durable.log[index - 1]);
+    return held.find((entry) => held.filter((other) => isEqual(entry, other)).length >= quorum);
   }
 
   #holdersOf(index: LogIndex): string {

@@ -14,10 +14,14 @@ export const invariantNames = [
   /** All replicas apply the same commands at the same indexes, with the same results and the same state. */
   "state-machine-safety",
 
-  /** An entry is durable on a majority when the first node counts it as committed. */
+  /** An entry is durable on a majority of the voters in force when the first node counts it as committed. */
   "committed-on-quorum",
   /** A committed entry is never removed or replaced, on any node. */
   "committed-never-changes",
+  /** A leader is a voter, elected by a majority of the voters in its log. A removed node never becomes a member again. */
+  "only-voters-count",
+  /** Majorities before and after a change of members overlap. It waits for the one before, and for a commit in its term. */
+  "one-change-at-a-time",
   /** One data directory votes for one candidate in a term. */
   "one-vote-per-term",
   /** A vote is sent only when it is durable. */
@@ -64,7 +68,7 @@ export const invariantNames = [
   "failed-storage-stops-node",
   /** A data directory that was wiped, restored or copied is told that it is refused, and takes no part. */
   "refused-directory-stays-out",
-  /** No node is refused as a foreign one, or as a copy, when it is neither. */
+  /** No node is refused as a foreign one, as a copy or as a removed one, when it is none of these. */
   "nobody-is-refused",
   /** After the faults have ended, the nodes agree, and all of them serve. */
   "liveness",

@@ -14,6 +14,8 @@ test.concurrent.each([
   ],
   ["core-member-swapped", "test/raft/rules/members.test.ts", "a node gets its vote before the one that"],
   ["node-older-snapshot", "test/node/fetched-snapshot.test.ts", "a log that has caught up in another way"],
+  ["node-snapshot-keeps-tail", "test/node/fetched-snapshot.test.ts", "entries that were never committed"],
+  ["core-vote-during-snapshot", "test/raft/rules/members.test.ts", "votes by the log that it has"],
 ])("%s fails in %s", { timeout: 120_000 }, async (name, file, title) => {
   using faulty = mutant(name, ["test/node", "test/raft", "test/store", "tsconfig.base.json"]);
   const vitest = join(faulty.directory, "node_modules/vitest/vitest.mjs");

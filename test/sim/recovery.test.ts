@@ -45,7 +45,13 @@ function recoveryOf(stills: readonly Still[], outcome: "ok" | "unknown" = "ok"):
     cluster: {
       machines,
       scheduler: { now: 0 },
-      monitor: { logs: { committedIndex: 1, of: () => ({ matched: 1 }) } },
+      monitor: {
+        logs: {
+          committedIndex: 1,
+          of: () => ({ matched: 1 }),
+          electorateAt: () => ({ voters: ["A", "B", "C"], quorum: 2 }),
+        },
+      },
     } as unknown as Recovery["cluster"],
     runUntil: (isDone) => Promise.resolve(isDone()),
     ask: (_machine, heard) => heard(record as HistoryRecord<{ name: string }>),

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import type { Learner, NodeId, RaftEvent } from "../../../shared/raft/types.ts";
-import { ack } from "../support/messages.ts";
-import type { Solo, SoloOptions } from "../support/solo.ts";
-import { leader, sent } from "../support/solo.ts";
+import { ack, append, requestVote } from "../support/messages.ts";
+import type { SoloOptions } from "../support/solo.ts";
+import { held, leader, Solo, sent } from "../support/solo.ts";
 
 /** Nodes come and go one at a time: thesis 4.1 and its erratum. */
 
@@ -71,4 +71,15 @@ test("a voter goes only once a majority of the others has answered a message tha
   beat(node, "A", "B");
   remove();
   expect(votersOf(node)).toBe("N B");
+});
+
+test("a node that reads a snapshot votes by the log that it has", () => {
+  const node = new Solo({ level: 2, log: [1, 1, 1] });
+  node.receive(append("A", 1, [3, 1], [], { snapshot: true }));
+  expect(node.core.snapshotFrom).toBe("A");
+  node.sleep(60_000);
+  const answer = (lastIndex: number) =>
+    held(node.receive(requestVote("B", 2, [lastIndex, 1])), "RequestVoteResponse");
+  expect(answer(2)).toMatchObject([{ voteGranted: false }]);
+  expect(answer(3)).toMatchObject([{ voteGranted: true }]);
 });

@@ -1,0 +1,37 @@
+import type { Configuration, NodeId } from "../../shared/raft/types.ts";
+
+/** The nodes that count in a majority. Worked out here, not by the code under test. */
+export interface Electorate {
+  readonly voters: readonly NodeId[];
+  /** How many of them are a majority. Open slots raise this number. */
+  readonly quorum: number;
+}
+
+/** `slots`: null for an open one. */
+export function electorateOfSlots(slots: readonly (NodeId | null)[]): Electorate {
+  return { voters: slots.filter((id) => id !== null), quorum: Math.floor(slots.length / 2) + 1 };
+}
+
+export function electorateOf({ slots }: Configuration): Electorate {
+  return electorateOfSlots(slots.map(({ id }) => id));
+}
+
+export function hasMajority({ voters, quorum }: Electorate, counts: (id: NodeId) => boolean): boolean {
+  return voters.filter(counts).length >= quorum;
+}
+
+/** Whether every majority of the one has a node in common with every majority of the other (thesis 4.1). */
+export function majoritiesOverlap(one: Electorate, other: Electorate): boolean {
+  return one.quorum + other.quorum > new Set([...one.voters, ...other.voters]).size;
+}
+
+/** What a configuration makes of a node; null: it does not name it. */
+export function roleIn(
+  configuration: Configuration | undefined,
+  id: NodeId,
+): "voter" | "learner" | "removed" | null {
+  const isIt = (one: { readonly id: NodeId | null }) => one.id === id;
+  if (configuration?.slots.some(isIt)) return "voter";
+  if (configuration?.learners?.some(isIt)) return "learner";
+  return configuration?.removed?.some(isIt) ? "removed" : null;
+}
