@@ -23,7 +23,7 @@ const meanUntilFaultMs = [0.2, 3, 30];
  * before the next.
  *
  * What is promised: all invariants hold, and after the faults every join and replacement comes to its end by itself. The
- * operator only starts a new node again whose command line names a member that has gone meanwhile. Removed nodes keep
+ * operator only starts a node again whose command line names a member that has gone meanwhile. Removed nodes keep
  * running until they are told.
  */
 export class MemberChanges<Machine extends StateMachine> {
@@ -202,8 +202,23 @@ export class MemberChanges<Machine extends StateMachine> {
         if (this.#cluster.faultsHaveEnded && this.#waitsForLevel()) this.#giveUp(machine);
         else this.#correct(machine);
       }
+      this.#redirectFounders();
       this.#lookLater();
     });
+  }
+
+  /** A founder that has got no entry before all others went knows no address of its cluster. It is started with `--join`. */
+  #redirectFounders(): void {
+    const voters = this.#livingVoters();
+    const founders = voters.filter((one) => !this.#added.includes(one));
+    if (founders.some(({ id }) => this.#cluster.monitor.logs.of(id).durable.log.length > 0)) return;
+    const via = voters.find((one) => !founders.includes(one));
+    for (const machine of founders) {
+      if (via === undefined || machine.node === null || machine.joins?.via === via) continue;
+      machine.joins = { via, wish: {} };
+      machine.crash(false);
+      machine.start();
+    }
   }
 
   /** A leader waits ten minutes for a lost voter before it raises the level (docs/upgrading.md). No run is so long. */

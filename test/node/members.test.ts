@@ -318,3 +318,23 @@ test("a node ends when its disk fails as it notes its removal", async () => {
   await world.until(() => gone.fatal !== null, 5000);
   expect(gone.fatal).toMatchObject({ code: "storage-failed" });
 });
+
+test("a founder that has no entry yet comes back to a larger cluster, led by a node that it does not list", async () => {
+  const world = new World(["A", "B", "C"]);
+  const [A, B, C] = world.machines as [Machine, Machine, Machine];
+  world.fate = ({ from, body }, to) =>
+    (from === C || to === C) && /AppendEntries|RequestVote/.test(body) ? "lost" : "arrives";
+  for (const machine of world.machines) await machine.start();
+  await world.until(() => world.leaders.length === 1);
+  await untilVoters(world, "A", "B", "C");
+  C.crash();
+  const D = await join(world, "D", "A");
+  await untilVoters(world, "A", "B", "C", "D");
+  await world.until(() => isCaughtUp(world, D));
+  world.part(A, B);
+  await world.until(() => D.leads);
+  world.heal();
+  await C.start();
+  expect(C.raft.lastIndex).toBe(0);
+  await world.until(() => isCaughtUp(world, C), 10_000);
+});

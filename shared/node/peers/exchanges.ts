@@ -310,7 +310,8 @@ export class Exchanges {
     from: string | undefined,
   ): { readonly leaderAt?: string; readonly refused: Refusal | null } {
     const { raft } = this.#context;
-    if (request.joins === undefined || this.#directory.clusterId === null) return { refused: null };
+    if (this.#directory.clusterId === null) return { refused: null };
+    if (request.joins === undefined && !this.#missesLeader(request)) return { refused: null };
     const isExpected = this.#directory.hasTakenIn(request) || this.#directory.mayClaim(request);
     const learner = isExpected ? null : this.#directory.learnerFor(request, from);
     const refused = learner !== null && "code" in learner ? learner : null;
@@ -322,6 +323,13 @@ export class Exchanges {
     }
     if (learner !== null && !("code" in learner)) this.#context.enqueue({ type: "join", learner });
     return { refused };
+  }
+
+  /** A founder without an entry hears only the nodes that it has found, and the leader may have come later. */
+  #missesLeader(request: ExchangeRequest): boolean {
+    const { leader, role } = this.#context.raft;
+    if (request.clusterId !== null || leader === null || role === "Leader") return false;
+    return this.#directory.hasTakenIn(request) && !this.#directory.lists(leader);
   }
 
   /**

@@ -271,6 +271,7 @@ export class PeerDirectory {
     // The length of its list matters only to a node that may get a place.
     const joins = other.joins !== undefined && this.#clusterId !== null;
     if (refusal !== null || joins || this.placeRefusalOf(other, address) !== null) return refusal;
+    if (this.#clusterId !== null && this.hasTakenIn(other)) return null;
     return sizeRefusal(this.#knownSize(), other, address);
   }
 
@@ -358,6 +359,13 @@ export class PeerDirectory {
   #isAtHome({ id, storeId }: Introduction, address: string): boolean {
     const member = (this.#configuration && findNode(this.#configuration, id)) ?? this.#newcomers.get(id);
     return member?.storeId === storeId && member.address === address;
+  }
+
+  /** Whether this node's list leads to that one. */
+  lists(id: NodeId): boolean {
+    return this.#list.all.some(
+      ({ expectedId, found, isHint }) => !isHint && (expectedId === id || found?.id === id),
+    );
   }
 
   /** The leader of the cluster that this node asks to be taken into is said to be there. */

@@ -58,7 +58,7 @@ export class PeerList {
 
   /** How many nodes it makes, this one included. */
   get size(): number {
-    return 1 + this.others.length;
+    return 1 + this.others.filter(({ isHint }) => !isHint).length;
   }
 
   at(address: string): Listed | undefined {
