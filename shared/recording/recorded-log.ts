@@ -30,6 +30,8 @@ interface Committed extends Stretch, Pick<CommitClaim, "voters" | "since" | "nod
 /** `node` removed these entries from its log. */
 interface Removal {
   readonly node: NodeId;
+  /** The earliest term in which it may have done so. */
+  readonly inTerm: Term;
   readonly stretches: readonly Stretch[];
   readonly where: Where;
 }
@@ -185,18 +187,24 @@ export class RecordedLog {
     for (const part of this.#committed) this.#judgeMajority(part);
   }
 
-  #judgeRemoval({ node, stretches, where }: Removal): void {
+  #judgeRemoval({ node, inTerm, stretches, where }: Removal): void {
     for (const { term, first, last } of stretches) {
       for (let at = this.#firstAtOrAfter(first); at < this.#committed.length; at++) {
         const part = this.#committed[at]!;
         if (part.first > last) break;
         if (part.term !== term) continue;
         const index = Math.max(first, part.first);
+        // A leader may replace an entry that a still later leader commits (paper, Figure 8).
+        if (inTerm > term && !this.#isCommittedBy(inTerm, index)) continue;
         const message = `${node} lost entry ${index} of term ${term}, which ${part.node} calls committed`;
         this.#findings.add("committed-never-changes", message, part.where, where);
         return;
       }
     }
+  }
+
+  #isCommittedBy(term: Term, index: LogIndex): boolean {
+    return [...this.#commits.values()].some((claim) => claim.term <= term && claim.index >= index);
   }
 
   /** A leader has all entries that were committed in earlier terms. */

@@ -97,7 +97,9 @@ export class ReplicaLog {
       this.#node.refuse("durable-survives-restart", `${what}, which was durable`, before);
     }
     const { id: node, where } = this.#node;
-    this.#log?.removals.push({ node, stretches: this.runs.stretches(at, due), where });
+    // A leader of any term after the entry's, and from the last recorded one on, may have replaced it.
+    const inTerm = isReplaced ? Math.max(this.#node.term, term + 1) : term;
+    this.#log?.removals.push({ node, inTerm, stretches: this.runs.stretches(at, due), where });
   }
 
   #firstLost({ runs, last, configuration }: RecordedState, due: LogIndex): LogIndex | null {
@@ -147,7 +149,12 @@ export class ReplicaLog {
         `${what}; it called entry ${this.#reached.commit} committed`,
       );
     }
-    this.#log?.removals.push({ node, stretches: this.runs.stretches(from, last), where });
+    this.#log?.removals.push({
+      node,
+      inTerm: this.#node.term,
+      stretches: this.runs.stretches(from, last),
+      where,
+    });
     this.runs.truncate(from);
     for (const name of ["durable", "acknowledged", "commit", "applied"] as const) {
       this.#reached[name] = Math.min(this.#reached[name], from - 1);

@@ -211,6 +211,8 @@ export class LogInvariants {
     for (let index = from; index <= last; index++) {
       if (!isEqual(before.log[index - 1], this.committedLog[index - 1])) continue;
       if (isEqual(replica.written.log[index - 1], this.committedLog[index - 1])) continue;
+      // The leader of a term before the commit need not have the entry, and may still reach a node outside the majority.
+      if (replica.written.term < this.#committedIn[index - 1]!) continue;
       this.#report("committed-never-changes", `${id} drops committed entry ${this.#describe(index)}`);
       return;
     }

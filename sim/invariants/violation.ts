@@ -16,7 +16,7 @@ export const invariantNames = [
 
   /** An entry is durable on a majority of the voters in force when the first node counts it as committed. */
   "committed-on-quorum",
-  /** A committed entry is never removed or replaced, on any node. */
+  /** A committed entry is never removed or replaced, on any node that has reached the term of its commit. */
   "committed-never-changes",
   /** A leader is a voter, elected by a majority of the voters in its log. A removed node never becomes a member again. */
   "only-voters-count",

@@ -128,6 +128,19 @@ describe("logs", () => {
     expect((await judge(a, b, c, d)).findings).toEqual([]);
   });
 
+  test.each([
+    [2, []],
+    [4, ["committed-never-changes"]],
+  ])("an entry that is committed in term 3, and that a node removes in term %i", async (term, rules) => {
+    const [a, b, c] = healthy();
+    for (const tape of [a, b, c]) tape.add(progress({ ...entries(11, 11, 1), durable: 11 }));
+    c.add(...hears("D", term), { event: "truncated", from: 11, last: 11 });
+    a.add(...wins("A", 3));
+    b.add(...elects("A", 3));
+    for (const tape of [a, b]) tape.add(progress({ ...entries(12, 12, 3), durable: 12, commit: 12 }));
+    expect(brokenRules(await judge(a, b, c))).toEqual(rules);
+  });
+
   test("a removed voter does not count for later entries", async () => {
     const [a, b, c] = healthy();
     const two = { ...cluster, index: 11, voters: cluster.voters.slice(0, 2) };
