@@ -12,15 +12,20 @@ const LEVEL_WITH_SNAPSHOTS = 2;
 /** From one round for a full disk to the next. */
 const FULL_DISK_PAUSE_MS = 10_000;
 
+/** The steps of a search that `leastEntries` pay for. By the defaults that is one entry for each key of the store. */
+const STEPS_PER_LEAST_ENTRIES = 100;
+
 type IsNeeded = (index: LogIndex) => boolean;
 
 /**
  * Shortens the log, so that disk and start-up time follow the data that is there and not its history. Each node does that by
  * itself, in small steps, and no setting is needed.
  *
- * A round begins when there are as many new entries as old ones were left by the round before. So its cost, which is that of
- * reading all keys and all entries once, is a few microseconds for each entry, and the log is at most twice as long as it
- * must be. First the state machine finds the entries that it still needs, then all others are removed, a part with each
+ * A round begins when there are as many new entries as the round before has left old ones and as it has read keys, or as many
+ * new bytes as it has left. So its cost, which is that of reading all keys and all entries, is a few microseconds for each
+ * entry, and the log is at most twice as large as it must be.
+ *
+ * First the state machine finds the entries that it still needs, then all others are removed, a part with each
  * write. Then the state machine forgets what it keeps about removed entries, and free space is given back.
  */
 export class Compaction {
@@ -29,6 +34,8 @@ export class Compaction {
   readonly #backups: Backups;
   readonly #limits: CompactionLimits;
   #search: Generator<void, IsNeeded> | null = null;
+  /** The steps of the last search. Batches put many keys into few entries, so the log does not tell how many there are. */
+  #searchSteps = 0;
   #isNeeded: IsNeeded | null = null;
   /** The round looks at the entries up to here. */
   #upTo: LogIndex = 0;
@@ -74,8 +81,9 @@ export class Compaction {
     if (log.applied < this.#notBefore && !this.#isPressed) return false;
     const { start, bytes } = log;
     const { leastEntries, leastBytes, keptEntries, keptBytes } = this.#limits;
+    const forSearch = (leastEntries * this.#searchSteps) / STEPS_PER_LEAST_ENTRIES;
     const areMany =
-      log.applied - start.index >= keptEntries + Math.max(leastEntries, start.rows) ||
+      log.applied - start.index >= keptEntries + Math.max(leastEntries, start.rows, forSearch) ||
       bytes >= keptBytes + Math.max(leastBytes, start.bytes);
     if (!areMany && !this.#isPressed) return false;
     const level = raft.configuration?.level ?? FIRST_LEVEL;
@@ -93,6 +101,7 @@ export class Compaction {
   search(): void {
     const next = this.#search?.next();
     if (next === undefined) return;
+    this.#searchSteps++;
     this.#context.schedule();
     if (!next.done) return;
     this.#search = null;
@@ -127,6 +136,7 @@ export class Compaction {
     this.#upTo = upTo;
     this.#reached = 0;
     this.#search = search;
+    this.#searchSteps = 0;
     this.search();
   }
 
