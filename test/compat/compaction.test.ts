@@ -1,0 +1,32 @@
+import { expect } from "vitest";
+import { test } from "../process/support/lab.ts";
+import { STEADY } from "../process/support/lab-room.ts";
+import { until } from "../process/support/until.ts";
+import { digestAt, logStartAt, usedBytesAt, writeLongLog } from "./support/long-log.ts";
+import { mixedCluster } from "./support/mixed-cluster.ts";
+import { firstReleaseMissing, PRESENT, unpackFirstRelease } from "./support/release.ts";
+
+test.skipIf(firstReleaseMissing !== null)(
+  "a long log of the first release is shortened after the upgrade, without a write, and no key changes",
+  async ({ lab }) => {
+    const first = unpackFirstRelease(lab);
+    const cluster = await mixedCluster(lab, [first, first], STEADY);
+    cluster.start();
+    const leader = await cluster.leader();
+    await writeLongLog(leader.url);
+    const digest = await digestAt(leader.url);
+
+    await Promise.all(cluster.nodes.map((node) => node.replaceBy(PRESENT)));
+    for (const { id, url } of cluster.nodes) {
+      await until(
+        `${id} uses less than half of what was written`,
+        async () => (await usedBytesAt(url)) < 10e6,
+      );
+      expect(await digestAt(url), id).toBe(digest);
+    }
+
+    await leader.replaceBy(PRESENT);
+    expect(await logStartAt(leader.url)).toBeGreaterThan(40);
+    expect(await digestAt(leader.url)).toBe(digest);
+  },
+);
