@@ -1,3 +1,5 @@
+import { randomBytes } from "node:crypto";
+
 /** The clients' requests to each system, as the bytes of HTTP requests. */
 
 export type Dialect = "raft-lite" | "etcd";
@@ -7,6 +9,9 @@ export interface Workload {
   /** The other requests are writes. */
   readonly readPercent: number;
   readonly putsPerWrite: number;
+  /** If not `KEY_COUNT` and `VALUE_BYTES`. */
+  readonly keys?: number;
+  readonly valueBytes?: number;
 }
 
 export interface Scenario {
@@ -26,17 +31,20 @@ export const VALUE_BYTES = 256;
 const READ_STRIDE = 7919;
 
 /** The requests of a workload. Clients send them in turn, again and again. */
-export function requestsOf(dialect: Dialect, { readPercent, putsPerWrite }: Workload): Buffer[] {
+export function requestsOf(dialect: Dialect, workload: Workload): Buffer[] {
+  const { readPercent, putsPerWrite, keys = KEY_COUNT, valueBytes = VALUE_BYTES } = workload;
   const spell = DIALECTS[dialect];
-  const count = KEY_COUNT / putsPerWrite;
+  // Few keys get several values each, so that every put changes its key.
+  const count = Math.ceil(Math.max(keys, KEY_COUNT) / putsPerWrite);
   return Array.from({ length: count }, (_, position) => {
     // Reads are spread among the writes as evenly as whole numbers allow.
     const readsUpTo = (end: number) => Math.floor((end * readPercent) / 100);
     // Not the key of the position: in a mix, that key is never written.
-    if (readsUpTo(position + 1) > readsUpTo(position)) return spell.read(keyOf(position * READ_STRIDE));
+    if (readsUpTo(position + 1) > readsUpTo(position))
+      return spell.read(keyOf((position * READ_STRIDE) % keys));
     const puts = Array.from({ length: putsPerWrite }, (_, at) => ({
-      key: keyOf(position * putsPerWrite + at),
-      value: randomText(VALUE_BYTES),
+      key: keyOf((position * putsPerWrite + at) % keys),
+      value: randomText(valueBytes),
     }));
     return putsPerWrite === 1 ? spell.put(puts[0]!) : spell.batch(puts);
   });
@@ -85,8 +93,8 @@ function request(method: string, path: string, body: string | null): Buffer {
   return Buffer.from(`${method} ${path} HTTP/1.1\r\nhost: 127.0.0.1\r\n${length}\r\n${body ?? ""}`);
 }
 
-function keyOf(number: number): string {
-  return `bench/key-${String(number % KEY_COUNT).padStart(5, "0")}`;
+export function keyOf(number: number): string {
+  return `bench/key-${String(number).padStart(5, "0")}`;
 }
 
 function base64(text: string): string {
@@ -94,7 +102,6 @@ function base64(text: string): string {
 }
 
 /** Text that a system can compress by a quarter at most. */
-function randomText(bytes: number): string {
-  const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-  return Array.from({ length: bytes }, () => letters[Math.floor(Math.random() * 64)]).join("");
+export function randomText(bytes: number): string {
+  return randomBytes(bytes).toString("base64url").slice(0, bytes);
 }

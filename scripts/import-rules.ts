@@ -88,7 +88,14 @@ const ROOMS: readonly Room[] = [
   { path: "examples/worker", arrows: open("examples/tally.ts"), packages: ["cloudflare:*", "raft-lite"] },
   {
     path: "bench",
-    arrows: open("shared", "ec2-node", "test/edge/support", "test/process/support", "test/recording"),
+    arrows: open(
+      "shared",
+      "ec2-node",
+      "test/compat/support",
+      "test/edge/support",
+      "test/process/support",
+      "test/recording",
+    ),
     packages: ["node:*", "*"],
   },
   // It starts the sources in the repository, and the compiled files in the package.

@@ -27,7 +27,7 @@ function findProblem(): string | null {
 /** Puts the first release's sources into the lab's directory, with the dependencies of this checkout. */
 export function unpackFirstRelease(lab: Lab): Release {
   const folder = lab.folder("first-release");
-  const parts = ["bin", "ec2-node", "shared", "worker", "package.json"];
+  const parts = ["bin", "ec2-node", "shared", "worker", "package.json", "tsconfig.base.json"];
   const archive = git("archive", "--format=tar", FIRST_RELEASE, ...parts);
   if (archive.status !== 0) throw new Error(`git archive: ${archive.stderr}`);
   const unpacked = spawnSync("tar", ["-x", "-C", folder], { input: archive.stdout });

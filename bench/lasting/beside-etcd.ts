@@ -1,0 +1,40 @@
+import { logStartAt } from "../../test/compat/support/long-log.ts";
+import { EtcdCluster, etcdVersion, RaftLiteCluster } from "../clusters.ts";
+import { inTurn, median, whole } from "../figures.ts";
+import { PUT } from "../requests.ts";
+import type { Goal } from "../results.ts";
+import { measureOnce } from "../speed.ts";
+import { noted } from "./stage.ts";
+
+const SCENARIO = { workload: PUT, clients: 64, at: "leader" } as const;
+const ROUNDS = 5;
+const LEAST_RATIO = 3.3;
+
+/** Processor time of a put at all three members, while Raft Lite's nodes shorten their logs. */
+export async function* besideEtcd(scale: number): AsyncGenerator<Goal> {
+  const version = etcdVersion();
+  if (version === null) throw new Error("etcd is not installed (Debian: apt-get install etcd-server)");
+  await using own = new RaftLiteCluster();
+  await using other = new EtcdCluster();
+  for (const cluster of [own, other]) {
+    await cluster.start();
+    await measureOnce(cluster, SCENARIO, { warmUpMs: 0, roundMs: 15_000 * scale });
+  }
+  const url = `http://127.0.0.1:${own.port(await own.ready())}`;
+  const before = await logStartAt(url);
+  const samples = await inTurn([own, other], ROUNDS, async (cluster) => {
+    const sample = await measureOnce(cluster, SCENARIO, { warmUpMs: 400, roundMs: 3000 * scale });
+    if (sample.failed > 0) throw new Error(`${sample.failed} puts to ${cluster.name} failed`);
+    return sample.leaderUs + sample.followersUs;
+  });
+  const passed = (await logStartAt(url)) - before;
+  if (passed === 0) throw new Error("too few puts for a round of compaction: raise --scale");
+  yield noted("commands that compaction passed meanwhile", whole(passed));
+  const [ours, theirs] = [median(samples.get(own)!), median(samples.get(other)!)];
+  yield {
+    name: `processor time of a put, etcd ${version} / Raft Lite`,
+    measured: `${theirs.toFixed(1)} µs / ${ours.toFixed(1)} µs = ${(theirs / ours).toFixed(2)}`,
+    wanted: `at least ${LEAST_RATIO}`,
+    met: theirs / ours >= LEAST_RATIO,
+  };
+}
