@@ -1,14 +1,16 @@
 import { Agent } from "node:http";
 import type { Cluster } from "../process/support/cluster.ts";
-import { call } from "../process/support/http.ts";
+import { call, post } from "../process/support/http.ts";
 import type { TestNode } from "../process/support/test-node.ts";
 import { until } from "../process/support/until.ts";
 
 /** No key of a history's clients begins so. */
 const PREFIX = "steady/";
 const TICK_MS = 10;
-/** Writes that are due beyond these are sent later, so that a busy machine is not overrun. */
-const MOST_UNANSWERED = 100;
+/** The writes of so many seconds may be unanswered. Further ones are sent later, so that a busy machine is not overrun. */
+const WINDOW_SECONDS = 0.5;
+/** Puts in one request. With single ones this process is the bottleneck, as it also runs the clients. */
+const BATCH = 10;
 
 /** Puts of new keys at a fixed rate. Remembers those that were acknowledged. */
 export class SteadyWrites {
@@ -29,10 +31,11 @@ export class SteadyWrites {
     const agent = new Agent({ keepAlive: true });
     const began = performance.now();
     const seconds = () => (performance.now() - began) / 1000;
+    const window = WINDOW_SECONDS * this.#perSecond;
     const puts: Promise<void>[] = [];
     const timer = setInterval(() => {
       const due = seconds() * this.#perSecond;
-      while (puts.length < due && this.#unanswered < MOST_UNANSWERED) puts.push(this.#put(agent));
+      while (puts.length * BATCH < due && this.#unanswered < window) puts.push(this.#put(agent));
     }, TICK_MS);
     try {
       const wanted = this.#acknowledged.length + this.#perSecond / 5;
@@ -47,19 +50,16 @@ export class SteadyWrites {
   }
 
   async #put(agent: Agent): Promise<void> {
-    const key = `${PREFIX}${this.#sent++}`;
-    const { running } = this.#cluster;
-    const node = running[this.#sent % running.length];
+    // A node that has printed nothing does not listen yet.
+    const nodes = this.#cluster.nodes.filter((node) => node.running && node.lines.length > 0);
+    const node = nodes[(this.#sent / BATCH) % nodes.length];
     if (node === undefined) return;
-    this.#unanswered++;
-    const reply = await call(`${node.url}/v1/kv/${key}`, {
-      method: "PUT",
-      body: key,
-      agent,
-      timeoutMs: 5000,
-    }).catch(() => null);
-    this.#unanswered--;
-    if (reply?.status === 200) this.#acknowledged.push(key);
+    const keys = Array.from({ length: BATCH }, () => `${PREFIX}${this.#sent++}`);
+    const batch = { atomic: true, ops: keys.map((key) => ({ put: key, value: key })) };
+    this.#unanswered += BATCH;
+    const reply = await post(`${node.url}/v1/kv`, batch, { agent, timeoutMs: 5000 }).catch(() => null);
+    this.#unanswered -= BATCH;
+    if (reply?.status === 200) this.#acknowledged.push(...keys);
   }
 
   get summary(): string {
