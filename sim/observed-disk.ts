@@ -70,6 +70,8 @@ export class ObservedDisk implements DurableStorage {
   readonly sql: SqlStorage;
   readonly #storage: CrashingStorage;
   readonly #observer: DiskObserver;
+  #syncsBegun = 0;
+  #newestSynced = 0;
   written: DiskContent = noContent;
   durable: DiskContent;
 
@@ -98,9 +100,13 @@ export class ObservedDisk implements DurableStorage {
 
   sync(): Promise<void> {
     const content = this.written;
+    const number = ++this.#syncsBegun;
     if (this.#storage.unsynced > 0) this.#observer.syncing();
     return this.#storage.sync().then(
       () => {
+        // A later sync has overtaken this one, and more is durable already.
+        if (number < this.#newestSynced) return;
+        this.#newestSynced = number;
         this.durable = content;
         this.#observer.synced(content);
       },
