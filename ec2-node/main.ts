@@ -1,4 +1,5 @@
 import { backupCommand } from "./cli/backup-command.ts";
+import { chaosCommand } from "./cli/chaos-command.ts";
 import { commandCommand } from "./cli/command-command.ts";
 import { ec2Command } from "./cli/ec2/ec2-command.ts";
 import { membersCommand } from "./cli/members-command.ts";
@@ -15,6 +16,7 @@ await runProgram([
   statusCommand(),
   membersCommand(),
   commandCommand(),
+  chaosCommand(),
   backupCommand(),
   restoreCommand(),
   verifyCommand(),

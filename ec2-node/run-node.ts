@@ -1,5 +1,7 @@
 import { createHandler } from "../shared/http/handler.ts";
 import type { OwnRoutes } from "../shared/http/handler-options.ts";
+import type { HostFacts } from "../shared/http/look.ts";
+import { cuttable } from "../shared/node/cuttable-transport.ts";
 import type { Timings } from "../shared/node/defaults.ts";
 import { RaftNode } from "../shared/node/node.ts";
 import type { EntryCounter, NodeEventSink, NodeTrace } from "../shared/node/observe/events.ts";
@@ -17,6 +19,7 @@ import { createHost } from "./host.ts";
 import { nodeHttpHost } from "./http/http-host.ts";
 import { PeerConnections } from "./http/peer-connections.ts";
 import { listen } from "./http/server.ts";
+import { withPage } from "./http/with-page.ts";
 import { followJoining } from "./join-cluster.ts";
 import { PeerStreamsIn } from "./peers/peer-streams-in.ts";
 import { PeerTransport } from "./peers/peer-transport.ts";
@@ -65,6 +68,8 @@ export interface NodeParts {
   readonly stateMachine: StateMachine;
   /** Routes beside the node's own. */
   readonly fetch?: ((node: RaftNode) => OwnRoutes) | undefined;
+  /** What the page is told of the process. */
+  readonly facts?: HostFacts;
   readonly onEvent: NodeEventSink;
   readonly countEntries?: EntryCounter | undefined;
   /** The node cannot go on: what it holds in memory is not to be trusted any more, end the process. */
@@ -97,14 +102,15 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     undo.push(() => storage.close());
     const transport = new PeerTransport({ secret: settings.secret ?? undefined });
     undo.push(() => transport.close());
-    const host = createHost(transport, () => diskSpace(storage, settings.quota));
+    const links = cuttable(transport, () => node.isCutOff);
+    const host = createHost(links, () => diskSpace(storage, settings.quota));
     const { stateMachine, onEvent, countEntries } = parts;
     const recorder = createRecorder(settings, host.clock, onEvent);
     undo.push(() => recorder?.close());
     let url = "";
     let announcedAddress: string | undefined;
     // The port opens last: an answer always comes from a node that has read and verified its log.
-    const node = await RaftNode.open({
+    const node: RaftNode = await RaftNode.open({
       id: settings.id,
       peers: settings.peers,
       advertise: settings.advertise,
@@ -155,6 +161,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
         },
         host: nodeHttpHost,
         acceptText: stateMachine.acceptText && ((text) => stateMachine.acceptText!(text)),
+        facts: parts.facts,
         fetch: ownRoutes,
         onPeerRequest: (request, peer) => connections.tag(request, peer),
         onError: parts.onRequestError,
@@ -163,7 +170,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     const server = await listen({
       host: settings.host,
       port: settings.port,
-      handler: handler(false),
+      handler: withPage(handler(false)),
       hasFastLane,
       streams: new PeerStreamsIn({
         secret: settings.secret ?? undefined,
@@ -179,7 +186,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
             host: settings.host,
             port: settings.clientPort,
             portFlag: "--client-port",
-            handler: handler(true),
+            handler: withPage(handler(true)),
             hasFastLane,
           });
     url = server.url;

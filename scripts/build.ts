@@ -6,6 +6,7 @@ import { importsOf } from "./imports.ts";
 
 /** `npm run build`: compiles what the package ships into dist/. */
 
+await import("./build-page.ts");
 rmSync("dist", { recursive: true, force: true });
 const { status } = spawnSync("tsc -p tsconfig.build.json", { shell: true, stdio: "inherit" });
 if (status !== 0) process.exit(1);

@@ -3,7 +3,7 @@ import { sep } from "node:path";
 import { refusedImports } from "./import-rules.ts";
 
 const LEFT_OUT = /^(?:node_modules|dist|coverage|\..*)$/;
-const files = globSync("**/*.{ts,js}", { exclude: (path) => LEFT_OUT.test(path) })
+const files = globSync("**/*.{ts,tsx,js}", { exclude: (path) => LEFT_OUT.test(path) })
   .map((file) => file.split(sep).join("/"))
   .sort();
 const refused = files.flatMap((file) => refusedImports(file, readFileSync(file, "utf8")));

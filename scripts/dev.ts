@@ -141,9 +141,10 @@ async function greet(url: string): Promise<void> {
   console.log(`
 Nodes:   ${[first, ...others].map((id) => `${url}/${id}`).join("  ")}
          ${url} asks whichever leads
+Watch:   ${url}/ in a browser
 Try:     curl -X POST ${url}/command -d '{"cmd":"SET x=5"}'
          curl ${url}/${others[0] ?? first}/status
-         curl -X POST ${url}/${first}/chaos/stop        (and start, and crash)
+         curl -X POST ${url}/${first}/chaos/stop        (and start, crash, cut, reconnect)
 Afresh:  CTRL+C, then rm -r ${state}
 `);
 }

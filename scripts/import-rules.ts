@@ -79,6 +79,8 @@ const ROOMS: readonly Room[] = [
   // A node runs without the AWS SDK: only `ec2` loads what imports it (ec2-node/cli/ec2/load-commands.ts).
   { path: "ec2-node", arrows: open("shared", "ec2-node/aws"), packages: ["node:*", "commander", "srvx"] },
   { path: "ec2-node/aws", arrows: open("shared", "ec2-node"), packages: ["node:*", "*"] },
+  // It runs in browsers, and knows the nodes by the types of their answers.
+  { path: "page", arrows: types("shared"), packages: ["preact"] },
   { path: "worker", arrows: open("shared"), packages: ["cloudflare:*", "*"] },
   { path: "sim", arrows: open("shared"), packages: ["node:*", "*"] },
   // The package's entries: they name what is public, and hold no code.
@@ -110,7 +112,7 @@ const ROOMS: readonly Room[] = [
   {
     path: "test",
     arrows: [
-      ...open("shared", "ec2-node", "worker", "sim", "scripts", "bin", "exports", "examples"),
+      ...open("shared", "ec2-node", "worker", "sim", "scripts", "bin", "exports", "examples", "page"),
       ...open("test/fuzz/portable", "bench/edge-bill.ts"),
     ],
     packages: ["node:*", "cloudflare:*", "*"],

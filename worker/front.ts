@@ -2,6 +2,8 @@ import { RaftLiteError } from "../shared/errors.ts";
 import { webHost } from "../shared/http/host.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../shared/http/limits.ts";
 import { behindPageRules } from "../shared/http/page-gate.ts";
+import { PAGE_HTML } from "../shared/http/page-html.ts";
+import { asksForPage, pageUnless } from "../shared/http/page-reply.ts";
 import { problemReply, unexpected } from "../shared/http/reply.ts";
 import { isRouteSegment } from "../shared/ids.ts";
 import { members } from "../shared/json.ts";
@@ -45,8 +47,21 @@ export class Front {
     this.#config = config;
     this.#call = call;
     this.#options = options;
-    const answer = (request: Request) => this.#route(request).catch((error) => refuse(request, error));
+    const answer = async (request: Request) => {
+      const reply = await this.#route(request).catch((error) => refuse(request, error));
+      return !reply.ok && this.#asksForPage(request) ? pageUnless(reply, webHost, PAGE_HTML) : reply;
+    };
     this.handle = behindPageRules(webHost, pageRulesOf(config), answer, refuse);
+  }
+
+  /** The page is at the Worker's own path, and at that of each node. */
+  #asksForPage(request: Request): boolean {
+    const { path } = this.#options;
+    const { pathname } = new URL(request.url);
+    const bases = [path, ...this.#config.nodes.map(({ id }) => `${path}/${id}`)];
+    return bases.some(
+      (base) => pathname.startsWith(base) && asksForPage(request, pathname.slice(base.length)),
+    );
   }
 
   async #route(whole: Request): Promise<Response> {

@@ -28,6 +28,8 @@ import { errorLine, openNode } from "./running-node.ts";
 
 /** A key in the object's key-value storage. While it is true, no call starts the node. */
 const STOPPED = "stopped";
+/** The same for a node that runs without its links to the others. */
+const CUT_OFF = "cut-off";
 
 /** For all objects in this isolate, which outlives them. A new isolate takes longer than a rest. */
 const failures = new Failures();
@@ -73,6 +75,9 @@ export class ObjectNode<Machine extends StateMachine> {
         stop: () => this.#stop(),
         start: () => this.#start(),
         crash: () => this.#crash(),
+        cut: () => this.#cutOff(true),
+        reconnect: () => this.#cutOff(false),
+        state: () => ({ stopped: this.#has(STOPPED), cut: this.#has(CUT_OFF) }),
       });
     }
     const restMs = failures.reborn(this.#key, this.#failed(), Date.now());
@@ -108,7 +113,7 @@ export class ObjectNode<Machine extends StateMachine> {
       const message = `RAFT_NODES has no object of the name "${id}"`;
       return new RaftLiteError("unknown-node", message, { status: 404 });
     }
-    if (config.chaos && this.#state.storage.kv.get(STOPPED) === true) return this.#stopped();
+    if (this.#has(STOPPED)) return this.#stopped();
     return failures.refusal(this.#key, Date.now());
   }
 
@@ -163,6 +168,7 @@ export class ObjectNode<Machine extends StateMachine> {
       if (this.#refusal !== null) return;
       this.#running = running;
       this.#noteLife();
+      running.node.cutOff(this.#has(CUT_OFF));
       running.start();
       this.#lookAround(running);
     } catch (error) {
@@ -312,16 +318,30 @@ export class ObjectNode<Machine extends StateMachine> {
     setTimeout(() => this.#state.abort("crashed as asked for by chaos/crash"), CRASH_DELAY_MS);
   }
 
+  async #cutOff(isCutOff: boolean): Promise<void> {
+    await this.#wakeOthers();
+    this.#state.storage.kv.put(CUT_OFF, isCutOff);
+    this.#running?.node.cutOff(isCutOff);
+    await this.#state.storage.sync();
+  }
+
+  /** Without RAFT_CHAOS a stored fault does not count, because no route could end it. */
+  #has(fault: typeof STOPPED | typeof CUT_OFF): boolean {
+    return this.#chaos !== null && this.#state.storage.kv.get(fault) === true;
+  }
+
   #stopped(): RaftLiteError {
-    return this.#unavailable("stopped", `is stopped, until POST /${this.#id}/chaos/start`);
+    // A page that finds all nodes stopped learns from this which ones it can start.
+    const nodes = this.#environment?.config.nodes.map(({ id }) => id);
+    return this.#unavailable("stopped", `is stopped, until POST /${this.#id}/chaos/start`, { nodes });
   }
 
   #failed(): RaftLiteError {
     return this.#unavailable("failed", "has failed, and tries again by itself; the log says why");
   }
 
-  #unavailable(code: string, why: string): RaftLiteError {
-    const details = { outcome: "none" };
+  #unavailable(code: string, why: string, more: object = {}): RaftLiteError {
+    const details = { outcome: "none", ...more };
     return new RaftLiteError(code, `node ${this.#id} ${why}`, { status: 503, details });
   }
 }

@@ -40,6 +40,7 @@ export function presented(
       const members = await node.members!(remove, timeoutMs).catch(explain);
       return members.map((member) => ({ ...member, address: show(member.address) }));
     },
+    observe: (seen) => node.observe!(seen),
     health: () => node.health(),
     metrics: () => node.metrics(),
     addresses() {

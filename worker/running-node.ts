@@ -1,7 +1,9 @@
+import { CHAOS_ACTIONS } from "../shared/chaos.ts";
 import { getOrAdd } from "../shared/get-or-add.ts";
 import { createHandler } from "../shared/http/handler.ts";
 import type { NodeStatus } from "../shared/node/api.ts";
 import { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
+import { cuttable } from "../shared/node/cuttable-transport.ts";
 import { RaftNode } from "../shared/node/node.ts";
 import { LogLines } from "../shared/node/observe/log-lines.ts";
 import type { Transport } from "../shared/node/ports.ts";
@@ -78,10 +80,11 @@ export async function openNode<Machine extends StateMachine>(
     const used = storage.sql.databaseSize;
     return { used, quota: config.quota, free: STORAGE_LIMIT_BYTES - used };
   };
-  const host = objectHost(parts.transport, (now) => lines.poll(now), diskSpace);
+  const links = cuttable(parts.transport, () => node.isCutOff);
+  const host = objectHost(links, (now) => lines.poll(now), diskSpace);
   const address = addresses.of(id);
   const replaces = config.replacements.get(id);
-  const node = await RaftNode.open({
+  const node: RaftNode = await RaftNode.open({
     id,
     peers: addresses.peersOf(id),
     advertise: address,
@@ -130,11 +133,11 @@ export async function openNode<Machine extends StateMachine>(
     handle(request, path) {
       const workerUrl = new URL(request.url).origin + path;
       if (!handlers.has(workerUrl) && handlers.size >= MOST_URLS) handlers.clear();
-      return getOrAdd(handlers, workerUrl, () => createHandlerFor(workerUrl))(request);
+      return getOrAdd(handlers, workerUrl, () => createHandlerFor(workerUrl, path))(request);
     },
   };
 
-  function createHandlerFor(workerUrl: string): Handler {
+  function createHandlerFor(workerUrl: string, workerPath: string): Handler {
     const show = (text: string) => addresses.shown(text, workerUrl);
     const problemsOf = (raft: NodeStatus["raft"]) => differences(raft).map(({ message }) => message);
     const store = stateMachine instanceof KeyValueStore ? stateMachine : null;
@@ -145,6 +148,7 @@ export async function openNode<Machine extends StateMachine>(
       // The Worker in front has looked at them (front.ts).
       pages: false,
       host: drainingHost,
+      facts: { chaos: config.chaos ? CHAOS_ACTIONS : [], workerPath },
       acceptText: stateMachine.acceptText && ((text) => stateMachine.acceptText!(text)),
       fetch: fetch && ((request) => fetch(request, embedded)),
       onError: (error) => console.error(`[Node ${id}] ${errorLine(error)}`),

@@ -2,23 +2,22 @@ import type { ChildProcess } from "node:child_process";
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
+import type { ChaosRequest, SupervisorMessage } from "../chaos/messages.ts";
 import type { LocalNode } from "./start-options.ts";
 import { supervisedEnvironment } from "./supervision.ts";
 
 export interface NodeChildHooks {
   readonly onLine: (line: string) => void;
-  /** The process has ended. `how`: its exit code or signal, for people. */
-  readonly onExit: (how: string) => void;
+  readonly onRequest: (request: ChaosRequest) => void;
 }
 
 /** A node in a process of its own. It stops cleanly after `release`, and when this process dies. */
 export class NodeChild {
-  readonly node: LocalNode;
+  /** Resolves with the exit code or signal, for people. */
+  readonly ended: Promise<string>;
   readonly #process: ChildProcess;
-  #running = true;
 
   constructor(node: LocalNode, hooks: NodeChildHooks) {
-    this.node = node;
     this.#process = spawn(process.execPath, [...process.execArgv, process.argv[1] ?? "", ...node.args], {
       stdio: ["ignore", "pipe", "pipe", "ipc"],
       env: supervisedEnvironment(),
@@ -28,19 +27,17 @@ export class NodeChild {
       stdout && onLines(stdout, hooks.onLine),
       stderr && onLines(stderr, (line) => hooks.onLine(`[Node ${node.id}] ${line}`)),
     ]);
-    const end = async (how: string) => {
-      if (!this.#running) return;
-      this.#running = false;
-      // The last lines may not have arrived yet. The event `close` would tell, but it does not come after `disconnect`.
-      await read;
-      hooks.onExit(how);
-    };
-    this.#process.on("exit", (code, signal) => void end(signal ?? `exit code ${code}`));
-    this.#process.on("error", (error) => void end(error.message));
+    this.#process.on("message", (request) => hooks.onRequest(request as ChaosRequest));
+    // The last lines may not have arrived yet. The event `close` would tell, but it does not come after `disconnect`.
+    this.ended = new Promise<string>((resolve) => {
+      this.#process.on("exit", (code, signal) => resolve(signal ?? `exit code ${code}`));
+      this.#process.on("error", (error) => resolve(error.message));
+    }).finally(() => read);
   }
 
-  get running(): boolean {
-    return this.#running;
+  /** A message to a process that has ended is dropped. */
+  send(message: SupervisorMessage): void {
+    this.#process.send(message, () => undefined);
   }
 
   /**
@@ -52,7 +49,7 @@ export class NodeChild {
   }
 
   kill(): void {
-    if (this.#running) this.#process.kill("SIGKILL");
+    this.#process.kill("SIGKILL");
   }
 }
 

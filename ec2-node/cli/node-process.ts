@@ -3,6 +3,7 @@ import { LogLines } from "../../shared/node/observe/log-lines.ts";
 import { REMOVED } from "../../shared/node/peers/peer-refusals.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { terminalLine } from "../../shared/terminal-line.ts";
+import { allowsChaos, NodeChaos } from "../chaos/node-chaos.ts";
 import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../defaults.ts";
 import { systemClock } from "../host.ts";
 import { LastingNode } from "../lasting-node.ts";
@@ -10,7 +11,8 @@ import { LineOutput } from "../line-output.ts";
 import { errorLine } from "./error-line.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { onStopSignals } from "./stop-signals.ts";
-import { onSupervisorGone } from "./supervision.ts";
+import { isSupervised, onSupervisorGone } from "./supervision.ts";
+import { packageVersion } from "./version.ts";
 
 /** How often it is checked whether a summary of entries is due, which were too many to log one by one. */
 const POLL_MS = 250;
@@ -23,6 +25,7 @@ const TOKEN_ALONE =
 
 /** Runs one node until it is stopped or fails. Resolves with the exit code; throws when it could not start. */
 export async function runNodeProcess(options: NodeOptions): Promise<number> {
+  const chaos = allowsChaos(isSupervised()) ? new NodeChaos(isSupervised()) : null;
   const output = new LineOutput(process.stdout, OUTPUT_BUFFER_BYTES, (lines) =>
     options.logFormat === "json"
       ? JSON.stringify({ event: "lines-dropped", lines })
@@ -69,6 +72,8 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
       onEvent: (event) => log.report(event),
       countEntries: log.count.bind(log),
       onRequestError: complain,
+      facts: { chaos: chaos?.actions ?? [], release: packageVersion() },
+      fetch: chaos?.routesOf.bind(chaos),
     }),
     onFull: complain,
     onFatal: fail,

@@ -3,7 +3,6 @@ import { DEFAULT_DATA_DIRECTORY, DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from 
 import { ALLOW_ORIGIN_HELP, append, HOST_NAME_HELP } from "./node-options.ts";
 import type { StartFlags } from "./start-options.ts";
 import { readStartOptions } from "./start-options.ts";
-import { runStartProcess } from "./start-process.ts";
 
 /** `raft-lite start`: runs a cluster on this machine, each node in a process of its own. */
 export function startCommand(): Command {
@@ -22,6 +21,9 @@ export function startCommand(): Command {
     )
     .option("--verbose", "log every event and every entry")
     .action(async (flags: StartFlags) => {
-      process.exitCode = await runStartProcess(readStartOptions(flags));
+      const options = readStartOptions(flags);
+      // Loaded now, so that the other commands start without a server.
+      const { runStartProcess } = await import("./start-process.ts");
+      process.exitCode = await runStartProcess(options);
     });
 }

@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { readHostNames, readOrigins } from "../../shared/config/page-settings.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
+import type { PageOptions } from "../../shared/http/page-rules.ts";
 import type { NodeFlags } from "./node-options.ts";
 import { readHost, readTrace } from "./node-options.ts";
 
@@ -25,6 +26,7 @@ export interface StartOptions {
   readonly dataDirectory: string;
   readonly host: string;
   readonly nodes: readonly LocalNode[];
+  readonly pages: PageOptions;
 }
 
 /** With more voters every write waits for more of them, and gains nothing. */
@@ -58,5 +60,5 @@ export function readStartOptions(flags: StartFlags): StartOptions {
     if (flags.verbose) args.push("--verbose");
     return { id, port, url, args };
   });
-  return { dataDirectory: flags.dataDir, host, nodes };
+  return { dataDirectory: flags.dataDir, host, nodes, pages: { allowOrigins, hostNames } };
 }

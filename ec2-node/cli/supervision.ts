@@ -6,6 +6,11 @@ export function supervisedEnvironment(): NodeJS.ProcessEnv {
   return { ...process.env, [SUPERVISOR]: String(process.pid) };
 }
 
+/** Whether `start` runs this process. To be asked before `onSupervisorGone`. */
+export function isSupervised(): boolean {
+  return process.env[SUPERVISOR] !== undefined;
+}
+
 /**
  * Calls `stop` when the `start` process above this one has disconnected or died, even by kill -9, so that its nodes do
  * not run on alone. Never calls it in a node that the user started.

@@ -1,4 +1,5 @@
 import type { HttpHost } from "./host.ts";
+import type { HostFacts } from "./look.ts";
 import type { PageOptions } from "./page-rules.ts";
 
 export interface HandlerOptions {
@@ -31,6 +32,8 @@ export interface HandlerOptions {
    * is served then.
    */
   readonly acceptText?: ((text: string) => Uint8Array) | undefined;
+  /** What GET /v1/observe tells of the host. */
+  readonly facts?: HostFacts | undefined;
   /** Routes of the program that the node is a part of. */
   readonly fetch?: OwnRoutes | undefined;
 }

@@ -18,6 +18,11 @@ interface LongItem {
 /** The next item, as JSON; null where a step has brought none. The first step brings one. */
 export type JsonItems = Iterator<string | LongItem | null, void>;
 
+/** Steps that bring no item: they account for work that a short item does not show. */
+export function idleSteps(count: number): null[] {
+  return new Array(count).fill(null);
+}
+
 /** Of an array within an object: what goes before the array, and what behind it. */
 export interface Around {
   readonly before: string;

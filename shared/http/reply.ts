@@ -14,6 +14,14 @@ export function jsonReply(host: HttpHost, value: unknown): Response {
   return host.respond(jsonText(value), { status: 200, headers: { "content-type": JSON_TYPE } });
 }
 
+/** JSON that no cache may keep. */
+export function freshReply(host: HttpHost, json: string | ReadableStream<Uint8Array> | null): Response {
+  return host.respond(json, {
+    status: 200,
+    headers: { "content-type": JSON_TYPE, "cache-control": "no-store" },
+  });
+}
+
 export const PROBLEM_TYPE = "application/problem+json";
 
 /** An error as RFC 9457 problem details (problem-text.ts). */

@@ -6,9 +6,11 @@ import { commandRoute, textCommandRoute } from "./command-route.ts";
 import type { NodeContext, RoutedRequest, RouteHandler, StoreReader } from "./context.ts";
 import type { HandlerOptions } from "./handler-options.ts";
 import { httpError } from "./http-error.ts";
+import { keySearchRoute } from "./key-search-route.ts";
 import { KV_BATCH_PATH, KV_PATH } from "./kv-key.ts";
 import { kvReadRoute } from "./kv-read-route.ts";
 import { kvBatchRoute, kvDeleteRoute, kvPutRoute } from "./kv-write-routes.ts";
+import { lookRoute } from "./look-route.ts";
 import { membersRoute, removeMemberRoute } from "./member-routes.ts";
 import { healthRoute, leaderRoute, metricsRoute, peersRoute, statusRoute } from "./observe-routes.ts";
 import { exchangeRoute, singleRoute, snapshotRoute } from "./raft-routes.ts";
@@ -29,7 +31,7 @@ export function routesOf(
   context: NodeContext,
   store: StoreReader | null,
   guard: Guards,
-  { acceptText, clientsOnly = false }: HandlerOptions,
+  { acceptText, facts, clientsOnly = false }: HandlerOptions,
 ): readonly Route[] {
   return [
     ...get("/status", guard.client, statusRoute(context)),
@@ -47,6 +49,8 @@ export function routesOf(
       path: "/v1/members/:id",
       handle: guarded(guard.client, removeMemberRoute(context)),
     },
+    ...get("/v1/observe", guard.client, lookRoute(context, store, facts)),
+    ...(store === null ? [] : get("/v1/observe/keys", guard.client, keySearchRoute({ ...context, store }))),
     // Load balancers and Prometheus carry no tokens of ours, and neither route shows clients' data.
     ...get("/health", open, healthRoute(context)),
     ...get("/metrics", open, metricsRoute(context)),

@@ -1,5 +1,6 @@
 import type { LogIndex, NodeId, RoleName, Term } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
+import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { ExchangeBody } from "./ports.ts";
 import type { MemberStatus } from "./wire/messages.ts";
 
@@ -207,6 +208,8 @@ export interface NodeApi {
    * `last-voter`, `no-majority` and `older-members` 409, and `no-leader` 503. Left out: the node does not tell.
    */
   members?(remove: NodeId | null, timeoutMs: number): Promise<readonly MemberStatus[]>;
+  /** What the page shows beyond the status, with the events after `seen`. Wakes no quiet cluster. Left out: nothing. */
+  observe?(seen: SeenEvents): Observation;
   health(): Health;
   metrics(): readonly Metric[];
   /** Advertised URLs: the leader's (null when unknown), and every member's that has one, this node's included. */

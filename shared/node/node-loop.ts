@@ -62,7 +62,10 @@ export class NodeLoop {
     this.clients = new Clients(context, this.peers);
     this.#writer = new Writer(options.storage, log, {
       flushApplied: (all) => this.#flush(all),
-      written: (number) => this.#onWritten(number),
+      written: (number, startedAt) => {
+        context.reporter.syncTimes.add(context.clock.now() - startedAt);
+        this.#onWritten(number);
+      },
       failed: (error) => this.#fail(error),
     });
     this.#writes = new WriteFlow(context, this.#writer, this.peers.exchanges);

@@ -22,6 +22,7 @@ import type {
 import { unavailableError } from "./clients/refusals.ts";
 import { NodeLoop } from "./node-loop.ts";
 import type { NodeOptions } from "./node-options.ts";
+import type { Observation, SeenEvents } from "./observe/observation.ts";
 import { problemReply } from "./peers/problem-reply.ts";
 import { answerSingle } from "./peers/single-message.ts";
 import type { ExchangeBody } from "./ports.ts";
@@ -33,6 +34,7 @@ export class RaftNode implements NodeApi {
   /** While the node starts again from a snapshot: when that is done, and what it showed before. */
   #starting: { readonly done: Promise<void>; readonly picture: StatusPicture } | null = null;
   #isStopped = false;
+  #isCutOff = false;
 
   private constructor(options: NodeOptions) {
     this.#options = options;
@@ -163,6 +165,10 @@ export class RaftNode implements NodeApi {
     return this.#loop.clients.members.ask(remove, timeoutMs);
   }
 
+  observe(seen: SeenEvents): Observation {
+    return { ...this.#loop.status.observe(seen), isCutOff: this.#isCutOff };
+  }
+
   health(): Health {
     if (this.#starting !== null) return { healthy: false, reason: "it is starting from a snapshot" };
     const { state } = this.#loop.context;
@@ -192,12 +198,24 @@ export class RaftNode implements NodeApi {
 
   // ---- for peers and the host ----
 
+  /** Makes a partition, or ends it: the node takes in no message. With a `cuttable` transport it sends none either. */
+  cutOff(isCutOff: boolean): void {
+    if (isCutOff !== this.#isCutOff) this.#loop.context.reporter.report({ type: "links", isCutOff });
+    this.#isCutOff = isCutOff;
+  }
+
+  get isCutOff(): boolean {
+    return this.#isCutOff;
+  }
+
   exchange(body: ExchangeBody, from?: string): Promise<ExchangeReply> {
+    if (this.#isCutOff) return Promise.resolve(cutOff());
     if (!this.#loop.context.isRunning) return Promise.resolve(notRunning());
     return this.#loop.peers.exchanges.receive(body, from);
   }
 
   single(type: SingleMessageType, body: string): Promise<ExchangeReply> {
+    if (this.#isCutOff) return Promise.resolve(cutOff());
     if (!this.#loop.context.isRunning) return Promise.resolve(notRunning());
     const { directory, history, exchanges } = this.#loop.peers;
     const { problem } = history;
@@ -213,7 +231,7 @@ export class RaftNode implements NodeApi {
 
   /** The connection with `peer` closed and its port refused a new one. */
   peerLost(peer: NodeId): void {
-    if (this.leader === peer) this.#loop.context.enqueue({ type: "peer-lost", peer });
+    if (this.leader === peer && !this.#isCutOff) this.#loop.context.enqueue({ type: "peer-lost", peer });
   }
 
   /** Hands leadership over, answers what can be answered, writes what was applied, and ends. */
@@ -236,4 +254,8 @@ export class RaftNode implements NodeApi {
 
 function notRunning(): ExchangeReply {
   return problemReply(new RaftLiteError("stopping", "this node is not running", { status: 503 }));
+}
+
+function cutOff(): ExchangeReply {
+  return problemReply(new RaftLiteError("cut-off", "this node is cut off", { status: 503 }));
 }

@@ -5,6 +5,7 @@ import type { Clients } from "./clients/clients.ts";
 import { isLogChanged } from "./clients/refusals.ts";
 import type { NodeContext } from "./node-context.ts";
 import { contradictionText, logProblem, oldProgramText } from "./observe/log-problem.ts";
+import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { Writer } from "./writer.ts";
 
@@ -79,6 +80,24 @@ export class StatusReader {
       if (!isLogChanged(error)) this.#context.failRead(error);
       throw error;
     }
+  }
+
+  observe(seen: SeenEvents): Omit<Observation, "isCutOff"> {
+    const { id, clock, raft, runs, log, reporter, view } = this.#context;
+    const contactAt = raft.contactAt();
+    return {
+      run: runs.run,
+      time: clock.wallTime(),
+      heardMs: contactAt === null ? null : Math.max(0, Math.round(clock.now() - contactAt)),
+      electionTimeoutMs: this.#longestElectionTimeoutMs(),
+      votes: reporter.recent.voters,
+      learners: view.configuration?.learners?.map((learner) => learner.id) ?? [],
+      syncMs: reporter.syncTimes.summary(),
+      elections: reporter.counters.elections,
+      starts: log.boot,
+      waiting: this.#clients.waiting,
+      events: reporter.recent.after(seen.run === runs.run ? seen.number : 0, id, clock),
+    };
   }
 
   health(): Health {

@@ -18,7 +18,7 @@ export class Writer {
   readonly #storage: DurableStorage;
   readonly #log: LogStore;
   readonly #flushApplied: (all: boolean) => void;
-  readonly #written: (number: number) => void;
+  readonly #written: (number: number, startedAt: number) => void;
   readonly #failed: (error: unknown) => void;
   #queue: Write[] = [];
   #startedAt: number | null = null;
@@ -31,7 +31,7 @@ export class Writer {
       /** Called inside the transaction, after the entries: writes what was applied, with `all` also when it is not due yet. */
       readonly flushApplied: (all: boolean) => void;
       /** Everything up to this number is durable. */
-      readonly written: (number: number) => void;
+      readonly written: (number: number, startedAt: number) => void;
       readonly failed: (error: unknown) => void;
     },
   ) {
@@ -89,7 +89,7 @@ export class Writer {
     }
     this.#storage.sync().then(() => {
       this.#startedAt = null;
-      this.#written(group.at(-1)?.number ?? 0);
+      this.#written(group.at(-1)?.number ?? 0, now);
     }, this.#failed);
   }
 }

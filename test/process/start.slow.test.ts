@@ -75,6 +75,7 @@ describe.concurrent("start", () => {
       `  A  ${url(0)}`,
       `  B  ${url(1)}`,
       `  C  ${url(2)}`,
+      `Watch:   ${url(0)}/ in a browser`,
       `Try:     curl -X POST ${url(0)}/command -d '{"cmd":"SET x=5"}'`,
       `         curl ${url(1)}/status`,
       `Afresh:  CTRL+C, then rm -r '${directory}'`,

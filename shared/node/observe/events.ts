@@ -29,6 +29,8 @@ export type NodeTrace =
     }
   /** A client's command was applied. `cmd` as above. */
   | { readonly type: "entry-applied"; readonly ordinal: number; readonly cmd: string }
+  /** A user has cut the links between this node and the others, or has mended them. */
+  | { readonly type: "links"; readonly isCutOff: boolean }
   /** The node comes into a cluster, and lacks so many entries; null: it is not known how many. */
   | { readonly type: "joining"; readonly lag: number | null }
   | { readonly type: "joined"; readonly role: "voter" | "learner" }

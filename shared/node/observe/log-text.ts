@@ -43,6 +43,8 @@ export function logText(id: string, trace: NodeEvent["trace"]): LogText {
       return detail(`${node} Stopping`);
     case "stopped":
       return shown(`${node} Stopped`);
+    case "links":
+      return shown(`${node} ${trace.isCutOff ? "Cut off from" : "Reconnected to"} the other nodes`);
     case "candidate":
       return shown(`${node} Timeout → Candidate (term ${trace.term})`);
     case "candidacy-cause":

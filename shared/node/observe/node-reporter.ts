@@ -3,10 +3,14 @@ import type { LogEntry } from "../../storage/entry.ts";
 import type { Clock } from "../ports.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { EntryCounter, EntryStep, NodeEventSink, NodeTrace } from "./events.ts";
+import { RecentEvents } from "./recent-events.ts";
+import { SyncTimes } from "./sync-times.ts";
 
 /** Reports what happens at the node to the event sink, and counts it. Costs next to nothing without a sink. */
 export class NodeReporter {
   readonly counters = { elections: 0, commands: 0, reads: 0, messages: 0, truncations: 0 };
+  readonly recent = new RecentEvents();
+  readonly syncTimes = new SyncTimes();
   readonly #sink: NodeEventSink | undefined;
   readonly #counter: EntryCounter | undefined;
   readonly #clock: Clock;
@@ -43,7 +47,9 @@ export class NodeReporter {
       const { cause } = trace;
       if (cause !== "timeout") this.report({ type: "candidacy-cause", cause, leader: this.#leader });
     }
-    this.#sink?.({ now: this.#now(), trace });
+    const event = { now: this.#now(), trace };
+    this.recent.add(event);
+    this.#sink?.(event);
   }
 
   #now(): number {

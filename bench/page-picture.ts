@@ -1,0 +1,26 @@
+import { join } from "node:path";
+import { ClusterPage, startCluster } from "../test/process/support/cluster-page.ts";
+import { Lab } from "../test/process/support/lab-room.ts";
+import { openBrowser } from "../test/process/support/web-browser.ts";
+
+/** `npx node bench/page-picture.ts`: makes the README's picture, of a real cluster whose leader was cut off. Needs Chromium. */
+
+await using lab = new Lab();
+const [{ urls }, browser] = await Promise.all([startCluster(lab), openBrowser(lab)]);
+const seen = await ClusterPage.open(browser, urls[0]!, { viewport: { width: 1240, height: 1010 } });
+
+async function write(command: string): Promise<void> {
+  await seen.send(command);
+  await seen.shows(command, "What happened");
+}
+
+const old = await seen.leader();
+await write("SET x=5");
+await write("SET y=10");
+await seen.press("Try a partition");
+await seen.shows("gave no OK");
+await seen.leader(old);
+await seen.page.locator(".letter").first().waitFor({ state: "detached" });
+await write("SET z=20");
+await seen.shows("20", "Keys and values");
+await seen.page.screenshot({ path: join(import.meta.dirname, "../docs/page.png") });

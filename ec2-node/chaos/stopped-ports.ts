@@ -1,0 +1,45 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import { behindPageRules } from "../../shared/http/page-gate.ts";
+import { problemReply, unexpected } from "../../shared/http/reply.ts";
+import type { HttpRequest } from "../../shared/http/request.ts";
+import type { LocalNode, StartOptions } from "../cli/start-options.ts";
+import { nodeHttpHost } from "../http/http-host.ts";
+import type { HttpServer } from "../http/server.ts";
+import { listen } from "../http/server.ts";
+import { withPage } from "../http/with-page.ts";
+import type { CarryOut } from "./routes.ts";
+import { answerChaos } from "./routes.ts";
+
+/**
+ * Serves the page and the chaos routes on the ports of stopped nodes. That is for the time in which no node runs that could take
+ * the request to start one. A port that another program has taken meanwhile is left out.
+ */
+export async function holdPorts(
+  options: StartOptions,
+  stopped: readonly LocalNode[],
+  carryOut: CarryOut,
+): Promise<HttpServer[]> {
+  const { host, nodes, pages } = options;
+  const rules = { ...pages, members: () => nodes.map(({ url }) => url) };
+  const refuse = (_: HttpRequest, error: unknown) =>
+    problemReply(nodeHttpHost, error instanceof RaftLiteError ? error : unexpected(error));
+  const servers = stopped.map(({ id, port }) => {
+    const details = { outcome: "none", nodes: nodes.map((node) => node.id) };
+    const refusal = httpError(
+      503,
+      "stopped",
+      `node ${id} is stopped, until POST /${id}/chaos/start`,
+      details,
+    );
+    const answer = (request: HttpRequest) =>
+      answerChaos(request, id, carryOut).then(
+        (reply) => reply ?? refuse(request, refusal),
+        (error) => refuse(request, error),
+      );
+    return listen({ host, port, handler: withPage(behindPageRules(nodeHttpHost, rules, answer, refuse)) });
+  });
+  return (await Promise.allSettled(servers)).flatMap((one) =>
+    one.status === "fulfilled" ? [one.value] : [],
+  );
+}

@@ -1,0 +1,134 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { ChaosWish } from "../../shared/http/chaos-route.ts";
+import type { ChaosResult } from "../chaos/messages.ts";
+import { holdPorts } from "../chaos/stopped-ports.ts";
+import type { HttpServer } from "../http/server.ts";
+import { NodeChild } from "./node-child.ts";
+import { commandLine } from "./shell-text.ts";
+import type { LocalNode, StartOptions } from "./start-options.ts";
+import type { StartScreen } from "./start-screen.ts";
+
+/** Time for the answer to leave a process or a port that the request is about to end. */
+const ANSWER_MS = 50;
+
+interface Member {
+  readonly node: LocalNode;
+  /** null: its process has ended. */
+  child: NodeChild | null;
+  /** Ended by a user's request. */
+  stopped: boolean;
+  cut: boolean;
+}
+
+/** The processes of `start`, and the faults that users cause in them. */
+export class LocalCluster {
+  readonly #options: StartOptions;
+  readonly #screen: StartScreen;
+  readonly #members: readonly Member[];
+  readonly #end = Promise.withResolvers<number>();
+  #heldPorts: HttpServer[] = [];
+  /** Processes are killed and started one after the other. */
+  #steps: Promise<void> = Promise.resolve();
+  #isStopping = false;
+
+  constructor(options: StartOptions, screen: StartScreen) {
+    this.#options = options;
+    this.#screen = screen;
+    this.#members = options.nodes.map((node) => ({ node, child: null, stopped: false, cut: false }));
+    for (const member of this.#members) this.#spawn(member);
+  }
+
+  /** Resolves with the exit code. */
+  get ended(): Promise<number> {
+    return this.#end.promise;
+  }
+
+  /** Asks all nodes for a clean stop. */
+  stop(): void {
+    this.#isStopping = true;
+    for (const { child } of this.#members) child?.release();
+    void this.#inTurn(() => this.#whenNoneRuns());
+  }
+
+  kill(): void {
+    for (const { child } of this.#members) child?.kill();
+  }
+
+  #spawn(member: Member): void {
+    const child = new NodeChild(member.node, {
+      onLine: (line) => this.#screen.line(line),
+      onRequest: async ({ number, id, wish }) =>
+        child.send({ type: "result", number, result: await this.#carryOut(id, wish, member) }),
+    });
+    member.child = child;
+    member.stopped = false;
+    child.send({ type: "links", isCutOff: member.cut });
+    void child.ended.then((how) => {
+      member.child = null;
+      if (!this.#isStopping && !member.stopped) this.#screen.note(farewell(member.node, how));
+      return this.#inTurn(() => this.#whenNoneRuns());
+    });
+  }
+
+  async #whenNoneRuns(): Promise<void> {
+    if (this.#members.some(({ child }) => child !== null)) return;
+    const stopped = this.#members.filter((member) => member.stopped).map(({ node }) => node);
+    if (this.#isStopping) this.#end.resolve(0);
+    else if (stopped.length === 0) {
+      this.#screen.note(["No node is left."]);
+      this.#end.resolve(1);
+    } else if (this.#heldPorts.length === 0) {
+      this.#heldPorts = await holdPorts(this.#options, stopped, (id, wish) => this.#carryOut(id, wish, null));
+    }
+  }
+
+  /** `asker`: the node that took the request; null: a held port did. */
+  async #carryOut(id: string, wish: ChaosWish, asker: Member | null): Promise<ChaosResult> {
+    const member = this.#members.find(({ node }) => node.id === id);
+    if (member === undefined) {
+      return {
+        refused: `start runs no node ${id}, only ${this.#options.nodes.map((node) => node.id).join(", ")}`,
+      };
+    }
+    if (member.child === null && !member.stopped && wish !== "start" && wish !== "state") {
+      return { refused: `node ${id} has ended, or was started again by hand` };
+    }
+    if (wish === "cut" || wish === "reconnect") {
+      member.cut = wish === "cut";
+      member.child?.send({ type: "links", isCutOff: member.cut });
+    } else if (wish !== "state") {
+      const answersFirst = asker === null || asker === member;
+      const done = this.#inTurn(async () => {
+        if (answersFirst) await sleep(ANSWER_MS);
+        const comesBack = wish === "start" || (wish === "crash" && !member.stopped);
+        if (wish !== "start") await this.#crash(member);
+        if (comesBack) await this.#startAgain(member);
+      });
+      if (!answersFirst) await done;
+    }
+    return { stopped: member.stopped, cut: member.cut };
+  }
+
+  async #crash(member: Member): Promise<void> {
+    const { child, node } = member;
+    if (child === null) return;
+    member.stopped = true;
+    this.#screen.line(`[Node ${node.id}] Crashed on request (kill -9)`);
+    child.kill();
+    await child.ended;
+  }
+
+  async #startAgain(member: Member): Promise<void> {
+    await Promise.all(this.#heldPorts.splice(0).map((server) => server.close(0)));
+    if (member.child === null && !this.#isStopping) this.#spawn(member);
+  }
+
+  #inTurn(step: () => Promise<void>): Promise<void> {
+    this.#steps = this.#steps.then(step).catch(this.#end.reject);
+    return this.#steps;
+  }
+}
+
+function farewell({ id, args }: LocalNode, how: string): string[] {
+  return [`[Node ${id}] Ended unexpectedly (${how}). Start it again with:`, `  ${commandLine(args)}`];
+}

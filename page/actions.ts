@@ -1,0 +1,68 @@
+import type { ChaosAction } from "../shared/chaos.ts";
+import type { KeyPreview } from "../shared/http/look.ts";
+import type { Answer } from "./requests.ts";
+import { post } from "./requests.ts";
+import type { SeenNode } from "./seen-node.ts";
+import type { Watcher } from "./watcher.ts";
+import { shortened } from "./words.ts";
+
+/** What the user can do. None of it rejects: each resolves with a sentence for the user, or null where there is nothing to say. */
+
+interface CommandReply {
+  readonly index: number;
+  readonly term: number;
+  readonly leader: string;
+  readonly result: unknown;
+}
+
+const NO_NODE = "No node answers, so nothing was sent.";
+
+export async function sendCommand(node: SeenNode | undefined, cmd: string, timeout = "5s"): Promise<string> {
+  if (node === undefined) return NO_NODE;
+  const answer = await post<CommandReply>(`${node.url}/command?timeout=${timeout}`, { cmd });
+  if (!answer.ok) return `${node.id} gave no OK for ${shortened(cmd, 40)}. ${failureText(answer)}`;
+  const { index, term, leader, result } = answer.body;
+  const shown = shortened(result === "OK" ? result : (JSON.stringify(result) ?? "OK"), 500);
+  if (/^\s*GET\s/i.test(cmd)) return result === null ? "There is no such key." : `The value is ${shown}.`;
+  return `${shown}: ${leader} committed ${shortened(cmd, 40)} at index ${index}, in term ${term}.`;
+}
+
+export async function causeFault(
+  watcher: Watcher,
+  node: SeenNode,
+  action: ChaosAction,
+): Promise<string | null> {
+  for (const url of watcher.chaosUrls(node)) {
+    const answer = await post(`${url}/${action}`);
+    if (answer.ok) return null;
+    if (answer.status !== 0) return answer.problem.detail ?? `HTTP ${answer.status}`;
+  }
+  return "No node took the request.";
+}
+
+/** Changes a key, or with null deletes it, only if it is still as it was read. */
+export async function changeKey(
+  node: SeenNode | undefined,
+  read: KeyPreview,
+  value: string | null,
+): Promise<string | null> {
+  if (node === undefined) return NO_NODE;
+  const { key, flags, modifyIndex: cas } = read;
+  const operation = value === null ? { delete: key, cas } : { put: key, value, flags, cas };
+  const answer = await post<{ results: { ok: boolean }[] }>(`${node.url}/v1/kv`, { ops: [operation] });
+  if (!answer.ok) return failureText(answer);
+  return answer.body.results[0]?.ok
+    ? null
+    : "Not saved: the key has changed since you opened it. Open it again to see its new value.";
+}
+
+function failureText({ status, problem }: Extract<Answer<unknown>, { ok: false }>): string {
+  const lacksMajority = problem.code === "timeout" || problem.code === "no-leader";
+  const cause = lacksMajority
+    ? "No majority answered in time."
+    : `${(problem.detail ?? "no answer came").replace(/^./, (first) => first.toUpperCase())}.`;
+  const isCertain = problem.outcome === "none" || (status >= 400 && status < 500);
+  return isCertain
+    ? `${cause} It was not carried out, so it is safe to send again.`
+    : `${cause} It may still be committed, or be dropped: look at the logs before you send it again.`;
+}

@@ -1,0 +1,22 @@
+import type { Look } from "../shared/http/look.ts";
+
+/** The base URL of the node, or the Worker, that has served the page at `href`. */
+export function homeOf(href: string): string {
+  const { origin, pathname } = new URL(href);
+  return origin + pathname.replace(/(\/ui)?\/?$/, "");
+}
+
+/** Where this browser asks a member. `first`: the answer of `home`. `address`: the one that the nodes use. */
+export function urlOf(home: string, first: Look, id: string, address: string): string {
+  const page = new URL(home);
+  if (first.workerPath !== undefined) return `${page.origin}${first.workerPath}/${id}`;
+  if (id === first.node) return home;
+  const url = new URL(address);
+  // For nodes that list each other by the loopback it means their machine, not the browser's.
+  if (isLoopback(url) && !isLoopback(page)) url.hostname = page.hostname;
+  return url.href.replace(/\/$/, "");
+}
+
+function isLoopback({ hostname }: URL): boolean {
+  return /^(localhost|\[::1\]|127(\.\d+){3})$/.test(hostname);
+}

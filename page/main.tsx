@@ -1,0 +1,19 @@
+import { render } from "preact";
+import { homeOf } from "./addresses.ts";
+import { Page } from "./views/page.tsx";
+import { Watcher } from "./watcher.ts";
+
+/** The answers of all nodes come close together, and are drawn once. */
+const GATHER_MS = 20;
+
+let isDue = false;
+const watcher = new Watcher(homeOf(location.href), () => {
+  if (!isDue) setTimeout(draw, GATHER_MS);
+  isDue = true;
+});
+draw();
+
+function draw(): void {
+  isDue = false;
+  render(<Page watcher={watcher} />, document.getElementById("page")!);
+}

@@ -1,0 +1,30 @@
+import type { Look } from "../shared/http/look.ts";
+import { logEnd } from "./seen-node.ts";
+import { shortened } from "./words.ts";
+
+/** A message for the picture. It has really travelled a moment ago, far too fast to be seen. */
+export interface Message {
+  readonly from: string;
+  readonly to: string;
+  readonly word: string;
+  readonly term: number;
+  /** It sets out when the message that it answers has arrived. */
+  readonly isReply: boolean;
+}
+
+/** The messages that a node has sent between two looks at it. Of many entries the newest stands for all. */
+export function messagesBetween(before: Look, look: Look): Message[] {
+  const { node: from, term, leader, log, raft } = look;
+  const toAll = (word: string) =>
+    raft.peers.flatMap(({ id }) => (id === null ? [] : { from, to: id, word, term, isReply: false }));
+  const reply = (to: string, word: string) => [{ from, to, word, term, isReply: true }];
+  const votes = (look.observed?.events ?? []).flatMap((event) => {
+    if (event.type === "candidate") return toAll("vote?");
+    if (event.type === "vote-granted") return reply(event.to, "yes");
+    return event.type === "vote-refused" ? reply(event.to, "no") : [];
+  });
+  const newest = log.at(-1);
+  if (newest === undefined || leader === null || logEnd(look) <= logEnd(before)) return votes;
+  const word = shortened(newest.cmd.replace(/^SET\s+/i, ""), 10);
+  return [...votes, ...(leader === from ? toAll(word) : reply(leader, "saved"))];
+}

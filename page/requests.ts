@@ -1,0 +1,67 @@
+/** What a node says when it refuses a request (RFC 9457). */
+export interface Problem {
+  readonly code?: string;
+  readonly detail?: string;
+  readonly outcome?: "none" | "unknown";
+  /** Of a stopped node: the ids of all nodes. */
+  readonly nodes?: readonly string[];
+}
+
+/** `status` is 0 where no answer came. */
+export type Answer<Body> =
+  | { readonly ok: true; readonly body: Body }
+  | { readonly ok: false; readonly status: number; readonly problem: Problem };
+
+const READ_TIMEOUT_MS = 2000;
+/** Longer than a node gives a command, because its own answer says more. */
+const WRITE_TIMEOUT_MS = 8000;
+const TOKEN_KEY = "raft-lite-token";
+
+let token = withStorage((storage) => storage.getItem(TOKEN_KEY));
+
+export function hasToken(): boolean {
+  return token !== null;
+}
+
+/** It is sent with every request until the tab is closed. */
+export function setToken(text: string): void {
+  token = text;
+  withStorage((storage) => storage.setItem(TOKEN_KEY, text));
+}
+
+/** A browser that blocks cookies blocks this storage too. */
+function withStorage<Result>(use: (storage: Storage) => Result): Result | null {
+  try {
+    return use(sessionStorage);
+  } catch {
+    return null;
+  }
+}
+
+export function get<Body>(url: string): Promise<Answer<Body>> {
+  return ask(url, { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
+}
+
+export function post<Body>(url: string, body: object = {}): Promise<Answer<Body>> {
+  return ask(url, {
+    method: "POST",
+    body: JSON.stringify(body),
+    signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
+  });
+}
+
+/** Never rejects. */
+async function ask<Body>(url: string, init: RequestInit): Promise<Answer<Body>> {
+  try {
+    const reply = await fetch(url, {
+      ...init,
+      headers: token === null ? {} : { authorization: `Bearer ${token}` },
+    });
+    const body: unknown = await reply.json();
+    return reply.ok
+      ? { ok: true, body: body as Body }
+      : { ok: false, status: reply.status, problem: body ?? {} };
+  } catch {
+    return { ok: false, status: 0, problem: {} };
+  }
+}

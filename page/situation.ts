@@ -1,0 +1,122 @@
+import type { LiveNode, SeenNode } from "./seen-node.ts";
+import { byKnowledge, isCutOff, isLive, logEnd } from "./seen-node.ts";
+import { listed, majorityOf } from "./words.ts";
+
+/** What the answers of all nodes mean together. */
+export interface Situation {
+  /** The leader of the newest term, unless it is cut off from its voters. */
+  readonly leader: LiveNode | undefined;
+  readonly voters: number;
+  readonly majority: number;
+  /** The number of voters that take part. */
+  readonly working: number;
+  /** The title follows the name of `node`, where there is one. */
+  readonly headline: Statement & { readonly node?: LiveNode };
+  /** How many nodes may fail. */
+  readonly margin: Statement;
+}
+
+interface Statement {
+  readonly title: string;
+  readonly text: string;
+}
+
+type Counts = Omit<Situation, "headline" | "margin">;
+
+/** null: no node answers. */
+export function situationOf(nodes: readonly SeenNode[]): Situation | null {
+  const live = byKnowledge(nodes);
+  const best = live[0]?.look;
+  if (best === undefined) return null;
+  const voters = best.raft.clusterSize;
+  const linked = live.filter((node) => voters === 1 || !isCutOff(node));
+  const leader = linked.find(({ look }) => look.state === "Leader" && look.term === best.term);
+  // In a partition that no user has made, all nodes may answer the page, and not each other.
+  const reachesMajority = ({ look }: LiveNode) =>
+    voters - look.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
+  const takesPart = (node: SeenNode) =>
+    isLive(node) &&
+    linked.includes(node) &&
+    (node.look.raft.quiet ||
+      (leader
+        ? node.look.leader === leader.id
+        : linked.length < majorityOf(voters) || reachesMajority(node)));
+  const voting = nodes.filter(({ id }) => !best.observed?.learners.includes(id));
+  const missing = voting.filter((node) => !takesPart(node));
+  const counts = { leader, voters, majority: majorityOf(voters), working: voting.length - missing.length };
+  return { ...counts, headline: headline(counts, live), margin: margin(counts, missing, best.raft.quiet) };
+}
+
+function headline(
+  { leader, voters, majority, working }: Counts,
+  live: readonly LiveNode[],
+): Situation["headline"] {
+  if (working < majority) {
+    const text = `A leader and every write need ${majority} of ${voters} nodes. Fewer must wait: they cannot know whether the others are dead, or go on without them.`;
+    return { title: "No majority.", text };
+  }
+  if (live[0]?.look.raft.quiet) {
+    const text = "It sends no heartbeats until the next command. This page does not wake it.";
+    return leader
+      ? { node: leader, title: "leads a quiet cluster.", text }
+      : { title: "The cluster is quiet.", text };
+  }
+  if (leader) return { node: leader, title: "leads.", text: whyLeader(leader, voters, live) };
+  const node = live.find((one) => one.look.state === "Candidate" && !isCutOff(one));
+  if (node) {
+    const text = `To lead term ${node.look.term} it needs ${majority} of ${voters} votes, its own among them.`;
+    return { node, title: "asks for votes.", text };
+  }
+  return {
+    title: "No leader.",
+    text: "The followers hear no heartbeat. The first whose election timeout runs out asks for votes.",
+  };
+}
+
+function whyLeader({ id, look }: LiveNode, voters: number, live: readonly LiveNode[]): string {
+  const old = live.find((node) => node.id !== id && node.look.state === "Leader");
+  if (old)
+    return `${old.id} still takes itself for the leader of term ${old.look.term}, but without a majority it commits nothing.`;
+  if (voters === 1) return "It is the only voter, so its own disk is the majority.";
+  const votes = look.observed?.votes ?? [];
+  const elected =
+    votes.length === 0
+      ? `It was elected for term ${look.term}.`
+      : `${listed(votes)} voted for it in term ${look.term}: with its own vote, a majority.`;
+  return `${elected} It puts all writes in one order, and copies them to the others.`;
+}
+
+function margin(
+  { leader, voters, majority, working }: Counts,
+  missing: readonly SeenNode[],
+  isQuiet: boolean,
+): Statement {
+  const reasons = missing.map((node) => `${node.id} ${absence(node)}.`);
+  const text = [
+    ...reasons,
+    `Writes need ${majority} of ${voters} nodes, and ${working} ${working === 1 ? "takes" : "take"} part.`,
+  ].join(" ");
+  const spare = working - majority;
+  if (spare < 0) return { title: "Writes wait.", text };
+  if (spare === 0) return { title: "One more loss stops writes.", text };
+  if (!leader && !isQuiet) return { title: "Writes wait for a leader.", text };
+  return { title: spare === 1 ? "Any one node may fail." : `Any ${spare} nodes may fail.`, text };
+}
+
+function absence(node: SeenNode): string {
+  if (isLive(node)) return isCutOff(node) ? "is cut off" : "hears no leader";
+  return node.contact === "asking" ? "has not answered yet" : "is down";
+}
+
+/** What a node waits for, in a few words. */
+export function waitsFor(node: SeenNode): string {
+  if (node.contact === "crashed") return "crashed; its disk is kept";
+  if (!isLive(node)) return node.refusal ?? "does not answer";
+  const { state, leader, commitIndex, raft } = node.look;
+  if (raft.problem !== null) return raft.problem;
+  if (raft.quiet) return "quiet until it is needed";
+  if (state === "Candidate") return "waits for votes";
+  if (state === "Leader")
+    return logEnd(node.look) > commitIndex + 1 ? "waits for a majority" : "waits for commands";
+  return leader === null ? "waits for a majority" : `waits for ${leader}'s heartbeat`;
+}

@@ -1,0 +1,204 @@
+import type { Look } from "../shared/http/look.ts";
+import type { LogLine } from "../shared/node/api.ts";
+import type { ToldEvent } from "../shared/node/observe/recent-events.ts";
+import { linesOf, logEnd } from "./seen-node.ts";
+import { duration, listed, majorityOf, shortened } from "./words.ts";
+
+type Sentence = readonly [what: string, why: string];
+
+export interface Happening {
+  readonly key: number;
+  /** By this browser's clock. */
+  readonly time: number;
+  /** 0: it belongs to none. */
+  readonly term: number;
+  readonly sentence: Sentence;
+}
+
+const MOST_HAPPENINGS = 300;
+/** Writes with shorter pauses between them are told in one sentence. */
+const SAME_WRITES_MS = 1500;
+/** Clocks that differ by less are taken as they are: the time that an answer travels would put events out of order. */
+const SAME_CLOCK_MS = 1000;
+
+/** What happened in the cluster, in sentences: from the nodes' events, and from how their logs change. */
+export class Story {
+  /** The newest first. */
+  happenings: Happening[] = [];
+  #count = 0;
+  /** The highest commit index that was seen. */
+  #commitIndex: number | null = null;
+  #writes: { readonly key: number; readonly count: number } | null = null;
+  /** When the leader of a term was lost. */
+  #loss: { readonly term: number; readonly time: number } | null = null;
+
+  /** `before`: the last look at the same node. */
+  takeLook(before: Look | null, look: Look, now: number): void {
+    const skew = now - (look.observed?.time ?? now);
+    if (before?.observed && before.observed.run !== look.observed?.run && !look.raft.quiet) {
+      const first = look.observed?.events[0]?.time ?? now - skew;
+      this.#tell(corrected(first, skew), 0, [
+        `${look.node} starts again`,
+        "with the log, the term and the vote on its disk.",
+      ]);
+    }
+    for (const event of look.observed?.events ?? []) {
+      const time = corrected(event.time, skew);
+      if (event.type === "links" && event.isCutOff && before?.state === "Leader")
+        this.#loss = { term: before.term, time };
+      const sentence =
+        event.type === "leader" ? this.#elected(event.term, time, look) : sentenceOf(event, before, look);
+      if (sentence !== null) this.#tell(time, "term" in event ? event.term : 0, sentence);
+    }
+    const stranded =
+      before && look.observed?.isCutOff ? linesOf(look, Math.max(logEnd(before), look.commitIndex + 1)) : [];
+    if (stranded.length > 0 && (look.state === "Leader" || before?.state === "Leader")) {
+      const why = "but cannot copy it to a majority. So it is not committed, and the client gets no OK.";
+      this.#tell(now, look.term, [`${look.node} takes ${named(stranded)}`, why]);
+    }
+    this.#takeCommits(look, now);
+  }
+
+  /** `last`: the node's last answer. The loss has its time, so that it stands before the election that it caused. */
+  takeLoss(last: Look, answeredAt: number, isCrashed: boolean): void {
+    const sentAt = last.observed?.time ?? answeredAt;
+    const time = corrected(sentAt, answeredAt - sentAt);
+    const led = last.state === "Leader";
+    if (led) this.#loss = { term: last.term, time };
+    const why = led
+      ? "It was the leader, so the others have to elect a new one."
+      : "It gets what it misses when it is back.";
+    this.#tell(time, 0, [`${last.node} ${isCrashed ? "crashes" : "stops answering"}.`, why]);
+  }
+
+  #elected(term: number, time: number, look: Look): Sentence {
+    const votes = term === look.term ? (look.observed?.votes ?? []) : [];
+    const why =
+      votes.length === 0
+        ? "It has the votes of a majority."
+        : `It has its own vote and that of ${listed(votes)}: a majority.`;
+    const gapMs = this.#loss !== null && this.#loss.term < term ? time - this.#loss.time : 0;
+    if (gapMs > 0) this.#loss = null;
+    return [
+      `${look.node} leads term ${term}.`,
+      gapMs > 0 ? `${why} The change took ${duration(gapMs)} at most.` : why,
+    ];
+  }
+
+  #takeCommits(look: Look, now: number): void {
+    const known = this.#commitIndex ?? look.commitIndex;
+    this.#commitIndex = Math.max(known, look.commitIndex);
+    let count = look.commitIndex - known;
+    if (count <= 0) return;
+    const [newest] = this.happenings;
+    if (newest && newest.key === this.#writes?.key && now - newest.time < SAME_WRITES_MS) {
+      count += this.#writes.count;
+      this.happenings.shift();
+    }
+    const lines = linesOf(look, look.commitIndex + 1 - count, look.commitIndex + 1);
+    const { clusterSize } = look.raft;
+    const what = `${named(lines, count)} ${count === 1 ? "is" : "are"} committed:`;
+    this.#tell(now, look.term, [
+      what,
+      `on the disks of at least ${majorityOf(clusterSize)} of ${clusterSize} nodes, for good.`,
+    ]);
+    this.#writes = { key: this.#count, count };
+  }
+
+  #tell(time: number, term: number, sentence: Sentence): void {
+    const all = [{ key: ++this.#count, time, term, sentence }, ...this.happenings];
+    this.happenings = all.sort((a, b) => b.time - a.time).slice(0, MOST_HAPPENINGS);
+  }
+}
+
+function corrected(time: number, skew: number): number {
+  return Math.abs(skew) > SAME_CLOCK_MS ? time + skew : time;
+}
+
+function named(lines: readonly LogLine[], count = lines.length): string {
+  if (count > 3 || count !== lines.length)
+    return count === 1 ? "A write" : `${count.toLocaleString("en")} writes`;
+  return listed(lines.map(({ cmd }) => shortened(cmd, 40)));
+}
+
+const CANDIDACIES = {
+  timeout: "its election timeout ran out without a heartbeat.",
+  "peer-lost": "the leader's port refuses connections, so it does not wait for its election timeout.",
+  transfer: "the leader hands over to it.",
+  wake: "it found no leader after the quiet time.",
+} as const;
+
+const STEPS_DOWN = {
+  "higher-term": "It has heard of a newer term.",
+  "no-quorum": "No majority has answered its heartbeats for an election timeout.",
+  "storage-stalled": "Its disk does not answer.",
+  removed: "It was removed from the cluster.",
+} as const;
+
+const REFUSALS = {
+  voted: "it has given its one vote of this term to another node.",
+  "log-behind": "the candidate lacks entries that may be committed.",
+  "leader-alive": "it still hears a leader.",
+  "old-term": "that term is over.",
+  "unknown-candidate": "it does not know that node.",
+  rival: "it asks for votes itself.",
+  stalled: "its disk does not answer.",
+} as const;
+
+/** Other sentences say the same. */
+const UNTOLD: readonly ToldEvent["type"][] = [
+  "term",
+  "vote-received",
+  "candidacy-cause",
+  "peer-lost",
+  "peer-unreached",
+  "peer-reached",
+  "awake",
+];
+
+function sentenceOf(event: ToldEvent, before: Look | null, look: Look): Sentence | null {
+  const { node } = look;
+  switch (event.type) {
+    case "candidate":
+      return [`${node} asks for votes`, `for term ${event.term}: ${CANDIDACIES[event.cause]}`];
+    case "vote-granted":
+      return [
+        `${node} votes for ${event.to}`,
+        `in term ${event.term}: ${event.to} asked first, and its log is no older.`,
+      ];
+    case "vote-refused":
+      return [`${node} does not vote for ${event.to}`, `in term ${event.term}: ${REFUSALS[event.reason]}`];
+    case "stepped-down":
+      return [`${node} steps down.`, STEPS_DOWN[event.cause]];
+    case "follows":
+      // After an election all do. It is news of a node that comes back.
+      return before?.leader === null && before.term > 0
+        ? [`${node} follows ${event.leader}`, "and gets the entries that it lacks."]
+        : null;
+    case "links":
+      return event.isCutOff
+        ? [
+            `${node} is cut off.`,
+            "That is a partition: it runs, but it and the other nodes do not hear each other.",
+          ]
+        : [`${node} is connected again.`, ""];
+    case "truncated":
+      return dropped(before, look);
+    case "quiet":
+      return event.leader === node ? ["The cluster goes quiet:", "it has had no work for a while."] : null;
+    case "configuration": {
+      const ids = event.configuration.slots.map(({ id, address }) => id ?? address).sort();
+      return before?.state === "Leader" ? ["The members change.", `The voters are ${listed(ids)}.`] : null;
+    }
+    default:
+      return UNTOLD.includes(event.type) ? null : [`${node}:`, event.text.replace(/^\[.*?\] /, "")];
+  }
+}
+
+function dropped(before: Look | null, look: Look): Sentence {
+  const first = Math.max(before?.logStart ?? 0, look.logStart);
+  const now = linesOf(look, first);
+  const gone = before === null ? [] : linesOf(before, first).filter(({ term }, at) => now[at]?.term !== term);
+  const why = "and takes the leader's log instead. It was never committed, so no client had been told OK.";
+  return [`${look.node} drops ${gone.length === 0 ? "the end of its log" : named(gone)}`, why];
+}

@@ -1,0 +1,82 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { hasToken } from "../requests.ts";
+import type { Situation } from "../situation.ts";
+import type { Watcher } from "../watcher.ts";
+import { clockTime } from "../words.ts";
+import { termClass } from "./term-class.ts";
+
+/** What the page says first. */
+
+export function Headline({ situation }: { readonly situation: Situation }): VNode {
+  const { node, title, text } = situation.headline;
+  return (
+    <div class="headline" aria-live="polite">
+      <h1>
+        {node && <span class={`badge ${node.look.state} ${termClass(node.look.term)}`}>{node.id}</span>}{" "}
+        {title}
+      </h1>
+      <p>{text}</p>
+    </div>
+  );
+}
+
+export function Margin({ situation }: { readonly situation: Situation }): VNode {
+  const { voters, majority, working, margin } = situation;
+  return (
+    <div class={working > majority ? "margin" : "margin warning"} role="status">
+      <div class="pips" aria-hidden="true">
+        {Array.from({ length: voters }, (_, at) => (
+          <i key={at} data-working={at < working} data-needed={at === majority - 1} />
+        ))}
+      </div>
+      <b>{margin.title}</b> {margin.text}
+    </div>
+  );
+}
+
+export function Silence({ watcher: { nodes, homeProblem } }: { readonly watcher: Watcher }): VNode {
+  const last = Math.max(0, ...nodes.map(({ answeredAt }) => answeredAt));
+  const since =
+    last === 0
+      ? (homeProblem?.detail ?? "")
+      : `What you see is from ${clockTime(last)}. The page goes on asking.`;
+  return (
+    <div class="headline" aria-live="polite">
+      <h1>{last === 0 && homeProblem === null ? "Asking the cluster." : "No node answers."}</h1>
+      <p>{since}</p>
+    </div>
+  );
+}
+
+export function TokenForm({ watcher }: { readonly watcher: Watcher }): VNode {
+  const [token, setToken] = useState("");
+  const open = (event: Event) => {
+    event.preventDefault();
+    watcher.giveToken(token.trim());
+  };
+  return (
+    <div class="headline">
+      <h1>{hasToken() ? "That token was refused." : "A token is needed."}</h1>
+      <p>
+        It is the text in the file of --token-file, or the Worker's RAFT_TOKEN. This tab keeps it until it is
+        closed.
+      </p>
+      <form class="row" onSubmit={open}>
+        <label for="token">Token</label>
+        <input
+          id="token"
+          type="password"
+          required
+          pattern="\s*[!-~]+\s*"
+          title="Visible ASCII characters"
+          value={token}
+          onInput={(event) => setToken(event.currentTarget.value)}
+        />
+        <button type="submit" class="main">
+          Open
+        </button>
+      </form>
+    </div>
+  );
+}

@@ -1,0 +1,71 @@
+import type { VNode } from "preact";
+import type { Look } from "../../shared/http/look.ts";
+import type { PeerStatus } from "../../shared/node/api.ts";
+import { sizeText } from "../../shared/size-text.ts";
+import type { LiveNode, SeenNode } from "../seen-node.ts";
+import { isLive } from "../seen-node.ts";
+import { duration } from "../words.ts";
+
+/** `own`: what the node says, while it answers. `peer`: what the leader says of it. */
+type Cell = (own: Look | null, peer: PeerStatus | undefined) => string | number | null | undefined;
+
+const COLUMNS: Readonly<Record<string, Cell>> = {
+  Address: (own, peer) => own?.raft.address ?? peer?.address,
+  Member: (own) => own?.observed && (own.observed.learners.includes(own.node) ? "learner" : "voter"),
+  "Last heard": (_, peer) => (typeof peer?.contactMs === "number" ? duration(peer.contactMs) : null),
+  Lag: (_, peer) => peer?.lag,
+  "On disk": (own) => own?.raft.durableIndex,
+  Applied: (own) => own?.raft.appliedIndex,
+  "Sync: median, longest": (own) => {
+    const times = own?.observed?.syncMs;
+    return times && `${times.median.toFixed(1)}, ${times.longest.toFixed(1)} ms`;
+  },
+  Disk: (own) => own?.raft.disk && `${sizeText(own.raft.disk.used)} of ${sizeText(own.raft.disk.quota)}`,
+  Waiting: (own) => own?.observed?.waiting,
+  Elections: (own) => own?.observed?.elections,
+  Starts: (own) => own?.observed?.starts,
+  Level: (own) => own?.raft.level,
+  Release: (own) => own?.release,
+};
+
+export function Operators({
+  nodes,
+  leader,
+}: {
+  readonly nodes: readonly SeenNode[];
+  readonly leader: LiveNode | undefined;
+}): VNode {
+  return (
+    <details class="operators">
+      <summary>For operators</summary>
+      <div class="wide">
+        <table>
+          <thead>
+            <tr>
+              {["Node", ...Object.keys(COLUMNS)].map((name) => (
+                <th key={name}>{name}</th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {nodes.map((node) => {
+              const peer = leader?.look.raft.peers.find(({ id }) => id === node.id);
+              return (
+                <tr key={node.id}>
+                  <td>{node.id}</td>
+                  {Object.entries(COLUMNS).map(([name, cell]) => (
+                    <td key={name}>{cell(isLive(node) ? node.look : null, peer) ?? "–"}</td>
+                  ))}
+                </tr>
+              );
+            })}
+          </tbody>
+        </table>
+      </div>
+      <p class="note">
+        These indexes, and ModifyIndex, count all entries from 1, Raft's own among them. The logs above count
+        clients' commands from 0.
+      </p>
+    </details>
+  );
+}

@@ -1,0 +1,191 @@
+import type { ChaosState } from "../shared/chaos.ts";
+import type { Look } from "../shared/http/look.ts";
+import { urlOf } from "./addresses.ts";
+import type { Message } from "./messages.ts";
+import { messagesBetween } from "./messages.ts";
+import type { Answer, Problem } from "./requests.ts";
+import { get, setToken } from "./requests.ts";
+import type { LiveNode, SeenNode } from "./seen-node.ts";
+import { byKnowledge } from "./seen-node.ts";
+import { Story } from "./story.ts";
+
+/** A change is to be seen within half a second. */
+const LOOK_EVERY_MS = 200;
+const QUIET_EVERY_MS = 350;
+/** As long as a message and its reply travel in the picture (picture.css). */
+const MESSAGE_MS = 1800;
+
+/** Asks every node again and again, and keeps what they say. */
+export class Watcher {
+  nodes: SeenNode[] = [];
+  story = new Story();
+  messages: (Message & { readonly sentAt: number })[] = [];
+  needsToken = false;
+  /** Why the node that served the page has given no answer yet. */
+  homeProblem: Problem | null = null;
+  readonly #home: string;
+  readonly #onChange: () => void;
+  #first: Look | null = null;
+  #clusterId: string | null = null;
+
+  constructor(home: string, onChange: () => void) {
+    this.#home = home;
+    this.#onChange = onChange;
+    void this.#findCluster();
+  }
+
+  /** The nodes that this browser can send requests to, the best first. */
+  get reached(): LiveNode[] {
+    return byKnowledge(this.nodes).filter(({ isRelayed }) => !isRelayed);
+  }
+
+  giveToken(token: string): void {
+    setToken(token);
+    this.needsToken = false;
+    this.#onChange();
+  }
+
+  /** The URLs of a node's chaos routes. Under `npm start` other nodes answer for one that is down. */
+  chaosUrls(node: SeenNode): string[] {
+    const others = this.reached.filter((other) => other !== node && other.look.chaos?.includes("start"));
+    const through = others
+      .filter(({ look }) => look.workerPath === undefined)
+      .map(({ url }) => `${url}/${node.id}`);
+    const bases = node.contact === "up" && !node.isRelayed ? [node.url] : [...through, node.url];
+    return bases.map((base) => `${base}/chaos`);
+  }
+
+  async #findCluster(): Promise<void> {
+    let base = this.#home;
+    for (await this.#pause(0); ; await this.#pause(QUIET_EVERY_MS)) {
+      const answer = await get<Look>(`${base}/v1/observe`);
+      if (answer.ok) {
+        this.#first = answer.body;
+        this.homeProblem = null;
+        this.nodes = [];
+        this.#takeMembers(answer.body);
+        return;
+      }
+      this.needsToken = answer.status === 401;
+      this.homeProblem = answer.problem;
+      const ids = answer.problem.code === "stopped" ? (answer.problem.nodes ?? []) : [];
+      // The page of a stopped object asks the Worker in front of it.
+      const own = ids.find((id) => base.endsWith(`/${id}`));
+      if (own !== undefined && base === this.#home) base = base.slice(0, -own.length - 1);
+      else this.nodes = ids.map((id) => newNode(id, `${base}/${id}`, "crashed"));
+      this.#onChange();
+    }
+  }
+
+  #takeMembers({ node: self, raft }: Look): void {
+    const members = [{ id: self, address: raft.address }, ...raft.peers];
+    const nodes = members.map(({ id, address }) => {
+      if (id === null) return newNode(new URL(address).host, address, "down");
+      const url = urlOf(this.#home, this.#first!, id, address);
+      const known = this.nodes.find((node) => node.id === id);
+      // It may have moved.
+      if (known !== undefined) return known.contact === "up" ? known : Object.assign(known, { url });
+      const node = newNode(id, url, "asking");
+      void this.#follow(node);
+      return node;
+    });
+    this.nodes = nodes.sort((a, b) => a.id.localeCompare(b.id, "en", { numeric: true }));
+  }
+
+  /** Asks one node for as long as it is a member. */
+  async #follow(node: SeenNode): Promise<void> {
+    let after = 0;
+    await this.#pause(0);
+    while (this.nodes.includes(node)) {
+      const run = node.look?.observed?.run ?? "";
+      const answer = await this.#ask(node, `run=${run}&after=${after}&logMark=${node.look?.logMark ?? ""}`);
+      if (answer.ok) {
+        const { observed } = answer.body;
+        after = observed?.events.at(-1)?.number ?? (observed?.run === run ? after : 0);
+        this.#takeLook(node, answer.body);
+      } else if (answer.status === 401) this.needsToken = true;
+      else await this.#takeSilence(node, answer.problem);
+      this.#onChange();
+      await this.#pause(node.look?.raft.quiet ? QUIET_EVERY_MS : LOOK_EVERY_MS);
+    }
+  }
+
+  /** Asks by the way that worked last, and then by the other: directly, or through another node. */
+  async #ask(node: SeenNode, query: string): Promise<Answer<Look>> {
+    const relay = this.reached.find((other) => other !== node)?.url ?? this.#home;
+    const canRelay = this.#first?.workerPath === undefined && relay !== node.url;
+    const ask = async (isRelayed: boolean): Promise<Answer<Look>> => {
+      const url = isRelayed ? `${relay}/v1/observe?node=${node.id}&` : `${node.url}/v1/observe?`;
+      const answer = await get<Look>(url + query);
+      if (!answer.ok) return answer;
+      // In the browser's network, that address may be another program's.
+      if (answer.body?.node !== node.id) return { ok: false, status: 0, problem: {} };
+      node.isRelayed = isRelayed;
+      return answer;
+    };
+    const isRelayed = node.isRelayed && canRelay;
+    const answer = await ask(isRelayed);
+    // The loss of a node is shown at once.
+    if (answer.ok || !canRelay || node.contact === "up" || ![0, 502].includes(answer.status)) return answer;
+    const other = await ask(!isRelayed);
+    // A node that has started between the two calls can be reached directly after all.
+    if (other.ok && node.isRelayed) void ask(false);
+    return other;
+  }
+
+  #takeLook(node: SeenNode, answer: Look): void {
+    const now = Date.now();
+    const before = node.look?.raft.storeId === answer.raft.storeId ? node.look : null;
+    const look =
+      before?.logMark !== undefined && before.logMark === answer.logMark
+        ? { ...answer, log: before.log }
+        : answer;
+    Object.assign(node, { look, contact: "up", answeredAt: now, refusal: null } satisfies Partial<SeenNode>);
+    if (byKnowledge(this.nodes)[0] === node) {
+      // The cluster was started afresh.
+      if (this.#clusterId !== null && look.raft.clusterId !== this.#clusterId) this.story = new Story();
+      this.#clusterId = look.raft.clusterId;
+      this.#takeMembers(look);
+    }
+    this.story.takeLook(before, look, now);
+    const under = this.messages.filter(({ sentAt }) => now - sentAt < MESSAGE_MS);
+    const isFree = (message: Message) =>
+      !under.some(
+        ({ from, to, term }) => from === message.from && to === message.to && term === message.term,
+      );
+    const sent = before === null ? [] : messagesBetween(before, look).filter(isFree);
+    this.messages = [...under, ...sent.map((message) => ({ ...message, sentAt: now }))];
+  }
+
+  async #takeSilence(node: SeenNode, { code, detail }: Problem): Promise<void> {
+    // Under load a log may be shortened while it is read. The node is well.
+    if (code === "log-changed" || code === "overloaded") return;
+    const { contact, look } = node;
+    node.refusal = code === "node-unreachable" ? null : (detail ?? null);
+    if (code === "stopped") node.contact = "crashed";
+    else if (contact === "up" || contact === "asking") {
+      node.contact = "down";
+      this.#onChange();
+      const [url, own] = this.chaosUrls(node);
+      const state = own === undefined ? null : await get<ChaosState>(url!);
+      if (state?.ok && state.body.stopped) node.contact = "crashed";
+    }
+    if (contact === "up" && look !== null)
+      this.story.takeLoss(look, node.answeredAt, node.contact === "crashed");
+  }
+
+  /** A hidden page asks nothing, because on the edge every request is billed. */
+  async #pause(ms: number): Promise<void> {
+    await sleep(ms);
+    while (document.hidden || document.visibilityState === "hidden" || this.needsToken)
+      await sleep(LOOK_EVERY_MS);
+  }
+}
+
+function newNode(id: string, url: string, contact: SeenNode["contact"]): SeenNode {
+  return { id, url, contact, isRelayed: false, look: null, answeredAt: 0, refusal: null };
+}
+
+function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}

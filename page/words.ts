@@ -1,0 +1,27 @@
+/** `A, B and C` */
+export function listed(names: readonly string[]): string {
+  return new Intl.ListFormat("en-GB").format(names);
+}
+
+export function duration(ms: number): string {
+  return ms < 1000 ? `${Math.round(ms)} ms` : `${(ms / 1000).toFixed(1)} s`;
+}
+
+export function clockTime(time: number): string {
+  const digits = "2-digit";
+  return new Date(time).toLocaleTimeString("en-GB", {
+    hour: digits,
+    minute: digits,
+    second: digits,
+    fractionalSecondDigits: 2,
+  });
+}
+
+export function shortened(text: string, length: number): string {
+  const characters = [...text];
+  return characters.length > length ? `${characters.slice(0, length - 1).join("")}…` : text;
+}
+
+export function majorityOf(voters: number): number {
+  return Math.floor(voters / 2) + 1;
+}

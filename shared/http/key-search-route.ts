@@ -1,0 +1,61 @@
+import { checkKey } from "../store/keys.ts";
+import type { HttpContext, RouteHandler, StoreReader } from "./context.ts";
+import { idleSteps, jsonArrayBody } from "./json-array.ts";
+import type { FoundKey } from "./look.ts";
+import { parameter } from "./parameters.ts";
+import { freshReply, jsonText } from "./reply.ts";
+
+const MOST_FOUND = 50;
+/** So many keys are searched for a text in their middle. Keys that begin with it are found among any number. */
+const MOST_SEARCHED = 10_000;
+const MOST_VALUE_BYTES = 8192;
+/** A value may have a megabyte, so others get a turn after a few. */
+const STEPS_PER_VALUE = 32;
+
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** GET /v1/observe/keys?search=TEXT: a few keys with their values, as this node has applied them. It wakes no quiet cluster. */
+export function keySearchRoute({ store, host, pacer }: HttpContext): RouteHandler {
+  return async (request) => {
+    const search = parameter(request, "search") ?? "";
+    checkKey(search, true);
+    await pacer.turn();
+    return freshReply(host, jsonArrayBody(previews(store, search), pacer) ?? "[]");
+  };
+}
+
+function* previews(store: StoreReader, search: string): Generator<string | null, void> {
+  let found = 0;
+  let searched = 0;
+  for (const key of candidates(store, search)) {
+    if (++searched > MOST_SEARCHED || (key !== null && ++found > MOST_FOUND)) {
+      yield jsonText("more" satisfies FoundKey);
+      return;
+    }
+    const stored = key === null ? null : store.get(key);
+    if (key === null || stored === null) {
+      yield null;
+      continue;
+    }
+    const { value, flags, modifyRevision: modifyIndex } = stored;
+    yield jsonText({ key, value: textOf(value), bytes: value.length, flags, modifyIndex } satisfies FoundKey);
+    yield* idleSteps(STEPS_PER_VALUE);
+  }
+}
+
+/** First the keys that begin with `search`, then those that hold it in any letter case; null for each other key. */
+function* candidates(store: StoreReader, search: string): Generator<string | null, void> {
+  yield* store.scanKeys(search);
+  if (search === "") return;
+  const lower = search.toLowerCase();
+  for (const key of store.scanKeys(""))
+    yield !key.startsWith(search) && key.toLowerCase().includes(lower) ? key : null;
+}
+
+function textOf(value: Uint8Array): string | null {
+  try {
+    return value.length > MOST_VALUE_BYTES ? null : decoder.decode(value);
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,35 @@
+import type { ChaosAction } from "../chaos.ts";
+import type { NodeStatus } from "../node/api.ts";
+import type { Observation } from "../node/observe/observation.ts";
+
+/** The answers of the routes that feed the page (look-route.ts, key-search-route.ts). */
+
+/** What only the host of a node knows. */
+export interface HostFacts {
+  /** The faults that users may cause here. */
+  readonly chaos?: readonly ChaosAction[];
+  /** The path under which the Worker in front serves all nodes, each under its id. */
+  readonly workerPath?: string;
+  readonly release?: string;
+}
+
+/** GET /v1/observe. A node of the first release gives its status alone. */
+export interface Look extends NodeStatus, HostFacts {
+  readonly observed?: Observation;
+  /** Changes whenever `log` does. A caller that sends it back gets an empty `log` as long as it is the same. */
+  readonly logMark?: string;
+  /** Index of the last change of a key. Absent where the state machine is not the key-value store. */
+  readonly keysIndex?: number;
+}
+
+/** An item of GET /v1/observe/keys. The list ends with `"more"` where not all keys were looked at. */
+export type FoundKey = KeyPreview | "more";
+
+export interface KeyPreview {
+  readonly key: string;
+  /** null: it is long, or not UTF-8. */
+  readonly value: string | null;
+  readonly bytes: number;
+  readonly flags: number;
+  readonly modifyIndex: number;
+}

@@ -1,0 +1,59 @@
+import type { NodeId } from "../../raft/types.ts";
+import type { Clock } from "../ports.ts";
+import type { NodeEvent } from "./events.ts";
+import { logText } from "./log-text.ts";
+
+type Trace = NodeEvent["trace"];
+
+/** An event as GET /v1/observe tells it. */
+export type ToldEvent = Trace & {
+  /** From 1 in each start of the node. */
+  readonly number: number;
+  /** Milliseconds since the epoch, by the node's clock. */
+  readonly time: number;
+  /** Its line in the log. */
+  readonly text: string;
+};
+
+const MOST_EVENTS = 300;
+
+/** These come with every command, or again and again while a fault lasts. They would push all others out. */
+const FREQUENT: ReadonlySet<Trace["type"]> = new Set([
+  "appended",
+  "committed",
+  "entry-appended",
+  "entry-committed",
+  "entry-applied",
+  "pre-candidate",
+  "no-majority",
+  "refused",
+]);
+
+/** The newest events of a node, for a page that is opened after they happened. */
+export class RecentEvents {
+  /** The other nodes whose votes this one has got in its newest candidacy. */
+  voters: readonly NodeId[] = [];
+  readonly #events: NodeEvent[] = [];
+  #count = 0;
+
+  add(event: NodeEvent): void {
+    const { trace } = event;
+    if (FREQUENT.has(trace.type) || ("preVote" in trace && trace.preVote)) return;
+    if (trace.type === "candidate") this.voters = [];
+    if (trace.type === "vote-received") this.voters = [...this.voters, trace.from];
+    this.#count++;
+    if (this.#events.push(event) > MOST_EVENTS) this.#events.shift();
+  }
+
+  /** Those with a number above `after`, the oldest first. */
+  after(after: number, id: NodeId, clock: Clock): ToldEvent[] {
+    const wanted = this.#events.slice(Math.max(0, this.#events.length - (this.#count - after)));
+    const offset = clock.wallTime() - clock.now();
+    return wanted.map(({ now, trace }, at) => ({
+      ...trace,
+      number: this.#count - wanted.length + at + 1,
+      time: Math.round(now + offset),
+      text: logText(id, trace).text,
+    }));
+  }
+}

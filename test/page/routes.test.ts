@@ -1,0 +1,79 @@
+import { gzipSync } from "node:zlib";
+import { expect, test } from "vitest";
+import { createHandler } from "../../shared/http/handler.ts";
+import { webHost } from "../../shared/http/host.ts";
+import { PAGE_HTML } from "../../shared/http/page-html.ts";
+import { asksForPage, pageUnless } from "../../shared/http/page-reply.ts";
+import { RecentEvents } from "../../shared/node/observe/recent-events.ts";
+import { fakeNode } from "../http/support.ts";
+import { cluster } from "../node/support/world.ts";
+import { Bench, put } from "../store/support.ts";
+import { lookAt } from "./support.ts";
+
+test("the page has less than 60 kB compressed", () => {
+  expect(gzipSync(PAGE_HTML).length).toBeLessThan(60_000);
+});
+
+test.each([
+  ["GET", "/", "text/html,*/*;q=0.8", true],
+  ["HEAD", "/ui/", "text/html", true],
+  ["GET", "/", "*/*", false],
+  ["POST", "/", "text/html", false],
+  ["GET", "/uix", "text/html", false],
+])("%s %s that accepts %s asks for the page: %s", (method, path, accept, expected) => {
+  expect(asksForPage(new Request(`http://node${path}`, { method, headers: { accept } }), path)).toBe(
+    expected,
+  );
+});
+
+test.each([200, 401, 404])("a program's own answer %i at the page's path stays", (status) => {
+  const own = new Response("mine", { status });
+  expect(pageUnless(own, webHost, PAGE_HTML)).toBe(own);
+});
+
+test("a look leaves out the events and the log that the caller has, and cuts long commands", async () => {
+  const world = await cluster();
+  await world.answer(world.leader.execute(`SET x=${"y".repeat(5000)}`));
+  await world.run(500);
+  const { observed, log, logMark } = await lookAt(world.leader);
+  expect(log[0]!.cmd).toHaveLength(201);
+  const { events, run } = observed!;
+  expect(events.map(({ text }) => text)).toContainEqual(expect.stringContaining("Became Leader"));
+  const after = `after=${events.length - 1}`;
+  expect(await lookAt(world.leader, `${after}&run=${run}&logMark=${logMark}`)).toMatchObject({
+    log: [],
+    observed: { events: events.slice(-1) },
+  });
+  expect((await lookAt(world.leader, `${after}&run=earlier`)).observed!.events).toEqual(events);
+  expect(await lookAt(world.leader, "after=x")).toMatchObject({ code: "bad-parameter" });
+  expect(await lookAt(world.leader, "node=Z")).toMatchObject({ code: "unknown-member" });
+});
+
+test("a node keeps its newest 300 events, and none that come by the thousand", () => {
+  const recent = new RecentEvents();
+  for (let term = 1; term <= 400; term++) {
+    recent.add({ now: term, trace: { type: "leader", term } });
+    recent.add({ now: term, trace: { type: "committed", index: term, previous: 0 } });
+  }
+  const after = (number: number) => recent.after(number, "A", { now: () => 500, wallTime: () => 10_500 });
+  expect(after(0)).toHaveLength(300);
+  expect(after(399)).toMatchObject([{ number: 400, term: 400, time: 10_400 }]);
+  expect(after(999)).toEqual([]);
+});
+
+test("a search is bounded, and finds a key by its beginning among any number", async () => {
+  const bench = new Bench();
+  for (const group of "abc")
+    bench.operations(Array.from({ length: 4000 }, (_, at) => put(`${group}/${at}`, "v")));
+  bench.operations([put("a/Needle", "x".repeat(9000)), put("needle", "short"), put("z/needle", "v")]);
+  const handler = createHandler(fakeNode(), bench.store, { token: "t" });
+  const search = async (query: string) =>
+    (await handler(new Request(`http://node/v1/observe/keys?${query}`))).json();
+  expect(await search("token=t")).toHaveLength(51);
+  expect(await search("token=t&search=needle")).toMatchObject([
+    { key: "needle", value: "short" },
+    { key: "a/Needle", value: null, bytes: 9000 },
+    "more",
+  ]);
+  expect(await search("")).toMatchObject({ code: "unauthorized" });
+});

@@ -1,0 +1,84 @@
+import { expect, test } from "vitest";
+import { homeOf, urlOf } from "../../page/addresses.ts";
+import { messagesBetween } from "../../page/messages.ts";
+import type { SeenNode } from "../../page/seen-node.ts";
+import { situationOf } from "../../page/situation.ts";
+import { Story } from "../../page/story.ts";
+import type { Look } from "../../shared/http/look.ts";
+import { STATUS } from "../http/support.ts";
+import type { Machine } from "../node/support/machine.ts";
+import { cluster } from "../node/support/world.ts";
+import { lookAt } from "./support.ts";
+
+/** What the page makes of the answers of whole nodes in virtual time. */
+
+async function seen(machine: Machine): Promise<SeenNode> {
+  const look = machine.isUp ? await lookAt(machine) : null;
+  return {
+    id: machine.id,
+    url: "",
+    contact: look ? "up" : "down",
+    isRelayed: false,
+    look,
+    answeredAt: 0,
+    refusal: null,
+  };
+}
+
+const since = ({ observed }: Look) => `run=${observed!.run}&after=${observed!.events.at(-1)!.number}`;
+
+test("the margin falls with every loss, also by a partition that no user has made", async () => {
+  const world = await cluster([..."ABCDE"]);
+  const margin = async () => {
+    await world.run(3000);
+    return situationOf(await Promise.all(world.machines.map(seen)))!.margin;
+  };
+  const [first, second, third] = world.followers;
+  expect(await margin()).toMatchObject({ title: "Any 2 nodes may fail." });
+  world.isolate(first!);
+  expect(await margin()).toEqual({
+    title: "Any one node may fail.",
+    text: `${first!.id} hears no leader. Writes need 3 of 5 nodes, and 4 take part.`,
+  });
+  second!.crash();
+  expect(await margin()).toMatchObject({ title: "One more loss stops writes." });
+  third!.crash();
+  expect(await margin()).toMatchObject({ title: "Writes wait." });
+});
+
+test("votes and entries become messages", async () => {
+  const world = await cluster();
+  const left = world.followers;
+  const before = await Promise.all(left.map((machine) => lookAt(machine)));
+  world.leader.crash();
+  await world.answer(left[0]!.execute("SET x=5"));
+  const after = await Promise.all(left.map((machine, at) => lookAt(machine, since(before[at]!))));
+  const words = after.flatMap((look, at) => messagesBetween(before[at]!, look)).map(({ word }) => word);
+  expect(words.sort()).toEqual(["saved", "vote?", "vote?", "x=5", "x=5", "yes"]);
+});
+
+test("writes close together are one sentence, and times are the browser's where clocks differ", async () => {
+  const world = await cluster();
+  const story = new Story();
+  const first = await lookAt(world.leader);
+  const now = first.observed!.time + 3_600_000;
+  story.takeLook(null, first, now);
+  expect(now - story.happenings[0]!.time).toBeLessThan(10_000);
+  for (const laterMs of [1, 2, 3, 4, 5000, 5001]) {
+    await world.answer(world.leader.execute(`SET x=${laterMs}`));
+    story.takeLook(first, await lookAt(world.leader, since(first)), now + laterMs);
+  }
+  expect(story.happenings.slice(0, 2).map(({ sentence: [what] }) => what)).toEqual([
+    "SET x=5000 and SET x=5001 are committed:",
+    "4 writes are committed:",
+  ]);
+});
+
+test.each([
+  ["http://localhost:8000/ui?x#y", {}, "A", "http://localhost:8000"],
+  ["http://localhost:8000/", {}, "B", "http://127.0.0.1:8001"],
+  ["http://lab.test:8000/", {}, "B", "http://lab.test:8001"],
+  ["https://w.test/raft/A/", { workerPath: "/raft" }, "B", "https://w.test/raft/B"],
+])("the page at %s %j asks %s at %s", (href, facts, id, expected) => {
+  expect(urlOf(homeOf(href), { ...STATUS, ...facts }, id, "http://127.0.0.1:8001")).toBe(expected);
+});
