@@ -2,6 +2,7 @@ import { backupCommand } from "./cli/backup-command.ts";
 import { chaosCommand } from "./cli/chaos-command.ts";
 import { commandCommand } from "./cli/command-command.ts";
 import { ec2Command } from "./cli/ec2/ec2-command.ts";
+import { labCommand } from "./cli/lab-command.ts";
 import { membersCommand } from "./cli/members-command.ts";
 import { nodeCommand } from "./cli/node-command.ts";
 import { runProgram } from "./cli/program.ts";
@@ -17,6 +18,7 @@ await runProgram([
   membersCommand(),
   commandCommand(),
   chaosCommand(),
+  labCommand(),
   backupCommand(),
   restoreCommand(),
   verifyCommand(),

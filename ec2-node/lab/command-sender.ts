@@ -1,0 +1,83 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { members } from "../../shared/json.ts";
+import type { JsonReply } from "../cli/http-json.ts";
+import { requestJson } from "../cli/http-json.ts";
+import { shortened } from "./words.ts";
+
+export interface CommandAnswer {
+  /** `taken`: the node says that it has the command, and not that it is committed. */
+  readonly outcome: "acknowledged" | "taken" | "failed" | "no-route";
+  /** For people. */
+  readonly text: string;
+  readonly result?: unknown;
+}
+
+interface Dialect {
+  readonly path: string;
+  readonly fields: readonly string[];
+}
+
+/** Both names first: a program that reads only the other one may append an empty command without complaint. */
+const DIALECTS: readonly Dialect[] = ["/command", "/client", "/client_command"].flatMap((path) =>
+  [["cmd", "command"], ["cmd"], ["command"]].map((fields) => ({ path, fields })),
+);
+const NO_ROUTE = [404, 405, 501];
+const OTHER_FIELDS = [400, 422];
+
+/** Sends commands, by the route and the field that the program turns out to take. */
+export class CommandSender {
+  #dialects = DIALECTS;
+
+  /** Never rejects. */
+  async send(url: string, command: string, timeoutMs: number, query = ""): Promise<CommandAnswer> {
+    let refusal: CommandAnswer = {
+      outcome: "no-route",
+      text: "it has none of POST /command, /client and /client_command",
+    };
+    for (const dialect of this.#dialects) {
+      const body = Object.fromEntries(dialect.fields.map((field) => [field, command]));
+      let reply: JsonReply;
+      try {
+        reply = await requestJson(url + dialect.path + query, {
+          method: "POST",
+          body,
+          token: null,
+          timeoutMs,
+        });
+      } catch (error) {
+        return {
+          outcome: "failed",
+          text: String(error instanceof RaftLiteError ? error.details.reason : error),
+        };
+      }
+      if (NO_ROUTE.includes(reply.status) && this.#dialects === DIALECTS) continue;
+      const answer = readAnswer(reply);
+      if (answer.outcome !== "failed") this.#dialects = [dialect];
+      if (!OTHER_FIELDS.includes(reply.status)) return answer;
+      refusal = answer;
+    }
+    return refusal;
+  }
+}
+
+/** @internal for tests */
+export function readAnswer({ status, body }: JsonReply): CommandAnswer {
+  const fields = members(body);
+  const text = `HTTP ${status} ${shortened(JSON.stringify(body) ?? "", 160)}`.trim();
+  const words = [body, fields.status, fields.result, fields.message]
+    .filter((one) => typeof one === "string")
+    .join();
+  const saysNo =
+    fields.ok === false ||
+    fields.success === false ||
+    fields.error ||
+    /error|fail|time.?out|redirect|\bnot?[ _-]/i.test(words);
+  if (status >= 300 || saysNo) return { outcome: "failed", text };
+  const isOnlyTaken =
+    status === 202 || fields.committed === false || /append|accept|receiv|pending|queued/i.test(words);
+  return {
+    outcome: isOnlyTaken && fields.committed !== true ? "taken" : "acknowledged",
+    text,
+    result: fields.result,
+  };
+}

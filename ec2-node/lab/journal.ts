@@ -1,0 +1,67 @@
+import { stripVTControlCharacters } from "node:util";
+import { printable } from "../../shared/printable.ts";
+import type { RoleName } from "../../shared/raft/types.ts";
+import { shortened } from "./words.ts";
+
+/** What a node is from one moment on. */
+export interface Phase {
+  readonly id: string;
+  readonly atMs: number;
+  readonly state: RoleName | "Down" | "Paused" | "No answer";
+  readonly term: number | null;
+  readonly isCutOff: boolean;
+}
+
+export interface Line {
+  /** null: the lab tells what it did. */
+  readonly id: string | null;
+  readonly atMs: number;
+  readonly text: string;
+}
+
+const MOST_LINES = 20_000;
+const LINE_LENGTH = 300;
+/** Web servers print one for each heartbeat and each question of the lab. */
+const ACCESS_LINE = /"(GET|POST) \S+ HTTP\/[\d.]+" 200/;
+
+/** What happened in a lab, by the lab's clock. */
+export class Journal {
+  readonly phases: Phase[] = [];
+  readonly lines: Line[] = [];
+  #beganAt: number | null = null;
+
+  /** Milliseconds since it was first asked. */
+  get now(): number {
+    this.#beganAt ??= performance.now();
+    return Math.round(performance.now() - this.#beganAt);
+  }
+
+  phaseOf(id: string): Phase {
+    return (
+      this.phases.findLast((phase) => phase.id === id) ?? {
+        id,
+        atMs: 0,
+        state: "Down",
+        term: null,
+        isCutOff: false,
+      }
+    );
+  }
+
+  change(id: string, change: Partial<Pick<Phase, "state" | "term" | "isCutOff">>): void {
+    const last = this.phaseOf(id);
+    const next = { ...last, ...change, atMs: this.now };
+    if (next.state !== last.state || next.term !== last.term || next.isCutOff !== last.isCutOff)
+      this.phases.push(next);
+  }
+
+  write(id: string | null, line: string): void {
+    const text = printable(stripVTControlCharacters(shortened(line, LINE_LENGTH)));
+    if (text.trim() === "" || ACCESS_LINE.test(text)) return;
+    if (this.lines.push({ id, atMs: this.now, text }) > MOST_LINES) this.lines.splice(0, MOST_LINES / 2);
+  }
+
+  printedBy(id: string): string[] {
+    return this.lines.filter((line) => line.id === id).map(({ text }) => text);
+  }
+}

@@ -1,0 +1,45 @@
+import type { Line, Phase } from "../journal.ts";
+import type { RuleName } from "../rules.ts";
+import type { Entry } from "../status.ts";
+
+/** The result of a lab as plain data, which `--json` prints. Times are milliseconds since the nodes were started. */
+export interface LabResult {
+  /** No scenario has failed. */
+  readonly ok: boolean;
+  readonly program: string;
+  readonly date: string;
+  readonly summary: string;
+  /** What could not be judged, and what else the reader should know. */
+  readonly notes: readonly string[];
+  readonly leaders: readonly { readonly term: number; readonly node: string; readonly atMs: number }[];
+  readonly scenarios: readonly ScenarioResult[];
+  readonly timeline: readonly Phase[];
+}
+
+export interface ScenarioResult {
+  readonly title: string;
+  readonly question: string;
+  /** `not run`: an earlier one has failed. */
+  readonly result: "held" | "failed" | "left out" | "not run";
+  readonly sentences: readonly string[];
+  readonly failure: Failure | null;
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** As they were last seen at its end. */
+  readonly nodes: readonly NodeResult[];
+  /** The last of what the nodes printed, and what the lab did. */
+  readonly lines: readonly Line[];
+}
+
+export interface Failure {
+  readonly code: RuleName;
+  readonly evidence: string;
+  readonly rule: string;
+  readonly section: string;
+  readonly hint: string;
+}
+
+export interface NodeResult extends Pick<Phase, "id" | "state" | "term"> {
+  readonly commitIndex: number | null;
+  readonly log: readonly (Entry & { readonly index: number; readonly isCommitted: boolean })[] | null;
+}

@@ -1,0 +1,73 @@
+/** What a program is held to. Sections are those of the extended Raft paper (Ongaro and Ousterhout, 2014). */
+export const RULES = {
+  starts: {
+    rule: "A node starts, and answers GET /status with JSON that has its state.",
+    section: "§5.1 (a server is a follower, a candidate or a leader)",
+    hint: "Run the command by hand. It has to stay in the foreground, and listen on the given port of 127.0.0.1.",
+  },
+  answers: {
+    rule: "A node goes on running and answering, whatever the others do.",
+    section: "§5.5 (follower and candidate crashes)",
+    hint: "Look at what the node was doing then: an error that is not caught, a lock that is taken twice or held over a call, a call or loop without a time limit.",
+  },
+  "elects-leader": {
+    rule: "A majority that can talk elects one leader, and the others follow it.",
+    section: "§5.2 (leader election)",
+    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term frees the vote, and that a higher term makes any node a follower.",
+  },
+  "one-leader": {
+    rule: "There is at most one leader in a term.",
+    section: "§5.2 (Election Safety)",
+    hint: "In the handler of RequestVote, a node must not vote twice in a term: check where votedFor is tested, set and cleared. And a candidate needs the votes of a majority.",
+  },
+  serves: {
+    rule: "A leader with a majority commits a write and answers it.",
+    section: "§5.3 (log replication)",
+    hint: "Check how the leader counts copies: its own counts, and it must not wait for a node that is away.",
+  },
+  "logs-match": {
+    rule: "Two logs that have an entry of the same index and term are the same up to it.",
+    section: "§5.3 (Log Matching)",
+    hint: "In the handler of AppendEntries, compare prevLogIndex and prevLogTerm before appending, and remove entries that conflict.",
+  },
+  "majority-commits": {
+    rule: "A write is committed, and answered with OK, only when a majority has it.",
+    section: "§5.3 (log replication)",
+    hint: "Check where the leader raises commitIndex and where it answers the client: count only nodes that confirmed the entry, against the size of the whole cluster.",
+  },
+  "keeps-committed": {
+    rule: "A committed entry is never lost or replaced.",
+    section: "§5.4.3 (State Machine Safety)",
+    hint: "A follower may remove only entries that conflict with the leader's, and may commit only those that it has compared with the leader's.",
+  },
+  "leader-is-complete": {
+    rule: "A new leader has all committed entries.",
+    section: "§5.4.1 (Leader Completeness)",
+    hint: "In the handler of RequestVote, refuse a candidate whose last entry has a lower term, or the same term and a lower index.",
+  },
+  "catches-up": {
+    rule: "A follower gets all entries that it lacks, and learns that they are committed.",
+    section: "§5.3 (log replication) and §5.5",
+    hint: "The leader must go on calling a node that was away, send from its nextIndex, and lower that when it refuses. Heartbeats carry commitIndex, and the follower replaces entries that conflict.",
+  },
+  "survives-restart": {
+    rule: "Log, term and vote are on the disk before a node answers, and are there after a restart.",
+    section: "§5.1 and Figure 2 (persistent state)",
+    hint: "Check what is saved, when, and what is loaded at the start. If the course does not ask for a disk, run the lab with --in-memory.",
+  },
+} as const;
+
+export type RuleName = keyof typeof RULES;
+
+/** The program has broken a rule. The message is the evidence. */
+export class Violation extends Error {
+  readonly rule: RuleName;
+
+  constructor(rule: RuleName, evidence: string) {
+    super(evidence);
+    this.rule = rule;
+  }
+}
+
+/** A scenario cannot be judged with this program. The message says why. */
+export class LeftOut extends Error {}

@@ -1,0 +1,98 @@
+import { getOrAdd } from "../../shared/get-or-add.ts";
+import { Violation } from "./rules.ts";
+import type { Entry, Sample, Status } from "./status.ts";
+import { entriesOf, lacks, logEnd } from "./status.ts";
+import { entryText, inTerm, logText, seconds } from "./words.ts";
+
+/**
+ * Holds every answer against all earlier ones, by the properties of the paper's Figure 3. None of them depends on when an answer
+ * arrives, so a busy machine cannot make a correct program fail here.
+ */
+export class Safety {
+  /** The first sample of each term's leader. */
+  readonly leaders = new Map<number, Sample>();
+  /** By index and term, the first sample with that entry. */
+  readonly #entries = new Map<string, Sample>();
+  readonly #committed = new Map<number, { readonly entry: Entry; readonly by: Sample }>();
+  /** What the program's commitIndex calls the first entry: 0 or 1. More: it also counts entries that the log does not show. */
+  #firstIndex = 0;
+  #judgesCommits = false;
+
+  /** To be called after a first commit, which shows how the program counts. */
+  judgeCommits(): void {
+    this.#judgesCommits = true;
+  }
+
+  /** The index after the last entry that a node calls committed; null: that cannot be told. */
+  committedEnd(status: Status): number | null {
+    if (status.commitIndex === null || status.log === null || this.#firstIndex > 1) return null;
+    return Math.min(logEnd(status), status.commitIndex + 1 - this.#firstIndex);
+  }
+
+  /** Throws a Violation. `before`: the node's last sample, unless it was restarted since. */
+  check(sample: Sample, before: Sample | null): void {
+    if (
+      sample.commitIndex !== null &&
+      (sample.role === "Leader" || (before === null && !this.#judgesCommits))
+    ) {
+      this.#firstIndex = Math.max(this.#firstIndex, sample.commitIndex + 1 - logEnd(sample));
+    }
+    this.#checkLeader(sample);
+    this.#checkMatch(sample);
+    if (this.#judgesCommits) this.#checkCommitted(sample, before);
+  }
+
+  #checkLeader(sample: Sample): void {
+    if (sample.role !== "Leader" || sample.term === null) return;
+    const first = getOrAdd(this.leaders, sample.term, () => sample);
+    if (first.id !== sample.id)
+      throw new Violation(
+        "one-leader",
+        `two leaders in term ${sample.term}: ${when(first)}, ${when(sample)}`,
+      );
+  }
+
+  #checkMatch(sample: Sample): void {
+    const entries = entriesOf(sample);
+    for (const [at, [index, { term }]] of entries.entries()) {
+      if (term === null) continue;
+      const other = getOrAdd(this.#entries, `${index} ${term}`, () => sample);
+      // If each entry and the one before it are the same, all are.
+      if (!entries.slice(Math.max(0, at - 1), at + 1).some((one) => lacks(other, ...one))) continue;
+      const logs = [other, sample].map((one) => `${when(one)} has ${logText(one.log ?? [])}`).join(", ");
+      throw new Violation(
+        "logs-match",
+        `logs differ although both have an entry of term ${term} at index ${index}: ${logs}`,
+      );
+    }
+  }
+
+  #checkCommitted(sample: Sample, before: Sample | null): void {
+    const end = this.committedEnd(sample) ?? 0;
+    for (const [index, { entry, by }] of this.#committed) {
+      if (!lacks(sample, index, entry)) continue;
+      const lost = `committed entry lost: ${when(by)} showed ${entryText(entry)} as committed at index ${index}`;
+      const log = logText(sample.log ?? []);
+      if (sample.role === "Leader" && (sample.term ?? 0) > (by.term ?? 0)) {
+        throw new Violation(
+          "leader-is-complete",
+          `${lost}, but ${when(sample)} leads${inTerm(sample.term)} with ${log}`,
+        );
+      }
+      if (index < end)
+        throw new Violation(
+          "keeps-committed",
+          `${lost}, but ${when(sample)} has committed another one there: ${log}`,
+        );
+      if (before !== null && index < (this.committedEnd(before) ?? 0)) {
+        throw new Violation("keeps-committed", `${lost}, but ${when(sample)} has removed it: ${log}`);
+      }
+    }
+    for (const [index, entry] of entriesOf(sample))
+      if (index < end) getOrAdd(this.#committed, index, () => ({ entry, by: sample }));
+  }
+}
+
+function when({ id, atMs }: Sample): string {
+  return `${id} at ${seconds(atMs)}`;
+}

@@ -1,0 +1,34 @@
+/** The three nodes of a lab. */
+export const IDS: readonly string[] = ["A", "B", "C"];
+
+/** The calls of one node to another, with their replies. */
+export type Way = readonly [from: string, to: string];
+
+export interface StageEvents {
+  printed(id: string, line: string): void;
+  /** A node has ended that the lab did not crash. `how`: its exit code or signal. */
+  ended(id: string, how: string): void;
+}
+
+/** Where the nodes run, and what can be done to them from outside. */
+export interface Stage {
+  urlOf(id: string): string;
+  /** Does not wait until the node answers. */
+  start(id: string): Promise<void>;
+  crash(id: string): Promise<void>;
+  /** From now on these nodes are cut off from all others, and the rest is connected. */
+  isolate(ids: readonly string[]): Promise<void>;
+  /** Absent where the host does not allow it. */
+  readonly steering?: Steering | undefined;
+  close(): Promise<void>;
+}
+
+/** What it takes to decide the order of events in an election. */
+export interface Steering {
+  /** Until the next `isolate`, calls pass on these ways alone. */
+  openOnly(ways: readonly Way[]): void;
+  /** Lets no further call pass on a way once a reply has come back on it, and tells that moment. */
+  closeAfterReply(way: Way, onReply: () => void): void;
+  /** Stops a node's processes, or lets them go on. */
+  pause(id: string, isPaused: boolean): void;
+}

@@ -1,0 +1,93 @@
+import { members } from "../../shared/json.ts";
+import type { RoleName } from "../../shared/raft/types.ts";
+
+export interface Entry {
+  readonly term: number | null;
+  readonly cmd: string;
+}
+
+/** What a node has said in /status. null: the program does not tell it. */
+export interface Status {
+  readonly role: RoleName;
+  readonly term: number | null;
+  readonly log: readonly Entry[] | null;
+  /** The index of the first entry of `log`. */
+  readonly logStart: number;
+  readonly commitIndex: number | null;
+}
+
+/** A status with its node and the time of its arrival, in milliseconds since the lab began. */
+export interface Sample extends Status {
+  readonly id: string;
+  readonly atMs: number;
+}
+
+const ROLES: readonly RoleName[] = ["Leader", "Candidate", "Follower"];
+
+/** Reads /status under the names that students give its fields. null: it tells no role. */
+export function readLabStatus(body: unknown): Status | null {
+  const field = fieldsOf(body);
+  const said = [field("state"), field("role")]
+    .filter((one) => typeof one === "string")
+    .join()
+    .toLowerCase();
+  const role = ROLES.find((name) => said.includes(name.toLowerCase()));
+  if (role === undefined) return null;
+  const log = field("log");
+  return {
+    role,
+    term: whole(field("term") ?? field("currentterm")),
+    log: Array.isArray(log) ? log.map(readEntry) : null,
+    logStart: whole(field("logstart")) ?? 0,
+    commitIndex: whole(field("commitindex")),
+  };
+}
+
+function readEntry(entry: unknown): Entry {
+  if (typeof entry === "string") return { term: null, cmd: entry };
+  const field = fieldsOf(entry);
+  const pair = field("key") === undefined ? null : `SET ${field("key")}=${field("value")}`;
+  // Other fields may differ between nodes, such as a mark of what is committed.
+  const named =
+    field("cmd") ??
+    field("command") ??
+    pair ??
+    Object.values(members(entry)).find((one) => typeof one === "string");
+  const [term, cmd] = Array.isArray(entry) ? [entry.at(-2), entry.at(-1)] : [field("term"), named];
+  return {
+    term: whole(term),
+    cmd: typeof cmd === "string" ? cmd : cmd ? JSON.stringify(cmd) : "(no command)",
+  };
+}
+
+/** Finds `commitIndex` and `commit_index` as `commitindex`. */
+function fieldsOf(value: unknown): (name: string) => unknown {
+  const fields = Object.entries(members(value));
+  return (name) => fields.find(([key]) => key.replaceAll("_", "").toLowerCase() === name)?.[1];
+}
+
+function whole(value: unknown): number | null {
+  return Number.isSafeInteger(value) ? (value as number) : null;
+}
+
+export function logEnd({ log, logStart }: Status): number {
+  return logStart + (log?.length ?? 0);
+}
+
+/** The entries with their indexes. */
+export function entriesOf({ log, logStart }: Status): [index: number, entry: Entry][] {
+  return (log ?? []).map((entry, at) => [logStart + at, entry]);
+}
+
+/** Whether a log shows that it does not have this entry at this index. */
+export function lacks({ log, logStart }: Status, index: number, entry: Entry): boolean {
+  const own = log?.[index - logStart];
+  return log !== null && index >= logStart && (own?.term !== entry.term || own.cmd !== entry.cmd);
+}
+
+/** The index of the lab's `SET key=value` in a log, in whatever form the program keeps it; null: it is not there. */
+export function indexOf(status: Status, command: string): number | null {
+  const [, key, value] = command.split(/[ =]/);
+  const pattern = new RegExp(`\\b${key}\\b.*\\b${value}\\b`, "i");
+  return entriesOf(status).find(([, { cmd }]) => pattern.test(cmd))?.[0] ?? null;
+}

@@ -1,0 +1,30 @@
+import type { Entry, Sample } from "./status.ts";
+
+/** A moment of the lab. */
+export function seconds(ms: number): string {
+  return `${(ms / 1000).toFixed(1)} s`;
+}
+
+export function duration(ms: number): string {
+  return ms < 1000 ? `${Math.round(ms)} ms` : seconds(ms);
+}
+
+export function shortened(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text;
+}
+
+export function inTerm(term: number | null): string {
+  return term === null ? "" : ` in term ${term}`;
+}
+
+export function entryText({ term, cmd }: Entry): string {
+  return shortened(cmd, 60) + (term === null ? "" : ` (term ${term})`);
+}
+
+export function logText(log: readonly Entry[]): string {
+  return `[${log.length > 12 ? "…, " : ""}${log.slice(-12).map(entryText).join(", ")}]`;
+}
+
+export function rolesText(samples: readonly Sample[]): string {
+  return samples.map(({ id, role, term }) => `${id} is ${role}${inTerm(term)}`).join(", ");
+}
