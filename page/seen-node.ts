@@ -33,6 +33,11 @@ export function roleOf(node: SeenNode): string {
   return node.look.observed?.learners.includes(node.id) ? "Learner" : node.look.state;
 }
 
+/** From the founding on, listed nodes that have never come are none. */
+export function votersOf({ raft }: Look): number {
+  return raft.clusterSize - (raft.commitIndex > 0 ? raft.peers.filter(({ id }) => id === null).length : 0);
+}
+
 /** The index that its next command would get. */
 export function logEnd({ logStart, log }: Look): number {
   return logStart + log.length;

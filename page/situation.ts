@@ -1,5 +1,5 @@
 import type { LiveNode, SeenNode } from "./seen-node.ts";
-import { byKnowledge, isCutOff, isLive, logEnd } from "./seen-node.ts";
+import { byKnowledge, isCutOff, isLive, logEnd, votersOf } from "./seen-node.ts";
 import { listed, majorityOf } from "./words.ts";
 
 /** What the answers of all nodes mean together. */
@@ -28,12 +28,12 @@ export function situationOf(nodes: readonly SeenNode[]): Situation | null {
   const live = byKnowledge(nodes);
   const best = live[0]?.look;
   if (best === undefined) return null;
-  const voters = best.raft.clusterSize;
+  const voters = votersOf(best);
   const linked = live.filter((node) => voters === 1 || !isCutOff(node));
   const leader = linked.find(({ look }) => look.state === "Leader" && look.term === best.term);
   // In a partition that no user has made, all nodes may answer the page, and not each other.
   const reachesMajority = ({ look }: LiveNode) =>
-    voters - look.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
+    look.raft.clusterSize - look.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
   const takesPart = (node: SeenNode) =>
     isLive(node) &&
     linked.includes(node) &&

@@ -1,7 +1,7 @@
 import type { Look } from "../shared/http/look.ts";
 import type { LogLine } from "../shared/node/api.ts";
 import type { ToldEvent } from "../shared/node/observe/recent-events.ts";
-import { linesOf, logEnd } from "./seen-node.ts";
+import { linesOf, logEnd, votersOf } from "./seen-node.ts";
 import { duration, listed, majorityOf, shortened } from "./words.ts";
 
 type Sentence = readonly [what: string, why: string];
@@ -96,11 +96,11 @@ export class Story {
       this.happenings.shift();
     }
     const lines = linesOf(look, look.commitIndex + 1 - count, look.commitIndex + 1);
-    const { clusterSize } = look.raft;
+    const voters = votersOf(look);
     const what = `${named(lines, count)} ${count === 1 ? "is" : "are"} committed:`;
     this.#tell(now, look.term, [
       what,
-      `on the disks of at least ${majorityOf(clusterSize)} of ${clusterSize} nodes, for good.`,
+      `on the disks of at least ${majorityOf(voters)} of ${voters} nodes, for good.`,
     ]);
     this.#writes = { key: this.#count, count };
   }

@@ -57,6 +57,8 @@ export function readStatus(body: unknown): ReportedStatus | null {
   if (typeof node !== "string" || typeof state !== "string") return null;
   if (!isNumber(term) || !isNumber(commitIndex) || !Array.isArray(log)) return null;
   const peers = readPeers(raft.peers);
+  // From the founding on, listed nodes that have never come are in no majority.
+  const open = Number(raft.commitIndex) > 0 ? peers.filter(({ id }) => id === null).length : 0;
   return {
     node,
     state,
@@ -65,7 +67,7 @@ export function readStatus(body: unknown): ReportedStatus | null {
     logLength: (isNumber(logStart) ? logStart : 0) + log.length,
     commitIndex,
     lastIndex: isNumber(raft.lastIndex) ? raft.lastIndex : 0,
-    clusterSize: isNumber(raft.clusterSize) ? raft.clusterSize : peers.length + 1,
+    clusterSize: isNumber(raft.clusterSize) ? raft.clusterSize - open : peers.length + 1,
     peers,
     quiet: raft.quiet === true,
     problem: typeof raft.problem === "string" ? raft.problem : null,

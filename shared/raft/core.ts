@@ -1,7 +1,7 @@
 import { invariant } from "../errors.ts";
 import type { Progress } from "./progress.ts";
 import type { Votes } from "./quorum.ts";
-import { canReachQuorum, findMember } from "./quorum.ts";
+import { canReachQuorum, findMember, withoutOpenSlots } from "./quorum.ts";
 import { draw } from "./random.ts";
 import type { TermLog } from "./term-log.ts";
 import { appendEntry, truncateFrom } from "./term-log.ts";
@@ -184,6 +184,15 @@ export interface Core {
 
 export function configurationOf(state: RaftState): Configuration | null {
   return state.configurations.at(-1)?.configuration ?? state.provisional;
+}
+
+/**
+ * The configuration by which majorities are counted. Open slots count until the first entry is known to be committed, so that
+ * one list founds one cluster. After that the members alone count (membership.ts).
+ */
+export function electorateOf(state: RaftState): Configuration | null {
+  const configuration = configurationOf(state);
+  return configuration === null || state.commitIndex === 0 ? configuration : withoutOpenSlots(configuration);
 }
 
 /** The shortest election timeout in force: L in the comments. Other periods are derived from it. */

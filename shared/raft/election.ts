@@ -3,6 +3,7 @@ import {
   becomeFollower,
   configurationOf,
   electionTimeoutMinMs,
+  electorateOf,
   endQuiet,
   forgetLeader,
   hardStateIsDurable,
@@ -275,7 +276,7 @@ export function onHardStateDurable(core: Core): void {
 function countVotes(core: Core, isDue = false): boolean {
   const { state, settings } = core;
   const { role } = state;
-  const configuration = configurationOf(state);
+  const configuration = electorateOf(state);
   if (configuration === null || (role.type !== "pre-candidate" && role.type !== "candidate")) return false;
   const result = voteResult(configuration, role.votes);
   if (result === "pending") return false;

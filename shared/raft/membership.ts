@@ -2,7 +2,7 @@ import { makeConfiguration } from "./configuration.ts";
 import type { Core } from "./core.ts";
 import { addEntry, configurationOf, createEntry } from "./core.ts";
 import { recordActivity } from "./quiescence.ts";
-import { isMember, voteResult } from "./quorum.ts";
+import { isMember, voteResult, withoutOpenSlots } from "./quorum.ts";
 import { configurationSize, followConfiguration, heardAt } from "./replication.ts";
 import type { Configuration, Member, NodeId } from "./types.ts";
 
@@ -11,7 +11,8 @@ import type { Configuration, Member, NodeId } from "./types.ts";
  * every other listed node. A later entry fills such a slot. Two rules keep this safe (thesis 4.1, and its erratum on
  * changes across terms):
  *
- * - Filling a slot does not change their number, so any two majorities overlap.
+ * - Filling a slot adds one voter, so any two majorities overlap. A node that still counts the open slots, as the first release
+ *   does, needs more of the same members, never fewer.
  * - A change starts only after the one before it is committed in the leader's own term, so two leaders never fill one slot
  *   differently.
  *
@@ -74,6 +75,6 @@ export function raise(
     if (id === null ? leader.needsLevel : granted.includes(id)) return false;
     return heardAt(leader, id) + upgradePatienceMs > state.now;
   });
-  if (isAwaited || voteResult(configuration, { granted, refused: [] }) !== "won") return;
+  if (isAwaited || voteResult(withoutOpenSlots(configuration), { granted, refused: [] }) !== "won") return;
   changeConfiguration(core, makeConfiguration({ ...configuration, [what]: value }));
 }

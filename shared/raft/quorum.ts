@@ -18,6 +18,11 @@ export function members(configuration: Configuration): Member[] {
   return configuration.slots.filter((slot): slot is Member => slot.id !== null);
 }
 
+export function withoutOpenSlots(configuration: Configuration): Configuration {
+  const isComplete = configuration.slots.every(({ id }) => id !== null);
+  return isComplete ? configuration : { ...configuration, slots: members(configuration) };
+}
+
 /** The number of members that make a majority. */
 function quorumSize(configuration: Configuration): number {
   return Math.floor(configuration.slots.length / 2) + 1;

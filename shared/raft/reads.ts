@@ -1,5 +1,5 @@
 import type { Core, LeaderState, PendingRead } from "./core.ts";
-import { answerRead, configurationOf } from "./core.ts";
+import { answerRead, electorateOf } from "./core.ts";
 import { recordAwaited } from "./progress.ts";
 import { onLeaderAbsent, probeReadId, recordActivity, wake } from "./quiescence.ts";
 import { quorumValue } from "./quorum.ts";
@@ -66,7 +66,7 @@ function startConfirmation(core: Core, leader: LeaderState, read: PendingRead): 
 
 export function answerConfirmedReads(core: Core): void {
   const { state, settings } = core;
-  const configuration = configurationOf(state);
+  const configuration = electorateOf(state);
   if (state.role.type !== "leader" || configuration === null || state.role.reads.length === 0) return;
   const leader = state.role;
   const ackedRound = quorumValue(

@@ -8,6 +8,7 @@ import {
   configurationOf,
   createEntry,
   electionTimeoutMinMs,
+  electorateOf,
   trace,
 } from "./core.ts";
 import { considerHandOver, keepOffice } from "./priority.ts";
@@ -175,7 +176,7 @@ export function onAppendEntriesResponse(core: Core, message: AppendEntriesRespon
 /** Commits what a majority has on disk. The leader's own log counts as far as it is durable. */
 export function advanceCommit(core: Core): void {
   const { state, settings } = core;
-  const configuration = configurationOf(state);
+  const configuration = electorateOf(state);
   if (state.role.type !== "leader" || configuration === null) return;
   const leader = state.role;
   const index = quorumValue(configuration, (id) => matchOf(core, leader, id), 0);
@@ -232,7 +233,7 @@ export function onLeaderDeadline(core: Core): boolean {
 
 /** Check-quorum (thesis 6.2): a leader that has not heard a majority for an election timeout steps down. */
 export function quorumContactDeadline(core: Core, leader: LeaderState): number {
-  const configuration = configurationOf(core.state);
+  const configuration = electorateOf(core.state);
   if (configuration === null) return Number.POSITIVE_INFINITY;
   const contactOf = (id: NodeId) =>
     id === core.settings.id ? Number.POSITIVE_INFINITY : heardAt(leader, id);

@@ -26,7 +26,7 @@ export interface Learner extends Member {
   readonly stays?: true;
 }
 
-/** A listed voter that has not been identified yet. It counts in the size of the cluster and never votes. */
+/** A listed voter that has not been identified yet. It never votes, and counts until the cluster is founded. */
 export interface OpenSlot {
   readonly id: null;
   readonly address: string;

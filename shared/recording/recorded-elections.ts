@@ -100,7 +100,8 @@ export class RecordedElections {
       const electorate = electorates.find(({ store }) => store === voter[1]);
       return electorate?.knows(term) === true && votes.of(voter[1], term) !== node;
     });
-    if (voters.length === 0 || voters.length - lacking.length >= quorumOf(voters)) return;
+    const quorum = quorumOf(voters, leadership.runs.last === 0);
+    if (voters.length === 0 || voters.length - lacking.length >= quorum) return;
     const names = lacking.map(nameOf).join(", ");
     const message = `${node} leads term ${term} without the votes of ${names}, of ${voters.length} voters`;
     this.#findings.add("elected-by-majority", message, where);

@@ -241,7 +241,7 @@ export class RecordedLog {
       if (index < first || index > last) continue;
       const lacks = (voter: RecordedVoter) => this.#lacks(voter, index, part);
       const mayHold = (all: readonly RecordedVoter[]) =>
-        all.length - all.filter(lacks).length >= quorumOf(all);
+        all.length - all.filter(lacks).length >= quorumOf(all, index === 1);
       if (voters.length === 0 || mayHold(voters) || possible.some((one) => mayHold(one.voters))) continue;
       const names = voters.filter(lacks).map(nameOf).join(", ");
       const message = `${part.node} calls entry ${index} of term ${term} committed, which was never durable at ${names}`;

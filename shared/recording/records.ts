@@ -233,8 +233,9 @@ export function recordedConfiguration(
   return { index: at, clusterId, voters: all };
 }
 
-export function quorumOf(voters: readonly RecordedVoter[]): number {
-  return Math.floor(voters.length / 2) + 1;
+/** Open slots count only for the founding. */
+export function quorumOf(voters: readonly RecordedVoter[], isFounding: boolean): number {
+  return Math.floor(voters.filter((voter) => isFounding || voter !== null).length / 2) + 1;
 }
 
 /** For messages. */

@@ -126,7 +126,7 @@ export class LogInvariants {
   proposes(id: NodeId, index: LogIndex, configuration: Configuration): void {
     const replica = this.#replica(id);
     const { proposed, commit, leads } = replica;
-    const [before, after] = [this.electorateAt(id), electorateOf(configuration)];
+    const [before, after] = [this.electorateAt(id), this.#electorateOf(configuration)];
     replica.proposed = { index, configuration };
     if (index === 1) return;
     const unsafe = (how: string) =>
@@ -144,12 +144,21 @@ export class LogInvariants {
   /** By the configuration that is in force at `id`. */
   electorateAt(id: NodeId): Electorate {
     const { proposed, written } = this.#replica(id);
-    return proposed === null ? this.#electorateAfter(written.log) : electorateOf(proposed.configuration);
+    return proposed === null
+      ? this.#electorateAfter(written.log)
+      : this.#electorateOf(proposed.configuration);
   }
 
   #electorateAfter(log: readonly StoredEntry[]): Electorate {
     const configuration = log.at(-1)?.configuration;
-    return configuration === undefined ? this.#founders : electorateOf(configuration);
+    return configuration === undefined ? this.#founders : this.#electorateOf(configuration);
+  }
+
+  #electorateOf(configuration: Configuration): Electorate {
+    return electorateOf(
+      configuration,
+      this.committedLog[0]?.configuration?.clusterId === configuration.clusterId,
+    );
   }
 
   committed(id: NodeId, index: LogIndex, previous: LogIndex): void {

@@ -3,7 +3,7 @@ import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 /** The nodes that count in a majority. Worked out here, not by the code under test. */
 export interface Electorate {
   readonly voters: readonly NodeId[];
-  /** How many of them are a majority. Open slots raise this number. */
+  /** How many of them are a majority. Until the cluster is founded, open slots raise this number. */
   readonly quorum: number;
 }
 
@@ -12,8 +12,8 @@ export function electorateOfSlots(slots: readonly (NodeId | null)[]): Electorate
   return { voters: slots.filter((id) => id !== null), quorum: Math.floor(slots.length / 2) + 1 };
 }
 
-export function electorateOf({ slots }: Configuration): Electorate {
-  return electorateOfSlots(slots.map(({ id }) => id));
+export function electorateOf({ slots }: Configuration, isFounded: boolean): Electorate {
+  return electorateOfSlots(slots.map(({ id }) => id).filter((id) => id !== null || !isFounded));
 }
 
 export function hasMajority({ voters, quorum }: Electorate, counts: (id: NodeId) => boolean): boolean {

@@ -133,6 +133,26 @@ test("a node that holds a client's command is a member, whatever its list says l
   await world.answer(B.execute("SET y=1"));
 });
 
+test.each(["leader", "follower"])(
+  "three of five found a cluster and lose their %s: the other two are taken in",
+  async (role) => {
+    const world = new World(["A", "B", "C", "D", "E"]);
+    const [A, B, C, D, E] = world.machines as [Machine, Machine, Machine, Machine, Machine];
+    await start(world, A, B, C);
+    await world.answer(A.execute("SET x=1"));
+    [A, B, C].find((one) => one.leads === (role === "leader"))!.crash();
+    await D.start();
+    await E.start();
+    await world.until(() => [D, E].every((one) => isCaughtUp(world, one) && one.log.length === 1));
+    await world.answer(D.execute("SET y=2"));
+    // All five count now, so two are no majority.
+    D.crash();
+    E.crash();
+    await world.run(5000);
+    expect(world.leaders).toEqual([]);
+  },
+);
+
 test("a node under a new id at a member's address does not take the place of another", async () => {
   const world = new World(["A", "B", "C", "D", "E"]);
   const [A, B, C, D, E] = world.machines as [Machine, Machine, Machine, Machine, Machine];

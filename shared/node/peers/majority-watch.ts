@@ -73,6 +73,10 @@ export class MajorityWatch {
     const unreached = this.#others().flatMap(({ id, address, problem }) =>
       problem === null ? [] : [{ id, address, problem }],
     );
-    return size - unreached.length > size / 2 ? null : unreached;
+    if (!this.#context.raft.isFounded) return size - unreached.length > size / 2 ? null : unreached;
+    // From the founding on, open slots do not count.
+    const voters = this.#directory.memberIds();
+    const reached = voters.filter((voter) => !unreached.some(({ id }) => id === voter));
+    return reached.length > voters.length / 2 ? null : unreached;
   }
 }

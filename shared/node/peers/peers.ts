@@ -1,4 +1,4 @@
-import { quorumValue } from "../../raft/quorum.ts";
+import { quorumValue, withoutOpenSlots } from "../../raft/quorum.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { damaged } from "../../storage/entry-row.ts";
 import type { NodeContext } from "../node-context.ts";
@@ -36,7 +36,7 @@ export class Peers {
     const { configuration } = this.#context.raft;
     const { room } = this.#context;
     if (configuration === null || (this.directory.full.size === 0 && !room.isFull)) return true;
-    return quorumValue(configuration, (id) => (this.#hasRoom(id) ? 1 : 0), 0) > 0;
+    return quorumValue(withoutOpenSlots(configuration), (id) => (this.#hasRoom(id) ? 1 : 0), 0) > 0;
   }
 
   /** Another member that could lead with room for new values; undefined where a majority has none. */
