@@ -66,10 +66,7 @@ export function resultText(body: unknown): string {
   return `${printable(shown)}\n${printable(`(index ${index}, term ${term}, leader ${leader})`)}`;
 }
 
-/**
- * The node's problem+json as an error, with what it means for the command.
- * @internal for tests
- */
+/** The node's problem+json as an error, with what it means for the command. */
 export function failure(url: string, { status, body }: JsonReply): RaftLiteError {
   const problem = members(body);
   const said = problem.detail ?? problem.error;

@@ -130,5 +130,8 @@ export class LocalCluster {
 }
 
 function farewell({ id, args }: LocalNode, how: string): string[] {
+  // A node that was removed from the cluster ends so too, and has said that it cannot come back.
+  if (how === "exit code 0")
+    return [`[Node ${id}] Ended. Unless it was removed, start it again with:`, `  ${commandLine(args)}`];
   return [`[Node ${id}] Ended unexpectedly (${how}). Start it again with:`, `  ${commandLine(args)}`];
 }

@@ -4,6 +4,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { reservePorts } from "../../ec2-node/lab/stage/ports.ts";
 import type { HostedNode } from "../../ec2-node/start-node.ts";
 import { startNode } from "../../ec2-node/start-node.ts";
 import type { StartNodeOptions } from "../../ec2-node/start-node-options.ts";
@@ -15,7 +16,6 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import { CHECKOUT, PINNED_NODE } from "./support/lab.ts";
-import { reservePorts } from "./support/ports.ts";
 
 let home: string;
 const running: { stop(): Promise<void> }[] = [];

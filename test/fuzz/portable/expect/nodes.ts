@@ -84,9 +84,10 @@ function introductionFaults(
   const size = own(body, "size");
   if (size !== undefined && !isCount(size)) faults.push(BAD_MESSAGE);
   const known = typeof id === "string" ? at.storeOf(id) : null;
-  // The cluster is complete: of a node that looks for one, the list does not matter.
-  const isOutsider = clusterId === null && known === null;
-  if (isCount(size) && size !== at.clusterSize && !isOutsider) faults.push(fault(403, "peer-lists-differ"));
+  // The cluster is complete: of a node that looks for one, the list does not matter. Nor does that of a member.
+  const isJudgedByList = known === null ? clusterId !== null : known !== storeId;
+  if (isCount(size) && size !== at.clusterSize && isJudgedByList)
+    faults.push(fault(403, "peer-lists-differ"));
   if (known !== null && known !== storeId) faults.push(fault(403, "wrong-store"));
   return faults;
 }
