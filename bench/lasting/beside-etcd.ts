@@ -1,6 +1,7 @@
 import { logStartAt } from "../../test/compat/support/long-log.ts";
 import { EtcdCluster, etcdVersion, RaftLiteCluster } from "../clusters.ts";
 import { inTurn, median, whole } from "../figures.ts";
+import { load } from "../load.ts";
 import { PUT } from "../requests.ts";
 import type { Goal } from "../results.ts";
 import { measureOnce } from "../speed.ts";
@@ -8,6 +9,8 @@ import { noted } from "./stage.ts";
 
 const SCENARIO = { workload: PUT, clients: 64, at: "leader" } as const;
 const ROUNDS = 5;
+const WARM_UP_PUTS = 600_000;
+const ROUND_PUTS = 100_000;
 const LEAST_RATIO = 3.3;
 
 /** Processor time of a put at all three members, while Raft Lite's nodes shorten their logs. */
@@ -16,14 +19,17 @@ export async function* besideEtcd(scale: number): AsyncGenerator<Goal> {
   if (version === null) throw new Error("etcd is not installed (Debian: apt-get install etcd-server)");
   await using own = new RaftLiteCluster();
   await using other = new EtcdCluster();
-  for (const cluster of [own, other]) {
-    await cluster.start();
-    await measureOnce(cluster, SCENARIO, { warmUpMs: 0, roundMs: 15_000 * scale });
-  }
+  const ports = [own.port(await own.start())];
+  await other.start();
+  const job = { ...SCENARIO, dialect: own.dialect, ports, warmUpMs: 0, measureMs: 600_000 } as const;
+  const { count, elapsedMs } = await load({ ...job, requests: Math.ceil(WARM_UP_PUTS * scale) });
+  await measureOnce(other, SCENARIO, { warmUpMs: 0, roundMs: 5000 });
+  // Sizes are in puts, so that logs are shortened on a slow machine too.
+  const roundMs = (ROUND_PUTS * scale * elapsedMs) / count;
   const url = `http://127.0.0.1:${own.port(await own.ready())}`;
   const before = await logStartAt(url);
   const samples = await inTurn([own, other], ROUNDS, async (cluster) => {
-    const sample = await measureOnce(cluster, SCENARIO, { warmUpMs: 400, roundMs: 3000 * scale });
+    const sample = await measureOnce(cluster, SCENARIO, { warmUpMs: 400, roundMs });
     if (sample.failed > 0) throw new Error(`${sample.failed} puts to ${cluster.name} failed`);
     return sample.leaderUs + sample.followersUs;
   });

@@ -62,6 +62,7 @@ export async function* compacting(stage: Stage, sizes: Sizes): AsyncGenerator<Go
   // The first round has the new keys among its changes, and V8 compiles the code meanwhile.
   await nextRounds(stage, sizes);
   const { rounds, puts, changes } = await nextRounds(stage, sizes);
+  // Too high where a node has made a second round before the last one ended its first.
   yield costGoal(rounds, stage.cluster.nodes.length * changes);
   yield* latencyGoals(`a round over ${whole(million)} keys`, putsDuring(puts, rounds));
   const calm = await putBeside(await stage.port(), rate, () => sleep(3000));
@@ -128,6 +129,7 @@ export async function* upgrade(stage: Stage, { million }: Sizes): AsyncGenerator
   const used = async () => Math.max(...(await Promise.all(nodes.map(({ url }) => usedBytesAt(url)))));
   const isShort = async () => (await used()) < DEFAULT_COMPACTION.keptBytes;
   await stage.memoryAfter(() => until("all logs are shortened", isShort, PATIENCE_MS));
+  if ((await passedCommands(stage)) === 0) throw new Error("too few entries to compact: raise --scale");
   await expectKeys(nodes, digest);
   yield atMost("in use after compaction", (await used()) / 1e6, 64, "MB");
   yield noted("largest directory", `${megabytes(Math.max(...stage.storedBytes()))} MB`);
