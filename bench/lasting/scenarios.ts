@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { DEFAULT_COMPACTION } from "../../shared/node/defaults.ts";
 import { digestAt, logStartAt, textAt, usedBytesAt } from "../../test/compat/support/long-log.ts";
 import type { TestNode } from "../../test/process/support/test-node.ts";
 import { until } from "../../test/process/support/until.ts";
@@ -127,7 +126,11 @@ export async function* upgrade(stage: Stage, { million }: Sizes): AsyncGenerator
   const digest = await settledDigest(stage);
   const { nodes } = stage.cluster;
   const used = async () => Math.max(...(await Promise.all(nodes.map(({ url }) => usedBytesAt(url)))));
-  const isShort = async () => (await used()) < DEFAULT_COMPACTION.keptBytes;
+  const isShort = async () => {
+    const bytes = await used();
+    await sleep(1000);
+    return bytes < before / 2 && (await used()) === bytes;
+  };
   await stage.memoryAfter(() => until("all logs are shortened", isShort, PATIENCE_MS));
   if ((await passedCommands(stage)) === 0) throw new Error("too few entries to compact: raise --scale");
   await expectKeys(nodes, digest);
