@@ -90,12 +90,13 @@ export class ChangeLog {
     this.#full = [];
   }
 
-  /** Removes some of the segments up to `segment`, in the caller's transaction. */
-  removeSome(segment: number): void {
+  /** Removes some of the segments up to `segment`, in the caller's transaction. Returns whether there were any. */
+  removeSome(segment: number): boolean {
     const end = Math.min(segment, this.#lastId - 1, this.#firstId + MOST_REMOVED - 1);
-    if (end < this.#firstId) return;
+    if (end < this.#firstId) return false;
     this.#sql.exec(REMOVE, end);
     this.#firstId = end + 1;
+    return true;
   }
 
   /** The written changes, from the first one of `segment` on. Throws `storage-damaged` if a row is not as it was written. */

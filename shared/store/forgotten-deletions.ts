@@ -10,6 +10,8 @@ const ROWS_PER_CHANGE = 4;
 /** Reading and removing so many rows takes about a millisecond. */
 const LEAST_ROWS = 512;
 const MOST_ROWS = 2048;
+/** For a smaller share of deleted rows it does not pay to read the whole table. */
+const LEAST_SHARE = 1 / 64;
 
 /**
  * Removes the rows of deleted keys, so that the table follows the keys that are there, and not all that ever were.
@@ -44,6 +46,8 @@ export class ForgottenDeletions {
   removeSome(upTo: number, changes: number): boolean {
     // A list shows keys that were deleted after it began, and finds them by their rows. Later lists begin after `upTo`.
     this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
+    const { deletedRows, blocks } = this.#tables;
+    if (this.#from.length === 0 && deletedRows < LEAST_SHARE * blocks.rows) return true;
     for (let left = Math.min(MOST_ROWS, Math.max(LEAST_ROWS, ROWS_PER_CHANGE * changes)); left > 0; ) {
       const { rows, removed, end } = this.#tables.removeDeleted(this.#from, this.upTo);
       for (const row of removed) this.#cache.noteRow(row, NO_ROW);

@@ -249,6 +249,8 @@ export class KeySpace {
    */
   forgetSome(upTo: number): boolean {
     if (this.copies.areOpen || !this.#deletions.areUnderstood) return true;
+    // The first release kept all segments of changes, and a cluster without writes has no flushes that would remove them.
+    if (this.#log.removeSome(this.#cache.writtenSegment)) return false;
     const isAll = this.#forgotten.removeSome(upTo, this.#justFlushed);
     this.#justFlushed = 0;
     this.#saveSums();

@@ -77,6 +77,8 @@ export class KeyTables {
   /** Needs the log's table `entries`. */
   readonly values: EntryValues;
   readonly blocks: KeyBlocks;
+  /** No more rows than these are of deleted keys. `removeDeleted` counts them anew on its way through the table. */
+  deletedRows = 0;
   readonly #sql: SqlStorage;
   #filter = new KeyFilter(0);
   /** The filter that will take the place of `#filter`, which still has the keys of removed rows. null: none is being made. */
@@ -102,6 +104,7 @@ export class KeyTables {
   append(row: KeyRow, rowSum: number): void {
     this.#filter.add(row);
     this.blocks.append(row, rowSum);
+    if (row.version === 0) this.deletedRows++;
   }
 
   /** The state of a key, which may be deleted. null: it has no row. */
@@ -179,13 +182,17 @@ export class KeyTables {
    * transaction. `from`: an empty key, or the `end` of the call before.
    */
   removeDeleted(from: Uint8Array, upTo: number): RemovedRows {
-    if (from.length === 0) this.#nextFilter = new KeyFilter(this.blocks.rows);
+    if (from.length === 0) {
+      this.#nextFilter = new KeyFilter(this.blocks.rows);
+      this.deletedRows = 0;
+    }
     // There always is a next span, because every row has changed after ALL.
     const span = this.blocks.next(from, AFTER_ALL_KEYS, ALL)!;
     const rows = readRows(this.#sql, span.from, span.end, ALL, NO_LIMIT);
     const isRemoved = ({ version, revision }: KeyRow) => version === 0 && revision <= upTo;
     this.blocks.rebuild(span, rows, isRemoved);
     const removed = rows.filter(isRemoved);
+    this.deletedRows += rows.filter(({ version }) => version === 0).length - removed.length;
     if (removed.length > 0) this.#sql.exec(REMOVE_DELETED, span.from, span.end, upTo);
     if (this.#nextFilter !== null) {
       for (const row of rows) if (!isRemoved(row)) this.#nextFilter.add(row);
@@ -214,6 +221,7 @@ export class KeyTables {
         }
         this.blocks.replace(record, record.rowSum, sum);
         record.rowSum = sum;
+        if (version === 0) this.deletedRows++;
       }
       this.#sql.exec(PUT_KEYS[next - first]!, ...bindings);
     }

@@ -63,3 +63,30 @@ test("no row is removed while another node reads a copy of the table", () => {
   forgetAll(bench, 5);
   expect(bench.rows("keys", "key")).toHaveLength(3);
 });
+
+test("a table with few deleted keys is not read for them, until they add up", () => {
+  const bench = new Bench({ dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1e6 });
+  bench.operations(names.map((name) => put(name, "v")));
+  bench.operations(names.slice(0, 20).map((name) => del(name)));
+  bench.flush();
+  expect(forgetAll(bench, 2)).toBe(1);
+  bench.crash();
+  bench.operations(names.slice(20, 40).map((name) => del(name)));
+  bench.flush();
+  forgetAll(bench, 3);
+  expect(bench.rows("keys", "key")).toHaveLength(1960);
+  expect(forgetAll(bench, 3)).toBe(1);
+});
+
+test("old segments of changes are removed too, without further writes", () => {
+  const bench = afterDeletion();
+  const copy = bench.store.copy();
+  for (let count = 0; count < 200; count++) {
+    bench.command(`SET x=${count}`);
+    bench.flush();
+  }
+  copy.end();
+  expect(bench.rows("change_segments", "id").length).toBeGreaterThan(100);
+  forgetAll(bench, 200);
+  expect(bench.rows("change_segments", "id")).toHaveLength(1);
+});
