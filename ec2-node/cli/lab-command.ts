@@ -27,7 +27,7 @@ export function labCommand(): Command {
       `judge another program, e.g. "${EXAMPLE_TEMPLATE}"; also {dir}, {addresses}, {named-peers}`,
     )
     .option("--in-memory", "the program need not keep anything over a restart")
-    .option("--patience <seconds>", "how long the program gets to elect, commit or catch up", "12")
+    .option("--patience <seconds>", "how long the program gets at least to elect, commit or catch up", "12")
     .option("--json", "print the result as JSON")
     .action(runFlags);
 }

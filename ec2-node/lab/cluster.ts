@@ -16,6 +16,8 @@ export interface Write {
 }
 
 const RETRY_MS = 200;
+/** Split votes, and candidates with old logs, can cost a correct program several timeouts in a row. */
+const PATIENCE_IN_ELECTIONS = 6;
 
 /** The steps of which scenarios are made. Each waits for what a correct program must do, and throws a Violation if it does not. */
 export class LabCluster {
@@ -23,8 +25,10 @@ export class LabCluster {
   readonly observer: Observer;
   /** What the reader of the report should know, above all what could not be judged. */
   readonly notes = new Set<string>();
-  /** How long the program has taken to replace a leader. Scenarios that wait for a time-out go by it. */
+  /** How long the program has taken to elect a leader. Scenarios that wait for a time-out go by it. */
   electionMs = 0;
+  /** A node that was cut off has kept its term. */
+  hasPreVote = false;
   /** What the first node that came back with less than it had has lost. */
   loss: Violation | null = null;
   readonly #sender = new CommandSender();
@@ -55,6 +59,12 @@ export class LabCluster {
     return (await this.observer.until((samples) => samples.filter(({ id }) => ids.includes(id))))!;
   }
 
+  /** Fits the lab's waits to the program's timeouts. */
+  electionTook(ms: number): void {
+    this.electionMs = Math.max(0, ms);
+    this.observer.patienceMs = Math.max(this.observer.patienceMs, PATIENCE_IN_ELECTIONS * ms);
+  }
+
   useOwnKeys(): void {
     this.#keySuffix = String(randomInt(1000, 10_000));
   }
@@ -78,10 +88,12 @@ export class LabCluster {
     const back = `in a restart: ${after.id} came back at ${seconds(after.atMs)}`;
     const isLost = ({ command }: Write) =>
       (indexOf(before, command) ?? -1) >= after.logStart && indexOf(after, command) === null;
-    if (this.#written.some(isLost)) {
+    const lost = this.#written.find(isLost);
+    if (lost !== undefined) {
+      const how = lost.leader.id === after.id ? "taken as the leader" : "received as a follower";
       return new Violation(
         "survives-restart",
-        `committed entries lost ${back} with the log ${logText(after.log ?? [])}, and had ${logText(before.log ?? [])}`,
+        `committed entries lost ${back} without ${lost.command}, which it had ${how}. Its log is ${logText(after.log ?? [])}`,
       );
     }
     // A term that is shown may still be on its way to the disk. That of a committed write is not.
@@ -99,6 +111,18 @@ export class LabCluster {
     await this.stage.isolate(ids);
     this.#isolated = ids;
     for (const id of IDS) this.observer.journal.change(id, { isCutOff: ids.includes(id) });
+  }
+
+  /** Cuts the leader off. Tries again if an election has deposed it in that very moment. */
+  async isolateLeader(): Promise<{ readonly leader: Sample; readonly cutMs: number }> {
+    for (let attempt = 1; ; attempt++) {
+      const leader = await this.converge();
+      await this.isolate([leader.id]);
+      const cutMs = this.now;
+      await this.observer.until(() => true);
+      if (this.observer.last.get(leader.id)!.role === "Leader" || attempt === 3) return { leader, cutMs };
+      await this.isolate([]);
+    }
   }
 
   /** Waits until the connected nodes have one leader, and the others are followers in its term. */

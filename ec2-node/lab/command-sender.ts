@@ -23,6 +23,7 @@ const DIALECTS: readonly Dialect[] = ["/command", "/client", "/client_command"].
 );
 const NO_ROUTE = [404, 405, 501];
 const OTHER_FIELDS = [400, 422];
+const NOT_YET = /append|accept|receiv|pending|queued|uncommitted|replicating|submitted|proposed/i;
 
 /** Sends commands, by the route and the field that the program turns out to take. */
 export class CommandSender {
@@ -64,17 +65,21 @@ export class CommandSender {
 export function readAnswer({ status, body }: JsonReply): CommandAnswer {
   const fields = members(body);
   const text = `HTTP ${status} ${shortened(JSON.stringify(body) ?? "", 160)}`.trim();
-  const words = [body, fields.status, fields.result, fields.message]
+  const words = [body, fields.status, fields.result, fields.message, fields.msg]
     .filter((one) => typeof one === "string")
     .join();
   const saysNo =
     fields.ok === false ||
     fields.success === false ||
     fields.error ||
-    /error|fail|time.?out|redirect|\bnot?[ _-]/i.test(words);
+    /error|fail|time.?out|redirect|reject|unavailable|\bnot?[ _-]/i.test(words);
   if (status >= 300 || saysNo) return { outcome: "failed", text };
+  // The lab does not read an answer that is not JSON, so it takes none for a promise.
   const isOnlyTaken =
-    status === 202 || fields.committed === false || /append|accept|receiv|pending|queued/i.test(words);
+    status === 202 ||
+    body === undefined ||
+    fields.committed === false ||
+    NOT_YET.test([words, ...Object.keys(fields).filter((name) => fields[name] === true)].join());
   return {
     outcome: isOnlyTaken && fields.committed !== true ? "taken" : "acknowledged",
     text,

@@ -9,6 +9,9 @@ import { duration, inTerm, logText } from "./words.ts";
 
 /** The scenarios in which the network works. Each goes on with the cluster that the one before has left. */
 
+/** A node may show an entry that is still on its way to the disk. */
+const SAVED_WITHIN_MS = 500;
+
 export const election: Scenario = {
   title: "Normal election",
   question: "Three nodes start as followers. Which one wins, in which term, and why?",
@@ -16,6 +19,7 @@ export const election: Scenario = {
     const first = await cluster.start(IDS);
     noteGaps(cluster, first);
     const leader = await cluster.leader(2 * cluster.observer.patienceMs);
+    cluster.electionTook(electedAt(cluster, leader) - Math.max(...first.map(({ atMs }) => atMs)));
     yield await electionStory(cluster, leader);
     yield `It was leader ${duration(electedAt(cluster, leader))} after the start. ${othersThan(leader.id).join(" and ")} stay followers as long as its heartbeats come.`;
   },
@@ -34,7 +38,7 @@ function noteGaps(cluster: LabCluster, samples: readonly Sample[]): void {
   if (!samples.some(({ log }) => log?.some(({ cmd }) => /\bSET\b/i.test(cmd)))) return;
   cluster.useOwnKeys();
   cluster.notes.add(
-    "The nodes began with entries of an earlier run, and with any damage in them. For a fresh start remove the program's files, or have it keep them in {dir}.",
+    "The nodes began with entries of an earlier run, and with any damage in them. For a fresh start remove the program's files, or run it in an empty folder: begin the command with cd {dir}.",
   );
 }
 
@@ -58,7 +62,7 @@ export const leaderFailure: Scenario = {
     const crashedMs = cluster.now;
     yield `${old.id}, the leader${inTerm(old.term)}, was crashed.`;
     const leader = await cluster.leader();
-    cluster.electionMs = Math.max(0, electedAt(cluster, leader) - crashedMs);
+    cluster.electionTook(electedAt(cluster, leader) - crashedMs);
     yield `There was no leader for ${duration(cluster.electionMs)}. ${await electionStory(cluster, leader, old.id)}`;
     const write = await cluster.write("y", 10);
     await cluster.converge();
@@ -121,7 +125,10 @@ export const powerFailure: Scenario = {
   question: "All three crash at once. Is every committed write still there?",
   async *run(cluster, { isInMemory }) {
     if (isInMemory) throw new LeftOut("--in-memory allows a node to forget");
+    // Older entries may have been saved along with a new term. This one shows whether appending saves.
+    await cluster.write("last", 4);
     const { log } = await cluster.converge();
+    await cluster.observer.watchFor(SAVED_WITHIN_MS);
     await Promise.all(IDS.map((id) => cluster.crash(id)));
     cluster.loss = null;
     await cluster.restart(IDS);

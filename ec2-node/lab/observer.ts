@@ -9,7 +9,7 @@ import type { Sample, Status } from "./status.ts";
 import { readLabStatus } from "./status.ts";
 import { seconds, shortened } from "./words.ts";
 
-export const ASK_EVERY_MS = 30;
+export const ASK_EVERY_MS = 50;
 const ASK_TIMEOUT_MS = 3000;
 const CHECK_EVERY_MS = 10;
 
@@ -30,7 +30,7 @@ export class Observer implements StageEvents {
   /** Each node's last answer, also of one that is down. */
   readonly last = new Map<string, Sample>();
   /** How long a program gets for anything that it must do. */
-  readonly patienceMs: number;
+  patienceMs: number;
   readonly #watches = new Map<string, Watch>();
   /** The first reason to end the lab. */
   #failure: unknown = null;

@@ -3,10 +3,13 @@ import type { CommandAnswer } from "./command-sender.ts";
 import { electedAt, electionStory } from "./election-story.ts";
 import { LeftOut, Violation } from "./rules.ts";
 import type { Scenario } from "./scenario.ts";
-import { othersThan, timeoutMs } from "./scenario.ts";
+import { othersThan, passesTerm, timeoutMs } from "./scenario.ts";
 import type { Sample } from "./status.ts";
 import { indexOf } from "./status.ts";
 import { duration, inTerm, seconds } from "./words.ts";
+
+/** Calls over a cut link fail at once, so a candidate has soon counted its votes. */
+const COUNTED_WITHIN_MS = 400;
 
 export const partitionedFollower: Scenario = {
   title: "Partitioned follower",
@@ -18,7 +21,8 @@ export const partitionedFollower: Scenario = {
     await cluster.isolate([id]);
     yield `The follower ${id} was cut off from both other nodes.`;
     const write = await cluster.write("p", 1);
-    await cluster.observer.watchFor(timeoutMs(cluster));
+    cluster.hasPreVote = !(await passesTerm(cluster, id, leader.term, timeoutMs(cluster)));
+    if (!cluster.hasPreVote) await cluster.observer.watchFor(COUNTED_WITHIN_MS);
     const alone = cluster.observer.last.get(id)!;
     if (write) {
       checkPartition([alone], write.command);
@@ -49,10 +53,8 @@ export const partitionedLeader: Scenario = {
   question:
     "The leader is cut off, and a client sends it a write. What becomes of the write, and of the leader?",
   async *run(cluster, { isOwn }) {
-    const old = await cluster.converge();
+    const { leader: old, cutMs } = await cluster.isolateLeader();
     const command = cluster.command("lost", 1);
-    await cluster.isolate([old.id]);
-    const cutMs = cluster.now;
     let answer: CommandAnswer | undefined;
     // Raft Lite would hand the command to the next leader for as long as its client waits.
     void cluster.send(old.id, command, isOwn ? "?timeout=500ms" : "").then((given) => {

@@ -13,17 +13,17 @@ export const RULES = {
   "elects-leader": {
     rule: "A majority that can talk elects one leader, and the others follow it.",
     section: "§5.2 (leader election)",
-    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term frees the vote, and that a higher term makes any node a follower.",
+    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term frees the vote, and that a higher term makes any node a follower. A leader must go on calling a node that was away.",
   },
   "one-leader": {
     rule: "There is at most one leader in a term.",
     section: "§5.2 (Election Safety)",
-    hint: "In the handler of RequestVote, a node must not vote twice in a term: check where votedFor is tested, set and cleared. And a candidate needs the votes of a majority.",
+    hint: "In the handler of RequestVote, a node must not vote twice in a term: check where votedFor is tested and set. Only a higher term may clear it, not a heartbeat. And a candidate needs the votes of a majority.",
   },
   serves: {
     rule: "A leader with a majority commits a write and answers it.",
     section: "§5.3 (log replication)",
-    hint: "Check how the leader counts copies: its own counts, and it must not wait for a node that is away.",
+    hint: "Check how the leader counts copies: its own counts, and it must not wait for a node that is away. If no answer came, look for a lock or a wait in the handler of the command.",
   },
   "logs-match": {
     rule: "Two logs that have an entry of the same index and term are the same up to it.",
@@ -33,12 +33,12 @@ export const RULES = {
   "majority-commits": {
     rule: "A write is committed, and answered with OK, only when a majority has it.",
     section: "§5.3 (log replication)",
-    hint: "Check where the leader raises commitIndex and where it answers the client: count only nodes that confirmed the entry, against the size of the whole cluster.",
+    hint: "Check where the leader raises commitIndex and where it answers the client: count only nodes that confirmed the entry, against the size of the whole cluster. An answer before the commit has to be 202, not 200.",
   },
   "keeps-committed": {
     rule: "A committed entry is never lost or replaced.",
     section: "§5.4.3 (State Machine Safety)",
-    hint: "A follower may remove only entries that conflict with the leader's, and may commit only those that it has compared with the leader's.",
+    hint: "In the handler of AppendEntries, a follower must replace an entry whose term differs from the leader's at that index, and remove none that matches. It may commit only entries that it has compared.",
   },
   "leader-is-complete": {
     rule: "A new leader has all committed entries.",
@@ -53,7 +53,7 @@ export const RULES = {
   "survives-restart": {
     rule: "Log, term and vote are on the disk before a node answers, and are there after a restart.",
     section: "§5.1 and Figure 2 (persistent state)",
-    hint: "Check what is saved, when, and what is loaded at the start. If the course does not ask for a disk, run the lab with --in-memory.",
+    hint: "Save after each change of the log: a leader where it takes a command, a follower in the handler of AppendEntries. If all is lost, check what is loaded at the start. If the course does not ask for a disk, run the lab with --in-memory.",
   },
 } as const;
 

@@ -31,6 +31,8 @@ export class Safety {
 
   /** Throws a Violation. `before`: the node's last sample, unless it was restarted since. */
   check(sample: Sample, before: Sample | null): void {
+    // A /status that takes no lock can show a leader that steps down with its new term and its old role. The next answer tells.
+    if (sample.role === "Leader" && before?.role === "Leader" && before.term !== sample.term) return;
     if (
       sample.commitIndex !== null &&
       (sample.role === "Leader" || (before === null && !this.#judgesCommits))
@@ -82,7 +84,7 @@ export class Safety {
       if (index < end)
         throw new Violation(
           "keeps-committed",
-          `${lost}, but ${when(sample)} has committed another one there: ${log}`,
+          `${lost}, but ${when(sample)} has committed ${entryText(sample.log![index - sample.logStart]!)} there, as ${sample.role}`,
         );
       if (before !== null && index < (this.committedEnd(before) ?? 0)) {
         throw new Violation("keeps-committed", `${lost}, but ${when(sample)} has removed it: ${log}`);

@@ -20,7 +20,17 @@ export function othersThan(id: string): readonly [string, string] {
   return IDS.filter((other) => other !== id) as [string, string];
 }
 
-/** Long enough for a node to notice that it hears no leader. */
+/** Long enough for a node to notice that it hears no leader. The measured election shows only the shorter of two timeouts. */
 export function timeoutMs(cluster: LabCluster): number {
-  return Math.max(1200, 1.5 * cluster.electionMs);
+  return Math.max(1200, 3 * cluster.electionMs);
+}
+
+/** Waits until a node has a term above `term`. false: it has not raised its term in that time. */
+export async function passesTerm(
+  { observer }: LabCluster,
+  id: string,
+  term: number | null,
+  limitMs: number,
+): Promise<boolean> {
+  return (await observer.until(() => (observer.last.get(id)!.term ?? 0) > (term ?? 0), limitMs)) !== null;
 }

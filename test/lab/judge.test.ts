@@ -35,6 +35,9 @@ test.each([
   ["keeps-committed", ["A leader 1 0 1a", "B follower 2 0 2b"]],
   ["keeps-committed", ["B follower 1 0 1a", "B follower 1 -1"]],
   [null, ["B leader 2 1 1a 2c", "A leader 1 0 1a 1b", "A follower 2 1 1a 2c", "C follower 1 -1"]],
+  // A has its new term a moment before its new role.
+  [null, ["A leader 1 -1", "B leader 2 0 2a", "A leader 2 -1", "A follower 2 -1"]],
+  ["one-leader", ["A leader 1 -1", "B leader 2 -1", "A leader 2 -1", "A leader 2 -1"]],
   // commitIndex counts from 1.
   [null, ["A leader 1 1 1a", "A leader 1 1 1a 1b", "B leader 2 2 1a 2c"]],
 ])("the verdict is %s for %j", (rule, answers) => {
@@ -54,7 +57,11 @@ test.each([
 });
 
 test.each([
-  [200, undefined, "acknowledged"],
+  [200, undefined, "taken"],
+  [200, { ok: true }, "acknowledged"],
+  [200, { accepted: true, index: 3 }, "taken"],
+  [200, { status: "uncommitted" }, "taken"],
+  [200, { msg: "Rejected" }, "failed"],
   [200, { status: "committed", error: null }, "acknowledged"],
   [200, { status: "appended" }, "taken"],
   [200, { ok: true, committed: false }, "taken"],

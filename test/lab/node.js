@@ -103,7 +103,7 @@ const routes = {
   },
   "/append"({ shared, before, entries, ...leader }) {
     if (leader.term < term) return { term, success: false };
-    role = "follower";
+    if (role === "candidate") role = "follower";
     waitAnew();
     if (termAt(shared) !== before) return { term, success: false };
     if (entries.some((entry, at) => termAt(shared + at + 1) !== entry.term)) {

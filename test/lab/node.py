@@ -125,7 +125,7 @@ class Node:
     def append(self, request):
         self.see(request["term"])
         first, entries = request["first"], request["entries"]
-        if request["term"] == self.term:
+        if request["term"] == self.term and self.state != "Leader":
             self.state = "Follower"
             self.wait_anew()
         if request["term"] < self.term or self.term_at(first - 1) != request["before"]:

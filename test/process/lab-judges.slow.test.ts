@@ -11,7 +11,7 @@ const PROGRAMS = {
 const BUGS = [
   ["double-vote", "one-leader", /^two leaders in term \d+: [ABC] at [\d.]+ s, [ABC] at [\d.]+ s$/],
   ["no-majority", "majority-commits", /was cut off and alone had SET lost=1/],
-  ["forgets", "survives-restart", /came back at .* with the log \[\], and had .*SET x=5/],
+  ["forgets", "survives-restart", /came back at .* without SET x=5, .* Its log is \[\]/],
   ["no-catch-up", "catches-up", /^[ABC] does not catch up/],
   ["hangs", "answers", /^node [ABC] hangs/],
 ] as const;

@@ -27,7 +27,7 @@ describe.concurrent("raft-lite lab", () => {
       "echo 'Error: <img> in {id}'; exit 3",
       /^node ([ABC]) exited at .* \(exit code 3\): Error: <img> in \1$/,
     ],
-    ["sleep 100", /^node A does not answer GET http/],
+    ["sleep 100", /^node [ABC] does not answer GET http/],
   ] as const)("names the node of %s", async ([template, evidence], { lab }) => {
     const { code, failure, notes, html } = await labRun(lab, "--patience", "2", "--cmd", template);
     expect({ code, failure }).toMatchObject({
@@ -36,10 +36,13 @@ describe.concurrent("raft-lite lab", () => {
     });
     expect(notes[0]).toContain("no {port}");
     expect(html).not.toContain("<img>");
+    expect(html.split("<table")[0]).toContain("Where to look");
   });
 
   test.for(["SIGINT", "SIGKILL"] as const)("leaves no process after %s", async (signal, { lab }) => {
-    const running = lab.raftLite("lab", ["lab", "--cmd", "sleep 100 & echo $! > {id}.pid; wait"]);
+    const running = lab.raftLite("lab", ["lab", "--cmd", "sleep 100 & echo $! > {id}.pid; wait"], {
+      env: { ...process.env, TMPDIR: lab.directory },
+    });
     const pid = await until(
       "C runs",
       () => readFileSync(join(lab.directory, "C.pid"), "utf8").trim() || null,

@@ -25,6 +25,9 @@ export function reportBlocks({
   return [
     { type: "heading", level: 1, text: "Raft lab report" },
     { type: "text", label: "Result", text: summary },
+    ...scenarios
+      .flatMap(({ failure }) => failureParts(failure).slice(1))
+      .map(([label, part]): Block => ({ type: "text", label, text: part })),
     text(`Program: ${program}. Run on ${date}.`),
     {
       type: "table",
