@@ -133,6 +133,7 @@ export class LabCluster {
       return leaderOf(seen);
     }, limitMs);
     if (leader !== null) return leader;
+    this.#checkPrintedLeaders(seen[0]?.term ?? null);
     const what = seen.some(({ role }) => role === "Leader")
       ? "no leader that the others follow"
       : "no leader";
@@ -140,6 +141,20 @@ export class LabCluster {
       "elects-leader",
       `${what} within ${seconds(limitMs)}: at ${seconds(this.now)} ${rolesText(seen)}`,
     );
+  }
+
+  /** Two leaders of a term can make each other followers before the lab sees them. Then only their lines tell. */
+  #checkPrintedLeaders(term: number | null): void {
+    const claim = new RegExp(`(became|>|→) leader\\b.*\\bterm\\W*${term}\\b`, "i");
+    const claims = IDS.flatMap(
+      (id) =>
+        this.observer.journal.lines.find(
+          (line) => line.id === id && line.text.startsWith(`[Node ${id}]`) && claim.test(line.text),
+        ) ?? [],
+    );
+    if (claims.length < 2) return;
+    const who = claims.map(({ id, atMs }) => `${id} at ${seconds(atMs)}`).join(", ");
+    throw new Violation("one-leader", `two leaders in term ${term}: ${who}`);
   }
 
   #connected(samples: readonly Sample[]): Sample[] {

@@ -13,7 +13,7 @@ export const RULES = {
   "elects-leader": {
     rule: "A majority that can talk elects one leader, and the others follow it.",
     section: "§5.2 (leader election)",
-    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term frees the vote, and that a higher term makes any node a follower. A leader must go on calling a node that was away.",
+    hint: "Check that timeouts are random, that a candidate counts its own vote and needs only a majority, that a new term frees the vote, and that a higher term makes any node a follower. A leader must go on calling a node that was away. If all stay followers, two leaders of one term may have deposed each other: check that a node votes only once.",
   },
   "one-leader": {
     rule: "There is at most one leader in a term.",

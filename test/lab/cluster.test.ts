@@ -72,3 +72,16 @@ test("a slow election raises the patience, and a quick one does not lower it", a
   cluster.electionTook(100);
   expect(cluster.observer.patienceMs).toBe(30_000);
 });
+
+test.each([
+  [1, "one-leader"],
+  [12, "elects-leader"],
+])("all stay followers, and two have printed that they won the terms 1 and %i: %s", async (term, rule) => {
+  const cluster = await scripted((nodes) => {
+    nodes.leader = "none";
+    return {};
+  });
+  cluster.observer.printed("A", "[Node A] Became Leader (term 1)");
+  cluster.observer.printed("B", `[Node B] Became Leader (term ${term})`);
+  await expect(cluster.leader(0)).rejects.toMatchObject({ rule });
+});
