@@ -1,7 +1,7 @@
 import type { ChaosAction } from "../shared/chaos.ts";
 import type { KeyPreview } from "../shared/http/look.ts";
 import type { Answer } from "./requests.ts";
-import { post } from "./requests.ts";
+import { post, sleep } from "./requests.ts";
 import type { SeenNode } from "./seen-node.ts";
 import type { Watcher } from "./watcher.ts";
 import { shortened } from "./words.ts";
@@ -16,6 +16,9 @@ interface CommandReply {
 }
 
 const NO_NODE = "No node answers, so nothing was sent.";
+/** While the first node of a crashed cluster starts, no port answers. The start of a second one waits for it. */
+const START_WAIT_MS = 20_000;
+const START_AGAIN_MS = 300;
 
 export async function sendCommand(node: SeenNode | undefined, cmd: string, timeout = "5s"): Promise<string> {
   if (node === undefined) return NO_NODE;
@@ -32,12 +35,16 @@ export async function causeFault(
   node: SeenNode,
   action: ChaosAction,
 ): Promise<string | null> {
-  for (const url of watcher.chaosUrls(node)) {
-    const answer = await post(`${url}/${action}`);
-    if (answer.ok) return null;
-    if (answer.status !== 0) return answer.problem.detail ?? `HTTP ${answer.status}`;
+  const end = Date.now() + START_WAIT_MS;
+  for (;;) {
+    for (const url of watcher.chaosUrls(node)) {
+      const answer = await post(`${url}/${action}`);
+      if (answer.ok) return null;
+      if (answer.status !== 0) return answer.problem.detail ?? `HTTP ${answer.status}`;
+    }
+    if (action !== "start" || Date.now() > end) return "No node took the request.";
+    await sleep(START_AGAIN_MS);
   }
-  return "No node took the request.";
 }
 
 /** Changes a key, or with null deletes it, only if it is still as it was read. */
@@ -48,12 +55,20 @@ export async function changeKey(
 ): Promise<string | null> {
   if (node === undefined) return NO_NODE;
   const { key, flags, modifyIndex: cas } = read;
-  const operation = value === null ? { delete: key, cas } : { put: key, value, flags, cas };
+  const operation =
+    value === null
+      ? { delete: key, cas }
+      : { put: key, value: withLineEnds(read.value ?? "", value), flags, cas };
   const answer = await post<{ results: { ok: boolean }[] }>(`${node.url}/v1/kv`, { ops: [operation] });
   if (!answer.ok) return failureText(answer);
   return answer.body.results[0]?.ok
     ? null
     : "Not saved: the key has changed since you opened it. Open it again to see its new value.";
+}
+
+/** A text box turns CR LF into LF. A value that had only CR LF keeps it. */
+function withLineEnds(read: string, edited: string): string {
+  return read.includes("\r\n") && !/(^|[^\r])\n/.test(read) ? edited.replace(/\r?\n/g, "\r\n") : edited;
 }
 
 function failureText({ status, problem }: Extract<Answer<unknown>, { ok: false }>): string {

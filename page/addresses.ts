@@ -8,9 +8,13 @@ export function homeOf(href: string): string {
 
 /** Where this browser asks a member. `first`: the answer of `home`. `address`: the one that the nodes use. */
 export function urlOf(home: string, first: Look, id: string, address: string): string {
+  if (first.workerPath !== undefined) return `${new URL(home).origin}${first.workerPath}/${id}`;
+  return id === first.node ? home : browserUrl(home, address);
+}
+
+/** A process's address, for the browser that has the page from `home`. */
+export function browserUrl(home: string, address: string): string {
   const page = new URL(home);
-  if (first.workerPath !== undefined) return `${page.origin}${first.workerPath}/${id}`;
-  if (id === first.node) return home;
   const url = new URL(address);
   // For nodes that list each other by the loopback it means their machine, not the browser's.
   if (isLoopback(url) && !isLoopback(page)) url.hostname = page.hostname;

@@ -5,6 +5,8 @@ export interface Problem {
   readonly outcome?: "none" | "unknown";
   /** Of a stopped node: the ids of all nodes. */
   readonly nodes?: readonly string[];
+  /** Of a stopped node of `npm start`: the base URLs of all nodes. */
+  readonly addresses?: readonly string[];
 }
 
 /** `status` is 0 where no answer came. */
@@ -48,6 +50,10 @@ export function post<Body>(url: string, body: object = {}): Promise<Answer<Body>
     body: JSON.stringify(body),
     signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
   });
+}
+
+export function sleep(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /** Never rejects. */

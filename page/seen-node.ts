@@ -11,6 +11,8 @@ export interface SeenNode {
   contact: "asking" | "up" | "down" | "crashed";
   /** This browser does not reach it, and asks through another node. */
   isRelayed: boolean;
+  /** Its answer takes much longer than the last one did. A paused process is late before it counts as down. */
+  isLate: boolean;
   /** Its last answer, which stays when it is down. */
   look: Look | null;
   answeredAt: number;

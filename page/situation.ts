@@ -34,16 +34,22 @@ export function situationOf(nodes: readonly SeenNode[]): Situation | null {
   // In a partition that no user has made, all nodes may answer the page, and not each other.
   const reachesMajority = ({ look }: LiveNode) =>
     look.raft.clusterSize - look.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
+  // The answers are not of one moment: a new leader may be seen before its followers are.
+  const following = linked.filter(({ look }) => look.leader === leader?.id);
   const takesPart = (node: SeenNode) =>
     isLive(node) &&
     linked.includes(node) &&
     (node.look.raft.quiet ||
-      (leader
-        ? node.look.leader === leader.id
+      (following.length >= majorityOf(voters)
+        ? following.includes(node)
         : linked.length < majorityOf(voters) || reachesMajority(node)));
   const voting = nodes.filter(({ id }) => !best.observed?.learners.includes(id));
   const missing = voting.filter((node) => !takesPart(node));
   const counts = { leader, voters, majority: majorityOf(voters), working: voting.length - missing.length };
+  if (counts.working < counts.majority && missing.some(({ contact }) => contact === "asking")) {
+    const asking = { title: "Asking the cluster.", text: "Not all nodes have answered yet." };
+    return { ...counts, headline: asking, margin: asking };
+  }
   return { ...counts, headline: headline(counts, live), margin: margin(counts, missing, best.raft.quiet) };
 }
 
@@ -74,10 +80,13 @@ function headline(
 }
 
 function whyLeader({ id, look }: LiveNode, voters: number, live: readonly LiveNode[]): string {
-  const old = live.find((node) => node.id !== id && node.look.state === "Leader");
+  const old = live.find((node) => node.id !== id && !node.isLate && node.look.state === "Leader");
   if (old)
     return `${old.id} still takes itself for the leader of term ${old.look.term}, but without a majority it commits nothing.`;
   if (voters === 1) return "It is the only voter, so its own disk is the majority.";
+  const cut = live.filter(isCutOff).map((node) => node.id);
+  if (cut.length > 0)
+    return `Its side of the partition is a majority, and goes on. ${listed(cut)} can neither be elected nor commit, so the sides never commit different writes.`;
   const votes = look.observed?.votes ?? [];
   const elected =
     votes.length === 0
@@ -112,6 +121,7 @@ function absence(node: SeenNode): string {
 export function waitsFor(node: SeenNode): string {
   if (node.contact === "crashed") return "crashed; its disk is kept";
   if (!isLive(node)) return node.refusal ?? "does not answer";
+  if (node.isLate) return "its answer is late";
   const { state, leader, commitIndex, raft } = node.look;
   if (raft.problem !== null) return raft.problem;
   if (raft.quiet) return "quiet until it is needed";

@@ -31,6 +31,8 @@ export class Story {
   #writes: { readonly key: number; readonly count: number } | null = null;
   /** When the leader of a term was lost. */
   #loss: { readonly term: number; readonly time: number } | null = null;
+  /** The newest election whose sentence does not yet say how long the change took. */
+  #election: Pick<Happening, "key" | "term" | "time"> | null = null;
 
   /** `before`: the last look at the same node. */
   takeLook(before: Look | null, look: Look, now: number): void {
@@ -46,15 +48,21 @@ export class Story {
       const time = corrected(event.time, skew);
       if (event.type === "links" && event.isCutOff && before?.state === "Leader")
         this.#loss = { term: before.term, time };
-      const sentence =
-        event.type === "leader" ? this.#elected(event.term, time, look) : sentenceOf(event, before, look);
+      const sentence = sentenceOf(event, before, look);
       if (sentence !== null) this.#tell(time, "term" in event ? event.term : 0, sentence);
+      if (event.type === "leader") this.#election = { key: this.#count, term: event.term, time };
+      this.#timeChange();
     }
     const stranded =
       before && look.observed?.isCutOff ? linesOf(look, Math.max(logEnd(before), look.commitIndex + 1)) : [];
     if (stranded.length > 0 && (look.state === "Leader" || before?.state === "Leader")) {
       const why = "but cannot copy it to a majority. So it is not committed, and the client gets no OK.";
-      this.#tell(now, look.term, [`${look.node} takes ${named(stranded)}`, why]);
+      // It took them as the leader, however late the page sees them.
+      const end = look.observed?.events.find(({ type }) => type === "stepped-down");
+      this.#tell(end ? corrected(end.time, skew) - 1 : now, look.term, [
+        `${look.node} takes ${named(stranded)}`,
+        why,
+      ]);
     }
     this.#takeCommits(look, now);
   }
@@ -69,20 +77,23 @@ export class Story {
       ? "It was the leader, so the others have to elect a new one."
       : "It gets what it misses when it is back.";
     this.#tell(time, 0, [`${last.node} ${isCrashed ? "crashes" : "stops answering"}.`, why]);
+    this.#timeChange();
   }
 
-  #elected(term: number, time: number, look: Look): Sentence {
-    const votes = term === look.term ? (look.observed?.votes ?? []) : [];
-    const why =
-      votes.length === 0
-        ? "It has the votes of a majority."
-        : `It has its own vote and that of ${listed(votes)}: a majority.`;
-    const gapMs = this.#loss !== null && this.#loss.term < term ? time - this.#loss.time : 0;
-    if (gapMs > 0) this.#loss = null;
-    return [
-      `${look.node} leads term ${term}.`,
-      gapMs > 0 ? `${why} The change took ${duration(gapMs)} at most.` : why,
-    ];
+  takeReturn({ node }: Look, now: number): void {
+    this.#tell(now, 0, [`${node} answers again.`, "It was paused or out of reach, and has kept its memory."]);
+  }
+
+  /** The page may learn of a loss and of the next election in either order. */
+  #timeChange(): void {
+    const [loss, election] = [this.#loss, this.#election];
+    if (loss === null || election === null || election.term <= loss.term || election.time <= loss.time)
+      return;
+    const took = `The change took ${duration(election.time - loss.time)} at most.`;
+    this.happenings = this.happenings.map((one) =>
+      one.key === election.key ? { ...one, sentence: [one.sentence[0], `${one.sentence[1]} ${took}`] } : one,
+    );
+    this.#loss = this.#election = null;
   }
 
   #takeCommits(look: Look, now: number): void {
@@ -161,10 +172,18 @@ function sentenceOf(event: ToldEvent, before: Look | null, look: Look): Sentence
   switch (event.type) {
     case "candidate":
       return [`${node} asks for votes`, `for term ${event.term}: ${CANDIDACIES[event.cause]}`];
+    case "leader": {
+      const votes = event.term === look.term ? (look.observed?.votes ?? []) : [];
+      const why =
+        votes.length === 0
+          ? "It has the votes of a majority."
+          : `It has its own vote and that of ${listed(votes)}: a majority.`;
+      return [`${node} leads term ${event.term}.`, why];
+    }
     case "vote-granted":
       return [
         `${node} votes for ${event.to}`,
-        `in term ${event.term}: ${event.to} asked first, and its log is no older.`,
+        `in term ${event.term}: ${event.to} asked first, and its log is not behind ${node}'s.`,
       ];
     case "vote-refused":
       return [`${node} does not vote for ${event.to}`, `in term ${event.term}: ${REFUSALS[event.reason]}`];
@@ -173,7 +192,7 @@ function sentenceOf(event: ToldEvent, before: Look | null, look: Look): Sentence
     case "follows":
       // After an election all do. It is news of a node that comes back.
       return before?.leader === null && before.term > 0
-        ? [`${node} follows ${event.leader}`, "and gets the entries that it lacks."]
+        ? [`${node} follows ${event.leader}`, "and gets any entries that it lacks."]
         : null;
     case "links":
       return event.isCutOff

@@ -1,17 +1,19 @@
 import type { ChaosState } from "../shared/chaos.ts";
 import type { Look } from "../shared/http/look.ts";
-import { urlOf } from "./addresses.ts";
+import { browserUrl, urlOf } from "./addresses.ts";
 import type { Message } from "./messages.ts";
 import { messagesBetween } from "./messages.ts";
 import type { Answer, Problem } from "./requests.ts";
-import { get, setToken } from "./requests.ts";
+import { get, setToken, sleep } from "./requests.ts";
 import type { LiveNode, SeenNode } from "./seen-node.ts";
-import { byKnowledge } from "./seen-node.ts";
+import { byKnowledge, isCutOff } from "./seen-node.ts";
 import { Story } from "./story.ts";
 
 /** A change is to be seen within half a second. */
 const LOOK_EVERY_MS = 200;
 const QUIET_EVERY_MS = 350;
+/** An answer is late after this time, plus twice the time that the last one took. */
+const LATE_MS = 240;
 /** As long as a message and its reply travel in the picture (picture.css). */
 const MESSAGE_MS = 1800;
 
@@ -23,7 +25,7 @@ export class Watcher {
   needsToken = false;
   /** Why the node that served the page has given no answer yet. */
   homeProblem: Problem | null = null;
-  readonly #home: string;
+  #home: string;
   readonly #onChange: () => void;
   #first: Look | null = null;
   #clusterId: string | null = null;
@@ -36,7 +38,10 @@ export class Watcher {
 
   /** The nodes that this browser can send requests to, the best first. */
   get reached(): LiveNode[] {
-    return byKnowledge(this.nodes).filter(({ isRelayed }) => !isRelayed);
+    const delay = (node: LiveNode) => Number(node.isLate || isCutOff(node));
+    return byKnowledge(this.nodes)
+      .filter(({ isRelayed }) => !isRelayed)
+      .sort((a, b) => delay(a) - delay(b));
   }
 
   giveToken(token: string): void {
@@ -51,12 +56,14 @@ export class Watcher {
     const through = others
       .filter(({ look }) => look.workerPath === undefined)
       .map(({ url }) => `${url}/${node.id}`);
-    const bases = node.contact === "up" && !node.isRelayed ? [node.url] : [...through, node.url];
+    const bases =
+      node.contact === "up" && !node.isRelayed && !node.isLate ? [node.url] : [...through, node.url];
     return bases.map((base) => `${base}/chaos`);
   }
 
   async #findCluster(): Promise<void> {
     let base = this.#home;
+    let ports: string[] = [];
     for (await this.#pause(0); ; await this.#pause(QUIET_EVERY_MS)) {
       const answer = await get<Look>(`${base}/v1/observe`);
       if (answer.ok) {
@@ -66,6 +73,12 @@ export class Watcher {
         this.#takeMembers(answer.body);
         return;
       }
+      // Once a node is started, `npm start` no longer answers for the others. The page looks for that node.
+      if (answer.status === 0 && ports.length > 0) {
+        base = this.#home = ports[(ports.indexOf(base) + 1) % ports.length]!;
+        continue;
+      }
+      ports = answer.problem.addresses?.map((address) => browserUrl(base, address)) ?? ports;
       this.needsToken = answer.status === 401;
       this.homeProblem = answer.problem;
       const ids = answer.problem.code === "stopped" ? (answer.problem.nodes ?? []) : [];
@@ -95,10 +108,23 @@ export class Watcher {
   /** Asks one node for as long as it is a member. */
   async #follow(node: SeenNode): Promise<void> {
     let after = 0;
+    let tookMs = 0;
     await this.#pause(0);
     while (this.nodes.includes(node)) {
       const run = node.look?.observed?.run ?? "";
+      const askedAt = Date.now();
+      const late = setTimeout(
+        () => {
+          node.isLate = true;
+          this.#onChange();
+        },
+        LATE_MS + 2 * tookMs,
+      );
       const answer = await this.#ask(node, `run=${run}&after=${after}&logMark=${node.look?.logMark ?? ""}`);
+      clearTimeout(late);
+      node.isLate = false;
+      tookMs = Date.now() - askedAt;
+      this.messages = this.messages.filter(({ sentAt }) => Date.now() - sentAt < MESSAGE_MS);
       if (answer.ok) {
         const { observed } = answer.body;
         after = observed?.events.at(-1)?.number ?? (observed?.run === run ? after : 0);
@@ -140,6 +166,8 @@ export class Watcher {
       before?.logMark !== undefined && before.logMark === answer.logMark
         ? { ...answer, log: before.log }
         : answer;
+    if (node.contact === "down" && before !== null && before.observed?.run === look.observed?.run)
+      this.story.takeReturn(look, now);
     Object.assign(node, { look, contact: "up", answeredAt: now, refusal: null } satisfies Partial<SeenNode>);
     if (byKnowledge(this.nodes)[0] === node) {
       // The cluster was started afresh.
@@ -148,13 +176,12 @@ export class Watcher {
       this.#takeMembers(look);
     }
     this.story.takeLook(before, look, now);
-    const under = this.messages.filter(({ sentAt }) => now - sentAt < MESSAGE_MS);
     const isFree = (message: Message) =>
-      !under.some(
+      !this.messages.some(
         ({ from, to, term }) => from === message.from && to === message.to && term === message.term,
       );
     const sent = before === null ? [] : messagesBetween(before, look).filter(isFree);
-    this.messages = [...under, ...sent.map((message) => ({ ...message, sentAt: now }))];
+    this.messages = [...this.messages, ...sent.map((message) => ({ ...message, sentAt: now }))];
   }
 
   async #takeSilence(node: SeenNode, { code, detail }: Problem): Promise<void> {
@@ -163,7 +190,7 @@ export class Watcher {
     const { contact, look } = node;
     node.refusal = code === "node-unreachable" ? null : (detail ?? null);
     if (code === "stopped") node.contact = "crashed";
-    else if (contact === "up" || contact === "asking") {
+    else if (contact !== "crashed") {
       node.contact = "down";
       this.#onChange();
       const [url, own] = this.chaosUrls(node);
@@ -183,9 +210,5 @@ export class Watcher {
 }
 
 function newNode(id: string, url: string, contact: SeenNode["contact"]): SeenNode {
-  return { id, url, contact, isRelayed: false, look: null, answeredAt: 0, refusal: null };
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+  return { id, url, contact, isRelayed: false, isLate: false, look: null, answeredAt: 0, refusal: null };
 }

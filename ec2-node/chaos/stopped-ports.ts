@@ -25,7 +25,7 @@ export async function holdPorts(
   const refuse = (_: HttpRequest, error: unknown) =>
     problemReply(nodeHttpHost, error instanceof RaftLiteError ? error : unexpected(error));
   const servers = stopped.map(({ id, port }) => {
-    const details = { outcome: "none", nodes: nodes.map((node) => node.id) };
+    const details = { outcome: "none", nodes: nodes.map((node) => node.id), addresses: rules.members() };
     const refusal = httpError(
       503,
       "stopped",

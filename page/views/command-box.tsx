@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { causeFault, sendCommand } from "../actions.ts";
 import type { LiveNode } from "../seen-node.ts";
+import { isCutOff } from "../seen-node.ts";
 import type { Watcher } from "../watcher.ts";
 
 const HELP = "SET key=value writes, GET key reads, DEL key deletes, CAS key old new replaces.";
@@ -27,20 +28,20 @@ export function CommandBox({
   };
   const send = (event: Event) => {
     event.preventDefault();
+    const node = watcher.reached.find(({ id }) => target === "" || id === target);
     void show(
-      sendCommand(
-        watcher.reached.find(({ id }) => target === "" || id === target),
-        command,
-      ),
+      node || target === ""
+        ? sendCommand(node, command)
+        : Promise.resolve(`${target} does not answer, so nothing was sent.`),
     );
   };
   // A leader that is cut off steps down within a second, which is too short to type a command.
-  const isolate = async (node: LiveNode) => {
-    const refusal = await causeFault(watcher, node, "cut");
-    if (refusal !== null) return refusal;
-    const text = await sendCommand(node, STRANDED, "1s");
-    return `${text} Next: write something else, then reconnect ${node.id} and watch its log.`;
+  const isolate = async () => {
+    if (!leader || leader.isRelayed) return "This page reaches no leader that it could cut off.";
+    const refusal = await causeFault(watcher, leader, "cut");
+    return refusal ?? (await sendCommand(leader, STRANDED, "1s"));
   };
+  const cut = watcher.nodes.find(isCutOff);
   const allowsCuts =
     watcher.nodes.length > 1 && watcher.nodes.some(({ look }) => look?.chaos?.includes("cut"));
   return (
@@ -79,15 +80,11 @@ export function CommandBox({
       </p>
       {allowsCuts && (
         <p class="note">
-          <button
-            type="button"
-            class="link"
-            disabled={!leader || leader.isRelayed}
-            onClick={() => leader && show(isolate(leader))}
-          >
+          <button type="button" class="link" onClick={() => show(isolate())}>
             Try a partition
-          </button>{" "}
-          cuts the leader off and gives it a write at once.
+          </button>
+          : the leader is cut off, and gets a write at once.{" "}
+          {cut && leader && <b>Next: send a write, then reconnect {cut.id} and watch its log.</b>}
         </p>
       )}
     </form>

@@ -46,7 +46,7 @@ export function Keys({ watcher }: { readonly watcher: Watcher }): VNode {
         </thead>
         <tbody>
           {found
-            .filter((row) => row !== "more")
+            ?.filter((row) => row !== "more")
             .map((row) => (
               <tr key={row.key}>
                 <td>
@@ -62,15 +62,15 @@ export function Keys({ watcher }: { readonly watcher: Watcher }): VNode {
             ))}
         </tbody>
       </table>
-      {found.length === 0 && <p class="note">{search === "" ? "No keys yet." : "No key matches."}</p>}
-      {found.includes("more") && <p class="note">There are more keys. Type how a key begins to find it.</p>}
+      {found?.length === 0 && <p class="note">{search === "" ? "No keys yet." : "No key matches."}</p>}
+      {found?.includes("more") && <p class="note">There are more keys. Type how a key begins to find it.</p>}
     </section>
   );
 }
 
-/** Asks again when the search or the store has changed, one request at a time. */
-function useKeys(node: LiveNode | undefined, search: string): readonly FoundKey[] {
-  const [found, setFound] = useState<readonly FoundKey[]>([]);
+/** Asks again when the search or the store has changed, one request at a time. null: no answer yet. */
+function useKeys(node: LiveNode | undefined, search: string): readonly FoundKey[] | null {
+  const [found, setFound] = useState<readonly FoundKey[] | null>(null);
   const last = useRef({ search, index: -1, at: 0, isOpen: false }).current;
   useEffect(() => {
     const index = node?.look.keysIndex;

@@ -20,7 +20,7 @@ export function Logs({ watcher }: { readonly watcher: Watcher }): VNode {
   // It follows the newest entry, unless the user has scrolled back.
   useLayoutEffect(() => {
     if (isAtEnd.current) box.current?.scrollTo({ left: box.current.scrollWidth });
-  }, [end]);
+  }, [end, innerWidth]);
   const onScroll = () => {
     const { scrollLeft, clientWidth, scrollWidth } = box.current!;
     isAtEnd.current = scrollLeft + clientWidth > scrollWidth - 20;
@@ -40,7 +40,8 @@ export function Logs({ watcher }: { readonly watcher: Watcher }): VNode {
       </div>
       <p class="note">
         Filled entries, up to the bar, are committed: a majority has them. Dashed ones may still be replaced.
-        The colour is the term in which a leader took the entry.
+        The colour is the term in which a leader took the entry. Commit is the number of the last committed
+        entry, or -1 for none.
       </p>
     </div>
   );
@@ -99,6 +100,8 @@ function FaultButtons({ node, watcher }: NodeProps): VNode {
       {isLive(node) &&
         allowed.includes("cut") &&
         (isCutOff(node) ? button("reconnect", "Reconnect") : button("cut", "Cut off"))}{" "}
+      {/* A paused process has to end before it can start. */}
+      {canStop && node.contact === "down" && button("stop", "Crash")}{" "}
       {refusal && <span role="alert">{refusal}</span>}
     </p>
   );

@@ -29,7 +29,9 @@ export function Picture({ nodes, messages }: Pick<Watcher, "nodes" | "messages">
         viewBox={`0 0 ${width} ${height}`}
         height={height}
         role="img"
-        aria-label={nodes.map((node) => `${node.id}: ${roleOf(node)}`).join(", ")}
+        aria-label={nodes
+          .map((node) => `${node.id}: ${roleOf(node)}${isCutOff(node) ? " (cut off)" : ""}`)
+          .join(", ")}
       >
         {leaders.flatMap((from) =>
           places
@@ -47,8 +49,9 @@ export function Picture({ nodes, messages }: Pick<Watcher, "nodes" | "messages">
         })}
       </svg>
       <figcaption class="note">
-        A dot is a heartbeat. Without them a follower's ring, its election timeout, runs out. Messages are
-        slowed down.
+        A dot is a heartbeat: the leader says that it is alive. Without heartbeats a follower's ring, its
+        election timeout, runs out. It then starts an election, if it reaches a majority. Messages are slowed
+        down.
       </figcaption>
     </figure>
   );
@@ -91,7 +94,16 @@ function Heartbeat(way: Way): VNode {
   return (
     <g class={termClass(look.term)}>
       {isOpen(way) && to.node.look?.leader === id && <line x1={from.x} y1={from.y} x2={to.x} y2={to.y} />}
-      {!look.raft.quiet && <circle class="heartbeat" r={5} style={wayStyle(way)} />}
+      {!isOpen(way) && (
+        <line
+          class="broken"
+          x1={from.x}
+          y1={from.y}
+          x2={(from.x * 2 + to.x * 3) / 5}
+          y2={(from.y * 2 + to.y * 3) / 5}
+        />
+      )}
+      {!look.raft.quiet && !from.node.isLate && <circle class="heartbeat" r={5} style={wayStyle(way)} />}
     </g>
   );
 }

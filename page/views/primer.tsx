@@ -11,12 +11,12 @@ export function Primer(): VNode {
       </p>
       <p>
         <b>Why a majority?</b> Two majorities always have a node in common. That node votes once in a term, so
-        a term cannot have two leaders. And it votes only for a log that is no older than its own, so a new
+        a term cannot have two leaders. And it votes only for a log that is not behind its own, so a new
         leader has every committed write.
       </p>
       <p>
         <b>A partition</b> splits the nodes into groups that do not hear each other. At most one group is a
-        majority, and goes on. The others commit nothing, and take over its log when they are connected again.
+        majority, and goes on. The others commit nothing, and copy its log when they are connected again.
       </p>
     </details>
   );

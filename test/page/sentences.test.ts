@@ -19,6 +19,7 @@ async function seen(machine: Machine): Promise<SeenNode> {
     url: "",
     contact: look ? "up" : "down",
     isRelayed: false,
+    isLate: false,
     look,
     answeredAt: 0,
     refusal: null,
@@ -44,6 +45,49 @@ test("the margin falls with every loss, also by a partition that no user has mad
   expect(await margin()).toMatchObject({ title: "One more loss stops writes." });
   third!.crash();
   expect(await margin()).toMatchObject({ title: "Writes wait." });
+});
+
+test("a new leader that is seen before its follower, and before the loss, has a majority and a time", async () => {
+  const world = await cluster();
+  const old = world.leader;
+  const last = await lookAt(old);
+  old.crash();
+  const stale = await Promise.all(world.machines.map(seen));
+  await world.run(3000);
+  const next = await seen(world.leader);
+  expect(situationOf(stale.map((node) => (node.id === next.id ? next : node)))!.headline.title).toBe(
+    "leads.",
+  );
+  const opening = stale.map(
+    (node): SeenNode => (node.id === next.id ? next : { ...node, contact: "asking" }),
+  );
+  expect(situationOf(opening)!.headline.title).toBe("Asking the cluster.");
+
+  const story = new Story();
+  story.takeLook(null, next.look!, next.look!.observed!.time);
+  story.takeLoss(last, last.observed!.time, true);
+  expect(story.happenings.map(({ sentence }) => sentence.join(" "))).toContainEqual(
+    expect.stringMatching(/leads term.*The change took/),
+  );
+});
+
+test("a leader that is cut off takes a write before it steps down, however late that is seen", async () => {
+  const world = await cluster();
+  const old = world.leader;
+  const before = await lookAt(old);
+  old.node.cutOff(true);
+  world.isolate(old);
+  old.execute("SET lost=1");
+  await world.run(3000);
+  const look = await lookAt(old, since(before));
+  const story = new Story();
+  story.takeLook(before, look, look.observed!.time);
+  expect(story.happenings.map(({ sentence: [what] }) => what).join()).toMatch(
+    /steps down.*takes SET lost=1.*is cut off/,
+  );
+  expect(situationOf(await Promise.all(world.machines.map(seen)))!.headline.text).toContain(
+    `${old.id} can neither be elected nor commit`,
+  );
 });
 
 test("votes and entries become messages", async () => {

@@ -35,6 +35,7 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   await seen.press("Save");
   await value.waitFor({ state: "detached" });
   expect(await (await fetch(`${url}/v1/kv/x`)).json()).toMatchObject([{ Value: btoa("mine"), Flags: 7 }]);
+  await seen.shows("mine", KEYS);
   await seen.press("Edit x");
   await seen.press("Delete");
   await seen.shows("No key matches", KEYS);
@@ -54,17 +55,19 @@ export async function partition(seen: ClusterPage, lab: Lab, url: string): Promi
     until("a leader that is cut off has taken a write", async () => {
       await seen.shows("Any one node may fail.");
       const answer = await cut();
+      if (answer.includes("reaches no leader")) return null;
       if (!answer.includes("not carried out")) return answer[0];
       await seen.press(`Reconnect ${answer[0]}`);
       return null;
     });
   const old = await strand(async () => {
     await seen.press("Try a partition");
-    return await seen.page.getByText("gave no OK for SET lost=1").innerText();
+    return await seen.page.getByText(/gave no OK for SET lost=1|reaches no leader/).innerText();
   });
   await seen.shows(/Follower, cut off.*SET lost=1.*not committed/, `Node ${old}`);
   await seen.shows(`One more loss stops writes. ${old} is cut off.`);
   await seen.leader(old);
+  await seen.shows(`then reconnect ${old}`);
   await seen.send("SET kept=2");
   await seen.tells(/SET kept=2 (is|are) committed/);
   expect(await seen.region(`Node ${old}`).innerText()).not.toContain("kept");
@@ -95,7 +98,12 @@ export async function crashes(seen: ClusterPage): Promise<void> {
   await seen.press("Crash A");
   await seen.shows("Down", "Node A");
   await seen.leader("A");
+  const receiver = seen.page.getByLabel("Receiver");
+  await receiver.selectOption("A");
   await seen.send("SET without=A");
+  await seen.shows("A does not answer, so nothing was sent.");
+  await receiver.selectOption("");
+  await seen.press("Send");
   for (const id of "BC") await seen.shows("SET without=A", `Node ${id}`);
   await seen.press("Crash B");
   await seen.shows("No majority.");
@@ -104,10 +112,7 @@ export async function crashes(seen: ClusterPage): Promise<void> {
 
   await until("the page is served without a node", () => fetch(seen.page.url()));
   await seen.page.reload();
-  for (const id of "AB") {
-    await seen.press(`Start ${id}`);
-    await seen.shows("Term", `Node ${id}`);
-  }
+  for (const id of "BA") await seen.press(`Start ${id}`);
   await seen.shows("SET without=A", "Node A");
   await seen.shows("crashed", "Node C");
 }

@@ -1,0 +1,94 @@
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { causeFault, changeKey } from "../../page/actions.ts";
+import { waitsFor } from "../../page/situation.ts";
+import { Watcher } from "../../page/watcher.ts";
+import { STATUS } from "../http/support.ts";
+
+/** How the page asks, in virtual time, with `fetch` in the place of three nodes of `npm start`. */
+
+const IDS = [..."ABC"];
+const addressOf = (id: string) => `http://127.0.0.1:${8000 + IDS.indexOf(id)}`;
+
+/** `held`: `npm start` answers on the port. */
+let ports: Record<string, "up" | "paused" | "closed" | "held">;
+let posts: { url: string; body: unknown }[];
+
+async function answer(
+  url: string,
+  { method, body }: RequestInit,
+): Promise<Pick<Response, "ok" | "status" | "json">> {
+  const reply = (status: number, json: object) => ({ ok: status === 200, status, json: async () => json });
+  const node = IDS.find((id) => url.startsWith(addressOf(id)))!;
+  const port = ports[node];
+  if (port === "paused") await new Promise((resolve) => setTimeout(resolve, 2000));
+  if (port === "paused" || port === "closed") throw new Error("no answer");
+  if (method === "POST") {
+    posts.push({ url, body: JSON.parse(String(body)) });
+    return reply(200, { results: [{ ok: true }] });
+  }
+  if (port === "held") return reply(503, { code: "stopped", nodes: IDS, addresses: IDS.map(addressOf) });
+  if (url.includes("node=")) return reply(502, { code: "node-unreachable" });
+  if (url.endsWith("/chaos")) return reply(200, { stopped: ports[url.split("/").at(-2)!] === "closed" });
+  const peers = IDS.filter((id) => id !== node).map((id) => ({ id, address: addressOf(id) }));
+  return reply(200, {
+    ...STATUS,
+    node,
+    chaos: ["start"],
+    raft: { ...STATUS.raft, address: addressOf(node), peers },
+  });
+}
+
+async function watch(): Promise<Watcher> {
+  const watcher = new Watcher(addressOf("A"), () => undefined);
+  await vi.advanceTimersByTimeAsync(10);
+  return watcher;
+}
+
+beforeEach(() => {
+  ports = { A: "up", B: "up", C: "up" };
+  posts = [];
+  vi.useFakeTimers();
+  vi.stubGlobal("document", { hidden: false });
+  vi.stubGlobal("fetch", answer);
+});
+
+afterEach(() => {
+  vi.clearAllTimers();
+  vi.useRealTimers();
+  vi.unstubAllGlobals();
+});
+
+test("a paused node is late within half a second, and is the last to get commands", async () => {
+  const watcher = await watch();
+  ports.A = "paused";
+  await vi.advanceTimersByTimeAsync(450);
+  expect(waitsFor(watcher.nodes[0]!)).toBe("its answer is late");
+  expect(watcher.reached.map(({ id }) => id)).toEqual([..."BCA"]);
+  await vi.advanceTimersByTimeAsync(2000);
+  ports.A = "up";
+  await vi.advanceTimersByTimeAsync(2500);
+  expect(watcher.story.happenings.map(({ sentence }) => sentence[0])).toEqual([
+    "A answers again.",
+    "A stops answering.",
+  ]);
+});
+
+test("a page that is opened while all are crashed finds the node that starts, and starts the next through it", async () => {
+  ports = { A: "held", B: "held", C: "held" };
+  const watcher = await watch();
+  ports = { A: "closed", B: "closed", C: "closed" };
+  await vi.advanceTimersByTimeAsync(1000);
+  const started = causeFault(watcher, watcher.nodes[1]!, "start");
+  await vi.advanceTimersByTimeAsync(1000);
+  ports.C = "up";
+  await vi.advanceTimersByTimeAsync(2000);
+  expect(watcher.nodes.map(({ contact }) => contact)).toEqual(["crashed", "crashed", "up"]);
+  expect(await started).toBeNull();
+  expect(posts).toMatchObject([{ url: `${addressOf("C")}/B/chaos/start` }]);
+});
+
+test.each(["\r\n", "\n"])("an edit keeps the line end %j", async (end) => {
+  const read = { key: "k", value: `a${end}b`, bytes: 4, flags: 0, modifyIndex: 7 };
+  await changeKey((await watch()).nodes[0], read, "a\nc");
+  expect(posts).toMatchObject([{ body: { ops: [{ value: `a${end}c`, cas: 7 }] } }]);
+});
