@@ -95,6 +95,8 @@ child.on("exit", (code) => {
 let greeted = false;
 for await (const line of createInterface({ input: child.stdout })) {
   const isLogLine = /^\[(Node|Leader) /.test(line);
+  // wrangler prints every request, and an open page makes fifteen a second.
+  if (!isLogLine && /GET.*\/v1\/observe\b/.test(line)) continue;
   console.log(isLogLine ? terminalLine(process.stdout, line, performance.now()) : line);
   const url = /Ready on (http\S+)/.exec(line)?.[1];
   if (url === undefined || greeted) continue;
