@@ -1,6 +1,6 @@
 import { makeConfiguration } from "./configuration.ts";
 import type { Core } from "./core.ts";
-import { addEntry, configurationOf, createEntry } from "./core.ts";
+import { addEntry, configurationOf, createEntry, electionTimeoutMinMs } from "./core.ts";
 import { recordActivity } from "./quiescence.ts";
 import { isMember, voteResult, withoutOpenSlots } from "./quorum.ts";
 import { configurationSize, followConfiguration, heardAt } from "./replication.ts";
@@ -71,10 +71,18 @@ export function raise(
   if ((configuration[what] ?? 1) >= value) return;
   const leader = state.role;
   const granted = [settings.id, ...knownBy];
-  const isAwaited = configuration.slots.some(({ id }) => {
+  if (voteResult(withoutOpenSlots(configuration), { granted, refused: [] }) !== "won") return;
+  const awaited = configuration.slots.filter(({ id }) => {
     if (id === null ? leader.needsLevel : granted.includes(id)) return false;
     return heardAt(leader, id) + upgradePatienceMs > state.now;
   });
-  if (isAwaited || voteResult(withoutOpenSlots(configuration), { granted, refused: [] }) !== "won") return;
-  changeConfiguration(core, makeConfiguration({ ...configuration, [what]: value }));
+  if (awaited.length === 0) {
+    changeConfiguration(core, makeConfiguration({ ...configuration, [what]: value }));
+    return;
+  }
+  // The wait starts again at each wake, and a quiet leader may lose its memory. So the cluster stays awake while it waits only
+  // for members that do not answer.
+  const followers = leader.progress.filter(({ id }) => awaited.some((slot) => slot.id === id));
+  const since = state.now - electionTimeoutMinMs(core);
+  if (followers.length > 0 && followers.every(({ contactAt }) => contactAt <= since)) recordActivity(core);
 }

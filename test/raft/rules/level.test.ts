@@ -1,13 +1,14 @@
 import { expect, test } from "vitest";
 import { ack } from "../support/messages.ts";
 import type { Solo } from "../support/solo.ts";
-import { leader } from "../support/solo.ts";
+import { leader, sent } from "../support/solo.ts";
 
 /** The cluster's level rises when nobody who still takes part would misread what comes then. */
 
 const patienceMs = 600_000;
 const raise = (node: Solo, ...knownBy: readonly string[]) =>
   node.step({ type: "level", level: 2, knownBy: ["N", ...knownBy] });
+const asksForQuiet = ({ work }: Solo) => sent(work, "AppendEntries").some(({ quiesce }) => quiesce);
 const levelOf = ({ view }: Solo) => view.configuration?.level;
 
 /** Heartbeats go on for so long, and these answer. */
@@ -70,4 +71,26 @@ test("a minority never raises it, however long the others are away", () => {
   expect(levelOf(node)).toBe(undefined);
   raise(node, "A", "B");
   expect(levelOf(node)).toBe(2);
+});
+
+test("the cluster stays awake while it waits for a dead member, since each wake starts the wait again", () => {
+  const node = leader({ settings: { quiesceAfterMs: 10_000 } });
+  while (levelOf(node) === undefined && node.now < 2 * patienceMs) {
+    beat(node, 1, "A");
+    expect(asksForQuiet(node)).toBe(false);
+    raise(node, "A");
+  }
+  expect(levelOf(node)).toBe(2);
+});
+
+test.each([
+  ["a member of an older release answers", ["A", "B", "C"], ["A", "B"]],
+  ["no majority knows the level", ["A", "B"], ["A"]],
+])("it does not stay awake when %s", (_when, alive, knownBy) => {
+  const node = leader({ peers: ["A", "B", "C", "D"], settings: { quiesceAfterMs: 10_000 } });
+  do {
+    raise(node, ...knownBy);
+    beat(node, 1, ...alive);
+  } while (!asksForQuiet(node) && node.now < patienceMs);
+  expect(asksForQuiet(node)).toBe(true);
 });
