@@ -2,6 +2,8 @@ import { RaftLiteError } from "../shared/errors.ts";
 import { webHost } from "../shared/http/host.ts";
 import { problemReply } from "../shared/http/reply.ts";
 import type { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
+import { REMOVED } from "../shared/node/peers/peer-refusals.ts";
+import { NOT_A_MEMBER } from "../shared/node/peers/places.ts";
 import type { ExchangeBody, TransportReply } from "../shared/node/ports.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { existingTables } from "../shared/storage/schema.ts";
@@ -48,6 +50,8 @@ export class ObjectNode<Machine extends StateMachine> {
   #running: RunningNode<Machine> | null = null;
   /** Why the node does not run. */
   #refusal: RaftLiteError | null = null;
+  /** The refusal of a node that was removed from its cluster. It is not opened again. */
+  #removal: RaftLiteError | null = null;
   /** Settles when the node has been opened. */
   #opening: Promise<void> | null = null;
   /** Settles when the node knows whether it has a place in the cluster. */
@@ -114,7 +118,7 @@ export class ObjectNode<Machine extends StateMachine> {
       return new RaftLiteError("unknown-node", message, { status: 404 });
     }
     if (this.#has(STOPPED)) return this.#stopped();
-    return failures.refusal(this.#key, Date.now());
+    return this.#removal ?? failures.refusal(this.#key, Date.now());
   }
 
   /**
@@ -189,7 +193,16 @@ export class ObjectNode<Machine extends StateMachine> {
     });
   }
 
+  #recordRemoval(): RaftLiteError {
+    const why = "was removed from its cluster: take it out of RAFT_NODES. A new node needs a new name";
+    this.#removal = this.#unavailable(NOT_A_MEMBER, why);
+    failures.forget(this.#key);
+    console.log(`[Node ${this.#id}] ${this.#removal.message}`);
+    return this.#removal;
+  }
+
   #recordFailure(error: unknown): RaftLiteError {
+    if (error instanceof RaftLiteError && error.code === REMOVED) return this.#recordRemoval();
     const refusal = error instanceof RaftLiteError ? error : this.#failed();
     const restMs = failures.record(this.#key, refusal, Date.now());
     console.error(`[Node ${this.#id}] ${errorLine(error)} ${nextAttempt(restMs)}`);
@@ -212,7 +225,7 @@ export class ObjectNode<Machine extends StateMachine> {
   #fail(error: unknown): void {
     this.#running = null;
     this.#refusal = this.#recordFailure(error);
-    this.#state.abort("the node has failed");
+    if (this.#removal === null) this.#state.abort("the node has failed");
   }
 
   /** A quiet node may be evicted at any time, which is no failure. */
@@ -235,7 +248,7 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /** Sets the alarm that wakes an evicted object, unless one is pending. */
   async #armBackstop(): Promise<void> {
-    if (this.#running?.node.isQuiet) return;
+    if (this.#removal !== null || this.#running?.node.isQuiet) return;
     if ((await this.#state.storage.getAlarm()) !== null) return;
     if (this.#running?.node.isQuiet) return;
     await this.#state.storage.setAlarm(Date.now() + BACKSTOP_MS);

@@ -22,7 +22,7 @@ export class RecordedReplica implements Electorate {
   #to = 0;
   /** 0 before the first record. */
   #boot = 0;
-  #ended: "stopped" | "failed" | null = null;
+  #ended: RecordingSummary["ended"] = null;
   #elections = 0;
   #durableTerm: Term = 0;
   #vote: NodeId | null = null;
@@ -51,8 +51,8 @@ export class RecordedReplica implements Electorate {
     stopped: () => {
       this.#ended = "stopped";
     },
-    failed: () => {
-      this.#ended = "failed";
+    failed: ({ code }) => {
+      this.#ended = code === "removed" ? "removed" : "failed";
     },
   };
 

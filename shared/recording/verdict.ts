@@ -44,7 +44,7 @@ export interface RecordingSummary {
   /** How often the node was a candidate. */
   readonly elections: number;
   /** How the last run ended; null: the recording does not say it. */
-  readonly ended: "stopped" | "failed" | null;
+  readonly ended: "stopped" | "removed" | "failed" | null;
 }
 
 export interface ClusterSummary {

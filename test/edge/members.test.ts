@@ -70,4 +70,17 @@ test("a name that is added to RAFT_NODES joins, and one can take another's place
   await edge.restart({ RAFT_NODES: "A=do,B=do,C=do,D=do,E=do", RAFT_REPLACE: "E=B" });
   await untilVoters(url, ["A", "C", "D", "E"]);
   expect((await post(`${url}/E/command`, { cmd: "SET x=2" })).status).toBe(200);
+
+  const refusal = {
+    code: "not-a-member",
+    outcome: "none",
+    detail: expect.stringMatching(/removed.*RAFT_NODES/),
+  };
+  const askB = async () => {
+    const { status, text } = await call(`${url}/B/v1/members`);
+    return [status, JSON.parse(text)];
+  };
+  await expect.poll(askB, { timeout: 30_000 }).toMatchObject([503, refusal]);
+  await edge.restart({ RAFT_NODES: "A=do,B=do,C=do,D=do,E=do" });
+  expect(await askB()).toMatchObject([503, refusal]);
 });

@@ -30,6 +30,15 @@ test("what is as it should be is accepted, with all that there is to say of it",
   expect(verdict.gaps.map(({ kind }) => kind)).toEqual(["tail", "tail", "tail"]);
 });
 
+test.each([
+  ["removed", "removed"],
+  ["storage-damaged", "failed"],
+])("a node that ends with the code %s is shown as %s", async (code, ended) => {
+  const [a, b, c] = healthy();
+  const { recordings } = await judge(a, b, c.add({ event: "failed", code }));
+  expect(recordings.at(-1)).toMatchObject({ node: "C", ended });
+});
+
 describe("clusters", () => {
   const other = { ...cluster, clusterId: "other" };
   const founds = (tape: Tape, configuration = other) =>
