@@ -187,8 +187,20 @@ function hasLeader(recovery: Recovery): boolean {
   const isFollower = (status: NodeStatus | null) =>
     status?.leader === leader?.node &&
     status?.term === leader?.term &&
-    (status?.raft.problem === null || mayHaveProblem);
+    (status?.raft.problem === null || mayHaveProblem || namesGivenUp(recovery, status?.raft.problem ?? ""));
   return leader != null && all.every(isFollower);
+}
+
+/** A join at a lost voter's address was given up. That voter stays, and the refusal is the last that is known of its address. */
+function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: string): boolean {
+  const roleOf = (id: NodeId) => roleIn(monitor.logs.committedConfiguration, id);
+  const lost = machines.filter(({ hasLostDisk }) => hasLostDisk);
+  return lost.some(
+    ({ id, options }) =>
+      roleOf(id) === null &&
+      problem.split(/\W+/).includes(id) &&
+      lost.some((old) => roleOf(old.id) === "voter" && old.options.address === options.address),
+  );
 }
 
 function isSettled(recovery: Recovery): boolean {
