@@ -1,5 +1,6 @@
 import { defaultLimits } from "../raft/core.ts";
 import { Raft } from "../raft/raft.ts";
+import { commitAtStart } from "../raft/start-commit.ts";
 import type { NodeId, RaftEvent, RaftView } from "../raft/types.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import type { RunHistory } from "../storage/run-history.ts";
@@ -154,7 +155,7 @@ function restoreRaft({ id, timings, host, ...options }: NodeOptions, log: LogSto
     start: log.start.index,
     lastIndex: log.lastIndex,
     configurations: log.configurations,
-    commitIndex: log.knownCommitted,
+    commitIndex: commitAtStart(log),
     // A node without a cluster has to find one.
     quiet: options.quiet === true && log.clusterId !== null,
   };

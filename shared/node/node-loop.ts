@@ -265,7 +265,8 @@ export class NodeLoop {
       case "ReadIndex":
       case "ReadIndexResponse":
         reporter.counters.messages++;
-        raft.step({ type: "message", message: event }, now);
+        // Another exchange may have bound this node since the message arrived.
+        if (this.peers.directory.founds(event)) raft.step({ type: "message", message: event }, now);
         return;
       case "MembersRequest":
         this.clients.members.answer(event, now);

@@ -24,7 +24,7 @@ export function withoutOpenSlots(configuration: Configuration): Configuration {
 }
 
 /** The number of members that make a majority. */
-function quorumSize(configuration: Configuration): number {
+export function quorumSize(configuration: Configuration): number {
   return Math.floor(configuration.slots.length / 2) + 1;
 }
 

@@ -1,6 +1,7 @@
 import { InvariantViolation, RaftLiteError } from "../errors.ts";
 import type { NodeRecorder, Opening } from "../node/observe/recorder.ts";
 import type { Clock } from "../node/ports.ts";
+import { commitAtStart } from "../raft/start-commit.ts";
 import type { LogIndex, RaftTrace, Work } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import { blockStart, ContentHash } from "./content-hash.ts";
@@ -176,7 +177,7 @@ export class Recorder implements NodeRecorder {
     state.vote = hardState.votedFor;
     state.leads = false;
     state.durable = lastIndex;
-    state.commit = opening.knownCommitted;
+    state.commit = commitAtStart(opening);
     state.applied = applied;
     this.#runs = new TermRuns(
       runs.map(({ first, term }) => [first, term]),

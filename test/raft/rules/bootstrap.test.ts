@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Configuration, Entry } from "../../../shared/raft/types.ts";
 import { ack, append, preVoteReply, requestVote, voteReply } from "../support/messages.ts";
-import { configurationOf, entry } from "../support/settings.ts";
+import { configurationEntry, configurationOf, entry } from "../support/settings.ts";
 import { held, leader, Solo, sent } from "../support/solo.ts";
 
 /** The first configuration and claims of open slots: the design's page on identity, thesis 4.1, rules 8 and 23. */
@@ -122,6 +122,21 @@ test("an open slot counts in the size and never agrees", () => {
   expect(node.view.commitIndex).toBe(0);
   node.receive(ack("B", 1, 1));
   expect(node.view.commitIndex).toBe(1);
+});
+
+test.each([
+  [0, "Candidate"],
+  [1, "Leader"],
+])("with commit index %i, two votes of three members and two open slots make a %s", (leaderCommit, role) => {
+  const node = empty(null);
+  const first = configurationEntry(1, 1, configurationOf(["N", "A", "B"], ["c", "d"]));
+  node.receive(append("A", 1, [0, 0], [first], { leaderCommit }));
+  node.persist();
+  node.timeout();
+  node.receive(preVoteReply("A", 2, true), preVoteReply("B", 2, true));
+  node.persist();
+  node.receive(voteReply("B", 2, true));
+  expect(node.view.role).toBe(role);
 });
 
 test("a claim fills the slot listed under the member's address, or the first open one", () => {
