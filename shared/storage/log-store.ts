@@ -159,7 +159,7 @@ export class LogStore {
   /**
    * The commit index that is known at a start: the applied index, and at least 1 if the cluster's first entry is committed.
    * That is so if the storage is bound to a cluster, which happens with the first client's entry. The first release bound it
-   * one write later, so a client's entry in the log proves it too.
+   * one write later, so a client's entry in the log counts too, although it is no proof (raft/start-commit.ts).
    */
   get knownCommitted(): LogIndex {
     const isFounded = this.#clusterId !== null || this.ordinalAfter(this.lastIndex) > 0;
