@@ -198,12 +198,14 @@ export class KeyBlocks {
 
   /** Notes that entry `revision` has deleted all keys from `first` to before `end`. */
   markDeleted(first: Uint8Array, end: Uint8Array, revision: number): void {
-    for (let at = this.#indexOf(first); at < this.#blocks.length; at++) {
+    // Only the blocks at both ends may also have other keys.
+    let [from, last] = [this.#indexOf(first), this.#indexOf(end)];
+    if (compareBytes(this.#blocks[from]!.first, first) < 0) from++;
+    if (compareBytes(this.#endOf(last), end) > 0) last--;
+    for (let at = from; at <= last; at++) {
       const block = this.#blocks[at]!;
-      if (compareBytes(this.#endOf(at), end) > 0) return;
       // An earlier deletion stays, because it says more: no key has been present since then.
-      const isDeleted = block.newest < block.deletedAt;
-      if (!isDeleted && compareBytes(block.first, first) >= 0) block.deletedAt = revision;
+      if (block.newest >= block.deletedAt) block.deletedAt = revision;
     }
   }
 

@@ -7,7 +7,7 @@ import type { RowState } from "./key-row.ts";
 import type { KeyHead } from "./key-state.ts";
 import { isAbsent } from "./key-state.ts";
 import type { KeyTables } from "./key-tables.ts";
-import { encodeKey } from "./keys.ts";
+import { compareKeys, encodeKey } from "./keys.ts";
 import type { OpenScans } from "./open-scans.ts";
 import type { PendingDeletions } from "./pending-deletions.ts";
 import { PrefixMap } from "./prefix-map.ts";
@@ -151,7 +151,7 @@ export class StagedChanges {
   }
 
   /**
-   * The first `atMost` present keys that begin with `prefix`, or a few more. `row`: the first one with a value in the table of
+   * Any `atMost` present keys that begin with `prefix`, or a few more. `row`: the first one with a value in the table of
    * keys. One entry may delete thousands of prefixes, most of them with few keys or none. This finds those fast.
    */
   #findUnder(prefix: string, atMost: number, row = this.#firstRows([prefix])[0] ?? null): FoundKey[] {
@@ -160,8 +160,11 @@ export class StagedChanges {
       const record = cache.recordOf(row);
       if (this.#isPresent(record)) return [record];
     }
-    const newest = cache.dirtyUnder(prefix);
-    if (row === null) return newest.filter((one) => this.#isPresent(one));
+    // There may be tens of thousands, which take long to sort.
+    const newest = cache.dirtyInAnyOrder(prefix);
+    const present = newest.filter((one) => this.#isPresent(one));
+    if (row === null || present.length >= atMost) return present.slice(0, atMost).sort(compareKeys);
+    newest.sort(compareKeys);
     const found: FoundKey[] = [];
     const first = encodeKey(prefix, true);
     for (const { states } of readParts<FoundKey>(tables, first, NONE, newest, (rows) => rows)) {
