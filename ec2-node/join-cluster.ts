@@ -18,11 +18,11 @@ export async function followJoining(
   node: JoiningNode,
   stays: boolean,
   tell: (trace: NodeTrace) => void,
-  stopped: AbortSignal,
+  pause: Pause,
 ): Promise<void> {
   // A member is started by the same line as ever, and says nothing about joining.
   let isJoining = !isTakenIn(node);
-  if (!(await untilTakenIn(node, stopped))) return;
+  if (!(await untilTakenIn(node, pause))) return;
   let told: { readonly at: number; readonly lag: number | null } | null = null;
   let caughtUpAt = Number.POSITIVE_INFINITY;
   do {
@@ -42,11 +42,11 @@ export async function followJoining(
       told = { at: now, lag };
       tell({ type: "joining", lag });
     }
-  } while (await pause(LOOK_EVERY_MS, stopped));
+  } while (await pause(LOOK_EVERY_MS));
 }
 
 /** Returns false when the node was stopped first. */
-async function untilTakenIn(node: JoiningNode, stopped: AbortSignal): Promise<boolean> {
+async function untilTakenIn(node: JoiningNode, pause: Pause): Promise<boolean> {
   let heardAt = performance.now();
   while (!isTakenIn(node)) {
     const { leader, raft } = node.status(0);
@@ -61,7 +61,7 @@ async function untilTakenIn(node: JoiningNode, stopped: AbortSignal): Promise<bo
         `no cluster to join has answered for ${PATIENCE_MS / 1000} s: ${advice}`,
       );
     }
-    if (!(await pause(LOOK_EVERY_MS, stopped))) return false;
+    if (!(await pause(LOOK_EVERY_MS))) return false;
   }
   return true;
 }
@@ -71,8 +71,9 @@ function isTakenIn(node: JoiningNode): boolean {
   return node.status(0).raft.clusterId !== null;
 }
 
-/** Returns whether to go on. */
-async function pause(ms: number, stopped: AbortSignal): Promise<boolean> {
-  await sleep(ms, undefined, { signal: stopped }).catch(() => undefined);
-  return !stopped.aborted;
+/** Resolves with whether to go on. */
+type Pause = (ms: number) => Promise<boolean>;
+
+export function pauseUntil(stopped: AbortSignal): Pause {
+  return (ms) => sleep(ms, true, { signal: stopped }).catch(() => false);
 }

@@ -20,7 +20,7 @@ import { nodeHttpHost } from "./http/http-host.ts";
 import { PeerConnections } from "./http/peer-connections.ts";
 import { listen } from "./http/server.ts";
 import { withPage } from "./http/with-page.ts";
-import { followJoining } from "./join-cluster.ts";
+import { followJoining, pauseUntil } from "./join-cluster.ts";
 import { PeerStreamsIn } from "./peers/peer-streams-in.ts";
 import { PeerTransport } from "./peers/peer-transport.ts";
 import type { KnownLeader } from "./peers/peer-watch.ts";
@@ -195,7 +195,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     const stopped = new AbortController();
     if (settings.joins !== null) {
       const tell = (told: NodeTrace) => onEvent({ now: host.clock.now(), trace: told });
-      followJoining(node, settings.joins.stays === true, tell, stopped.signal).catch(onFatal);
+      followJoining(node, settings.joins.stays === true, tell, pauseUntil(stopped.signal)).catch(onFatal);
     }
     const clientPort = clients?.port ?? null;
     const { port } = server;

@@ -1,16 +1,16 @@
-import { afterEach, expect, test, vi } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { JoiningNode } from "../../ec2-node/join-cluster.ts";
 import { followJoining } from "../../ec2-node/join-cluster.ts";
 import type { MemberStatus, NodeStatus } from "../../shared/node/api.ts";
 import type { NodeTrace } from "../../shared/node/observe/events.ts";
 
-const time = vi.hoisted(() => ({ now: 0 }));
-vi.mock("node:timers/promises", () => ({
-  async setTimeout(ms: number) {
-    time.now += ms;
-  },
-}));
-afterEach(() => vi.restoreAllMocks());
+const time = { now: 0 };
+
+/** The node is stopped after ten minutes. */
+async function pause(ms: number): Promise<boolean> {
+  time.now += ms;
+  return time.now <= 600_000;
+}
 
 /** Seconds after its start at which a node hears a leader, has the data, has a vote, and loses its leader. Absent: never. */
 type Course = Partial<Record<"leader" | "data" | "vote" | "cut", number>>;
@@ -18,11 +18,7 @@ type Course = Partial<Record<"leader" | "data" | "vote" | "cut", number>>;
 async function told(course: Course): Promise<NodeTrace[]> {
   time.now = 0;
   vi.spyOn(performance, "now").mockImplementation(() => time.now);
-  const stop = new AbortController();
-  const has = (what: keyof Course) => {
-    if (time.now > 600_000) stop.abort();
-    return time.now >= 1000 * (course[what] ?? Number.POSITIVE_INFINITY);
-  };
+  const has = (what: keyof Course) => time.now >= 1000 * (course[what] ?? Number.POSITIVE_INFINITY);
   const node: JoiningNode = {
     id: "D",
     status: () =>
@@ -40,7 +36,7 @@ async function told(course: Course): Promise<NodeTrace[]> {
     },
   };
   const traces: NodeTrace[] = [];
-  await followJoining(node, false, (trace) => traces.push(trace), stop.signal);
+  await followJoining(node, false, (trace) => traces.push(trace), pause);
   return traces;
 }
 

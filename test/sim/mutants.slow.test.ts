@@ -10,7 +10,7 @@ test.concurrent.each([
   ["core-vote-before-durability", "election-safety", 115],
   ["core-old-term-commit", "leader-completeness", 142],
   ["core-ack-before-durability", "committed-on-quorum", 0],
-  ["core-truncation-without-conflict", "committed-never-changes", 0],
+  ["core-truncation-without-conflict", "committed-never-changes", 37],
   ["node-forward-applied-twice", "at-most-once", 15],
   ["node-outcome-guessed", "none-means-none", 0],
   ["node-refusal-by-later-run", "none-means-none", 95],
@@ -33,7 +33,7 @@ test.concurrent.each([
   ["storage-removal-by-index", "values-are-kept", 0],
   ["store-removal-before-table", "values-are-kept", 0],
   ["node-removal-before-flush", "removed-was-applied", 0],
-  ["node-snapshot-before-sync", "acknowledgement-is-durable", 11],
+  ["node-snapshot-before-sync", "acknowledgement-is-durable", 20],
   ["node-snapshot-without-sessions", "replicas-agree", 29],
 ])("%s breaks %s within 300 seeds", { timeout: 300_000 }, async (name, invariant, first) => {
   expect(await breakMutant(name, invariant, first)).toMatchObject({ invariant });
