@@ -16,6 +16,7 @@ const QUIET_EVERY_MS = 350;
 const LATE_MS = 240;
 /** As long as a message and its reply travel in the picture (picture.css). */
 const MESSAGE_MS = 1800;
+const DIRECT_AGAIN_MS = 3000;
 
 /** Asks every node again and again, and keeps what they say. */
 export class Watcher {
@@ -27,6 +28,8 @@ export class Watcher {
   homeProblem: Problem | null = null;
   #home: string;
   readonly #onChange: () => void;
+  /** When the direct way to a relayed node is tried next. */
+  readonly #directAt = new WeakMap<SeenNode, number>();
   #first: Look | null = null;
   #clusterId: string | null = null;
 
@@ -145,17 +148,22 @@ export class Watcher {
       const answer = await get<Look>(url + query);
       if (!answer.ok) return answer;
       // In the browser's network, that address may be another program's.
-      if (answer.body?.node !== node.id) return { ok: false, status: 0, problem: {} };
-      node.isRelayed = isRelayed;
-      return answer;
+      return answer.body?.node === node.id ? answer : { ok: false, status: 0, problem: {} };
     };
     const isRelayed = node.isRelayed && canRelay;
+    // The direct way may have failed only because the node was starting. It is tried beside the other, since it may hang.
+    if (isRelayed && Date.now() >= (this.#directAt.get(node) ?? 0)) {
+      this.#directAt.set(node, Date.now() + DIRECT_AGAIN_MS);
+      void ask(false).then(({ ok }) => {
+        if (ok) node.isRelayed = false;
+      });
+    }
+    node.isRelayed = isRelayed;
     const answer = await ask(isRelayed);
     // The loss of a node is shown at once.
     if (answer.ok || !canRelay || node.contact === "up" || ![0, 502].includes(answer.status)) return answer;
     const other = await ask(!isRelayed);
-    // A node that has started between the two calls can be reached directly after all.
-    if (other.ok && node.isRelayed) void ask(false);
+    if (other.ok) node.isRelayed = !isRelayed;
     return other;
   }
 

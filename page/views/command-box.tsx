@@ -65,8 +65,8 @@ export function CommandBox({
           onChange={(event) => setTarget(event.currentTarget.value)}
         >
           <option value="">to any node</option>
-          {watcher.nodes.map(({ id, isRelayed }) => (
-            <option key={id} value={id} disabled={isRelayed}>
+          {watcher.nodes.map(({ id, isRelayed, contact }) => (
+            <option key={id} value={id} disabled={isRelayed && contact === "up"}>
               to {id}
             </option>
           ))}

@@ -9,8 +9,8 @@ import { STATUS } from "../http/support.ts";
 const IDS = [..."ABC"];
 const addressOf = (id: string) => `http://127.0.0.1:${8000 + IDS.indexOf(id)}`;
 
-/** `held`: `npm start` answers on the port. */
-let ports: Record<string, "up" | "paused" | "closed" | "held">;
+/** `held`: `npm start` answers on the port. `hidden`: only other nodes reach it. */
+let ports: Record<string, "up" | "paused" | "closed" | "held" | "hidden">;
 let posts: { url: string; body: unknown }[];
 
 async function answer(
@@ -18,16 +18,17 @@ async function answer(
   { method, body }: RequestInit,
 ): Promise<Pick<Response, "ok" | "status" | "json">> {
   const reply = (status: number, json: object) => ({ ok: status === 200, status, json: async () => json });
-  const node = IDS.find((id) => url.startsWith(addressOf(id)))!;
+  let node = IDS.find((id) => url.startsWith(addressOf(id)))!;
   const port = ports[node];
   if (port === "paused") await new Promise((resolve) => setTimeout(resolve, 2000));
-  if (port === "paused" || port === "closed") throw new Error("no answer");
+  if (port === "paused" || port === "closed" || port === "hidden") throw new Error("no answer");
   if (method === "POST") {
     posts.push({ url, body: JSON.parse(String(body)) });
     return reply(200, { results: [{ ok: true }] });
   }
   if (port === "held") return reply(503, { code: "stopped", nodes: IDS, addresses: IDS.map(addressOf) });
-  if (url.includes("node=")) return reply(502, { code: "node-unreachable" });
+  node = new URL(url).searchParams.get("node") ?? node;
+  if (ports[node] !== "up" && ports[node] !== "hidden") return reply(502, { code: "node-unreachable" });
   if (url.endsWith("/chaos")) return reply(200, { stopped: ports[url.split("/").at(-2)!] === "closed" });
   const peers = IDS.filter((id) => id !== node).map((id) => ({ id, address: addressOf(id) }));
   return reply(200, {
@@ -85,6 +86,16 @@ test("a page that is opened while all are crashed finds the node that starts, an
   expect(watcher.nodes.map(({ contact }) => contact)).toEqual(["crashed", "crashed", "up"]);
   expect(await started).toBeNull();
   expect(posts).toMatchObject([{ url: `${addressOf("C")}/B/chaos/start` }]);
+});
+
+test("a node that was reached only through another one is asked directly once that works", async () => {
+  ports.B = "hidden";
+  const watcher = await watch();
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(watcher.nodes[1]).toMatchObject({ contact: "up", isRelayed: true });
+  ports.B = "up";
+  await vi.advanceTimersByTimeAsync(3500);
+  expect(watcher.nodes[1]).toMatchObject({ contact: "up", isRelayed: false });
 });
 
 test.each(["\r\n", "\n"])("an edit keeps the line end %j", async (end) => {
