@@ -11,7 +11,7 @@ import { checkAddresses } from "./preflight.ts";
 import { isStandardFamily, vcpuQuota, vcpusOf, vcpusRunning } from "./quotas.ts";
 import { simulateOperator } from "./simulate.ts";
 import type { LaunchPlace } from "./trials.ts";
-import { addressTrial, groupTrial, launchTrial, tryOut, volumeTrial } from "./trials.ts";
+import { tryAddress, tryGroup, tryLaunch, tryVolume } from "./trials.ts";
 import type { Wishes } from "./wanted.ts";
 import { DEFAULT_INSTANCE_TYPE, DEFAULT_NODES } from "./wanted.ts";
 
@@ -53,17 +53,12 @@ export async function examine(account: Account, wishes: Wishes, tell: (check: Ch
   const network = await check("network", () => checkNetwork(account, subnets));
   const place = await check("instance type", () => checkInstanceType(account, instanceType, size, network));
   await check("vCPUs", () => checkVcpus(account, instanceType, lacking));
-  if (!isPrivate) await check("addresses", () => checkElasticIps(account, found, size));
-  const trials = network === undefined ? [] : [groupTrial(account, network)];
-  if (!isPrivate) trials.push(addressTrial(account));
-  if (place !== undefined) trials.push(volumeTrial(account, place), launchTrial(account, place));
-  for (const trial of trials) {
-    await check(trial.action, async () =>
-      (await tryOut(account, trial))
-        ? ok("allowed, tried without being carried out")
-        : unknown("what stands in for AWS here carried the trial out; it was undone"),
-    );
-  }
+  const addresses = Math.max(0, size - (found?.addresses.length ?? 0));
+  if (!isPrivate) await check("addresses", () => checkElasticIps(account, addresses));
+  if (network) await check("ec2:CreateSecurityGroup", () => tryGroup(account, network).then(tried));
+  if (!isPrivate) await check("ec2:AllocateAddress", () => tryAddress(account).then(tried));
+  if (place) await check("ec2:CreateVolume", () => tryVolume(account, place).then(tried));
+  if (place) await check("ec2:RunInstances", () => tryLaunch(account, place).then(tried));
   await check("other permissions", () => checkOthers(account));
 }
 
@@ -138,12 +133,7 @@ async function checkVcpus(account: Account, instanceType: string, lacking: numbe
   );
 }
 
-async function checkElasticIps(
-  account: Account,
-  found: Found | undefined,
-  size: number,
-): Promise<Outcome<never>> {
-  const needed = Math.max(0, size - (found?.addresses.length ?? 0));
+async function checkElasticIps(account: Account, needed: number): Promise<Outcome<never>> {
   const { quota, used } = await checkAddresses(account, needed);
   if (quota !== null) return ok(`${used} of ${quota} Elastic IPs are used, ${needed} more are needed`);
   return unknown(`${used} are used, ${needed} more are needed, and the quota is not known`);
@@ -159,6 +149,11 @@ async function checkOthers(account: Account): Promise<Outcome<never>> {
   return denied.length === 0
     ? ok(`${asked} actions of IAM, S3 and Systems Manager are allowed, by IAM's simulation`)
     : failed(`not allowed: ${denied.join(", ")}: attach the policy below to ${source}`);
+}
+
+function tried(wasDryRun: boolean): Outcome<never> {
+  if (wasDryRun) return ok("allowed, tried without being carried out");
+  return unknown("what stands in for AWS here carried the trial out; it was undone");
 }
 
 function ok<T>(text: string, found?: T): Outcome<T> {

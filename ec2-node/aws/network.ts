@@ -1,4 +1,4 @@
-import type { Filter } from "@aws-sdk/client-ec2";
+import type { Filter, Subnet } from "@aws-sdk/client-ec2";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
 import type { SubnetChoice } from "./placement.ts";
@@ -28,39 +28,34 @@ export async function findNetwork(account: Account, given: readonly string[]): P
     { Name: "vpc-id", Values: [vpcId] },
     { Name: "default-for-az", Values: ["true"] },
   ]);
-  return { vpcId, subnets };
+  return { vpcId, subnets: subnets.map(choiceOf) };
 }
 
 async function givenNetwork(account: Account, given: readonly string[]): Promise<Network> {
   const subnets = await findSubnets(account, [{ Name: "subnet-id", Values: [...given] }]);
-  const missing = given.filter((id) => !subnets.some(({ subnetId }) => subnetId === id));
+  const missing = given.filter((id) => !subnets.some(({ SubnetId }) => SubnetId === id));
   if (missing.length > 0) {
     throw new RaftLiteError(
       "subnet-unknown",
       `there is no subnet ${missing.join(", ")} in ${account.region}: "aws ec2 describe-subnets" lists what there is`,
     );
   }
-  const vpcs = new Set(subnets.map(({ vpcId }) => vpcId));
+  const vpcs = new Set(subnets.map(({ VpcId = "" }) => VpcId));
   const [vpcId = ""] = vpcs;
-  if (vpcs.size === 1) return { vpcId, subnets };
+  if (vpcs.size === 1) return { vpcId, subnets: subnets.map(choiceOf) };
   throw new RaftLiteError(
     "subnets-apart",
     `--subnets: they are of ${vpcs.size} networks (${[...vpcs].join(", ")}), and a cluster is in one`,
   );
 }
 
-async function findSubnets(
-  account: Account,
-  Filters: Filter[],
-): Promise<(SubnetChoice & { readonly vpcId: string })[]> {
+async function findSubnets(account: Account, Filters: Filter[]): Promise<Subnet[]> {
   const pages = await Array.fromAsync(account.ec2.paginateDescribeSubnets({ Filters }));
-  return pages
-    .flatMap(({ Subnets = [] }) => Subnets)
-    .map(({ SubnetId = "", AvailabilityZone = "", VpcId = "" }) => ({
-      subnetId: SubnetId,
-      zone: AvailabilityZone,
-      vpcId: VpcId,
-    }));
+  return pages.flatMap(({ Subnets = [] }) => Subnets);
+}
+
+function choiceOf({ SubnetId = "", AvailabilityZone = "" }: Subnet): SubnetChoice {
+  return { subnetId: SubnetId, zone: AvailabilityZone };
 }
 
 export async function zonesOffering(account: Account, instanceType: string): Promise<Set<string>> {

@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
 import type { Cluster } from "./model.ts";
 import { addressesOf, instanceOf, isFormerNode } from "./plan.ts";
-import { launchTrial, tryOut } from "./trials.ts";
+import { tryLaunch } from "./trials.ts";
 
 /**
  * Checks before the first step what would otherwise fail half way, as far as AWS answers without doing it: whether the
@@ -11,7 +11,7 @@ import { launchTrial, tryOut } from "./trials.ts";
 export async function preflight(account: Account, cluster: Cluster): Promise<void> {
   const { nodes, instanceType, isPrivate } = cluster.record;
   const lacking = nodes.find(({ id }) => instanceOf(cluster, id) === null);
-  if (lacking !== undefined) await tryOut(account, launchTrial(account, { ...lacking, instanceType }));
+  if (lacking !== undefined) await tryLaunch(account, { ...lacking, instanceType });
   // The steps release the addresses of nodes that were replaced before they ask for new ones.
   const released = cluster.addresses.filter(({ node }) => isFormerNode(node, cluster.record)).length;
   const needed = nodes.filter(({ id }) => addressesOf(cluster, id).address === null).length - released;

@@ -53,14 +53,6 @@ const INSTANCE_HOUR: ReadonlyMap<string, number> = new Map(
   ),
 );
 
-/**
- * US dollars an hour, or null for a type that is not in the list.
- * @internal for tests
- */
-export function instancePrice(instanceType: string): number | null {
-  return INSTANCE_HOUR.get(instanceType) ?? null;
-}
-
 /** Nodes that cost something. */
 export interface Billed extends Pick<ClusterRecord, "instanceType" | "dataGb" | "isPrivate"> {
   readonly nodes: number;
@@ -77,12 +69,12 @@ export interface CostEstimate {
 }
 
 export function estimateCost({ nodes, instanceType, dataGb, isPrivate }: Billed): CostEstimate {
-  const perHour = instancePrice(instanceType);
+  const perHour = INSTANCE_HOUR.get(instanceType);
   const gb = nodes * (ROOT_GB + dataGb);
   const items = [
     {
       what: `${nodes} × ${instanceType}`,
-      usdPerMonth: perHour === null ? null : nodes * perHour * HOURS_PER_MONTH,
+      usdPerMonth: perHour === undefined ? null : nodes * perHour * HOURS_PER_MONTH,
     },
     { what: `${gb} GB of gp3 volumes`, usdPerMonth: gb * GP3_GB_MONTH },
   ];

@@ -37,7 +37,7 @@ export class Progress {
   readonly #paint: (text: string, color: keyof typeof COLORS) => string;
   readonly #view: LiveView | null;
   readonly #timer: NodeJS.Timeout;
-  #running: Running[] = [];
+  readonly #running = new Set<Running>();
   #frame = 0;
   #isClosed = false;
 
@@ -60,7 +60,7 @@ export class Progress {
   async task<T>(title: string, work: (note: (detail: string) => void) => Promise<T>): Promise<T> {
     const startedAt = this.#now();
     const running: Running = { title, startedAt, detail: "", saidAt: startedAt };
-    this.#running.push(running);
+    this.#running.add(running);
     this.#draw();
     try {
       const result = await work((detail) => {
@@ -83,13 +83,12 @@ export class Progress {
   close(): void {
     if (this.#isClosed) return;
     clearInterval(this.#timer);
-    for (const running of [...this.#running]) this.#end(running, "not finished: ");
+    for (const running of this.#running) this.#end(running, "not finished: ");
     this.#isClosed = true;
   }
 
   #end(running: Running, outcome: string): void {
-    if (!this.#running.includes(running)) return;
-    this.#running = this.#running.filter((other) => other !== running);
+    if (!this.#running.delete(running)) return;
     const time = this.#paint(this.#elapsed(running), "dim");
     const text = `${outcome}${describe(running)}`;
     this.#say(`${time}  ${outcome === "FAILED: " ? this.#paint(text, "red") : text}`);
@@ -106,7 +105,7 @@ export class Progress {
 
   #tick(): void {
     this.#frame++;
-    if (this.#running.length === 0) return;
+    if (this.#running.size === 0) return;
     if (this.#view !== null) this.#draw();
     else this.#nameLongRunning();
   }
@@ -122,7 +121,7 @@ export class Progress {
     const spinner = SPINNER[this.#frame % SPINNER.length]!;
     // A line that the terminal wraps would take two rows and spoil the next frame.
     const width = (this.#stream.columns || Number.POSITIVE_INFINITY) - TIME_WIDTH - 5;
-    return this.#running.map((running) => {
+    return [...this.#running].map((running) => {
       const time = this.#paint(this.#elapsed(running), "dim");
       return `${time}  ${spinner} ${cut(describe(running), width)}`;
     });

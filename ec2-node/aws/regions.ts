@@ -6,33 +6,19 @@ import { RaftLiteError } from "../../shared/errors.ts";
  * endpoints were not found. Where the list of regions cannot be had, there is nothing to add.
  */
 export async function requireRegion(region: string): Promise<void> {
-  const names = await listRegions();
-  if (names === null || names.includes(region)) return;
-  const meant = nearest(region, names);
+  const ec2 = new EC2({ region: "us-east-1", maxAttempts: 2 });
+  const listed = await ec2.describeRegions({ AllRegions: true }).catch(() => null);
+  ec2.destroy();
+  if (listed === null) return;
+  const names = listed.Regions?.map(({ RegionName = "" }) => RegionName) ?? [];
+  if (names.includes(region)) return;
+  // It may be a slip of the keys for a similar name.
+  const distance = (name: string): number => distanceOf(region, name);
+  const [meant] = names.filter((name) => distance(name) <= 3).sort((a, b) => distance(a) - distance(b));
   throw new RaftLiteError(
     "region-unknown",
-    `AWS has no region ${region}${meant === null ? ": aws ec2 describe-regions lists them" : `: did you mean ${meant}?`}`,
+    `AWS has no region ${region}${meant === undefined ? ": aws ec2 describe-regions lists them" : `: did you mean ${meant}?`}`,
   );
-}
-
-async function listRegions(): Promise<string[] | null> {
-  const ec2 = new EC2({ region: "us-east-1", maxAttempts: 2 });
-  try {
-    const { Regions = [] } = await ec2.describeRegions({ AllRegions: true });
-    return Regions.map(({ RegionName = "" }) => RegionName);
-  } catch {
-    return null;
-  } finally {
-    ec2.destroy();
-  }
-}
-
-/** The region that `typed` may be a slip of the keys for; null where none is similar. */
-function nearest(typed: string, names: readonly string[]): string | null {
-  const [best] = names
-    .map((name) => ({ name, distance: distanceOf(typed, name) }))
-    .sort((a, b) => a.distance - b.distance);
-  return best !== undefined && best.distance <= 3 ? best.name : null;
 }
 
 /** Levenshtein's distance: the fewest insertions, deletions and replacements of letters. */

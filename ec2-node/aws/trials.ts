@@ -8,14 +8,10 @@ import type { SubnetChoice } from "./placement.ts";
  * A request that AWS can judge without carrying it out (`DryRun`). None ends or deletes anything, because an endpoint
  * that is not AWS's may ignore `DryRun`.
  */
-export interface Trial {
-  /** IAM's name for it. */
-  readonly action: string;
-  /** What the request is about, for an error's message. */
-  readonly subject?: string;
-  /** Sends the request. Resolves only where it was carried out all the same, with what undoes it. */
-  readonly send: () => Promise<() => Promise<unknown>>;
-}
+type Trial = () => Promise<Undo>;
+
+/** A trial resolves only where it was carried out all the same, with what undoes it. */
+type Undo = () => Promise<unknown>;
 
 /** Where an instance could be started. */
 export interface LaunchPlace extends SubnetChoice {
@@ -24,81 +20,69 @@ export interface LaunchPlace extends SubnetChoice {
 
 /**
  * Has AWS judge a request. Throws an error of one line where AWS would refuse it. An emulator of AWS may ignore
- * `DryRun`: then what it made is deleted again, and the answer is false.
+ * `DryRun`: then what it made is deleted again, and the answer is false. `subject` is for an error's message.
  */
-export async function tryOut(account: Account, { subject, send }: Trial): Promise<boolean> {
+async function tryOut(account: Account, send: Trial, subject?: string): Promise<boolean> {
   const undo = await account.ask(/^DryRunOperation$/, send, { subject });
   if (undo === undefined) return true;
   await account.call(undo, { notYet: /\.NotFound$/ });
   return false;
 }
 
-export function groupTrial(account: Account, { vpcId }: Network): Trial {
-  return {
-    action: "ec2:CreateSecurityGroup",
-    send: async () => {
-      const { GroupId } = await account.ec2.createSecurityGroup({
-        DryRun: true,
-        GroupName: `${account.names.group}-trial`,
-        Description: "raft-lite tries whether it may",
-        VpcId: vpcId,
-        TagSpecifications: [tagged("security-group", account)],
-      });
-      return () => account.ec2.deleteSecurityGroup({ GroupId });
-    },
-  };
+export function tryGroup(account: Account, { vpcId }: Network): Promise<boolean> {
+  return tryOut(account, async () => {
+    const { GroupId } = await account.ec2.createSecurityGroup({
+      DryRun: true,
+      GroupName: `${account.names.group}-trial`,
+      Description: "raft-lite tries whether it may",
+      VpcId: vpcId,
+      TagSpecifications: [tagged("security-group", account)],
+    });
+    return () => account.ec2.deleteSecurityGroup({ GroupId });
+  });
 }
 
-export function addressTrial(account: Account): Trial {
-  return {
-    action: "ec2:AllocateAddress",
-    send: async () => {
-      const TagSpecifications = [tagged("elastic-ip", account)];
-      const { AllocationId } = await account.ec2.allocateAddress({
-        DryRun: true,
-        Domain: "vpc",
-        TagSpecifications,
-      });
-      return () => account.ec2.releaseAddress({ AllocationId });
-    },
-  };
+export function tryAddress(account: Account): Promise<boolean> {
+  return tryOut(account, async () => {
+    const TagSpecifications = [tagged("elastic-ip", account)];
+    const { AllocationId } = await account.ec2.allocateAddress({
+      DryRun: true,
+      Domain: "vpc",
+      TagSpecifications,
+    });
+    return () => account.ec2.releaseAddress({ AllocationId });
+  });
 }
 
-export function volumeTrial(account: Account, { zone }: LaunchPlace): Trial {
-  return {
-    action: "ec2:CreateVolume",
-    send: async () => {
-      const { VolumeId } = await account.ec2.createVolume({
-        DryRun: true,
-        AvailabilityZone: zone,
-        Size: 1,
-        VolumeType: "gp3",
-        Encrypted: true,
-        TagSpecifications: [tagged("volume", account)],
-      });
-      return () => account.ec2.deleteVolume({ VolumeId });
-    },
-  };
+export function tryVolume(account: Account, { zone }: LaunchPlace): Promise<boolean> {
+  return tryOut(account, async () => {
+    const { VolumeId } = await account.ec2.createVolume({
+      DryRun: true,
+      AvailabilityZone: zone,
+      Size: 1,
+      VolumeType: "gp3",
+      Encrypted: true,
+      TagSpecifications: [tagged("volume", account)],
+    });
+    return () => account.ec2.deleteVolume({ VolumeId });
+  });
 }
 
-export function launchTrial(account: Account, { instanceType, subnetId, zone }: LaunchPlace): Trial {
-  return {
-    action: "ec2:RunInstances",
-    subject: `a ${instanceType} in ${zone}`,
-    send: async () => {
-      const image = await findImage(account, instanceType);
-      const { Instances = [] } = await account.ec2.runInstances({
-        DryRun: true,
-        MinCount: 1,
-        MaxCount: 1,
-        ImageId: image.id,
-        InstanceType: instanceType as never,
-        SubnetId: subnetId,
-        // Permissions may depend on the tags.
-        TagSpecifications: [tagged("instance", account), tagged("volume", account)],
-      });
-      const InstanceIds = Instances.map(({ InstanceId = "" }) => InstanceId);
-      return () => account.ec2.terminateInstances({ InstanceIds });
-    },
+export function tryLaunch(account: Account, { instanceType, subnetId, zone }: LaunchPlace): Promise<boolean> {
+  const launch: Trial = async () => {
+    const image = await findImage(account, instanceType);
+    const { Instances = [] } = await account.ec2.runInstances({
+      DryRun: true,
+      MinCount: 1,
+      MaxCount: 1,
+      ImageId: image.id,
+      InstanceType: instanceType as never,
+      SubnetId: subnetId,
+      // Permissions may depend on the tags.
+      TagSpecifications: [tagged("instance", account), tagged("volume", account)],
+    });
+    const InstanceIds = Instances.map(({ InstanceId = "" }) => InstanceId);
+    return () => account.ec2.terminateInstances({ InstanceIds });
   };
+  return tryOut(account, launch, `a ${instanceType} in ${zone}`);
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { costLines, costSoFar, estimateCost, instancePrice, PRICES_OF } from "../../ec2-node/aws/prices.ts";
+import { costLines, costSoFar, estimateCost, PRICES_OF } from "../../ec2-node/aws/prices.ts";
 
 const usual = { nodes: 3, instanceType: "t3.small", dataGb: 10, isPrivate: false };
 
@@ -40,7 +40,8 @@ describe("what a cluster costs", () => {
   test.each(["toString", "t3.constructor", "__proto__.small", "t3", "", "t3.small.large", "t3."])(
     "has no price for %j",
     (type) => {
-      expect(instancePrice(type)).toBe(null);
+      const { items } = estimateCost({ nodes: 1, instanceType: type, dataGb: 1, isPrivate: true });
+      expect(items[0]?.usdPerMonth).toBe(null);
     },
   );
 

@@ -15,7 +15,7 @@ import { userData } from "../user-data.ts";
 import { SEEN_WITHIN_MS } from "./create-once.ts";
 import { placedNode } from "./network.ts";
 import type { Work } from "./work.ts";
-import { tagged } from "./work.ts";
+import { changed, tagged } from "./work.ts";
 
 const STATE_WITHIN_MS = 300_000;
 /** How often a launch is tried whose instance ended right after its start, or long ago. */
@@ -33,7 +33,7 @@ export async function runInstance(work: Work, { node }: StepOf<"run-instance">):
     const launched = await launchOnce(work, record, own, node, generation);
     if (launched === null) continue;
     await setTag(work.account, own.id, GENERATION_TAG, String(generation));
-    changeInterface(work, own.id, { generation, instanceId: launched.id });
+    work.found.interfaces = changed(work.found.interfaces, own.id, { generation, instanceId: launched.id });
     work.found.instances = [...work.found.instances, launched];
     return launched.id;
   }
@@ -130,9 +130,7 @@ export async function startInstance(work: Work, { instanceId }: StepOf<"start-in
   await account.call(() => account.ec2.startInstances({ InstanceIds: [instanceId] }), {
     notYet: /^IncorrectInstanceState$/,
   });
-  work.found.instances = work.found.instances.map((one) =>
-    one.id === instanceId ? { ...one, state: "pending" as const } : one,
-  );
+  work.found.instances = changed(work.found.instances, instanceId, { state: "pending" });
 }
 
 /** Waits until the instances are terminated, because their interfaces and volumes are free only then. */
@@ -193,11 +191,7 @@ export async function markReplacement(
   const replaced = "instanceId" in step ? step.instanceId : null;
   // The tag's value is emptied, not deleted: so no permission to delete tags is needed.
   await setTag(work.account, own.id, REPLACED_TAG, replaced ?? "");
-  changeInterface(work, own.id, { replaced });
-}
-
-function changeInterface(work: Work, id: string, change: Partial<FoundInterface>): void {
-  work.found.interfaces = work.found.interfaces.map((one) => (one.id === id ? { ...one, ...change } : one));
+  work.found.interfaces = changed(work.found.interfaces, own.id, { replaced });
 }
 
 export async function setTag(account: Account, resource: string, Key: string, Value: string): Promise<void> {

@@ -8,7 +8,7 @@ import { createOnce } from "./create-once.ts";
 import { setTag, waitForInstance } from "./instances.ts";
 import { placedNode } from "./network.ts";
 import type { Work } from "./work.ts";
-import { tagged } from "./work.ts";
+import { changed, tagged } from "./work.ts";
 
 /** AWS needs a device name. On the instance the volume is an NVMe device, found by the volume's id. */
 const DATA_DEVICE = "/dev/sdf";
@@ -51,7 +51,7 @@ export async function createVolume(work: Work, { node }: StepOf<"create-volume">
 /** A new node has replaced the one that the volume belonged to, so no later cluster is to take the volume up again. */
 export async function retireVolume(work: Work, { node, volumeId }: StepOf<"retire-volume">): Promise<void> {
   await setTag(work.account, volumeId, REPLACED_TAG, node);
-  work.found.volumes = work.found.volumes.map((one) => (one.id === volumeId ? { ...one, node: null } : one));
+  work.found.volumes = changed(work.found.volumes, volumeId, { node: null });
 }
 
 /** Waits until the instance can take a volume and the volume is free. */
@@ -88,7 +88,5 @@ export async function attachVolume(work: Work, { node }: StepOf<"attach-volume">
         "run the same line again; if it is attached elsewhere, detach it there first",
     );
   }
-  work.found.volumes = work.found.volumes.map((one) =>
-    one.id === volume.id ? { ...one, instanceId: instance.id } : one,
-  );
+  work.found.volumes = changed(work.found.volumes, volume.id, { instanceId: instance.id });
 }

@@ -15,6 +15,11 @@ export interface Work {
   readonly loadBundle: () => Promise<Bundle>;
 }
 
+/** The resources, with a change to the one of this id. */
+export function changed<T extends { id: string }>(all: readonly T[], id: string, change: Partial<T>): T[] {
+  return all.map((one) => (one.id === id ? { ...one, ...change } : one));
+}
+
 /** The tags of a resource: the cluster's, the node's where it belongs to one, and a name for AWS's console. */
 export function tags(account: Account, node?: NodeId, more: Readonly<Record<string, string>> = {}): Tag[] {
   return Object.entries({

@@ -30,7 +30,19 @@ export async function doctor(options: DoctorOptions, tools: Tools): Promise<numb
     checks.push(check);
     if (!options.policy) people.write(`${checkLine(check)}\n`);
   };
-  const { account, region } = await identify(options, tools, tell);
+  let { region } = options;
+  let account: Account | null = null;
+  // The first check: whose credentials these are, and for which region.
+  try {
+    const clients = await tools.openClients(region);
+    region = clients.region;
+    account = await Account.open(clients, tools.pace, cluster);
+    tell({ name: "credentials", verdict: "ok", text: `${account.caller}, account ${account.id}` });
+  } catch (error) {
+    if (!(error instanceof RaftLiteError)) throw error;
+    const name = error.code === "region-unknown" || isUsageError(error) ? "region" : "credentials";
+    tell({ name, verdict: "failed", text: error.message });
+  }
   if (account !== null && !options.policy) await examine(account, wishes, tell);
   const place = account ?? { id: "ACCOUNT", region: region ?? "REGION", partition: "aws", cluster };
   const policy = operatorPolicy(place);
@@ -45,27 +57,6 @@ export async function doctor(options: DoctorOptions, tools: Tools): Promise<numb
   if (options.json) tools.stdout.write(`${JSON.stringify({ checks, policy: JSON.parse(policy) })}\n`);
   else tools.stdout.write(`\n${INTRODUCTION}\n${policy}\n`);
   return checks.some(({ verdict }) => verdict === "failed") ? 1 : 0;
-}
-
-/** The first check: whose credentials these are, and for which region. */
-async function identify(
-  options: DoctorOptions,
-  tools: Tools,
-  tell: (check: Check) => void,
-): Promise<{ account: Account | null; region: string | undefined }> {
-  let region = options.region;
-  try {
-    const clients = await tools.openClients(options.region);
-    region = clients.region;
-    const account = await Account.open(clients, tools.pace, options.name);
-    tell({ name: "credentials", verdict: "ok", text: `${account.caller}, account ${account.id}` });
-    return { account, region };
-  } catch (error) {
-    if (!(error instanceof RaftLiteError)) throw error;
-    const name = error.code === "region-unknown" || isUsageError(error) ? "region" : "credentials";
-    tell({ name, verdict: "failed", text: error.message });
-    return { account: null, region };
-  }
 }
 
 const VERDICT_WIDTH = "unknown".length;
