@@ -1,28 +1,16 @@
 import { fetchBackup } from "./fetch-backup.ts";
 import { openStoppedNode } from "./stopped-node.ts";
-import type { WriteOptions } from "./write-backup.ts";
+import type { BackupSummary, WriteOptions } from "./write-backup.ts";
 import { writeBackup } from "./write-backup.ts";
 
-/** What is in a file that was written. */
-export interface BackupSummary {
-  /** null: it is the state of a program, which has no keys. */
-  readonly keys: number | null;
-  /** The length of the file. */
-  readonly bytes: number;
-  /** The last entry, and its term. */
-  readonly index: number;
-  readonly term: number;
-}
-
 /** Backs up a cluster by one of its nodes. Throws errors of one line. */
-export async function backUpNode(
+export function backUpNode(
   file: string,
   url: string,
   token: string | null,
   options: WriteOptions,
 ): Promise<BackupSummary> {
-  const { keys, bytes, end } = await writeBackup(file, () => fetchBackup(url, token), options);
-  return { keys, bytes, index: end.index, term: end.term };
+  return writeBackup(file, () => fetchBackup(url, token), options);
 }
 
 /** Backs up the data directory of a stopped node. Throws errors of one line. */

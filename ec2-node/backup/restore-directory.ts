@@ -62,9 +62,8 @@ function checkEmpty(directory: string): void {
   let names: string[] = [];
   try {
     names = readdirSync(directory);
-  } catch (error) {
+  } catch {
     // It is made later, or that says what is wrong.
-    if ((error as NodeJS.ErrnoException).code !== "ENOENT") return;
   }
   if (names.every((name) => IGNORED.includes(name))) return;
   const message = `${directory} is not empty: a backup is restored into an empty directory, or a new one`;

@@ -1,14 +1,20 @@
 import { lstatSync, renameSync, statSync } from "node:fs";
-import { open } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { syncDirectory } from "../disk/data-directory.ts";
-import type { BackupContent } from "./backup-file.ts";
 import { inspectBackup } from "./backup-file.ts";
 import { withUnfinished } from "./unfinished.ts";
 
-export interface WrittenBackup extends BackupContent {
+/** What is in a file that was written. */
+export interface BackupSummary {
+  /** null: it is the state of a program, which has no keys. */
+  readonly keys: number | null;
+  /** The length of the file. */
   readonly bytes: number;
+  /** The last entry, and its term. */
+  readonly index: number;
+  readonly term: number;
 }
 
 export interface WriteOptions {
@@ -24,24 +30,18 @@ export async function writeBackup(
   file: string,
   parts: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   { replace }: WriteOptions,
-): Promise<WrittenBackup> {
+): Promise<BackupSummary> {
   checkFree(file, replace);
   const unfinished = `${file}.unfinished`;
   return await withUnfinished(unfinished, async () => {
     try {
-      const output = await open(unfinished, "wx", 0o600);
-      try {
-        for await (const part of parts()) await output.writeFile(part);
-        await output.sync();
-      } finally {
-        await output.close();
-      }
-      const content = await inspectBackup(unfinished);
+      await writeFile(unfinished, parts(), { flag: "wx", mode: 0o600, flush: true });
+      const { keys, end } = await inspectBackup(unfinished);
       const bytes = statSync(unfinished).size;
       checkFree(file, replace);
       renameSync(unfinished, file);
       syncDirectory(dirname(file));
-      return { ...content, bytes };
+      return { keys, bytes, index: end.index, term: end.term };
     } catch (error) {
       throw explain(error, file);
     }

@@ -11,6 +11,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { members } from "../../shared/json.ts";
 import { AFTER_DAMAGE } from "../../shared/storage/entry-row.ts";
 import { makeDirectory } from "./make-directory.ts";
 
@@ -87,7 +88,7 @@ function isAlive(pid: number): boolean {
     return true;
   } catch (error) {
     // EPERM: the process is alive and belongs to another user.
-    return errorCode(error) === "EPERM";
+    return members(error).code === "EPERM";
   }
 }
 
@@ -98,23 +99,19 @@ export function explainError(error: unknown, directory: string): RaftLiteError {
 
 function explainFileError(error: unknown, directory: string): RaftLiteError {
   if (error instanceof RaftLiteError) return error;
-  switch (errorCode(error)) {
+  const refuse = (problem: string, remedy: string) => unusable(directory, problem, remedy, error);
+  switch (members(error).code) {
     case "EEXIST":
     case "ENOTDIR":
       return notADirectory(directory);
     case "ENOENT":
       // Some Node releases report this for a recursive mkdir on a read-only file system, too.
-      return unusable(
-        directory,
-        "it cannot be made",
-        "Check that its parent directory can be written",
-        error,
-      );
+      return refuse("it cannot be made", "Check that its parent directory can be written");
     case "EACCES":
     case "EPERM":
-      return unusable(directory, "this user may not read and write it", "Change its owner or mode", error);
+      return refuse("this user may not read and write it", "Change its owner or mode");
     case "EROFS":
-      return unusable(directory, "its file system is read-only", "Mount it writable", error);
+      return refuse("its file system is read-only", "Mount it writable");
     case "ENOSPC":
     case "EDQUOT":
       return full(directory, "Free some space and start the node again", error);
@@ -126,6 +123,7 @@ function explainFileError(error: unknown, directory: string): RaftLiteError {
 /** Like `explainError`, for errors of SQLite. null: the error is not about the files but about the caller's statement. */
 export function explainSqliteError(error: unknown, directory: string): RaftLiteError | null {
   if (error instanceof RaftLiteError) return error;
+  const refuse = (problem: string, remedy: string) => unusable(directory, problem, remedy, error);
   switch (primaryCodeOf(error)) {
     case SQLITE_BUSY: {
       const holder = holderOf(directory);
@@ -138,19 +136,9 @@ export function explainSqliteError(error: unknown, directory: string): RaftLiteE
       );
     }
     case SQLITE_READONLY:
-      return unusable(
-        directory,
-        "its database cannot be written",
-        "Make the file and its file system writable",
-        error,
-      );
+      return refuse("its database cannot be written", "Make the file and its file system writable");
     case SQLITE_CANTOPEN:
-      return unusable(
-        directory,
-        "its database cannot be opened",
-        "Check the owner and mode of what is in it",
-        error,
-      );
+      return refuse("its database cannot be opened", "Check the owner and mode of what is in it");
     case SQLITE_FULL:
       return full(directory, "Free some space", error);
     case SQLITE_IOERR:
@@ -173,7 +161,7 @@ export function foundNoRoom(error: unknown): error is RaftLiteError {
 
 /** 0: it is no error of SQLite. */
 function primaryCodeOf(error: unknown): number {
-  const code = (error as { errcode?: unknown } | null | undefined)?.errcode;
+  const code = members(error).errcode;
   return typeof code === "number" ? code & 0xff : 0;
 }
 
@@ -211,11 +199,6 @@ function failed(directory: string, cause: unknown): RaftLiteError {
   const disk = `The disk of data directory ${directory}`;
   const message = `${disk} failed (${messageOf(cause)}). Check it before starting the node again.`;
   return new RaftLiteError("storage-failed", message, { details: { directory }, cause });
-}
-
-function errorCode(error: unknown): string | null {
-  const code = (error as { code?: unknown } | null)?.code;
-  return typeof code === "string" ? code : null;
 }
 
 function messageOf(error: unknown): string {

@@ -8,11 +8,9 @@ const databases = new Set<DatabaseSync>();
  * delete the log, although either may be wrong now.
  */
 export function neverClose(database: DatabaseSync): void {
-  const isFirst = databases.size === 0;
-  databases.add(database);
-  if (!isFirst) return;
   // Node closes open databases when a process ends because it has no more work. `process.exit` inside "exit" skips that and
   // keeps the exit code. After an uncaught error Node closes nothing, and must still print the error, so this handler
   // begins at "beforeExit", which does not happen then.
-  process.once("beforeExit", () => process.once("exit", () => process.exit()));
+  if (databases.size === 0) process.once("beforeExit", () => process.once("exit", () => process.exit()));
+  databases.add(database);
 }

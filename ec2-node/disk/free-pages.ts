@@ -1,4 +1,4 @@
-import type { DatabaseSync, StatementSync } from "node:sqlite";
+import type { DatabaseSync } from "node:sqlite";
 
 /** To give back so many pages takes about a millisecond: each is replaced by one from the end of the file. */
 const PAGES_PER_PART = 64;
@@ -15,33 +15,21 @@ type Pages = { readonly pages: number; readonly free: number; readonly bytes: nu
  *
  * Data comes and goes even if its amount stays the same, above all in the log between two rounds of shortening it. So as much
  * stays free as is used, or the file would be made smaller and larger all the time.
+ *
+ * The returned function gives back some of the pages that are too many, in the caller's transaction. It returns whether there
+ * are more of them.
  */
-export class FreePages {
-  readonly #database: DatabaseSync;
-  readonly #count: StatementSync;
-  readonly #keptBytes: number;
-  readonly #canGiveBack: boolean;
-
-  constructor(database: DatabaseSync, keptBytes: number) {
-    this.#database = database;
-    this.#keptBytes = keptBytes;
-    this.#count = database.prepare(
-      `SELECT page_count AS pages, freelist_count AS free, page_size AS bytes
-      FROM pragma_page_count, pragma_freelist_count, pragma_page_size`,
-    );
-    const { mode } = database.prepare("SELECT auto_vacuum AS mode FROM pragma_auto_vacuum").get() as {
-      mode: number;
-    };
-    this.#canGiveBack = mode === INCREMENTAL;
-  }
-
-  /** Gives back some of the pages that are too many, in the caller's transaction. Returns whether there are more of them. */
-  giveBackSome(): boolean {
-    if (!this.#canGiveBack) return false;
-    const { pages, free, bytes } = this.#count.get() as Pages;
-    const tooMany = Math.floor(free - Math.max(pages - free, this.#keptBytes / bytes));
+export function pageShrinker(database: DatabaseSync, keptBytes: number): () => boolean {
+  if (database.prepare("PRAGMA auto_vacuum").get()?.auto_vacuum !== INCREMENTAL) return () => false;
+  const count = database.prepare(
+    `SELECT page_count AS pages, freelist_count AS free, page_size AS bytes
+    FROM pragma_page_count, pragma_freelist_count, pragma_page_size`,
+  );
+  return () => {
+    const { pages, free, bytes } = count.get() as Pages;
+    const tooMany = Math.floor(free - Math.max(pages - free, keptBytes / bytes));
     if (tooMany <= 0) return false;
-    this.#database.exec(`PRAGMA incremental_vacuum(${Math.min(tooMany, PAGES_PER_PART)})`);
+    database.exec(`PRAGMA incremental_vacuum(${Math.min(tooMany, PAGES_PER_PART)})`);
     return tooMany > PAGES_PER_PART;
-  }
+  };
 }

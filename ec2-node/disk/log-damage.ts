@@ -13,8 +13,8 @@ export const MOST_UNSYNCED = 4;
 /** Twice as many, because frames that an earlier power failure left may follow too. */
 const PROVES_DAMAGE = 2 * MOST_UNSYNCED;
 
-const HEADER_BYTES = 32;
-const FRAME_HEADER_BYTES = 24;
+export const HEADER_BYTES = 32;
+export const FRAME_HEADER_BYTES = 24;
 /** The header's first number, if the checksums read big-endian words. Its lowest bit says so. */
 const BIG_ENDIAN_MAGIC = 0x377f0683;
 

@@ -15,7 +15,7 @@ import {
   writeHolder,
 } from "./data-directory.ts";
 import { neverClose } from "./failed-databases.ts";
-import { DEFAULT_KEPT_FREE_BYTES, FreePages } from "./free-pages.ts";
+import { DEFAULT_KEPT_FREE_BYTES, pageShrinker } from "./free-pages.ts";
 import { findLogDamage } from "./log-damage.ts";
 import { loadSqlite } from "./sqlite.ts";
 import type { FileSyncs, SyncedFile } from "./write-ahead-log.ts";
@@ -74,8 +74,8 @@ export function openNodeStorage(directory: string, options: NodeStorageOptions =
     const limitBytes = options.walLimitBytes ?? DEFAULT_WAL_LIMIT_BYTES;
     const writeAheadLog = new WriteAheadLog(database, log, databaseFile, files, limitBytes);
     syncDirectory(directory);
-    const freePages = new FreePages(database, options.keptFreeBytes ?? DEFAULT_KEPT_FREE_BYTES);
-    const storage = new NodeStorage(directory, database, writeAheadLog, freePages, fds);
+    const shrink = pageShrinker(database, options.keptFreeBytes ?? DEFAULT_KEPT_FREE_BYTES);
+    const storage = new NodeStorage(directory, database, writeAheadLog, shrink, fds);
     writeHolder(directory);
     return storage;
   } catch (error) {
@@ -102,25 +102,16 @@ function lock(database: DatabaseSync): void {
 }
 
 function prepare(database: DatabaseSync, directory: string): void {
-  const { application_id: owner } = database.prepare("PRAGMA application_id").get() as {
-    application_id: number;
-  };
-  if (owner !== APPLICATION_ID) {
-    const { tables } = database.prepare("SELECT count(*) AS tables FROM sqlite_schema").get() as {
-      tables: number;
-    };
-    if (owner !== 0 || tables > 0) {
-      throw unusable(directory, `its ${DATABASE_FILE} was made by another program`, "Move that file away");
-    }
+  const owner = database.prepare("PRAGMA application_id").get()?.application_id;
+  if (owner !== APPLICATION_ID && (owner !== 0 || database.prepare("SELECT 1 FROM sqlite_schema").get())) {
+    throw unusable(directory, `its ${DATABASE_FILE} was made by another program`, "Move that file away");
   }
   // SQLite itself syncs while it creates the database. That happens once, and a power failure must not leave half of one.
   database.exec("PRAGMA synchronous = FULL");
   // Lets free pages be given back (free-pages.ts). The lock has made the first page, so only VACUUM changes the setting. It
   // has nothing to copy yet.
   if (owner === 0) database.exec("PRAGMA auto_vacuum = INCREMENTAL; VACUUM");
-  const { journal_mode: mode } = database.prepare("PRAGMA journal_mode = WAL").get() as {
-    journal_mode: string;
-  };
+  const mode = database.prepare("PRAGMA journal_mode = WAL").get()?.journal_mode;
   if (mode !== "wal") throw unusable(directory, "its database cannot have a write-ahead log", "Move it away");
   if (owner === 0) database.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
   // The first read creates the log file.
@@ -143,7 +134,7 @@ export class NodeStorage extends SqliteStorage {
   readonly #database: DatabaseSync;
   readonly #log: WriteAheadLog;
   readonly #fds: readonly number[];
-  readonly #freePages: FreePages;
+  readonly #shrink: () => boolean;
   #failure: RaftLiteError | null = null;
 
   /** Use `openNodeStorage`. */
@@ -151,7 +142,7 @@ export class NodeStorage extends SqliteStorage {
     directory: string,
     database: DatabaseSync,
     log: WriteAheadLog,
-    freePages: FreePages,
+    shrink: () => boolean,
     fds: readonly number[],
   ) {
     super(database);
@@ -159,7 +150,7 @@ export class NodeStorage extends SqliteStorage {
     this.#database = database;
     this.#log = log;
     this.#fds = fds;
-    this.#freePages = freePages;
+    this.#shrink = shrink;
   }
 
   /** Size of the database's file in bytes; see `WriteAheadLog`. */
@@ -181,7 +172,7 @@ export class NodeStorage extends SqliteStorage {
   shrinkSome(): boolean {
     this.beforeUse();
     try {
-      return this.#freePages.giveBackSome();
+      return this.#shrink();
     } catch (error) {
       throw this.explain(error);
     }

@@ -1,7 +1,7 @@
 import { fdatasync, fdatasyncSync, fstatSync, readSync, writeSync } from "node:fs";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { invariant } from "../../shared/errors.ts";
-import { MOST_UNSYNCED } from "./log-damage.ts";
+import { FRAME_HEADER_BYTES, HEADER_BYTES, MOST_UNSYNCED } from "./log-damage.ts";
 
 /** The calls that make files durable. Tests replace them to make them fail or wait, or to record them. */
 export interface FileSyncs {
@@ -48,9 +48,7 @@ export const realSyncs: FileSyncs = {
 export const DEFAULT_WAL_LIMIT_BYTES = 4 * 1024 * 1024;
 
 /** Sizes and offsets of the log's file format (sqlite.org/fileformat2.html#the_write_ahead_log). */
-const HEADER_BYTES = 32;
 const HEADER_SALT_AT = 16;
-const FRAME_HEADER_BYTES = 24;
 const FRAME_SALT_AT = 8;
 const SALT_BYTES = 8;
 
@@ -221,14 +219,10 @@ export class WriteAheadLog {
     // SQLite starts the log again only after a checkpoint, with a new salt.
     this.#salt = null;
     this.#setOff(true);
-    const { busy, log, checkpointed } = this.#copy.get() as {
-      busy: number;
-      log: number;
-      checkpointed: number;
-    };
+    const { busy, log, checkpointed } = this.#copy.get()!;
     // An open statement kept some pages from being copied. SQLite continues with the same log, until the next checkpoint.
     if (busy !== 0 || checkpointed !== log) return;
-    this.#endOfLog = HEADER_BYTES + log * this.#frameBytes;
+    this.#endOfLog = HEADER_BYTES + Number(log) * this.#frameBytes;
     this.#outstanding = "database";
     await this.#syncs.fdatasync(this.#databaseFile);
     if (!this.#awaits("database")) return;
