@@ -46,8 +46,8 @@ interface RawFinding {
   readonly records: readonly Where[];
 }
 
-/** Further findings are only counted: the first ones show what went wrong. */
-const mostKept = 100;
+/** Further findings are only counted: the first ones show what went wrong, and their records have to be read again. */
+const mostKept = 20;
 
 export class Findings {
   readonly kept: RawFinding[] = [];

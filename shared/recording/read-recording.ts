@@ -39,22 +39,18 @@ export async function readRecording(
   let last: FlightRecord | null = null;
   let lastWhere: Where = 0;
   let lastCrc: string | null = null;
-  /** Of the line before in the same file; null at its front. */
-  let crc: string | null = null;
   let isWhole = true;
   /** The first file of all is there, so no file before it can be missing. */
-  let fromFirst = false;
+  const fromFirst = files[0]?.[1].segment === 1;
 
   let before: number | null = null;
   for (const [number, file] of files) {
     const { segment } = file;
-    if (before === null) fromFirst = segment === 1;
-    else if (segment !== before + 1) {
+    if (before !== null && segment !== before + 1) {
       const message = `between files ${before} and ${segment} at least one is missing`;
       return broken(file, whereOf(number, 1), message);
     }
     before = segment;
-    crc = null;
     for await (const lines of segmentLines(file.read())) {
       for (const line of lines) if (!takeLine(file, whereOf(number, line.number), line)) return false;
     }
@@ -70,7 +66,7 @@ export async function readRecording(
       evidence.gap("tail", `${file.node}: a file ends in the middle of a record`, where);
       return true;
     }
-    const read = readLine(bytes, crc);
+    const read = readLine(bytes, number === 1 ? null : lastCrc);
     if (read === null) return broken(file, where, whatIsWrong(bytes));
     const version = number === 1 ? foreignVersion(read.value) : null;
     if (version !== null) throw tooNew(file, version);
@@ -79,7 +75,6 @@ export async function readRecording(
     const record = read.value as FlightRecord;
     const misplacement = misplaced(file, number, record);
     if (misplacement !== null) return broken(file, where, misplacement);
-    crc = read.crc;
     lastCrc = read.crc;
     last = record;
     lastWhere = where;

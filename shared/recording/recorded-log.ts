@@ -161,10 +161,8 @@ export class RecordedLog {
       before.since === part.since &&
       before.voters === part.voters;
     // The later record commits all entries before it too, so it stands for both.
-    this.#committed.splice(continues ? at - 1 : at, continues ? 1 : 0, {
-      ...part,
-      first: continues ? before.first : part.first,
-    });
+    if (continues) this.#committed[at - 1] = { ...part, first: before.first };
+    else this.#committed.splice(at, 0, part);
     return continues ? at : at + 1;
   }
 
@@ -181,9 +179,9 @@ export class RecordedLog {
   }
 
   /** Applies the rules that need all recordings. */
-  conclude(leaders: Iterable<LeaderLog>): void {
+  conclude(leaders: readonly LeaderLog[]): void {
     for (const removal of this.removals) this.#judgeRemoval(removal);
-    this.#judgeLeaders([...leaders]);
+    this.#judgeLeaders(leaders);
     for (const part of this.#committed) this.#judgeMajority(part);
   }
 
@@ -270,26 +268,16 @@ function isWithin(index: LogIndex, range: Range | undefined): boolean {
  */
 class HashTable {
   readonly #slots = new Map<LogIndex, number>();
-  #hashes = new Uint32Array(64);
-  #places = new Float64Array(64);
+  readonly #hashes: number[] = [];
+  readonly #places: Where[] = [];
 
   /** Returns the record that named another hash for `index`; null when there is none. */
   note(index: LogIndex, hash: number, where: Where): Where | null {
     const known = this.#slots.get(index);
     if (known !== undefined) return this.#hashes[known] === hash ? null : this.#places[known]!;
-    const slot = this.#slots.size;
-    if (slot === this.#hashes.length) this.#grow();
-    this.#slots.set(index, slot);
-    this.#hashes[slot] = hash;
-    this.#places[slot] = where;
+    this.#slots.set(index, this.#hashes.length);
+    this.#hashes.push(hash);
+    this.#places.push(where);
     return null;
-  }
-
-  #grow(): void {
-    const [hashes, places] = [this.#hashes, this.#places];
-    this.#hashes = new Uint32Array(2 * hashes.length);
-    this.#hashes.set(hashes);
-    this.#places = new Float64Array(2 * places.length);
-    this.#places.set(places);
   }
 }

@@ -149,12 +149,7 @@ export class ReplicaLog {
         `${what}; it called entry ${this.#reached.commit} committed`,
       );
     }
-    this.#log?.removals.push({
-      node,
-      inTerm: this.#node.term,
-      stretches: this.runs.stretches(from, last),
-      where,
-    });
+    this.#log?.removals.push({ node, inTerm: term, stretches: this.runs.stretches(from, last), where });
     this.runs.truncate(from);
     for (const name of ["durable", "acknowledged", "commit", "applied"] as const) {
       this.#reached[name] = Math.min(this.#reached[name], from - 1);
@@ -186,7 +181,8 @@ export class ReplicaLog {
     }
   }
 
-  #append({ first = 0, last = 0, runs = [], blocks = [], hash, configurations = [] }: Progress): void {
+  #append(progress: Progress): void {
+    const { first = 0, last = 0, runs = [], configurations = [] } = progress;
     const lastRun = runs.at(-1);
     const what = `appends entries ${first} to ${last}`;
     if (first !== this.runs.last + 1 || lastRun === undefined || lastRun[0] > last) {
@@ -205,15 +201,10 @@ export class ReplicaLog {
       if (term !== before) this.#log?.begins(term, start, before, this.#node.where);
       this.runs.append(term, (runs[at + 1]?.[0] ?? last + 1) - 1);
     }
-    this.#compareHashes(first, last, blocks, hash ?? null);
+    this.#compareHashes(progress);
   }
 
-  #compareHashes(
-    first: LogIndex,
-    last: LogIndex,
-    blocks: readonly (string | null)[],
-    hash: string | null,
-  ): void {
+  #compareHashes({ first = 0, last = 0, blocks = [], hash = null }: Progress): void {
     const log = this.#log;
     if (log === null) return;
     const { where } = this.#node;

@@ -1,5 +1,4 @@
 import { RaftLiteError } from "../errors.ts";
-import { getOrAdd } from "../get-or-add.ts";
 import { Evidence } from "./evidence.ts";
 import type { Where } from "./findings.ts";
 import { placeOfWhere } from "./findings.ts";
@@ -9,10 +8,7 @@ import { readTexts } from "./record-texts.ts";
 import type { RecordedCluster } from "./recorded-clusters.ts";
 import { RecordedReplica } from "./recorded-replica.ts";
 import type { FlightRecord, Opener } from "./records.ts";
-import type { ClusterSummary, Finding, RecordingSummary, Verdict } from "./verdict.ts";
-
-/** So many findings are in a verdict. Their records have to be read again. */
-const mostShown = 20;
+import type { ClusterSummary, RecordingSummary, Verdict } from "./verdict.ts";
 
 /**
  * Judges the recordings of a cluster's nodes: whether each is as it was written, and whether together they keep the
@@ -26,8 +22,14 @@ export async function verifyRecordings(files: readonly RecordingFile[]): Promise
   const replicas: RecordedReplica[] = [];
   const recordings: RecordingSummary[] = [];
   for (const recording of groupFiles(files)) {
-    const replica = await readReplica(recording, evidence);
+    let replica: RecordedReplica | undefined;
+    const isWhole = await readRecording(recording, evidence, (record, where) => {
+      // The reader has checked that the first record is an opener.
+      replica ??= new RecordedReplica(record as FlightRecord & Opener, evidence);
+      replica.take(record, where);
+    });
     if (replica === undefined) continue;
+    replica.conclude(isWhole);
     replicas.push(replica);
     recordings.push(replica.summary(recording.length));
   }
@@ -38,37 +40,27 @@ export async function verifyRecordings(files: readonly RecordingFile[]): Promise
     const { file, line } = placeOfWhere(where);
     return { path: files[file]!.path, line };
   };
-  const shown = findings.kept.slice(0, mostShown);
-  const texts = await readTexts(
-    files,
-    shown.flatMap(({ records }) => records),
-  );
+  const places = findings.kept.flatMap(({ records }) => records);
+  const texts = await readTexts(files, places);
   return {
     accepted: findings.count === 0,
     recordings,
     clusters: clusters.all.flatMap(summaryOf),
-    gaps: evidence.gaps.map(({ kind, message, record }) => ({
-      kind,
-      message,
+    gaps: evidence.gaps.map(({ record, ...gap }) => ({
+      ...gap,
       ...(record === null ? { path: null, line: null } : placeOf(record)),
     })),
-    findings: shown.map(
-      ({ rule, message, records }): Finding => ({
-        rule,
-        message,
-        records: records.map((where) => ({ ...placeOf(where), text: texts.get(where) ?? "" })),
-      }),
-    ),
+    findings: findings.kept.map((finding) => ({
+      ...finding,
+      records: finding.records.map((where) => ({ ...placeOf(where), text: texts.get(where) ?? "" })),
+    })),
     findingCount: findings.count,
   };
 }
 
 /** The files of each recording, in order. */
 function groupFiles(files: readonly RecordingFile[]): readonly NumberedFile[][] {
-  const recordings = new Map<string, NumberedFile[]>();
-  for (const [number, file] of files.entries()) {
-    getOrAdd(recordings, `${file.node} ${file.store}`, () => []).push([number, file]);
-  }
+  const recordings = Map.groupBy(files.entries(), ([, { node, store }]) => `${node} ${store}`);
   for (const list of recordings.values()) {
     list.sort(([, a], [, b]) => a.segment - b.segment);
     for (const [at, [, file]] of list.entries()) {
@@ -77,21 +69,6 @@ function groupFiles(files: readonly RecordingFile[]): readonly NumberedFile[][] 
     }
   }
   return [...recordings.values()].sort(([a], [b]) => (a![1].node < b![1].node ? -1 : 1));
-}
-
-/** undefined when there is no record. */
-async function readReplica(
-  files: readonly NumberedFile[],
-  evidence: Evidence,
-): Promise<RecordedReplica | undefined> {
-  const replicas: RecordedReplica[] = [];
-  const isWhole = await readRecording(files, evidence, (record, where) => {
-    // The reader has checked that the first record is an opener.
-    replicas[0] ??= new RecordedReplica(record as FlightRecord & Opener, evidence);
-    replicas[0].take(record, where);
-  });
-  replicas[0]?.conclude(isWhole);
-  return replicas[0];
 }
 
 /** Members of a cluster that committed something, and of which there is no recording. */
