@@ -90,7 +90,7 @@ export class CommandRouter {
     if (leader === null || !exchanges.isIdle(leader)) return;
     const batch = commands.takeUnsent(raft.settings.maxMessageBytes);
     if (batch.length > 0)
-      exchanges.post(commands.forward(batch, leader, directory.runs.of(leader), now), false);
+      exchanges.post(commands.forward(batch, leader, directory.runs.get(leader), now), false);
   }
 
   #proposeOwn(now: number): void {

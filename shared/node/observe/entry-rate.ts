@@ -1,10 +1,7 @@
 import type { EntryStep } from "./events.ts";
 
 /** Entries seen since the last summary, by what happened to them. */
-export interface EntryCounts {
-  readonly appended: number;
-  readonly committed: number;
-  readonly applied: number;
+export interface EntryCounts extends Readonly<Record<EntryStep, number>> {
   /** How long they were counted. */
   readonly elapsedMs: number;
 }
@@ -13,7 +10,6 @@ export interface EntryCounts {
 const READABLE_ENTRIES_PER_SECOND = 20;
 
 const SECOND_MS = 1000;
-const STEPS: readonly EntryStep[] = ["appended", "committed", "applied"];
 
 /**
  * Decides which entries are shown one by one. Once more than the readable number came within a second all are
@@ -53,7 +49,7 @@ export class EntryRate {
     const { since, counts } = this.#counting;
     const elapsedMs = now - since;
     if (elapsedMs < SECOND_MS && !force) return null;
-    const most = Math.max(...STEPS.map((step) => counts[step]));
+    const most = Math.max(...Object.values(counts));
     if (most > READABLE_ENTRIES_PER_SECOND) {
       this.#counting = { since: now, counts: zero() };
     } else {
@@ -61,11 +57,6 @@ export class EntryRate {
       this.#shown = emptyTimes();
     }
     return most === 0 ? null : { ...counts, elapsedMs };
-  }
-
-  /** Whether a summary will come due, so that `summary` must be called again. */
-  get pending(): boolean {
-    return this.#counting !== null;
   }
 }
 

@@ -1,7 +1,7 @@
 import { printable } from "../../printable.ts";
 import type { EntryCounts } from "./entry-rate.ts";
 import { EntryRate } from "./entry-rate.ts";
-import type { EntryStep, NodeEvent, NodeTrace } from "./events.ts";
+import type { EntryStep, NodeEvent } from "./events.ts";
 import { isFrequentDetail, logText, shorten } from "./log-text.ts";
 import { RefusalFilter } from "./refusal-filter.ts";
 
@@ -17,7 +17,11 @@ export interface LogLinesOptions {
   readonly write: (line: string) => void;
 }
 
-type EntryTrace = Extract<NodeTrace, { type: "entry-appended" | "entry-committed" | "entry-applied" }>;
+const STEPS = {
+  "entry-appended": "appended",
+  "entry-committed": "committed",
+  "entry-applied": "applied",
+} as const;
 
 /** Draws the log from a node's events: which of them are shown, and how. */
 export class LogLines {
@@ -36,9 +40,9 @@ export class LogLines {
   report(event: NodeEvent): void {
     const { now, trace } = event;
     this.poll(now);
-    if (isEntry(trace)) {
-      this.#note(stepOf(trace), trace.ordinal, "leader" in trace && trace.leader);
-      if (!this.#options.verbose && !this.#rate.admit(stepOf(trace), now)) return;
+    if ("ordinal" in trace) {
+      this.#note(STEPS[trace.type], trace.ordinal, "leader" in trace && trace.leader);
+      if (!this.#options.verbose && !this.#rate.admit(STEPS[trace.type], now)) return;
     } else if (!this.#options.verbose && isFrequentDetail(trace)) return;
     if (trace.type === "stopped") this.#summarize(now, true);
     if (trace.type === "refused" && !this.#options.verbose && !this.#refusals.admit(trace, now)) return;
@@ -57,7 +61,7 @@ export class LogLines {
 
   /** Writes the summary of entries that were too many to show, when it is due. To be called now and then. */
   poll(now: number): void {
-    if (this.#rate.pending) this.#summarize(now, false);
+    this.#summarize(now, false);
   }
 
   #summarize(now: number, force: boolean): void {
@@ -65,9 +69,7 @@ export class LogLines {
     if (counts === null) return;
     this.#write(this.#summaryText(counts), () => ({
       event: "entries",
-      appended: counts.appended,
-      committed: counts.committed,
-      applied: counts.applied,
+      ...counts,
       elapsedMs: Math.round(counts.elapsedMs),
       index: this.#ordinal,
     }));
@@ -98,21 +100,6 @@ export class LogLines {
     const time = new Date(this.#options.wallTime()).toISOString();
     this.#options.write(printable(JSON.stringify({ time, node: this.#options.id, ...fields(), text })));
   }
-}
-
-function isEntry(trace: NodeEvent["trace"]): trace is EntryTrace {
-  // There are three of each entry, and every node of a cluster has all of them.
-  return (
-    trace.type === "entry-appended" || trace.type === "entry-committed" || trace.type === "entry-applied"
-  );
-}
-
-function stepOf(trace: EntryTrace): EntryStep {
-  return trace.type === "entry-appended"
-    ? "appended"
-    : trace.type === "entry-committed"
-      ? "committed"
-      : "applied";
 }
 
 /** The event's own fields under their own names, its type as `event`. */

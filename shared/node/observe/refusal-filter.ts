@@ -18,10 +18,8 @@ export class RefusalFilter {
     if (saidAt !== undefined && now - saidAt < SAY_AGAIN_AFTER_MS) return false;
     this.#saidAt.delete(key);
     this.#saidAt.set(key, now);
-    for (const oldest of this.#saidAt.keys()) {
-      if (this.#saidAt.size <= MOST_REMEMBERED) break;
-      this.#saidAt.delete(oldest);
-    }
+    const [oldest] = this.#saidAt.keys();
+    if (this.#saidAt.size > MOST_REMEMBERED) this.#saidAt.delete(oldest!);
     return true;
   }
 }

@@ -1,4 +1,3 @@
-import { findNode } from "../../raft/configuration.ts";
 import { findMember, members } from "../../raft/quorum.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { Introduction } from "../wire/messages.ts";
@@ -27,9 +26,4 @@ export function joinRefusal(
   if (replaces === undefined || findMember(configuration, replaces) !== undefined) return null;
   const voters = members(configuration).map((member) => member.id);
   return no(`there is no voter ${replaces} that it could replace; there are ${voters.join(", ")}`);
-}
-
-/** Whether the node is in the configuration, with this very data directory. */
-export function isTakenIn(configuration: Configuration | null, { id, storeId }: Introduction): boolean {
-  return configuration !== null && findNode(configuration, id)?.storeId === storeId;
 }

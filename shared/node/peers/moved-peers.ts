@@ -111,11 +111,8 @@ export class MovedPeers {
   addAddressesToAsk(addresses: string[]): void {
     for (const [id, known] of this.#known) {
       if (known.failures < FEWEST_FAILURES) continue;
-      const asked = known.isFound
-        ? this.#usualAddress(id)
-        : this.#isMissing(id, known)
-          ? known.address
-          : null;
+      if (!known.isFound && !this.#isMissing(id, known)) continue;
+      const asked = known.isFound ? this.#usualAddress(id) : known.address;
       if (asked !== null && !addresses.includes(asked)) addresses.push(asked);
     }
   }

@@ -3,7 +3,7 @@ import { FIRST_LEVEL } from "../../raft/level.ts";
 import { isMember, members } from "../../raft/quorum.ts";
 import type { Configuration, Learner, Member, NodeId, Slot } from "../../raft/types.ts";
 import type { Introduction, NodeMessage } from "../wire/messages.ts";
-import { isTakenIn, joinRefusal } from "./joining.ts";
+import { joinRefusal } from "./joining.ts";
 import { MemberLevels } from "./member-levels.ts";
 import { announcedAddress, MovedPeers } from "./moved-peers.ts";
 import type { Listed, ListedPeer } from "./peer-list.ts";
@@ -17,7 +17,6 @@ import {
   sizeRefusal,
   wrongListRefusal,
 } from "./peer-refusals.ts";
-import { PeerRuns } from "./peer-runs.ts";
 import { claimantAmong, hasOpenPlace, NOT_A_MEMBER, placeRefusal } from "./places.ts";
 import type { SelfOptions } from "./self-introduction.ts";
 import { SelfIntroduction } from "./self-introduction.ts";
@@ -53,7 +52,8 @@ export class PeerDirectory {
   #configuration: Configuration | null = null;
   #discoveries = 0;
   readonly moved = new MovedPeers((id) => this.#usualAddressOf(id));
-  readonly runs = new PeerRuns();
+  /** The start in which each member spoke last. The first release does not name its starts. */
+  readonly runs = new Map<NodeId, string | undefined>();
   readonly levels: MemberLevels;
   /** Members that have said last that their disks are full. */
   readonly full = new Set<NodeId>();
@@ -298,7 +298,7 @@ export class PeerDirectory {
    */
   adopt(other: Introduction): void {
     if (this.#knows(other)) {
-      this.runs.record(other);
+      this.runs.set(other.id, other.run);
       if (other.diskFull) this.full.add(other.id);
       else this.full.delete(other.id);
       this.levels.record(other);
@@ -348,8 +348,13 @@ export class PeerDirectory {
   }
 
   /** Whether the node is a member or a learner, with this data directory. */
-  hasTakenIn(other: Introduction): boolean {
-    return isTakenIn(this.#configuration, other);
+  hasTakenIn({ id, storeId }: Introduction): boolean {
+    return this.#inLog(id)?.storeId === storeId;
+  }
+
+  /** The member or learner of this id in the log's configuration. */
+  #inLog(id: NodeId): Member | undefined {
+    return this.#configuration === null ? undefined : findNode(this.#configuration, id);
   }
 
   /**
@@ -357,7 +362,7 @@ export class PeerDirectory {
    * machine that got a new disk comes back as a new node.
    */
   #isAtHome({ id, storeId }: Introduction, address: string): boolean {
-    const member = (this.#configuration && findNode(this.#configuration, id)) ?? this.#newcomers.get(id);
+    const member = this.#inLog(id) ?? this.#newcomers.get(id);
     return member?.storeId === storeId && member.address === address;
   }
 
@@ -437,13 +442,11 @@ export class PeerDirectory {
     if (listed) return listed.address;
     const expected = this.#list.all.find((one) => one.expectedId === id && one.problem === null);
     if (expected) return expected.address;
-    const member = this.#configuration && findNode(this.#configuration, id);
-    return (member ?? this.#newcomers.get(id))?.address ?? null;
+    return (this.#inLog(id) ?? this.#newcomers.get(id))?.address ?? null;
   }
 
   storeIdOf(id: NodeId): string | null {
-    const member = this.#configuration && findNode(this.#configuration, id);
-    return (member ?? this.#list.foundAs(id) ?? this.#newcomers.get(id))?.storeId ?? null;
+    return (this.#inLog(id) ?? this.#list.foundAs(id) ?? this.#newcomers.get(id))?.storeId ?? null;
   }
 
   isMember(id: NodeId): boolean {
@@ -489,9 +492,7 @@ export class PeerDirectory {
 
   /** Whether the introduced node matters to this node's cluster: it is a member, or there is a slot for it. */
   concerns({ id }: Introduction): boolean {
-    return (
-      this.#configuration === null || this.#hasOpenSlot() || findNode(this.#configuration, id) !== undefined
-    );
+    return this.#configuration === null || this.#hasOpenSlot() || this.#inLog(id) !== undefined;
   }
 
   #hasOpenSlot(): boolean {

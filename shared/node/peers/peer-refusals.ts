@@ -148,7 +148,7 @@ export function refusalBy(
 }
 
 export function named({ id }: Introduction, address: string | null): string {
-  return address === null ? `node ${id}` : `node ${id} at ${address}`;
+  return `node ${id}${at(address)}`;
 }
 
 export function refuse(code: string, message: string): Refusal {

@@ -38,15 +38,19 @@ export async function answerSingle(
   try {
     const fields = parseObject(body);
     const sender = readSender(type, fields, context);
-    const message = decodeMessage(withType(fields, type), sender.id, context.introduction.id) as Message;
+    const message = decodeMessage(fields.with("type", type), sender.id, context.introduction.id) as Message;
     const refusal = context.directory.refusalOf(sender, null);
     if (refusal) throw new RaftLiteError(refusal.code, refusal.message, { status: 403 });
-    if (!isHeard(sender, context)) return reply(context, { term: context.term(), ...unheard(type) }, null);
-    return await context.converse(message, (answers) => {
-      const [answer] = answers;
-      if (!answer) return reply(context, { term: context.term(), ...unheard(type) }, sender.id);
+    const { clusterId, id, storeId } = context.introduction;
+    const reply = (peer: NodeId | null, answer: object = { term: context.term(), ...unheard(type) }) => {
+      return { status: 200, body: JSON.stringify({ clusterId, id, storeId, ...answer }), peer };
+    };
+    // A node without a cluster hears only nodes that it has found itself, which no message written by hand can prove.
+    if (context.directory.clusterId === null || !context.directory.hears(sender)) return reply(null);
+    return await context.converse(message, ([answer]) => {
+      if (!answer) return reply(sender.id);
       const { from: _from, to: _to, type: _type, ...rest } = answer;
-      return reply(context, rest, sender.id);
+      return reply(sender.id, rest);
     });
   } catch (error) {
     return problemReply(error);
@@ -77,25 +81,7 @@ function readSender(
   };
 }
 
-/** A node without a cluster hears only nodes that it has found itself, which no message written by hand can prove. */
-function isHeard(sender: Introduction, { directory }: SingleMessageContext): boolean {
-  return directory.clusterId !== null && directory.hears(sender);
-}
-
-function withType(fields: Fields, type: SingleMessageType): Fields {
-  return fields.with("type", type);
-}
-
 function unheard(type: SingleMessageType): Record<string, unknown> {
   if (type === "RequestVote") return { voteGranted: false };
   return type === "AppendEntries" ? { success: false } : {};
-}
-
-function reply(
-  context: SingleMessageContext,
-  answer: Record<string, unknown>,
-  peer: NodeId | null,
-): ExchangeReply {
-  const { clusterId, id, storeId } = context.introduction;
-  return { status: 200, body: JSON.stringify({ clusterId, id, storeId, ...answer }), peer };
 }
