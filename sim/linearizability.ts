@@ -118,7 +118,7 @@ export function refute<Input, Output>(
     let failures = 0;
     let effort = lazy;
     for (let moment = 0; moment < moments.length; ) {
-      const next = pass(standings[moment] as Standing, moment, moment <= end ? effort : lazy);
+      const next = pass(standings[moment] as Standing, moments[moment]!, moment <= end ? effort : lazy);
       if (next.configurations.length > 0) {
         moment++;
         standings[moment] = next;
@@ -137,11 +137,11 @@ export function refute<Input, Output>(
   /** Tries all orders, as long as they are not too many. */
   function exhaust(): Refutation<Input, Output> | null {
     let standing = start;
-    for (const [moment, { at }] of moments.entries()) {
+    for (const moment of moments) {
       const next = pass(standing, moment, isSpent() ? careful : thorough);
       if (next.configurations.length === 0) {
         const states = new Set(standing.configurations.map(({ state }) => state));
-        const call = calls[at] as Call<Input, Output>;
+        const call = calls[moment.at] as Call<Input, Output>;
         return { call, states: [...states], isExhaustive: !isSpent() };
       }
       standing = next;
@@ -153,8 +153,8 @@ export function refute<Input, Output>(
     return looked > mostConfigurations;
   }
 
-  function pass(standing: Standing, moment: number, effort: Effort): Standing {
-    const { at, isReturn } = moments[moment] as Moment;
+  function pass(standing: Standing, moment: Moment, effort: Effort): Standing {
+    const { at, isReturn } = moment;
     const { open, openReads } = standing;
     const isRead = areReads[at];
     if (isReturn) {
@@ -173,10 +173,10 @@ export function refute<Input, Output>(
    */
   function justInTime(
     standing: Standing,
-    moment: number,
+    moment: Moment,
     { spare, takesFirst, ways }: Effort,
   ): Configuration[] {
-    const { at: due } = moments[moment] as Moment;
+    const { at: due } = moment;
     const reached = new Frontier(calls, ways);
     const visited = new Frontier(calls, ways);
     for (const configuration of standing.configurations) {
@@ -205,7 +205,7 @@ export function refute<Input, Output>(
   function answered(
     configuration: Configuration,
     { open, openReads }: Standing,
-    moment: number,
+    moment: Moment,
   ): Configuration[] {
     return open.flatMap((at) => {
       if (calls[at]?.output === undefined) return [];
@@ -217,7 +217,7 @@ export function refute<Input, Output>(
   function unanswered(
     configuration: Configuration,
     { open, openReads }: Standing,
-    moment: number,
+    moment: Moment,
     takesFirst: boolean,
   ): Configuration[] {
     const texts = new Set<string>();
@@ -234,27 +234,26 @@ export function refute<Input, Output>(
     });
   }
 
-  function ledBy(at: number, { state, done, read }: Configuration, moment: number): Configuration[] {
+  function ledBy(at: number, { state, done, read }: Configuration, moment: Moment): Configuration[] {
     const { input, output, after } = calls[at] as Call<Input, Output>;
     if (done.includes(at)) return [];
-    const { position } = moments[moment] as Moment;
     const isTooEarly = after?.some((call) => {
-      const hasReturned = (calls[call]?.returnedAt ?? 0) <= position;
+      const hasReturned = (calls[call]?.returnedAt ?? 0) <= moment.position;
       return !hasReturned && !read.includes(call) && !done.includes(call);
     });
     if (isTooEarly) return [];
-    const states = model.apply(state, input, output, position);
+    const states = model.apply(state, input, output, moment.position);
     return states.map((next) => ({ state: next, done: insert(done, at), read }));
   }
 
   /** The configuration after those of `reads` whose answers fit its state. */
-  function withReads(configuration: Configuration, reads: readonly number[], moment: number): Configuration {
-    const { position } = moments[moment] as Moment;
+  function withReads(configuration: Configuration, reads: readonly number[], moment: Moment): Configuration {
     let { read } = configuration;
     for (const at of reads) {
       if (read.includes(at)) continue;
       const { input, output } = calls[at] as Call<Input, Output>;
-      if (model.apply(configuration.state, input, output, position).length > 0) read = insert(read, at);
+      if (model.apply(configuration.state, input, output, moment.position).length > 0)
+        read = insert(read, at);
     }
     return read === configuration.read ? configuration : { ...configuration, read };
   }
@@ -288,11 +287,7 @@ class Frontier {
 
   /** Returns false when a kept configuration is as good, or when there are enough of this state. */
   add(configuration: Configuration): boolean {
-    const known = this.#byState.get(configuration.state);
-    if (known === undefined) {
-      this.#byState.set(configuration.state, [configuration]);
-      return true;
-    }
+    const known = this.#byState.get(configuration.state) ?? [];
     if (known.some((other) => this.#isAsGood(other, configuration))) return false;
     const kept = known.filter((other) => !this.#isAsGood(configuration, other));
     if (kept.length >= this.#limit) return false;
@@ -336,7 +331,5 @@ function without({ state, done, read }: Configuration, at: number): Configuratio
 }
 
 function insert(sorted: readonly number[], item: number): number[] {
-  let at = sorted.length;
-  while (at > 0 && (sorted[at - 1] as number) > item) at--;
-  return [...sorted.slice(0, at), item, ...sorted.slice(at)];
+  return sorted.toSpliced(sorted.findLastIndex((one) => one <= item) + 1, 0, item);
 }

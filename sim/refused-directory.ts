@@ -50,24 +50,19 @@ export function refuseDirectory(
 
   function copy(): void {
     if (kind === "wiped disk") {
-      when(
-        () => isCalm(0),
-        pollMs,
-        () => replace(new CrashingStorage(), "later"),
-      );
+      replaceWhenCalm(0, () => new CrashingStorage());
       return;
     }
     original.crash(false);
     const copied = original.copyDisk();
     const lastIndex = monitor.logs.of(original.id).durable.log.length;
     scheduler.after(random.between(1, 300), () => original.start());
-    scheduler.after(random.between(keptMs.low, keptMs.high), () => {
-      when(
-        () => isCalm(lastIndex),
-        pollMs,
-        () => replace(copied, "later"),
-      );
-    });
+    scheduler.after(random.between(keptMs.low, keptMs.high), () => replaceWhenCalm(lastIndex, () => copied));
+  }
+
+  function replaceWhenCalm(index: number, disk: () => CrashingStorage): void {
+    const then = () => replace(disk(), "later");
+    when(() => isCalm(index), pollMs, then);
   }
 
   /** Calls `then` as soon as `holds`, unless the faults end before. */

@@ -34,8 +34,7 @@ export class EffectInvariants {
 
   /** A process starts with everything up to `applied` in its state. */
   started(id: NodeId, applied: LogIndex): void {
-    let effects = this.#effects.length;
-    while (effects > 0 && this.#effects[effects - 1]!.index > applied) effects--;
+    const effects = this.#effects.findLastIndex(({ index }) => index <= applied) + 1;
     this.#replicas.set(id, { applied, effects });
   }
 

@@ -144,21 +144,13 @@ export class LogInvariants {
   /** By the configuration that is in force at `id`. */
   electorateAt(id: NodeId): Electorate {
     const { proposed, written } = this.#replica(id);
-    return proposed === null
-      ? this.#electorateAfter(written.log)
-      : this.#electorateOf(proposed.configuration);
+    return this.#electorateOf((proposed ?? written.log.at(-1))?.configuration);
   }
 
-  #electorateAfter(log: readonly StoredEntry[]): Electorate {
-    const configuration = log.at(-1)?.configuration;
-    return configuration === undefined ? this.#founders : this.#electorateOf(configuration);
-  }
-
-  #electorateOf(configuration: Configuration): Electorate {
-    return electorateOf(
-      configuration,
-      this.committedLog[0]?.configuration?.clusterId === configuration.clusterId,
-    );
+  #electorateOf(configuration: Configuration | undefined): Electorate {
+    if (configuration === undefined) return this.#founders;
+    const isFounded = this.committedLog[0]?.configuration?.clusterId === configuration.clusterId;
+    return electorateOf(configuration, isFounded);
   }
 
   committed(id: NodeId, index: LogIndex, previous: LogIndex): void {
@@ -271,7 +263,7 @@ export class LogInvariants {
   #checkElectable(): void {
     for (const candidate of this.#replicas.values()) {
       if (candidate.matched >= this.committedLog.length || candidate.written.boot === 0) continue;
-      const electorate = this.#electorateAfter(candidate.written.log);
+      const electorate = this.#electorateOf(candidate.written.log.at(-1)?.configuration);
       const wouldVote = (id: NodeId) => {
         const { durable } = this.#replica(id);
         return durable.boot > 0 && isUpToDate(candidate.written.log, durable.log);

@@ -148,14 +148,9 @@ export async function runSteady(
 
   function quantile(share: number): number {
     const wanted = share * sum(latencies);
-    let seen = 0;
-    return Math.max(
-      0,
-      latencies.findIndex((count) => {
-        seen += count;
-        return seen >= wanted;
-      }),
-    );
+    let ms = 0;
+    for (let seen = latencies[0]!; seen < wanted; seen += latencies[ms]!) ms++;
+    return ms;
   }
 }
 
