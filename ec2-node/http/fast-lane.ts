@@ -39,6 +39,7 @@ export interface FastLaneOptions {
 export class FastLane {
   readonly #options: FastLaneOptions;
   readonly #open = new Set<LaneConnection>();
+  readonly #ended: Socket[] = [];
   readonly #lookMs: number;
   #looking: NodeJS.Timeout | undefined;
   /** Each connection ends with the answer that is under way. */
@@ -66,6 +67,16 @@ export class FastLane {
     for (const connection of this.#open) connection.look(this.#lookMs);
   }
 
+  /** Ends a connection that its client has ended. Thousands may do so at once, and each takes several system calls. */
+  endSoon(socket: Socket): void {
+    if (this.#ended.push(socket) === 1) setTimeout(() => this.#endSome(), 1);
+  }
+
+  #endSome(): void {
+    for (const socket of this.#ended.splice(0, ENDS_PER_TURN)) socket.end();
+    if (this.#ended.length > 0) setTimeout(() => this.#endSome(), 1);
+  }
+
   closeIdle(): void {
     for (const connection of this.#open) if (!connection.isBusy) connection.destroy();
   }
@@ -77,6 +88,7 @@ export class FastLane {
 
 /** From one look at all connections to the next. An idle connection is closed up to two looks late. */
 const MOST_LOOK_MS = 1_000;
+const ENDS_PER_TURN = 100;
 
 /** So much may come before the answer to an earlier request; then the client has to wait. */
 const MOST_AHEAD_BYTES = 1 << 20;
@@ -138,7 +150,7 @@ class LaneConnection {
 
   readonly #onEnd = (): void => {
     this.#hasEnded = true;
-    if (!this.isBusy) this.socket.end();
+    if (!this.isBusy) this.#lane.endSoon(this.socket);
   };
 
   readonly #onError = (): void => {

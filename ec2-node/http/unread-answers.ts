@@ -11,14 +11,14 @@ const LARGE_BYTES = 64 * 1024;
 const COUNTED_MS = 50;
 const LOOK_MS = 1_000;
 /** Lists may take this part of the limit: they can wait, and so leave room for short answers. */
-const STREAMS_PART = 1 / 2;
+const STREAMS_PART = 1 / 4;
 
 export interface UnreadLimits {
   /** So much may wait in memory for clients to read it. Beyond that large answers are refused. */
   readonly mostBytes: number;
   /** A client that takes nothing of its answer for so long is given up… */
   readonly patienceMs: number;
-  /** …and after this time while half of what may wait does. */
+  /** …and after this time while a quarter of what may wait does. */
   readonly shortPatienceMs: number;
 }
 
@@ -126,7 +126,7 @@ export class UnreadAnswers {
 
   #look(): void {
     this.#count();
-    if (this.#bytes < this.#limits.mostBytes / 2) return;
+    if (this.#bytes < STREAMS_PART * this.#limits.mostBytes) return;
     for (const [socket, answer] of this.#open) {
       if (answer.isUrgent) continue;
       answer.isUrgent = true;

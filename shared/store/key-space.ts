@@ -119,7 +119,7 @@ export class KeySpace {
     const cache = new KeyCache(tables, log, segment, limits);
     yield* cache.opening();
     yield* verifyKeys(storage, tables, sums, (key, rowSum) => cache.noteRow(key, rowSum));
-    for (const [prefix, revision] of deletions.all()) tables.markDeleted(encodeKey(prefix, true), revision);
+    for (const [prefix, revision] of deletions.all()) tables.markDeleted(prefix, revision);
     const parts = { tables, log, cache, written, deletions, limits, forgotten };
     const space = new KeySpace(sql, subscriptions, parts);
     if (sums === null) storage.transactionSync(() => space.#saveSums());
@@ -268,7 +268,7 @@ export class KeySpace {
     }
     this.#lastChange = revision;
     const deleted = this.#deletions.commit();
-    for (const [prefix] of deleted) this.#tables.markDeleted(encodeKey(prefix, true), revision);
+    for (const [prefix] of deleted) this.#tables.markDeleted(prefix, revision);
     if (this.subscriptions.isEmpty) return;
     for (const { key } of changed) this.subscriptions.notify(key);
     if (deleted.length === 0) return;

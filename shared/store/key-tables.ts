@@ -8,7 +8,7 @@ import type { KeyRecord } from "./key-record.ts";
 import type { KeyRow, RowState } from "./key-row.ts";
 import { keyChecksum, NO_ROW, rowSum, stateOf, verifyNext } from "./key-row.ts";
 import type { KeyPlace } from "./keys.ts";
-import { AFTER_ALL_KEYS, compareBytes, endOfPrefix } from "./keys.ts";
+import { AFTER_ALL_KEYS, compareBytes, encodeKey, endOfPrefix } from "./keys.ts";
 
 /**
  * `keys` has one row for each key, with the key's newest state. Also a deleted key has one (version 0), until its deletion is
@@ -80,6 +80,8 @@ export class KeyTables {
   /** No more rows than these are of deleted keys. `removeDeleted` counts them anew on its way through the table. */
   deletedRows = 0;
   readonly #sql: SqlStorage;
+  /** Deletions that the blocks get when a page is next read. For thousands that would make applying their entry too long. */
+  readonly #unmarked: (readonly [prefix: string, revision: number])[] = [];
   #filter = new KeyFilter(0);
   /** The filter that will take the place of `#filter`, which still has the keys of removed rows. null: none is being made. */
   #nextFilter: KeyFilter | null = null;
@@ -145,6 +147,10 @@ export class KeyTables {
    * at the `end` of this one.
    */
   findPage(from: Uint8Array, end: Uint8Array, revision: number): KeyPage {
+    for (const [prefix, deletedAt] of this.#unmarked.splice(0)) {
+      const first = encodeKey(prefix, true);
+      this.blocks.markDeleted(first, endOfPrefix(first), deletedAt);
+    }
     const span = this.blocks.next(from, end, revision);
     if (span === null) return { states: [], end };
     const states = readRows(this.#sql, span.from, span.end, revision, NO_LIMIT).map(stateOf);
@@ -173,8 +179,8 @@ export class KeyTables {
   }
 
   /** Notes that entry `revision` has deleted all keys under a prefix, although their rows do not show it yet. */
-  markDeleted(prefix: Uint8Array, revision: number): void {
-    this.blocks.markDeleted(prefix, endOfPrefix(prefix), revision);
+  markDeleted(prefix: string, revision: number): void {
+    this.#unmarked.push([prefix, revision]);
   }
 
   /**
