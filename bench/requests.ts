@@ -34,8 +34,8 @@ const READ_STRIDE = 7919;
 export function requestsOf(dialect: Dialect, workload: Workload): Buffer[] {
   const { readPercent, putsPerWrite, keys = KEY_COUNT, valueBytes = VALUE_BYTES } = workload;
   const spell = DIALECTS[dialect];
-  // Few keys get several values each, so that every put changes its key.
-  const count = Math.ceil(Math.max(keys, KEY_COUNT) / putsPerWrite);
+  // Keys get several values each, so that every put changes its key.
+  const count = Math.ceil(Math.max(keys, 2 * KEY_COUNT) / putsPerWrite);
   return Array.from({ length: count }, (_, position) => {
     // Reads are spread among the writes as evenly as whole numbers allow.
     const readsUpTo = (end: number) => Math.floor((end * readPercent) / 100);

@@ -23,6 +23,8 @@ export interface Sizes {
 
 /** Far beyond every goal, so that a miss still has its figure. */
 const PATIENCE_MS = 5 * 60_000;
+/** The clients are connected by then, and V8 has compiled the code for single puts. */
+const LOAD_BEFORE_JOIN_MS = 8000;
 
 /** Ten million overwrites of few keys, then kill -9 of all nodes. */
 export async function* overwrites(stage: Stage, { million, batch }: Sizes): AsyncGenerator<Goal> {
@@ -94,21 +96,24 @@ async function nextRounds(
 export async function* join(stage: Stage, { million, rate }: Sizes): AsyncGenerator<Goal> {
   await stage.memoryAfter(() => putMany(stage, million, million, 100));
   if ((await passedCommands(stage)) === 0) throw new Error("too few keys for a snapshot: raise --scale");
-  // V8 has compiled the code for batches only.
-  await putMany(stage, 5 * rate, FEW_KEYS, 1);
   const port = await stage.port();
-  const startedAt = Date.now();
-  const node = await stage.add();
-  const hasSaid = (text: string) => node.lines.some((line) => line.includes(text));
-  const timeOf = (text: string) =>
-    until(text, () => (hasSaid(text) || !node.running) && Date.now(), PATIENCE_MS);
-  const begins = timeOf("Reads a snapshot");
-  const times = Promise.all([begins, timeOf("Took in the snapshot"), votes(port, node)]);
-  // Not sooner: Durable Objects were all started again, and have no leader at first.
-  const beside = begins.then(() => putBeside(port, rate, () => times));
-  const all = Promise.all([times, beside]);
-  await Promise.all([all, stage.memoryAfter(() => all)]);
-  const [[from, to, votesAt], puts] = await all;
+  const joined = sleep(LOAD_BEFORE_JOIN_MS).then(async () => {
+    const startedAt = Date.now();
+    const node = await stage.add();
+    const hasSaid = (text: string) => node.lines.some((line) => line.includes(text));
+    const timeOf = (text: string) =>
+      until(text, () => (hasSaid(text) || !node.running) && Date.now(), PATIENCE_MS);
+    const times = Promise.all([
+      timeOf("Reads a snapshot"),
+      timeOf("Took in the snapshot"),
+      votes(port, node),
+    ]);
+    await stage.memoryAfter(() => times);
+    const [from, to, votesAt] = await times;
+    return { node, startedAt, from, to, votesAt };
+  });
+  const puts = await putBeside(port, rate, () => joined);
+  const { node, startedAt, from, to, votesAt } = await joined;
   yield atMost(`a node joins ${whole(million)} keys and votes`, (votesAt - startedAt) / 1000, 60, "s");
   yield* latencyGoals(`the snapshot, at ${whole(rate)} puts/s`, putsDuring(puts, [{ from, to }]));
   await expectKeys([node], await settledDigest(stage));
