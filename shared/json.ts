@@ -9,6 +9,26 @@ export function parseJson(json: string | Uint8Array): unknown {
   }
 }
 
+/** The same, with every digit of flags: a member of that name, in any letter case, is a bigint above 2^53-1. */
+export function parseWithFlags(json: string | Uint8Array): unknown {
+  try {
+    const text = typeof json === "string" ? json : decoder.decode(json);
+    // A reviver makes parsing several times as slow.
+    return /flags"\s*:\s*\d{16}/i.test(text) ? JSON.parse(text, reviveFlags) : JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+function reviveFlags(
+  name: string,
+  value: unknown,
+  { source = "" }: { readonly source?: string } = {},
+): unknown {
+  const isWide = !Number.isSafeInteger(value) && /^\d{16,20}$/.test(source) && name.toLowerCase() === "flags";
+  return isWide ? BigInt(source) : value;
+}
+
 /** The members of a JSON object; none for anything else. */
 export function members(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null ? (value as Record<string, unknown>) : {};

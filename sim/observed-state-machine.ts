@@ -22,6 +22,11 @@ export function observeStateMachine(
       witness.opened(id, applied);
       inner.open(storage, applied, fail);
     },
+    levelOf: (schema, bytes) => inner.levelOf?.(schema, bytes) ?? 1,
+    followLevel: (level) => inner.followLevel?.(level),
+    get timers() {
+      return inner.timers;
+    },
     prepare: (entry) => inner.prepare?.(entry) ?? true,
     apply(entry) {
       const result = inner.apply(entry);

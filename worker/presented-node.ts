@@ -23,6 +23,9 @@ export function presented(
     },
     execute: (schema, bytes, options) => node.execute(schema, bytes, options).catch(explain),
     read: (options) => node.read(options).catch(explain),
+    renew: (timer, options) => node.renew!(timer, options).catch(explain),
+    timeLeftMs: (timer) => node.timeLeftMs!(timer),
+    leaderContactMs: () => node.leaderContactMs!(),
     wait: (subscribe, options) => node.wait(subscribe, options),
     undecided() {
       try {

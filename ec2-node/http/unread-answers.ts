@@ -52,7 +52,9 @@ export class UnreadAnswers {
   admit(response: Response): Response {
     if (!(response instanceof PlainResponse) || !isLarge(response.content)) return response;
     const { content, code, fields } = response;
-    if (this.#areTooMany(content instanceof ReadableStream ? STREAMS_PART : 1)) {
+    // A refusal would say that the request was not carried out.
+    const isOfWrite = fields["raft-outcome"] === "applied";
+    if (!isOfWrite && this.#areTooMany(content instanceof ReadableStream ? STREAMS_PART : 1)) {
       if (content instanceof ReadableStream) content.cancel().catch(() => undefined);
       const message = `answers of ${Math.round(this.#bytes / 1e6)} MB wait for clients to read them: try again later`;
       return problemReply(nodeHttpHost, new RaftLiteError("overloaded", message, { status: 429 }));

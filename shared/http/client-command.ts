@@ -22,7 +22,7 @@ export function clientCommand(
   { node }: NodeContext,
   schema: number,
   prepare: (request: RoutedRequest, options: RequestOptions) => Prepared | Promise<Prepared>,
-  answer: (outcome: CommandOutcome) => Response,
+  answer: (outcome: CommandOutcome) => Response | Promise<Response>,
 ): RouteHandler {
   return async (request) => {
     let outcome: Outcome = "none";

@@ -16,6 +16,19 @@ export type StoreReader = Pick<
   | "hasChangedUnder"
   | "onChange"
   | "onChangeUnder"
+> &
+  Partial<LockReader>;
+
+/** Without these a store has no routes for sessions and transactions. */
+type LockReader = Pick<
+  KeyValueStore,
+  | "hasLocks"
+  | "lastChangeUnder"
+  | "sessions"
+  | "lastSessionChange"
+  | "onSessionChange"
+  | "takenKeys"
+  | "readTransaction"
 >;
 
 /** What the routes of any node work with. */
@@ -30,6 +43,16 @@ export interface NodeContext {
 /** What the routes of the key-value store work with. */
 export interface HttpContext extends NodeContext {
   readonly store: StoreReader;
+}
+
+/** What the routes of sessions and transactions work with. */
+export interface LockContext extends HttpContext {
+  readonly node: NodeApi & Required<Pick<NodeApi, "renew">>;
+  readonly store: StoreReader & LockReader;
+}
+
+export function servesLocks(context: HttpContext): context is LockContext {
+  return context.node.renew !== undefined && context.store.readTransaction !== undefined;
 }
 
 /** A request as the router hands it on. */

@@ -8,7 +8,7 @@ import type { HandlerOptions } from "./handler-options.ts";
 import type { HttpHost } from "./host.ts";
 import { webHost } from "./host.ts";
 import { httpError } from "./http-error.ts";
-import { KV_PATH } from "./kv-key.ts";
+import { KV_BATCH_PATH, KV_PATH } from "./kv-key.ts";
 import { Pacer } from "./pacer.ts";
 import { behindPageRules } from "./page-gate.ts";
 import { problemReply, unexpected } from "./reply.ts";
@@ -86,7 +86,7 @@ function shortcuts(
   const keyed = new Map<string, Route["handle"]>();
   for (const { method, path, pattern, handle } of routes) {
     if (pattern === KV_PATH) keyed.set(method, handle);
-    else exact.set(`${method} ${path}`, handle);
+    else if (pattern === undefined || pattern === KV_BATCH_PATH) exact.set(`${method} ${path}`, handle);
   }
   return (request) => {
     const path = host.plainPath?.(request);

@@ -1,4 +1,5 @@
 import { decodeText } from "../decode-text.ts";
+import { parseWithFlags } from "../json.ts";
 import { httpError } from "./http-error.ts";
 import { quoteTrouble } from "./quote-trouble.ts";
 
@@ -9,15 +10,17 @@ export function bodyText(bytes: Uint8Array, decode = decodeText): string {
   throw httpError(400, "bad-encoding", "the request body is not valid UTF-8");
 }
 
-/** A JSON object; `example` shows the sender of anything else what was expected. */
-export function parseObject(text: string, example: string): Readonly<Record<string, unknown>> {
+/** Any JSON; `example` shows the sender of anything else what was expected. Flags above 2^53-1 are bigints. */
+export function parseValue(text: string, example: string): unknown {
   if (text.trim() === "") throw malformed(`the request body is empty; send e.g. ${example}`);
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    throw malformed(`${quoteTrouble(text) ?? "the request body is not JSON"}; send e.g. ${example}`);
-  }
+  const value = parseWithFlags(text);
+  if (value !== undefined) return value;
+  throw malformed(`${quoteTrouble(text) ?? "the request body is not JSON"}; send e.g. ${example}`);
+}
+
+/** The same for a JSON object. */
+export function parseObject(text: string, example: string): Readonly<Record<string, unknown>> {
+  const value = parseValue(text, example);
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     throw malformed(`the request body is ${kindOf(value)}, not a JSON object; send e.g. ${example}`);
   }
@@ -27,6 +30,7 @@ export function parseObject(text: string, example: string): Readonly<Record<stri
 /** `a number`, `null`, …: for messages. */
 export function kindOf(value: unknown): string {
   if (value === null) return "null";
+  if (typeof value === "bigint") return "a number";
   if (Array.isArray(value)) return "an array";
   return typeof value === "object" ? "an object" : `a ${typeof value}`;
 }

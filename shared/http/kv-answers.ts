@@ -3,74 +3,87 @@ import type { HttpContext } from "./context.ts";
 import { httpError } from "./http-error.ts";
 import type { JsonItems } from "./json-array.ts";
 import { jsonArrayBody, PIECE_LENGTH } from "./json-array.ts";
-import type { ReadForm } from "./kv-parameters.ts";
-import { kvProblem, kvReply, rawReply, rowText } from "./kv-reply.ts";
+import { readIndex } from "./kv-index.ts";
+import type { ReadRequest } from "./kv-parameters.ts";
+import { isList } from "./kv-parameters.ts";
+import { kvProblem, kvReply, rawReply, readHeaders, rowText } from "./kv-reply.ts";
 import { jsonText } from "./reply.ts";
 
 type Body = Uint8Array | ReadableStream<Uint8Array>;
 
 const encoder = new TextEncoder();
 
-/** Replies with what the store holds of a key, for a reader that did not wait. */
-export function answerOne(context: HttpContext, key: string, isRaw: boolean): Response {
-  const found = context.store.get(key);
-  if (found === null) return notFound(context, `there is no key ${quote(key)}`);
-  return isRaw ? rawReply(context, found.value) : kvReply(context, `[${rowText({ key, ...found })}]`);
+/** What the store holds for a read. */
+interface Found {
+  /** null: there is nothing to show. */
+  readonly body: Body | string | null;
+  /** Of the one key that was found. */
+  readonly modifyIndex?: number;
 }
 
-function notFound(context: HttpContext, message: string): Response {
-  return kvProblem(context, httpError(404, "key-not-found", message));
+/** Replies with what the store holds of a key, for a reader that did not wait. */
+export function answerOne(context: HttpContext, asked: ReadRequest): Response {
+  return reply(context, asked, findOne(context, asked));
 }
 
 /** Replies in the pacer's turns: with lists, and to readers that a change has woken. */
-export function pacedAnswers(context: HttpContext): (key: string, form: ReadForm) => Promise<Response> {
+export function pacedAnswers(context: HttpContext): (asked: ReadRequest) => Promise<Response> {
   const { store, pacer } = context;
   /** A change wakes all readers of a key or a prefix, and all of them ask for the same: they get the same bytes. */
-  let newest: { readonly index: number; readonly what: string; readonly body: Uint8Array } | null = null;
+  let newest: { readonly what: string; readonly found: Found } | null = null;
 
-  return async (key, form) => {
+  return async (asked) => {
     await pacer.turn();
     // Nothing else runs between here and the reply's headers: body and index are of one moment.
-    const body = bodyOf(key, form);
-    if (body !== null) return form.type === "raw" ? rawReply(context, body) : kvReply(context, body);
-    if (form.type === "row" || form.type === "raw") return notFound(context, `there is no key ${quote(key)}`);
-    // As in Consul the empty prefix always has a list of keys.
-    if (form.type === "keys" && key === "") return kvReply(context, "[]");
-    return notFound(context, key === "" ? "there are no keys" : `no key begins with ${quote(key)}`);
+    return reply(context, asked, find(asked));
   };
 
-  function bodyOf(key: string, form: ReadForm): Body | null {
-    const what = JSON.stringify([key, form]);
-    // What the store holds follows from the index of its last change.
-    if (newest?.index === store.lastChange && newest.what === what) {
-      const { body } = newest;
-      pacer.done(stepsToSend(body));
-      return body;
+  /** Ends the pacer's turn, also when the store throws. */
+  function find(asked: ReadRequest): Found {
+    const { key, form } = asked;
+    let what: string;
+    let items: JsonItems | undefined;
+    try {
+      // What the store holds follows from the index of its last change.
+      what = JSON.stringify([store.lastChange, store.hasLocks, key, form]);
+      if (newest?.what === what) return newest.found;
+      if (!isList(form)) return keep(what, findOne(context, asked));
+      items = form.type === "keys" ? keys(context, key, form.separator) : rows(context, key);
+    } finally {
+      if (items === undefined) pacer.done(stepsToSend(newest?.found.body));
     }
-    const body = makeBody(context, key, form);
-    if (body instanceof Uint8Array) newest = { index: store.lastChange, what, body };
-    return body;
+    return keep(what, { body: jsonArrayBody(items, pacer) });
+  }
+
+  function keep(what: string, made: Found): Found {
+    const found = typeof made.body === "string" ? { ...made, body: encoder.encode(made.body) } : made;
+    if (!(found.body instanceof ReadableStream)) newest = { what, found };
+    return found;
   }
 }
 
-/** Ends the pacer's turn. null: there is nothing to show. */
-function makeBody(context: HttpContext, key: string, form: ReadForm): Body | null {
-  const { store, pacer } = context;
-  if (form.type === "rows" || form.type === "keys") {
-    const items = form.type === "rows" ? rows(context, key) : keys(context, key, form.separator);
-    const list = jsonArrayBody(items, pacer);
-    return typeof list === "string" ? encoder.encode(list) : list;
-  }
+function findOne({ store }: HttpContext, { key, form }: ReadRequest): Found {
   const found = store.get(key);
-  const body =
-    found && (form.type === "raw" ? found.value : encoder.encode(`[${rowText({ key, ...found })}]`));
-  pacer.done(stepsToSend(body));
-  return body;
+  if (found === null) return { body: null };
+  const body = form.type === "raw" ? found.value : `[${rowText({ key, ...found }, store.hasLocks)}]`;
+  return { body, modifyIndex: found.modifyRevision };
+}
+
+function reply(context: HttpContext, asked: ReadRequest, { body, modifyIndex }: Found): Response {
+  const { key, form, isStale } = asked;
+  const headers = readHeaders(context, readIndex(context, asked, modifyIndex), isStale);
+  if (body !== null)
+    return form.type === "raw" ? rawReply(context, body as Body, headers) : kvReply(context, body, headers);
+  // As in Consul the empty prefix always has a list of keys.
+  if (form.type === "keys" && key === "") return kvReply(context, "[]", headers);
+  const ofList = key === "" ? "there are no keys" : `no key begins with ${quote(key)}`;
+  const message = isList(form) ? ofList : `there is no key ${quote(key)}`;
+  return kvProblem(context, httpError(404, "key-not-found", message), headers);
 }
 
 /** Sending finished text is work, too. */
-function stepsToSend(body: Uint8Array | null): number {
-  return 8 + Math.floor((body?.length ?? 0) / (16 * 1024));
+function stepsToSend(body: Found["body"] | undefined): number {
+  return 8 + (body instanceof Uint8Array ? Math.floor(body.length / 2048) : 0);
 }
 
 /** No generator: one that waits for the client to go on would keep the row that it has given last. */
@@ -81,7 +94,8 @@ function rows({ store }: HttpContext, prefix: string): JsonItems {
       const { done, value } = found.next();
       if (done) return { done, value: undefined };
       const { length } = value.value;
-      return { value: length > PIECE_LENGTH ? { length, make: () => rowText(value) } : rowText(value) };
+      const make = () => rowText(value, store.hasLocks);
+      return { value: length > PIECE_LENGTH ? { length, make } : make() };
     },
     return() {
       found.return();

@@ -1,4 +1,5 @@
 import { fromBase64 } from "../base64.ts";
+import { FLAGS_RANGE, parseFlags } from "../store/flags.ts";
 import type { Batch, Operation, TextPut } from "../store/operations.ts";
 import { httpError } from "./http-error.ts";
 import { kindOf, parseObject } from "./json.ts";
@@ -40,10 +41,13 @@ function parsePut(fields: Fields, position: number): ReadOperation {
   refuse(fields, ["recurse"], "put", position);
   const key = text(fields, "put", position);
   const cas = number(fields, "cas", position);
-  const flags = number(fields, "flags", position) ?? 0;
-  const own = value(fields, position);
-  if (typeof own === "string") return { type: "put", key, value: own, flags, cas };
-  return { type: "put", key, value: own, flags, cas };
+  if (typeof fields.flags !== "bigint") {
+    const flags = number(fields, "flags", position) ?? 0;
+    return { type: "put", key, value: value(fields, position), flags, cas } as ReadOperation;
+  }
+  const wide = parseFlags(String(fields.flags));
+  if (wide === null) throw bad(`operation ${position}: "flags" is not ${FLAGS_RANGE}`, position);
+  return { type: "put", key, value: value(fields, position), ...wide, cas } as ReadOperation;
 }
 
 function parseDelete(fields: Fields, position: number): Operation {

@@ -1,4 +1,7 @@
+import type { Flags } from "../store/flags.ts";
+import { FLAGS_RANGE, parseFlags } from "../store/flags.ts";
 import type { RoutedRequest } from "./context.ts";
+import { durationMs } from "./duration.ts";
 import type { HttpHost } from "./host.ts";
 import { httpError } from "./http-error.ts";
 import { keyIn } from "./kv-key.ts";
@@ -30,29 +33,37 @@ export interface ReadRequest {
   /** Answer from what this node has applied, however old that is. */
   readonly isStale: boolean;
   readonly blocking: Blocking | null;
+  /**
+   * Its `?timeout` has no unit, as our own client has sent it since the first release. That client takes an index below one that
+   * it knows for another cluster's, and would report an old state as new. So it gets the whole store's index.
+   */
+  readonly wantsStoreIndex?: boolean;
 }
 
 const DEFAULT_WAIT_MS = 5 * 60_000;
 const MAX_WAIT_MS = 10 * 60_000;
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
-
 /** Throws `bad-parameter`, `bad-query`, `bad-path`, `missing-key` 400 and `key-too-large` 413. */
 export function readRequest(host: HttpHost, request: RoutedRequest): ReadRequest {
   checkQueryEncoding(request);
   const form = readForm(request);
-  const isStale = flag(request, "stale");
-  const isConsistent = flag(request, "consistent");
-  if (isStale && isConsistent) throw contradiction("stale", "consistent");
+  const isStale = isStaleRead(request);
   const key = keyIn(host, request, isList(form));
-  return { key, form, isStale, blocking: blocking(request) };
+  const wantsStoreIndex = /^\d+$/.test(parameter(request, "timeout") ?? "");
+  return { key, form, isStale, blocking: blocking(request), wantsStoreIndex };
+}
+
+export function isStaleRead(request: RoutedRequest): boolean {
+  const isStale = flag(request, "stale");
+  if (flag(request, "consistent") && isStale) throw contradiction("stale", "consistent");
+  return isStale;
 }
 
 function readForm(request: RoutedRequest): ReadForm {
   const raw = flag(request, "raw");
   const recurse = flag(request, "recurse");
   const keys = flag(request, "keys");
-  const separator = parameter(request, "separator") ?? "";
+  const separator = parameter(request, "separator") ?? parameter(request, "seperator") ?? "";
   if (raw && recurse) throw contradiction("raw", "recurse");
   if (raw && keys) throw contradiction("raw", "keys");
   // A list of keys is one of all keys below in any case.
@@ -60,7 +71,7 @@ function readForm(request: RoutedRequest): ReadForm {
   return { type: raw ? "raw" : recurse ? "rows" : "row" };
 }
 
-function blocking(request: RoutedRequest): Blocking | null {
+export function blocking(request: RoutedRequest): Blocking | null {
   const index = parameter(request, "index");
   const waitMs = waitTimeMs(parameter(request, "wait"));
   if (index === undefined) return null;
@@ -69,39 +80,28 @@ function blocking(request: RoutedRequest): Blocking | null {
   return { index: Number(index), waitMs };
 }
 
-/** Durations as Consul takes them (`10s`, `1m30s`, `1.5h`), and bare milliseconds as in `?timeout`. */
 function waitTimeMs(text: string | undefined): number {
   if (text === undefined) return DEFAULT_WAIT_MS;
-  if (/^\d{1,9}$/.test(text)) return Math.min(Number(text), MAX_WAIT_MS);
-  if (!/^(\d{1,9}(\.\d{1,9})?(ms|s|m|h))+$/.test(text)) {
+  const ms = durationMs(text);
+  if (ms === null)
     throw badValue("wait", text, "10s, 5m, 1m30s or milliseconds; more than 10m counts as 10m");
-  }
-  let ms = 0;
-  for (const [, amount, unit] of text.matchAll(/([\d.]+)(ms|s|m|h)/g)) {
-    ms += Number(amount) * (UNIT_MS[unit as string] as number);
-  }
   return Math.min(ms, MAX_WAIT_MS);
 }
 
-export interface PutRequest {
+export interface PutRequest extends Flags {
   readonly key: string;
   readonly cas: number | null;
-  readonly flags: number;
 }
 
 /** Throws as `readRequest` does. */
 export function putRequest(host: HttpHost, request: RoutedRequest): PutRequest {
   checkQueryEncoding(request);
-  // A client that asks for a lock must not get a plain write: it would believe that it holds the lock.
-  for (const name of ["acquire", "release"]) {
-    if (parameter(request, name) !== undefined) {
-      const message = `there are no sessions and locks here: ${name} is not supported, use cas`;
-      throw badParameter(name, message);
-    }
-  }
   const cas = wholeNumber(request, "cas");
-  const flags = wholeNumber(request, "flags") ?? 0;
-  return { key: keyIn(host, request, false), cas, flags };
+  const text = parameter(request, "flags");
+  if (text === undefined) return { key: keyIn(host, request, false), cas, flags: 0 };
+  const flags = parseFlags(text);
+  if (flags === null) throw badValue("flags", text, FLAGS_RANGE);
+  return { key: keyIn(host, request, false), cas, ...flags };
 }
 
 export interface DeleteRequest {

@@ -4,9 +4,9 @@ import { TouchedKeys } from "../store/touched-keys.ts";
 import type { HttpContext, RouteHandler } from "./context.ts";
 import { httpError } from "./http-error.ts";
 import { answerOne, pacedAnswers } from "./kv-answers.ts";
+import { currentIndex, firstIndex } from "./kv-index.ts";
 import type { Blocking, ReadRequest } from "./kv-parameters.ts";
 import { isList, readRequest } from "./kv-parameters.ts";
-import { currentIndex, firstIndex } from "./kv-reply.ts";
 import { requestOptions } from "./parameters.ts";
 
 /** GET /v1/kv/KEY, as Consul: a row, its bytes, or all rows or keys below; at once or after the next change. */
@@ -15,13 +15,12 @@ export function kvReadRoute(context: HttpContext): RouteHandler {
   return async (request) => {
     const asked = readRequest(context.host, request);
     const options = requestOptions(request);
-    const { key, form } = asked;
     // A signal is made when it is first asked for, and costs more than the rest of a read.
     const signal = asked.blocking ? request.signal : undefined;
     const hasWaited = await untilReadable(context, asked, options, signal);
     // Thousands may have waited for the same key, or the same leader.
-    if (hasWaited || isList(form)) return await answer(key, form);
-    return answerOne(context, key, form.type === "raw");
+    if (hasWaited || isList(asked.form)) return await answer(asked);
+    return answerOne(context, asked);
   };
 }
 
@@ -37,7 +36,7 @@ export async function untilReadable(
   options: RequestOptions,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  if (asked.isStale) checkStaleRead(context.node, asked);
+  if (asked.isStale) checkStaleRead(context.node, asked.key, isList(asked.form));
   else await context.node.read(options);
   return asked.blocking !== null && (await untilChanged(context, asked, asked.blocking, signal));
 }
@@ -74,11 +73,11 @@ const touchedBy = new WeakMap<Undecided, TouchedKeys>();
  * A `?stale` read is answered from this node's own log and state. Throws `commit-unknown` 503 where the log holds a
  * command that may change the answer and may have been acknowledged before the node was started.
  */
-function checkStaleRead(node: ReadContext["node"], { key, form }: ReadRequest): void {
+export function checkStaleRead(node: ReadContext["node"], key: string, isPrefix: boolean): void {
   const undecided = node.undecided?.() ?? null;
   if (undecided === null) return;
   const touched = touchedBy.get(undecided) ?? new TouchedKeys(undecided);
   touchedBy.set(undecided, touched);
-  const last = isList(form) ? touched.lastUnder(key) : touched.lastTo(key);
+  const last = isPrefix ? touched.lastUnder(key) : touched.lastTo(key);
   if (last > undecided.appliedIndex) throw commitUnknownError();
 }

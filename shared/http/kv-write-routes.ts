@@ -2,6 +2,8 @@ import type { Operation } from "../store/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../store/operations.ts";
 import type { BatchResult, OperationResult } from "../store/results.ts";
 import { clientCommand } from "./client-command.ts";
+import { conditionalPutRoute } from "./consul/conditional-put.ts";
+import { withTextErrors } from "./consul/text-errors.ts";
 import type { HttpContext, RoutedRequest, RouteHandler } from "./context.ts";
 import { withBody } from "./context.ts";
 import { httpError } from "./http-error.ts";
@@ -10,12 +12,20 @@ import { parseBatch } from "./kv-batch.ts";
 import { deleteRequest, putRequest } from "./kv-parameters.ts";
 import { kvProblem, kvReply } from "./kv-reply.ts";
 
-/** PUT /v1/kv/KEY, as Consul: the body is the value; `false` when its cas did not hold. */
+/** PUT /v1/kv/KEY, as Consul: the body is the value; `false` when its cas did not hold, or the lock is another's. */
 export function kvPutRoute(context: HttpContext): RouteHandler {
-  return write(context, (request) => {
-    const { key, cas, flags } = putRequest(context.host, request);
-    return withBody(context, request, (value) => one({ type: "put", key, value, flags, cas }));
+  const plain = write(context, (request) => {
+    const { key, cas, flags, exactFlags } = putRequest(context.host, request);
+    return withBody(context, request, (value) => one({ type: "put", key, value, flags, exactFlags, cas }));
   });
+  const conditional = conditionalPutRoute(context);
+  const ofLock = withTextErrors(context, conditional);
+  return (request) => {
+    const { parameters } = request;
+    if (parameters.size === 0) return plain(request);
+    if (parameters.has("acquire") || parameters.has("release")) return ofLock(request);
+    return parameters.has("cas") && context.store.hasLocks ? conditional(request) : plain(request);
+  };
 }
 
 /** DELETE /v1/kv/KEY, as Consul: `true` also when there was nothing to delete. */

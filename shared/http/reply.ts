@@ -42,7 +42,7 @@ export function unexpected(cause: unknown): RaftLiteError {
   });
 }
 
-function headersOf({ status, details }: RaftLiteError): Record<string, string> {
+export function headersOf({ status, details }: RaftLiteError): Record<string, string> {
   const headers: Record<string, string> = { "content-type": PROBLEM_TYPE };
   if (status === 401) headers["www-authenticate"] = 'Bearer realm="raft-lite"';
   if (status === 405 && Array.isArray(details.allow)) headers.allow = details.allow.join(", ");

@@ -3,7 +3,9 @@ import type { Guard, Guards } from "./auth.ts";
 import { backupRoute } from "./backup-route.ts";
 import { isMarked } from "./browser-request.ts";
 import { commandRoute, textCommandRoute } from "./command-route.ts";
+import { consulRoutes } from "./consul/consul-routes.ts";
 import type { NodeContext, RoutedRequest, RouteHandler, StoreReader } from "./context.ts";
+import { servesLocks } from "./context.ts";
 import type { HandlerOptions } from "./handler-options.ts";
 import { httpError } from "./http-error.ts";
 import { keySearchRoute } from "./key-search-route.ts";
@@ -82,6 +84,10 @@ export function routesOf(
         pattern: KV_BATCH_PATH,
         handle: guarded(guard.client, kvBatchRoute(all)),
       },
+      ...(servesLocks(all) ? consulRoutes(all) : []).map(({ handler, ...route }) => ({
+        ...route,
+        handle: guarded(guard.client, handler),
+      })),
     ];
   }
 

@@ -8,6 +8,10 @@ export interface ListedRoute {
   readonly pattern: RegExp;
 }
 
+const OF_CONSUL = /^\/v1\/(agent|catalog|health|acl|event|query|connect|coordinate|config|operator)(\/|$)/;
+const NOT_OF_CONSUL =
+  "of Consul's API there are keys, sessions and transactions here, and no services, checks or catalogue";
+
 /**
  * The answer to a request that no route took: 404 with the list of routes, 405 with the methods that would do, and
  * for OPTIONS those methods alone.
@@ -20,7 +24,8 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
     // HEAD goes with every GET and would only double the list.
     const listed = routes.filter(({ method }) => method !== "HEAD");
     const details = { routes: listed.map(({ method, path: shown }) => `${method} ${shown}`) };
-    throw httpError(404, "unknown-route", "there is no such route; see routes", details);
+    const why = OF_CONSUL.test(path) ? `: ${NOT_OF_CONSUL}` : "";
+    throw httpError(404, "unknown-route", `there is no such route${why}; see routes`, details);
   }
   allow.push("OPTIONS");
   if (request.method === "OPTIONS")

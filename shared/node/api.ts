@@ -175,6 +175,15 @@ export interface NodeApi {
   /** Waits until the local state machine has everything that was committed anywhere before the call. */
   read(options: RequestOptions): Promise<ReadPoint>;
   /**
+   * Has the leader start a timer of the state machine anew, without an entry in the log. Also a `read`: if the local state
+   * machine has the timer afterwards, it runs for its whole length from this call on. Left out: the node has no timers.
+   */
+  renew?(timer: string, options: RequestOptions): Promise<void>;
+  /** When a timer runs out unless it is renewed. null: only the leader knows. */
+  timeLeftMs?(timer: string): number | null;
+  /** Milliseconds since the leader was heard; 0 at the leader, and in a quiet cluster. null: none is known. */
+  leaderContactMs?(): number | null;
+  /**
    * Waits until the state machine has changed, or for one of the other ends. `subscribe` is called at once: a change
    * after what the caller has just read is not missed. However it ends, the local state machine is then at least where
    * it was at the call, and what it holds is committed (docs/architecture.md, "Blocking reads"). Rejects with

@@ -1,6 +1,7 @@
 import { invariant, RaftLiteError } from "../errors.ts";
 import type { Entry, LogIndex, Term } from "../raft/types.ts";
 import type { LogEntry, Payload } from "../storage/entry.ts";
+import { isListed } from "../storage/entry.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import { ownPayload } from "./wire/wire-entry.ts";
 
@@ -79,7 +80,7 @@ export class LogTail {
     const staged = stagedEntry(entry, data, this.#commands);
     this.#entries.push(staged);
     this.#bytes += entry.size;
-    if (entry.kind === "command") this.#commands++;
+    if (isListed(staged)) this.#commands++;
     return staged;
   }
 
@@ -143,9 +144,13 @@ export class LogTail {
         // The same term at the same index: then all before it is the same, too.
         const isSame = last <= this.lastIndex && this.#termAt(last) === term;
         if (this.#isClosed || !isSame || list.next <= this.#store.start.index) throw logChangedError();
+        // Thousands of unlisted entries may lie before the next command.
+        const ordinal = this.ordinalAfter(list.next - 1);
+        if (ordinal === this.ordinalAfter(last)) return;
+        if (ordinal === this.ordinalAfter(list.next)) list.next = this.#indexOf(ordinal, last);
         for (const entry of this.read(list.next, Math.min(last, list.next + PAGE_ENTRIES - 1), PAGE_BYTES)) {
           list.next = entry.index + 1;
-          if (entry.kind === "command") yield entry;
+          if (isListed(entry)) yield entry;
         }
       }
     } finally {
@@ -187,7 +192,8 @@ export class LogTail {
     let low = isStored ? this.#store.start.index + 1 : this.#first;
     let high = isStored ? Math.min(last, this.#first - 1) : last;
     while (low < high) {
-      const middle = (low + high + 1) >>> 1;
+      // Without a shift: after a restore, indexes have more than 32 bits.
+      const middle = Math.ceil((low + high) / 2);
       const before = isStored ? this.#store.ordinalAfter(middle - 1) : this.#at(middle).ordinal;
       if (before <= ordinal) low = middle;
       else high = middle - 1;

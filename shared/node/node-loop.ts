@@ -165,6 +165,7 @@ export class NodeLoop {
     const { outside } = directory;
     if (outside !== null) this.clients.rejectAll((outcome) => notAMemberError(outside.message, outcome));
     this.#refuseAtOldProgram();
+    if (outside === null && this.clients.timers.areAny) raft.step({ type: "stay-awake" }, now);
     // What has arrived comes before what is late: a deadline that passed while this node slept proves nothing.
     if (now >= this.#deadline) raft.step({ type: "deadline" }, now);
     if (this.#writes.takeStall(now)) {
@@ -274,6 +275,15 @@ export class NodeLoop {
       case "MembersResponse":
         this.clients.members.take(event, now);
         return;
+      case "RenewRequest":
+        this.clients.renewals.answer(event);
+        return;
+      case "RenewResponse":
+        this.clients.renewals.recordAnswer(event.call, event.index);
+        return;
+      case "LevelRequest":
+        raft.step({ type: "level-needed" }, now);
+        return;
       case "SnapshotRequest":
         this.#served.answer(event, now);
         return;
@@ -367,8 +377,8 @@ export class NodeLoop {
 
   #applySome(now: number): void {
     const { applier, reporter, options } = this.context;
-    const { commands, reads, router } = this.clients;
-    const before = applier.applied;
+    const { commands, reads, router, timers, renewals, newerCommands } = this.clients;
+    const { applied: before, level } = applier;
     applier.applySome(now, (entry, result) => {
       commands.complete(entry, router.served.leader, result);
       reporter.applied(entry);
@@ -377,6 +387,10 @@ export class NodeLoop {
     if (applied > before || problem !== null) router.noticeApplied();
     options.recorder?.applied(applied);
     reads.release(applied, options.recorder);
+    timers.noticeApplied();
+    renewals.noticeApplied();
+    if (timers.areAny) this.context.wake();
+    if (applier.level > level) newerCommands.noticeConfiguration();
     if (applier.isBehind || (problem !== null && !this.#isTooOld)) this.context.schedule();
   }
 

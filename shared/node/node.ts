@@ -134,6 +134,21 @@ export class RaftNode implements NodeApi {
     return this.#loop.clients.read(options);
   }
 
+  renew(timer: string, options: RequestOptions): Promise<void> {
+    return this.#loop.clients.renew(timer, options);
+  }
+
+  timeLeftMs(timer: string): number | null {
+    return this.#loop.clients.timers.timeLeftMs(timer);
+  }
+
+  leaderContactMs(): number | null {
+    const { raft, clock } = this.#loop.context;
+    if (raft.leader === null) return null;
+    const heardAt = raft.role === "Leader" ? null : raft.contactAt();
+    return heardAt === null ? 0 : Math.max(0, Math.round(clock.now() - heardAt));
+  }
+
   wait(subscribe: Subscribe, options: WaitOptions): Promise<WaitEnd> {
     return this.#loop.clients.wait(subscribe, options);
   }

@@ -103,7 +103,7 @@ export interface LeaderState {
   beatCommit: LogIndex;
   /** Which voters answer is being asked before one is removed: they have to answer this round. null: nothing is asked. */
   rollCall: { readonly round: number; readonly since: number } | null;
-  /** Nodes are to come or go, which the first level does not know. So the cluster rises without waiting for open slots. */
+  /** Something was asked for that the present level does not know. So the cluster rises without waiting for open slots. */
   needsLevel: boolean;
   /** Size of this term's uncommitted entries, or more. */
   uncommittedBytes: number;

@@ -6,8 +6,11 @@
  *
  *     1  commit 6143ac1
  *     2  configurations that carry their level, and deletions of many keys noted by their prefix; logs are shortened
+ *     3  sessions, locks, transactions and flags of 64 bits; a put of what is there changes nothing
  */
-export const KNOWN_LEVEL = 2;
+export const KNOWN_LEVEL = 3;
 
 /** The level of a configuration or a node that does not name one. */
 export const FIRST_LEVEL = 1;
+
+export const LEVEL_WITH_LOCKS = 3;

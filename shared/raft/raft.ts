@@ -21,7 +21,7 @@ import { clonePlain, encodeState, hashText } from "./encoding.ts";
 import { onAppendEntries } from "./follower.ts";
 import { addLearner, advanceMembers, removeNode } from "./member-changes.ts";
 import { claimSlot, onDiscovered, raise } from "./membership.ts";
-import { onLeaderAbsent, wake } from "./quiescence.ts";
+import { onLeaderAbsent, recordActivity, wake } from "./quiescence.ts";
 import { seedRandom } from "./random.ts";
 import { onRead, onReadIndexRequest, onReadIndexResponse } from "./reads.ts";
 import {
@@ -150,6 +150,10 @@ export class Raft {
       case "wake":
         wake(core);
         return accepted;
+      case "stay-awake":
+        wake(core);
+        recordActivity(core);
+        return accepted;
       case "propose":
         wake(core);
         return propose(core, event.proposals, event.awaitedBy);
@@ -169,6 +173,10 @@ export class Raft {
         return claimSlot(core, event.member) ? accepted : { accepted: false, reason: "not-leader" };
       case "level":
         raise(core, "level", event.level, event.knownBy);
+        return accepted;
+      case "level-needed":
+        wake(core);
+        if (core.state.role.type === "leader") core.state.role.needsLevel = true;
         return accepted;
       case "state-machine-version":
         raise(core, "stateMachineVersion", event.version, event.knownBy);

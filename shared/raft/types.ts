@@ -208,7 +208,11 @@ export type RaftEvent =
   | { readonly type: "remove"; readonly id: NodeId }
   /** `knownBy`: the members that understand `level`, this node included. Leader only. */
   | { readonly type: "level"; readonly level: number; readonly knownBy: readonly NodeId[] }
-  /** The same for the version of the state machine. */
+  /** A client needs the next level, so the cluster is to rise without waiting for open slots. Leader only. */
+  | { readonly type: "level-needed" }
+  /** The cluster must not become quiet yet. */
+  | { readonly type: "stay-awake" }
+  /** As `level`, for the version of the state machine. */
   | { readonly type: "state-machine-version"; readonly version: number; readonly knownBy: readonly NodeId[] }
   /** The storage is about to remove entries up to `index`, all of them applied. */
   | { readonly type: "shortened"; readonly index: LogIndex }

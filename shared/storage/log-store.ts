@@ -2,6 +2,7 @@ import { invariant, RaftLiteError } from "../errors.ts";
 import type { HardState, LogIndex, Term, TermRun } from "../raft/types.ts";
 import { runSteps } from "../run-steps.ts";
 import type { LogEntry, UncountedEntry } from "./entry.ts";
+import { isListed } from "./entry.ts";
 import { bindEntry, bodyOf, damaged, ENTRY_COLUMN_COUNT, ENTRY_COLUMNS } from "./entry-row.ts";
 import { entryAt, pageOf, readPage, verifyLog } from "./log-pages.ts";
 import type { LogStart } from "./log-start.ts";
@@ -326,7 +327,7 @@ export class LogStore {
     for (let next = index; next > this.start.index; next--) {
       const entry = entryAt(this.#sql, next);
       if (entry.ordinal < first) break;
-      if (entry.kind === "command") commands.push(entry);
+      if (isListed(entry)) commands.push(entry);
     }
     return commands.reverse();
   }
@@ -339,7 +340,7 @@ export class LogStore {
     if (index === this.lastIndex) return this.#summary.commands;
     if (index === this.start.index) return this.start.commands;
     const entry = entryAt(this.#sql, index);
-    return entry.ordinal + (entry.kind === "command" ? 1 : 0);
+    return entry.ordinal + (isListed(entry) ? 1 : 0);
   }
 }
 

@@ -2,6 +2,7 @@ import { invariant } from "../errors.ts";
 import { termAt } from "../raft/term-log.ts";
 import type { Configuration, LogIndex, Term, TermRun } from "../raft/types.ts";
 import type { LogEntry, UncountedEntry } from "./entry.ts";
+import { isListed } from "./entry.ts";
 import type { LogStart } from "./log-start.ts";
 import { WHOLE_LOG } from "./log-start.ts";
 
@@ -70,8 +71,9 @@ export class LogSummary {
     return term;
   }
 
-  #end({ index, ordinal, kind, data }: LogEntry): void {
-    this.#endAt({ index, time: data.time, commands: ordinal + (kind === "command" ? 1 : 0) });
+  #end(entry: LogEntry): void {
+    const { index, ordinal, data } = entry;
+    this.#endAt({ index, time: data.time, commands: ordinal + (isListed(entry) ? 1 : 0) });
   }
 
   #endAt({ index, time, commands }: Pick<LogStart, "index" | "time" | "commands">): void {

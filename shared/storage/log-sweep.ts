@@ -1,4 +1,5 @@
 import type { LogIndex } from "../raft/types.ts";
+import { UNLISTED_SCHEMA } from "./entry.ts";
 import { COMMAND_KIND } from "./entry-row.ts";
 import type { LogStart } from "./log-start.ts";
 import type { SqlStorage } from "./port.ts";
@@ -14,11 +15,11 @@ const STEP_ROWS = 1000;
 const STEP_BYTES = 4 << 20;
 
 const READ = `
-  SELECT idx, kind, ordinal, time, length(body) AS size, checksum FROM entries
+  SELECT idx, kind, schema, ordinal, time, length(body) AS size, checksum FROM entries
   WHERE idx > ? AND idx <= ? ORDER BY idx LIMIT ${STEP_ROWS}`;
 const DELETE = "DELETE FROM entries WHERE idx BETWEEN ? AND ?";
 
-type Row = Record<"idx" | "kind" | "ordinal" | "time" | "size" | "checksum", number>;
+type Row = Record<"idx" | "kind" | "schema" | "ordinal" | "time" | "size" | "checksum", number>;
 
 export interface SweepStep {
   readonly start: LogStart;
@@ -47,7 +48,7 @@ export function sweepStep(
     if (unneeded.length > 0) sql.exec(DELETE, unneeded[0]!, unneeded.at(-1)!);
     unneeded = [];
   };
-  for (const { idx, kind, ordinal, time, size, checksum } of rows.slice(0, end)) {
+  for (const { idx, kind, schema, ordinal, time, size, checksum } of rows.slice(0, end)) {
     const isCommand = kind === COMMAND_KIND;
     const isNew = idx > start.index;
     const stays = !isCommand || isNeeded(idx);
@@ -62,7 +63,7 @@ export function sweepStep(
       passed += size;
       next.index = idx;
       next.time = time;
-      next.commands = ordinal + (isCommand ? 1 : 0);
+      next.commands = ordinal + (isCommand && schema !== UNLISTED_SCHEMA ? 1 : 0);
     }
   }
   remove();

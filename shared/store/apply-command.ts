@@ -1,9 +1,11 @@
 import { RaftLiteError } from "../errors.ts";
 import type { ByteRange, Command } from "./commands.ts";
 import { parseCommand } from "./commands.ts";
+import { extraAfterPut } from "./key-extra.ts";
 import type { KeySpace } from "./key-space.ts";
 import { isAbsent } from "./key-state.ts";
 import { compareBytes } from "./keys.ts";
+import { putIfOther } from "./put-if-other.ts";
 import type { ShownValue } from "./results.ts";
 import { showValue } from "./results.ts";
 
@@ -12,8 +14,16 @@ export type CommandResult = "OK" | 0 | 1 | boolean | ShownValue | null;
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Applies the text command in the body of entry `revision`. Throws like `parseCommand`, before it changes anything. */
-export function applyCommand(space: KeySpace, revision: number, body: Uint8Array): CommandResult {
+/**
+ * Applies the text command in the body of entry `revision`. `keepsSame`: to set what is there changes nothing. Throws like
+ * `parseCommand`, before it changes anything.
+ */
+export function applyCommand(
+  space: KeySpace,
+  revision: number,
+  body: Uint8Array,
+  keepsSame: boolean,
+): CommandResult {
   const command = parseBody(body);
   const { key } = command;
   switch (command.verb) {
@@ -38,7 +48,9 @@ export function applyCommand(space: KeySpace, revision: number, body: Uint8Array
       break;
   }
   const { offset, length } = command.value;
-  space.staged.put(revision, space.find(key), body, offset, length, 0);
+  const record = space.find(key);
+  if (keepsSame) putIfOther(space, revision, record, body, offset, length, 0, extraAfterPut(record));
+  else space.staged.put(revision, record, body, offset, length, 0, null);
   space.commit(revision);
   return command.verb === "SET" ? "OK" : true;
 }

@@ -1,9 +1,11 @@
 import { decodeKey } from "./bytes.ts";
+import { extraAfterPut } from "./key-extra.ts";
 import type { KeyRecord } from "./key-record.ts";
 import type { KeySpace } from "./key-space.ts";
 import { modifyIndex } from "./key-space.ts";
 import { isAbsent } from "./key-state.ts";
 import { operationCount, PlacedOperations } from "./placed-operations.ts";
+import { putIfOther } from "./put-if-other.ts";
 import type { BatchResult, OperationResult } from "./results.ts";
 
 /** Shared by all calls: none of them awaits, or calls code that could use it. */
@@ -12,8 +14,16 @@ const operations = new PlacedOperations();
 /**
  * Applies the operations in the body of entry `revision`, one after the other. Throws like `decodeOperations`, before it
  * changes anything.
+ *
+ * `keepsSame`: a lone put of what is there changes nothing. Puts with a `cas` and in batches always count as changes, because
+ * clients send them again in the trust that the first copy has used the index up.
  */
-export function applyOperations(space: KeySpace, revision: number, body: Uint8Array): BatchResult {
+export function applyOperations(
+  space: KeySpace,
+  revision: number,
+  body: Uint8Array,
+  keepsSame: boolean,
+): BatchResult {
   read(body);
   const { atomic, hasCas, length } = operations;
   const keys = space.locate(body, operations);
@@ -23,7 +33,15 @@ export function applyOperations(space: KeySpace, revision: number, body: Uint8Ar
   const results: OperationResult[] = [];
   let refused = 0;
   for (let position = 0; position < length; position++) {
-    const result = stage(space, revision, body, position, keys[position]!, done);
+    const result = stage(
+      space,
+      revision,
+      body,
+      position,
+      keys[position]!,
+      done,
+      keepsSame && length === 1 && !hasCas,
+    );
     if (!result.ok) refused++;
     results.push(result);
   }
@@ -83,6 +101,7 @@ function stage(
   position: number,
   key: KeyRecord | string,
   done: OperationResult,
+  keepsSame: boolean,
 ): OperationResult {
   if (operations.isRecursive(position)) {
     const wasAny = space.staged.deleteUnder(revision, typeof key === "string" ? key : key.key);
@@ -96,18 +115,17 @@ function stage(
   if (cas !== null && cas !== modifyIndex(record)) {
     return { ok: false, ModifyIndex: modifyIndex(record), code: "cas-failed" };
   }
-  if (isPut) {
-    const { valueOffsets, valueLengths, flags } = operations;
-    space.staged.put(
-      revision,
-      record,
-      body,
-      valueOffsets[position]!,
-      valueLengths[position]!,
-      flags[position]!,
-    );
-  } else space.staged.delete(revision, record);
-  return done;
+  if (!isPut) {
+    space.staged.delete(revision, record);
+    return done;
+  }
+  const offset = operations.valueOffsets[position]!;
+  const length = operations.valueLengths[position]!;
+  const flags = operations.flags[position]!;
+  const extra = extraAfterPut(record, operations.exactFlags?.[position]);
+  if (keepsSame) putIfOther(space, revision, record, body, offset, length, flags, extra);
+  else space.staged.put(revision, record, body, offset, length, flags, extra);
+  return record.revision === revision ? done : { ok: true, ModifyIndex: record.revision };
 }
 
 function recordOf(space: KeySpace, key: KeyRecord | string): KeyRecord {

@@ -138,6 +138,16 @@ export class ByteReader {
     }
   }
 
+  /** A view of bytes that come after their length. */
+  sized(): Uint8Array {
+    const offset = this.skip(this.varint());
+    return this.#bytes.subarray(offset, this.#at);
+  }
+
+  text(): string {
+    return decodeKey(this.sized());
+  }
+
   /** Skips `length` bytes and returns where they begin. */
   skip(length: number): number {
     const offset = this.#at;

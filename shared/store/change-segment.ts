@@ -1,5 +1,6 @@
 import { invariant } from "../errors.ts";
 import { ByteReader, decodeKey, putVarint } from "./bytes.ts";
+import { MAX_EXTRA_BYTES } from "./key-extra.ts";
 import type { Change } from "./key-state.ts";
 import type { KeyPlace } from "./keys.ts";
 import { MAX_KEY_BYTES } from "./keys.ts";
@@ -14,8 +15,10 @@ export interface Segment {
 
 /** A segment with so many bytes is full. That is large enough to make the cost of its row small. */
 const SEGMENT_BYTES = 4096;
-/** A key and eight numbers of up to 2^53-1. */
-const LARGEST_CHANGE = MAX_KEY_BYTES + 8 * 8;
+/** A key, its extra, and nine numbers of up to 2^53-1. */
+const LARGEST_CHANGE = MAX_KEY_BYTES + MAX_EXTRA_BYTES + 9 * 8;
+/** Above every length of a key. */
+const HAS_EXTRA = 1024;
 
 /**
  * Writes changes as bytes, in the order in which they were made. All numbers are LEB128 varints:
@@ -23,8 +26,9 @@ const LARGEST_CHANGE = MAX_KEY_BYTES + 8 * 8;
  *     change = revision less that of the change before (less 0 for the first), key,
  *              revision less the previous one (0: there is none), version,
  *              unless version is 0, which is a deletion: value offset, value length, revision less the create revision,
- *              flags
- *     key    = length in bytes, bytes
+ *              flags, [extra]
+ *     key    = length in bytes (plus HAS_EXTRA if there is one), bytes
+ *     extra  = length in bytes, ASCII
  */
 export class SegmentWriter {
   readonly #bytes = new Uint8Array(SEGMENT_BYTES + LARGEST_CHANGE);
@@ -42,14 +46,14 @@ export class SegmentWriter {
   }
 
   add(change: Change & KeyPlace): void {
-    const { revision, previousRevision, version } = change;
+    const { revision, previousRevision, version, extra } = change;
     if (this.#length === 0) {
       this.#first = revision;
       this.#last = 0;
     }
     const bytes = this.#bytes;
     let end = putVarint(bytes, this.#length, revision - this.#last);
-    end = putVarint(bytes, end, change.keyLength);
+    end = putVarint(bytes, end, change.keyLength + (extra === null ? 0 : HAS_EXTRA));
     end = putKey(bytes, end, change);
     end = putVarint(bytes, end, previousRevision === 0 ? 0 : revision - previousRevision);
     end = putVarint(bytes, end, version);
@@ -58,6 +62,10 @@ export class SegmentWriter {
       end = putVarint(bytes, end, change.valueLength);
       end = putVarint(bytes, end, revision - change.createRevision);
       end = putVarint(bytes, end, change.flags);
+    }
+    if (extra !== null) {
+      end = putVarint(bytes, end, extra.length);
+      for (let at = 0; at < extra.length; at++) bytes[end++] = extra.charCodeAt(at);
     }
     this.#last = revision;
     this.#length = end;
@@ -88,7 +96,8 @@ export function readSegment(bytes: Uint8Array): Change[] {
   const changes: Change[] = [];
   for (let revision = 0; !reader.atEnd; ) {
     revision += reader.varint();
-    const keyLength = reader.varint();
+    const marked = reader.varint();
+    const keyLength = marked % HAS_EXTRA;
     const keyOffset = reader.skip(keyLength);
     const keyBytes = bytes.slice(keyOffset, keyOffset + keyLength);
     const back = reader.varint();
@@ -99,12 +108,13 @@ export function readSegment(bytes: Uint8Array): Change[] {
     const valueLength = isDeletion ? 0 : reader.varint();
     const createRevision = isDeletion ? 0 : revision - reader.varint();
     const flags = isDeletion ? 0 : reader.varint();
+    const extra = marked < HAS_EXTRA ? null : reader.text();
     invariant(
       previousRevision < revision && createRevision <= revision,
       "changes are chained backwards",
       () => `revision ${revision}: previous ${previousRevision}, created ${createRevision}`,
     );
-    const state = { revision, version, valueOffset, valueLength, createRevision, flags };
+    const state = { revision, version, valueOffset, valueLength, createRevision, flags, extra };
     changes.push({ key: decodeKey(keyBytes), keyBytes, previousRevision, ...state });
   }
   return changes;

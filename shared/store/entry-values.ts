@@ -1,6 +1,7 @@
 import { invariant } from "../errors.ts";
 import { ENTRIES_AT_ONCE, entriesAt } from "../storage/log-pages.ts";
 import type { SqlStorage } from "../storage/port.ts";
+import { valueEntry } from "./key-extra.ts";
 import type { KeyState, KeyValue } from "./key-state.ts";
 
 /** The size of a generation of kept bodies, and the memory that each body takes in addition to its bytes. */
@@ -8,6 +9,9 @@ const GENERATION_BYTES = 4 << 20;
 const OVERHEAD_BYTES = 256;
 /** `readEach` reads values together until they have this size. */
 const TOGETHER_BYTES = 64 << 10;
+/** Reading so much takes a few milliseconds. Finding a row takes as long as reading BYTES_PER_ROW. */
+const BYTES_PER_TURN = 2 << 20;
+const BYTES_PER_ROW = 4096;
 
 /**
  * Reads values from the bodies of the log's entries, and verifies each entry. The bodies that were used last are kept, because
@@ -19,6 +23,7 @@ export class EntryValues {
   #young = new Map<number, Uint8Array>();
   #old = new Map<number, Uint8Array>();
   #youngBytes = 0;
+  #readBytes = 0;
 
   constructor(sql: SqlStorage) {
     this.#sql = sql;
@@ -29,8 +34,26 @@ export class EntryValues {
     return this.#view(state).slice();
   }
 
+  /** The value, from memory where it is there. */
+  of(state: KeyState): Uint8Array {
+    return hasValue(state) ? state.value : this.read(state);
+  }
+
+  /** Counts rows that were read in another way. */
+  countRows(rows: number): void {
+    this.#readBytes += rows * BYTES_PER_ROW;
+  }
+
+  /** Whether so much was read since this was last true that other work should have a turn. */
+  needsPause(): boolean {
+    if (this.#readBytes < BYTES_PER_TURN) return false;
+    this.#readBytes = 0;
+    return true;
+  }
+
   #view(state: KeyState): Uint8Array {
-    const { revision, valueOffset, valueLength } = state;
+    const { valueOffset, valueLength } = state;
+    const revision = valueEntry(state);
     const body = this.#held(revision) ?? this.#load([revision])[0]!;
     // The log must keep an entry as long as a key refers to it. Otherwise reads would show a key as absent that is not.
     invariant(
@@ -48,7 +71,8 @@ export class EntryValues {
       let bytes = 0;
       let end = from;
       do {
-        const { revision, valueLength } = states[end]!;
+        const { valueLength } = states[end]!;
+        const revision = valueEntry(states[end]!);
         if (!hasValue(states[end]!) && this.#held(revision) === undefined) wanted.add(revision);
         bytes += valueLength;
         end++;
@@ -76,6 +100,7 @@ export class EntryValues {
   #load(revisions: readonly number[]): Uint8Array[] {
     return entriesAt(this.#sql, revisions).map(({ index, data }) => {
       this.#keep(index, data.bytes);
+      this.#readBytes += data.bytes.length + BYTES_PER_ROW;
       return data.bytes;
     });
   }

@@ -17,8 +17,8 @@ const LEAST_SHARE = 1 / 64;
  * Removes the rows of deleted keys, so that the table follows the keys that are there, and not all that ever were.
  *
  * Such a row only tells when its key was deleted, for clients that wait for a change after some index. Each node removes rows
- * by itself, so each has an `upTo` of its own. A client may still ask one node after the other: the index that it has been
- * given is that of the store's last change, at any node. Below a node's `upTo` it is answered at once, and from there on that
+ * by itself, so each has an `upTo` of its own. A client may still ask one node after the other. Below a node's `upTo`
+ * it is answered at once, with that index at least, and from there on that
  * node knows every deletion.
  */
 export class ForgottenDeletions {
@@ -44,10 +44,10 @@ export class ForgottenDeletions {
    * `this.upTo` as well. Returns whether it has reached the end of the table. `changes`: how many were just written.
    */
   removeSome(upTo: number, changes: number): boolean {
-    // A list shows keys that were deleted after it began, and finds them by their rows. Later lists begin after `upTo`.
-    this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
     const { deletedRows, blocks } = this.#tables;
     if (this.#from.length === 0 && deletedRows < LEAST_SHARE * blocks.rows) return true;
+    // A list shows keys that were deleted after it began, and finds them by their rows. Later lists begin after `upTo`.
+    this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
     for (let left = Math.min(MOST_ROWS, Math.max(LEAST_ROWS, ROWS_PER_CHANGE * changes)); left > 0; ) {
       const { rows, removed, end } = this.#tables.removeDeleted(this.#from, this.upTo);
       for (const row of removed) this.#cache.noteRow(row, NO_ROW);

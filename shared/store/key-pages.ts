@@ -13,6 +13,7 @@ const COLUMNS = {
   createRevision: "create_revision",
   version: "version",
   flags: "flags",
+  extra: "extra",
   checksum: "checksum",
 } as const;
 
@@ -98,6 +99,7 @@ function rowsOf(page: Page): KeyRow[] {
   const createRevisions = column("createRevision");
   const versions = column("version");
   const flags = column("flags");
+  const extras = JSON.parse(page.extra) as (string | null)[];
   const checksums = column("checksum");
   let keyOffset = 0;
   return column("keyLength").map((keyLength, at) => {
@@ -111,6 +113,7 @@ function rowsOf(page: Page): KeyRow[] {
       createRevision: createRevisions[at]!,
       version: versions[at]!,
       flags: flags[at]!,
+      extra: extras[at] ?? null,
       checksum: checksums[at]!,
     };
     keyOffset += keyLength;

@@ -11,6 +11,8 @@ export interface SavedRecord {
   readonly fields: Partial<KeyRecord>;
 }
 
+export const UNKNOWN_SUM = -1;
+
 /** A key in memory with its newest state, which changes in place. A key that was never put has revision 0. */
 export class KeyRecord implements Change, KeyPlace {
   readonly key: string;
@@ -24,7 +26,10 @@ export class KeyRecord implements Change, KeyPlace {
   valueOffset = 0;
   valueLength = 0;
   flags = 0;
-  /** The body of the entry `revision`, which holds the value. null: the change is flushed, and the value is read from there. */
+  extra: string | null = null;
+  /** A checksum of the value, by which most other values are told from it without reading it. */
+  valueSum = UNKNOWN_SUM;
+  /** The body of the entry that holds the value. null: the change is flushed, and the value is read from there. */
   body: Uint8Array | null = null;
   /** The sum of the key's row in the table, which may have an older state (key-row.ts). */
   rowSum = NO_ROW;
@@ -66,6 +71,8 @@ export class KeyRecord implements Change, KeyPlace {
     this.valueOffset = state.valueOffset;
     this.valueLength = state.valueLength;
     this.flags = state.flags;
+    this.extra = state.extra;
+    this.valueSum = UNKNOWN_SUM;
     this.body = null;
   }
 
@@ -77,22 +84,37 @@ export class KeyRecord implements Change, KeyPlace {
     this.valueOffset = 0;
     this.valueLength = 0;
     this.flags = 0;
+    this.extra = null;
     this.body = null;
   }
 
   /** A copy of the current state, with the value if that is in memory. */
   snapshot(): KeyState | KeyValue {
-    const { key, keyBytes, revision, createRevision, version, valueOffset, valueLength, flags, body } = this;
-    const state = { key, keyBytes, revision, createRevision, version, valueOffset, valueLength, flags };
+    const { key, keyBytes, revision, createRevision, version, valueOffset, valueLength, flags, extra, body } =
+      this;
+    const state = {
+      key,
+      keyBytes,
+      revision,
+      createRevision,
+      version,
+      valueOffset,
+      valueLength,
+      flags,
+      extra,
+    };
     if (body === null) return state;
     return { ...state, value: body.subarray(valueOffset, valueOffset + valueLength) };
   }
 
   save(): SavedRecord {
     const { revision, previousRevision, createRevision, version, valueOffset, valueLength } = this;
-    const { flags, body, keys, keyOffset, isDirty, generation } = this;
+    const { flags, extra, valueSum, body, keys, keyOffset, isDirty, generation } = this;
     const numbers = { revision, previousRevision, createRevision, version, valueOffset, valueLength };
-    return { record: this, fields: { ...numbers, flags, body, keys, keyOffset, isDirty, generation } };
+    return {
+      record: this,
+      fields: { ...numbers, flags, extra, valueSum, body, keys, keyOffset, isDirty, generation },
+    };
   }
 
   restore(fields: Partial<KeyRecord>): void {

@@ -1,5 +1,5 @@
 import { crc32c } from "../storage/crc32c.ts";
-import { damaged } from "../storage/entry-row.ts";
+import { damaged, rowChecksum } from "../storage/entry-row.ts";
 import { decodeKey } from "./bytes.ts";
 import type { KeyState } from "./key-state.ts";
 import type { KeyPlace } from "./keys.ts";
@@ -14,6 +14,7 @@ export interface KeyRow extends KeyPlace {
   readonly createRevision: number;
   readonly version: number;
   readonly flags: number;
+  readonly extra: string | null;
   /** null: an older release without checksums has written the row. */
   checksum: number | null;
 }
@@ -51,7 +52,8 @@ export function keyChecksum(row: Omit<KeyRow, "checksum">): number {
   numbersView.setFloat64(24, row.createRevision, true);
   numbersView.setFloat64(32, row.version, true);
   numbersView.setFloat64(40, row.flags, true);
-  return crc32c(row.keys, crc32c(numbers), row.keyOffset, row.keyLength);
+  const plain = crc32c(row.keys, crc32c(numbers), row.keyOffset, row.keyLength);
+  return row.extra === null ? plain : rowChecksum(plain, row.extra);
 }
 
 /** The row's `rowSum`. Throws `storage-damaged` unless the row is as it was written. */
@@ -69,7 +71,7 @@ export function verifyNext(row: KeyRow, before: KeyRow | null): number {
 
 /** The state in a row. Throws `storage-damaged` unless the row is as it was written. */
 export function stateOf(row: KeyRow): RowState {
-  const { revision, valueOffset, valueLength, createRevision, version, flags } = row;
+  const { revision, valueOffset, valueLength, createRevision, version, flags, extra } = row;
   const sum = verifyRow(row);
   const keyBytes = keyOf(row);
   const key = decodeKey(keyBytes);
@@ -82,6 +84,7 @@ export function stateOf(row: KeyRow): RowState {
     createRevision,
     version,
     flags,
+    extra,
     rowSum: sum,
   };
 }

@@ -3,6 +3,7 @@ import { checksumsAreKept } from "../storage/meta.ts";
 import type { DurableStorage, SqlStorage } from "../storage/port.ts";
 import { ChangeLog } from "./change-log.ts";
 import { DeletionSweep } from "./deletion-sweep.ts";
+import type { EntryValues } from "./entry-values.ts";
 import { hasValue } from "./entry-values.ts";
 import { ForgottenDeletions } from "./forgotten-deletions.ts";
 import type { KeyPlaces, KeySpaceLimits } from "./key-cache.ts";
@@ -57,6 +58,7 @@ export class KeySpace {
   readonly #deletions: PendingDeletions;
   readonly #sweep: DeletionSweep;
   readonly #forgotten: ForgottenDeletions;
+  readonly values: EntryValues;
   /** Copies for other nodes. */
   readonly copies: StateCopies;
   /** The changes of the entry that is being applied. */
@@ -80,6 +82,7 @@ export class KeySpace {
   ) {
     this.subscriptions = subscriptions;
     this.#tables = tables;
+    this.values = tables.values;
     this.#log = log;
     this.#cache = cache;
     this.#written = written;
@@ -215,11 +218,6 @@ export class KeySpace {
     });
     own.newest = newest;
     return scan(this.#tables, this.#scans, own, newest, prefixes);
-  }
-
-  /** The keys of a page of `scan` with their values, a few at a time. */
-  withValues(page: readonly KeyState[]): Generator<KeyValue[], void> {
-    return this.#tables.values.readEach(page);
   }
 
   /** Whether any key under the prefix has changed after `revision`. Fast if that was not long ago. */

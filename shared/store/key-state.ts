@@ -15,11 +15,13 @@ export interface KeyState extends KeyHead {
   readonly key: string;
   /** UTF-8 of `key`. */
   readonly keyBytes: Uint8Array;
-  /** The place of the value in the body of the entry `revision`. */
+  /** The place of the value in the body of its entry (`valueEntry`). */
   readonly valueOffset: number;
   readonly valueLength: number;
   /** The client's own number. */
   readonly flags: number;
+  /** See key-extra.ts. */
+  readonly extra: string | null;
 }
 
 export interface KeyValue extends KeyState {

@@ -29,16 +29,17 @@ const TABLE = `
     create_revision INTEGER NOT NULL,
     version INTEGER NOT NULL,
     flags INTEGER NOT NULL,
-    checksum INTEGER
+    checksum INTEGER,
+    extra TEXT
   ) WITHOUT ROWID`;
 const DEFINITION = "SELECT sql FROM sqlite_master WHERE name = 'keys'";
 
 const STATE = `revision, value_offset AS valueOffset, value_length AS valueLength, create_revision AS createRevision,
-  version, flags, checksum`;
+  version, flags, checksum, extra`;
 const FIND = `SELECT ${STATE} FROM keys WHERE key = ?`;
 const REMOVE_DELETED = "DELETE FROM keys WHERE key >= ? AND key < ? AND version = 0 AND revision <= ?";
 
-const COLUMNS = 8;
+const COLUMNS = 9;
 /** The storage port allows 100 bindings in a statement. */
 const KEYS_PER_INSERT = Math.floor(100 / COLUMNS);
 const PLACES = `(${Array(COLUMNS).fill("?").join(",")})`;
@@ -47,7 +48,7 @@ const PUT_KEYS = Array.from(
   { length: KEYS_PER_INSERT + 1 },
   (_, rows) => `
     INSERT OR REPLACE INTO keys
-      (key, revision, value_offset, value_length, create_revision, version, flags, checksum)
+      (key, revision, value_offset, value_length, create_revision, version, flags, checksum, extra)
     VALUES ${Array(rows).fill(PLACES).join(",")}`,
 );
 
@@ -93,8 +94,9 @@ export class KeyTables {
     this.blocks = new KeyBlocks(sql);
     sql.exec(TABLE);
     const { sql: definition } = sql.exec<{ sql: string }>(DEFINITION).one();
-    // A release without checksums made the table. If it runs here again, it ignores the column.
+    // An older release made the table. If it runs here again, it ignores the columns.
     if (!definition.includes("checksum")) sql.exec("ALTER TABLE keys ADD COLUMN checksum INTEGER");
+    if (!definition.includes("extra")) sql.exec("ALTER TABLE keys ADD COLUMN extra TEXT");
   }
 
   /** Prepares for about `rows` calls of `append`. */
@@ -219,7 +221,17 @@ export class KeyTables {
         const record = records[at]!;
         const { keyBytes, revision, valueOffset, valueLength, createRevision, version, flags } = record;
         const checksum = keyChecksum(record);
-        bindings.push(keyBytes, revision, valueOffset, valueLength, createRevision, version, flags, checksum);
+        bindings.push(
+          keyBytes,
+          revision,
+          valueOffset,
+          valueLength,
+          createRevision,
+          version,
+          flags,
+          checksum,
+          record.extra,
+        );
         const sum = rowSum(checksum, revision, version);
         if (record.rowSum === NO_ROW) {
           this.#filter.add(record);

@@ -1,10 +1,11 @@
 import { invariant, RaftLiteError } from "../errors.ts";
-import type { StateCopy, StateMachine } from "../node/state-machine/state-machine.ts";
+import type { StateCopy, StateMachine, Timers } from "../node/state-machine/state-machine.ts";
+import { FIRST_LEVEL, LEVEL_WITH_LOCKS } from "../raft/level.ts";
 import type { Refusal } from "../refusal.ts";
 import { refusal } from "../refusal.ts";
 import { runSteps } from "../run-steps.ts";
 import type { LogEntry } from "../storage/entry.ts";
-import { TEXT_SCHEMA } from "../storage/entry.ts";
+import { TEXT_SCHEMA, UNLISTED_SCHEMA } from "../storage/entry.ts";
 import type { DurableStorage } from "../storage/port.ts";
 import type { CommandResult } from "./apply-command.ts";
 import { applyCommand } from "./apply-command.ts";
@@ -15,32 +16,25 @@ import type { KeySpaceLimits } from "./key-cache.ts";
 import { KeySpace } from "./key-space.ts";
 import type { KeyState, KeyValue } from "./key-state.ts";
 import { checkKey } from "./keys.ts";
+import type { Session } from "./locks/lock-sessions.ts";
+import type { TakenKey } from "./locks/locks.ts";
+import { Locks } from "./locks/locks.ts";
+import type { Step, TransactionResult } from "./locks/transaction.ts";
+import { TRANSACTION_SCHEMA } from "./locks/transaction.ts";
 import { onlyDeletes } from "./only-deletes.ts";
+import { WIDE_FLAGS } from "./operation-rules.ts";
 import { OPERATIONS_SCHEMA } from "./operations.ts";
 import type { BatchResult } from "./results.ts";
+import type { StoredKey, StoredValue } from "./stored-key.ts";
+import { toStored, toStoredKey } from "./stored-key.ts";
 import type { Wake } from "./subscriptions.ts";
 import { Subscriptions } from "./subscriptions.ts";
 
-/** A key's value with its numbers. Revisions are Raft indexes. */
-export interface StoredValue {
-  /** May be a view of a larger buffer. */
-  readonly value: Uint8Array;
-  /** A number of the client's choice; 0 unless given. */
-  readonly flags: number;
-  /** The entry that put the key when it was last absent. */
-  readonly createRevision: number;
-  /** The entry that put this value. */
-  readonly modifyRevision: number;
-  /** The number of puts since the key was last absent, from 1. */
-  readonly version: number;
-}
+/** A flush is asked for while so many rows of sessions and locks wait. */
+const LOCK_ROWS_PER_FLUSH = 512;
 
-export interface StoredKey extends StoredValue {
-  readonly key: string;
-}
-
-/** The result of a text command or of a batch, or the reason why the entry is neither. */
-export type ApplyResult = CommandResult | BatchResult | Refusal;
+/** The result of a command, or the reason why the entry is none. */
+export type ApplyResult = CommandResult | BatchResult | TransactionResult | Refusal;
 
 /**
  * The replicated key-value store. The revision of a change is the index of its entry. Applied changes are in memory until
@@ -53,7 +47,13 @@ export class KeyValueStore implements StateMachine {
   readonly #subscriptions = new Subscriptions();
   /** null: the store is not open. */
   #opened: KeySpace | null = null;
+  #openedLocks: Locks | null = null;
+  /** By the ids of sessions. */
+  readonly #sessionSubscriptions = new Subscriptions();
+  #level = FIRST_LEVEL;
   #applied = 0;
+  /** The last entry that `prepare` was called for. */
+  #preparing = 0;
   #fail: (error: unknown) => void = () => undefined;
 
   /** `limits`: when the table of keys is written. */
@@ -71,6 +71,7 @@ export class KeyValueStore implements StateMachine {
     fail: (error: unknown) => void = () => undefined,
   ): Generator<void, void> {
     const space = yield* KeySpace.opening(storage, this.#subscriptions, this.#limits);
+    this.#openedLocks = yield* Locks.opening(storage.sql, space);
     this.#fail = fail;
     this.#applied = applied;
     invariant(
@@ -85,6 +86,7 @@ export class KeyValueStore implements StateMachine {
 
   close(): void {
     this.#opened = null;
+    this.#openedLocks = null;
   }
 
   get #space(): KeySpace {
@@ -92,7 +94,37 @@ export class KeyValueStore implements StateMachine {
     throw startingError();
   }
 
+  get #locks(): Locks {
+    if (this.#openedLocks !== null) return this.#openedLocks;
+    throw startingError();
+  }
+
+  get timers(): Timers | undefined {
+    return this.#openedLocks?.timers;
+  }
+
+  followLevel(level: number): void {
+    this.#level = level;
+  }
+
+  /** Whether the cluster has reached the level with locks, and with Consul's meaning of indexes. */
+  get hasLocks(): boolean {
+    return this.#level >= LEVEL_WITH_LOCKS;
+  }
+
+  levelOf(schema: number, bytes: Uint8Array): number {
+    const isWide = schema === OPERATIONS_SCHEMA && ((bytes[0] ?? 0) & WIDE_FLAGS) !== 0;
+    return isWide || schema === TRANSACTION_SCHEMA || schema === UNLISTED_SCHEMA
+      ? LEVEL_WITH_LOCKS
+      : FIRST_LEVEL;
+  }
+
   prepare({ index, data }: LogEntry): boolean {
+    // Each of thousands of short entries may have much to read: a value to compare with, a tree, the keys of a session.
+    const isFirstCall = this.#preparing !== index;
+    this.#preparing = index;
+    if (this.hasLocks && isFirstCall && this.#space.values.needsPause()) return false;
+    if (data.schema === TRANSACTION_SCHEMA) return this.#locks.prepareTransaction(index, data.bytes);
     return data.schema !== OPERATIONS_SCHEMA || prepareOperations(this.#space, index, data.bytes);
   }
 
@@ -105,8 +137,13 @@ export class KeyValueStore implements StateMachine {
     this.#applied = entry.index;
     const { schema, bytes } = entry.data;
     try {
-      if (schema === TEXT_SCHEMA) return applyCommand(this.#space, entry.index, bytes);
-      if (schema === OPERATIONS_SCHEMA) return applyOperations(this.#space, entry.index, bytes);
+      if (this.levelOf(schema, bytes) <= this.#level) {
+        if (schema === TEXT_SCHEMA) return applyCommand(this.#space, entry.index, bytes, this.hasLocks);
+        if (schema === OPERATIONS_SCHEMA)
+          return applyOperations(this.#space, entry.index, bytes, this.hasLocks);
+        if (schema === TRANSACTION_SCHEMA) return this.#locks.applyTransaction(entry.index, bytes);
+        if (schema === UNLISTED_SCHEMA) return this.#applySessionCommand(entry.index, bytes);
+      }
       throw new RaftLiteError("unknown-schema", `no command has schema ${schema}`, { status: 400 });
     } catch (error) {
       // An error of the disk must stop this node. It is no refusal, because the other nodes carry the command out.
@@ -115,13 +152,26 @@ export class KeyValueStore implements StateMachine {
     }
   }
 
+  #applySessionCommand(index: number, bytes: Uint8Array): true {
+    const ids = this.#locks.applySessionCommand(index, bytes);
+    if (this.lastSessionChange === index) for (const id of ids) this.#sessionSubscriptions.notify(id);
+    return true;
+  }
+
+  /** The sessions of the old cluster end, because their clients may still renew them there. */
+  beginAnew(index: number): void {
+    this.#locks.endAll(index);
+    this.flush();
+  }
+
   get isFlushDue(): boolean {
-    return this.#space.isFlushDue;
+    return this.#space.isFlushDue || this.#locks.sessions.table.unwritten >= LOCK_ROWS_PER_FLUSH;
   }
 
   /** Writes the changes and drops them from memory. If the caller's transaction fails, this object must not be used again. */
   flush(): void {
     this.#space.flush();
+    this.#locks.sessions.table.flush();
   }
 
   neededEntries(): Generator<void, (index: number) => boolean> {
@@ -133,7 +183,7 @@ export class KeyValueStore implements StateMachine {
   }
 
   copy(): StateCopy {
-    return this.#space.copies.begin();
+    return this.#locks.addTo(this.#space.copies.begin());
   }
 
   acceptText(text: string): Uint8Array {
@@ -151,7 +201,7 @@ export class KeyValueStore implements StateMachine {
   /** The key after the last applied entry; null: it is absent. Throws like `encodeKey`. */
   get(key: string): StoredValue | null {
     const found = this.#read(() => this.#space.read(key));
-    return found === null ? null : toStored(found);
+    return found === null ? null : toStored(found, found.value);
   }
 
   /** All keys that begin with `prefix`, in the order of their bytes. Throws like `encodeKey`. */
@@ -182,9 +232,9 @@ export class KeyValueStore implements StateMachine {
 
   *#withValues(space: KeySpace, pages: Iterator<readonly KeyState[], void>): Generator<StoredKey, void> {
     for (const page of this.#reading(space, pages)) {
-      for (const some of this.#reading(space, space.withValues(page))) {
+      for (const some of this.#reading(space, space.values.readEach(page))) {
         // The next key may be asked for much later, so those that were taken are not kept in memory.
-        while (some.length > 0) yield toStoredKey(some.shift()!);
+        while (some.length > 0) yield withOwnValue(some.shift()!);
       }
     }
   }
@@ -259,16 +309,37 @@ export class KeyValueStore implements StateMachine {
     checkKey(prefix, true);
     return this.#subscriptions.toPrefix(prefix, wake);
   }
+
+  /** The sessions that have not ended, by their ids. */
+  get sessions(): ReadonlyMap<string, Session> {
+    return this.#locks.sessions.live;
+  }
+
+  /** Index of the last entry that made or ended a session; 0: there is none. */
+  get lastSessionChange(): number {
+    return this.#locks.sessions.lastChange;
+  }
+
+  /** As `onChange`, for the session with this id; null: for all. */
+  onSessionChange(id: string | null, wake: Wake): () => void {
+    return this.#sessionSubscriptions.toPrefix(id ?? "", wake);
+  }
+
+  /** The keys that are locked, or wait for a lock-delay to pass. Gives null for each key that it looked at in vain. */
+  takenKeys(): Generator<TakenKey | null, void> {
+    return this.#reading(this.#space, this.#locks.takenKeys());
+  }
+
+  /** Carries out steps that only read. Gives null while it reads ahead, and then the result as of that moment. */
+  readTransaction(steps: readonly Step[]): Generator<TransactionResult | null, void> {
+    return this.#reading(this.#space, this.#locks.readTransaction(steps));
+  }
 }
 
 function startingError(): RaftLiteError {
   return new RaftLiteError("starting", "this node is starting from a snapshot: ask again", { status: 503 });
 }
 
-function toStored({ value, flags, createRevision, revision, version }: KeyValue): StoredValue {
-  return { value, flags, createRevision, modifyRevision: revision, version };
-}
-
-function toStoredKey({ key, value, flags, createRevision, revision, version }: KeyValue): StoredKey {
-  return { key, value, flags, createRevision, modifyRevision: revision, version };
+function withOwnValue(found: KeyValue): StoredKey {
+  return toStoredKey(found, found.value);
 }

@@ -1,4 +1,5 @@
 import type { KeyCache } from "./key-cache.ts";
+import { valueEntry } from "./key-extra.ts";
 import { isAbsent } from "./key-state.ts";
 import type { KeyTables } from "./key-tables.ts";
 import type { OpenScans } from "./open-scans.ts";
@@ -27,13 +28,13 @@ export function* findNeededEntries(
 ): Generator<void, (index: number) => boolean> {
   const newest = cache.dirtyInAnyOrder("");
   const found = new IndexFilter(tables.blocks.rows + newest.length, salt);
-  for (const state of newest) if (!isAbsent(state)) found.add(state.revision);
+  for (const state of newest) if (!isAbsent(state)) found.add(valueEntry(state));
   yield;
   for (const rows of tables.presentRows()) {
-    for (const { revision } of rows) found.add(revision);
+    for (const row of rows) found.add(valueEntry(row));
     yield;
   }
-  for (const { revision } of scans.heldStates()) found.add(revision);
+  for (const state of scans.heldStates()) found.add(valueEntry(state));
   return (index) => found.mayHave(index);
 }
 

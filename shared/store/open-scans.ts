@@ -74,7 +74,7 @@ export class OpenScans {
   }
 
   /** All states whose values may still be read for a list. */
-  *heldStates(): Generator<Pick<KeyState, "revision">, void> {
+  *heldStates(): Generator<Pick<KeyState, "revision" | "extra">, void> {
     for (const { newest, page, before } of this.#open) {
       yield* newest;
       yield* page;

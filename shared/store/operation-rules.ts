@@ -8,6 +8,7 @@ export const MAX_OPERATIONS = 4096;
 
 /** Flags of the list. */
 export const ATOMIC = 1;
+export const WIDE_FLAGS = 0x40;
 /** Kinds of operations, and the bits that may be added to them. */
 export const PUT = 1;
 export const DELETE = 2;

@@ -1,4 +1,5 @@
 import { ByteWriter } from "./bytes.ts";
+import { flagsText } from "./flags.ts";
 import { checkKey } from "./keys.ts";
 import {
   ATOMIC,
@@ -9,6 +10,7 @@ import {
   PUT,
   placed,
   RECURSE,
+  WIDE_FLAGS,
 } from "./operation-rules.ts";
 
 /** Schema number of a binary list of key-value operations. `encodeOperations` describes the layout. */
@@ -20,6 +22,8 @@ export interface PutOperation {
   readonly value: Uint8Array;
   /** A number of the client's choice that is stored with the value: 0 to 2^53-1. */
   readonly flags: number;
+  /** In its place, decimal digits of a number up to 2^64-1. */
+  readonly exactFlags?: string | undefined;
   /** Put only if the key's ModifyIndex is this; 0: only if the key is absent. null: no condition. */
   readonly cas: number | null;
 }
@@ -51,7 +55,7 @@ const writer = new ByteWriter();
 /**
  * The bytes of a batch: flags and kinds are single bytes, other numbers LEB128 varints in their shortest form.
  *
- *     batch     = flags (bit 0: atomic; others 0), count, operation …
+ *     batch     = flags (bit 0: atomic; bit 6: the flags of all puts are decimal digits after their length; others 0), count, operation …
  *     operation = kind, key, [cas if kind has bit 4], put: flags, value
  *     kind      = 1 put | 2 delete, bit 4: has cas, bit 5: recurse (delete only)
  *     key, value = length in bytes, bytes
@@ -63,10 +67,11 @@ export function encodeOperations(batch: Batch<Operation | TextPut>): Uint8Array 
   const { atomic, operations } = batch;
   checkCount(operations.length);
   try {
-    writer.byte(atomic ? ATOMIC : 0);
+    const isWide = operations.some((one) => one.type === "put" && one.exactFlags !== undefined);
+    writer.byte((atomic ? ATOMIC : 0) | (isWide ? WIDE_FLAGS : 0));
     writer.varint(operations.length);
     for (let position = 0; position < operations.length; position++) {
-      writeOperation(operations[position]!, position);
+      writeOperation(operations[position]!, position, isWide);
     }
     return writer.finish();
   } finally {
@@ -74,7 +79,7 @@ export function encodeOperations(batch: Batch<Operation | TextPut>): Uint8Array 
   }
 }
 
-function writeOperation(operation: Operation | TextPut, position: number): void {
+function writeOperation(operation: Operation | TextPut, position: number, isWide: boolean): void {
   const { type, key, cas } = operation;
   const recurse = type === "delete" && operation.recurse;
   checkNumbers(cas, type === "put" ? operation.flags : 0, recurse, position);
@@ -88,7 +93,8 @@ function writeOperation(operation: Operation | TextPut, position: number): void 
   writer.sizedText(key);
   if (cas !== null) writer.varint(cas);
   if (type === "delete") return;
-  writer.varint(operation.flags);
+  if (isWide) writer.sizedText(flagsText(operation));
+  else writer.varint(operation.flags);
   if (typeof operation.value === "string") writer.sizedText(operation.value);
   else writer.sized(operation.value);
 }

@@ -1,4 +1,5 @@
 import { ByteReader, decodeKey } from "./bytes.ts";
+import { FLAGS_RANGE, parseFlags } from "./flags.ts";
 import {
   ATOMIC,
   badOperation,
@@ -10,6 +11,7 @@ import {
   MAX_OPERATIONS,
   PUT,
   RECURSE,
+  WIDE_FLAGS,
 } from "./operation-rules.ts";
 import type { Batch, Operation } from "./operations.ts";
 
@@ -37,6 +39,8 @@ export class PlacedOperations {
   readonly #kinds = new Uint8Array(MAX_OPERATIONS);
   readonly #cas = new Float64Array(MAX_OPERATIONS);
   readonly flags = new Float64Array(MAX_OPERATIONS);
+  /** See `Flags`. null: no operation has such flags. */
+  exactFlags: (string | undefined)[] | null = null;
   readonly valueOffsets = new Int32Array(MAX_OPERATIONS);
   readonly valueLengths = new Int32Array(MAX_OPERATIONS);
 
@@ -65,6 +69,7 @@ export class PlacedOperations {
     checkCount(count);
     this.length = count;
     this.hasCas = false;
+    this.exactFlags = flags & WIDE_FLAGS ? [] : null;
     for (let position = 0; position < count; position++) {
       const kind = reader.byte();
       const keyLength = reader.varint();
@@ -74,8 +79,9 @@ export class PlacedOperations {
       this.keyLengths[position] = keyLength;
       this.#readRest(reader, kind, position, keyLength);
     }
-    if ((flags & ~ATOMIC) !== 0 || !reader.atEnd) throw badOperation("not a list of operations");
-    this.atomic = flags === ATOMIC;
+    if ((flags & ~(ATOMIC | WIDE_FLAGS)) !== 0 || !reader.atEnd)
+      throw badOperation("not a list of operations");
+    this.atomic = (flags & ATOMIC) !== 0;
   }
 
   #readRest(reader: ByteReader, kind: number, position: number, keyLength: number): void {
@@ -85,7 +91,12 @@ export class PlacedOperations {
     let valueOffset = 0;
     let valueLength = 0;
     if (type === PUT) {
-      flags = reader.varint();
+      if (this.exactFlags === null) flags = reader.varint();
+      else {
+        const wide = parseFlags(reader.text());
+        if (wide === null) throw badOperation(`flags is not ${FLAGS_RANGE}`, position);
+        ({ flags, exactFlags: this.exactFlags[position] } = wide);
+      }
       valueLength = reader.varint();
       valueOffset = reader.skip(valueLength);
     } else if (type !== DELETE && type !== (DELETE | RECURSE)) {
@@ -116,7 +127,8 @@ export function decodeOperations(bytes: Uint8Array): Batch {
     if (!decoded.isPut(position)) return { type: "delete", key, recurse: decoded.isRecursive(position), cas };
     const offset = valueOffsets[position]!;
     const value = bytes.subarray(offset, offset + valueLengths[position]!);
-    return { type: "put", key, value, flags: flags[position]!, cas };
+    const exactFlags = decoded.exactFlags?.[position];
+    return { type: "put", key, value, flags: flags[position]!, ...(exactFlags && { exactFlags }), cas };
   });
   return { atomic, operations };
 }

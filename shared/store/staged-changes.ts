@@ -1,13 +1,15 @@
 import type { FoundKey } from "./deletion-lookups.ts";
 import { DeletionLookups } from "./deletion-lookups.ts";
 import type { KeyCache, KeySpaceLimits } from "./key-cache.ts";
+import { extraOf, extraText, valueEntry } from "./key-extra.ts";
 import { NONE } from "./key-pages.ts";
 import type { KeyRecord, SavedRecord } from "./key-record.ts";
+import { UNKNOWN_SUM } from "./key-record.ts";
 import type { RowState } from "./key-row.ts";
-import type { KeyHead } from "./key-state.ts";
+import type { KeyHead, KeyState } from "./key-state.ts";
 import { isAbsent } from "./key-state.ts";
 import type { KeyTables } from "./key-tables.ts";
-import { compareKeys, encodeKey } from "./keys.ts";
+import { compareBytes, compareKeys, encodeKey, endOfPrefix } from "./keys.ts";
 import type { OpenScans } from "./open-scans.ts";
 import type { PendingDeletions } from "./pending-deletions.ts";
 import { PrefixMap } from "./prefix-map.ts";
@@ -31,7 +33,7 @@ export class StagedChanges {
   /** Their fields from before the entry. null: the entry is never undone. */
   #saved: SavedRecord[] | null = null;
   /** The prefixes that the entry has deleted. All keys that are left under them were put by the entry after that. */
-  #emptied = new PrefixMap<true>();
+  #emptied = new PrefixMap<string>();
   #puts = 0;
   /** The blocks of the table of keys that were verified for this entry. */
   readonly #checked = new Set<unknown>();
@@ -70,6 +72,7 @@ export class StagedChanges {
     offset: number,
     length: number,
     flags: number,
+    extra: string | null,
   ): void {
     this.#stage(revision, record);
     if (record.version === 0) record.createRevision = revision;
@@ -77,8 +80,49 @@ export class StagedChanges {
     record.valueOffset = offset;
     record.valueLength = length;
     record.flags = flags;
+    record.extra = extra;
+    record.valueSum = UNKNOWN_SUM;
     record.body = body;
     this.#puts++;
+  }
+
+  /** Takes the lock from a key. The value stays in the entry that brought it. */
+  release(revision: number, record: KeyRecord): void {
+    const { lockIndex, exactFlags } = extraOf(record);
+    const extra = extraText({ lockIndex, exactFlags, valueRevision: valueEntry(record) });
+    this.#stage(revision, record);
+    record.version++;
+    record.extra = extra;
+  }
+
+  /** The state of a key, with the changes so far; null: it is absent. Changes nothing. */
+  present(key: string): KeyState | null {
+    this.#parts.tables.values.countRows(1);
+    const record = this.#parts.cache.find(key);
+    return this.#isPresent(record) ? record.snapshot() : null;
+  }
+
+  /** The same for all keys that begin with `prefix`, in their order. Of more than `atMost` it gives any `atMost + 1`. */
+  presentUnder(prefix: string, atMost: number): KeyState[] {
+    const { tables, cache } = this.#parts;
+    const found = new Set(cache.dirtyInAnyOrder(prefix).filter((record) => this.#isPresent(record)));
+    let from: Uint8Array = encodeKey(prefix, true);
+    for (const end = endOfPrefix(from); found.size <= atMost && compareBytes(from, end) < 0; ) {
+      const page = tables.findPage(from, end, NONE);
+      for (const record of page.states.map((state) => cache.recordOf(state)))
+        if (this.#isPresent(record)) found.add(record);
+      from = page.end;
+      // This entry may have deleted a million keys, whose rows do not show it.
+      this.#emptied.visit(page.states.at(-1)?.key ?? "", (emptied) => {
+        const after = endOfPrefix(encodeKey(emptied, true));
+        if (compareBytes(after, from) > 0) from = after;
+      });
+    }
+    tables.values.countRows(found.size);
+    return [...found]
+      .slice(0, atMost + 1)
+      .sort(compareKeys)
+      .map((record) => record.snapshot());
   }
 
   delete(revision: number, record: KeyRecord): void {
@@ -108,7 +152,7 @@ export class StagedChanges {
   deleteUnder(revision: number, prefix: string): boolean {
     const { cache, deletions, limits } = this.#parts;
     if (this.#emptied.hasPrefixOf(prefix)) return this.#deletePuts(revision, prefix);
-    this.#emptied.set(prefix, true);
+    this.#emptied.set(prefix, prefix);
     const known = this.lookupsFor(revision)?.get(prefix);
     if (known === null) return this.#deletePuts(revision, prefix);
     // The entry itself may have changed the key since.

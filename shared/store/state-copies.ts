@@ -12,6 +12,7 @@ export const KEYS = {
   table: "keys",
   columns: [
     ...["key", "revision", "value_offset", "value_length", "create_revision", "version", "flags", "checksum"],
+    "extra",
   ],
   first: new Uint8Array(0),
   together: 512,

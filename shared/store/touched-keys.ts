@@ -1,6 +1,7 @@
 import type { LogEntry } from "../storage/entry.ts";
 import { TEXT_SCHEMA } from "../storage/entry.ts";
 import { parseCommand } from "./commands.ts";
+import { decodeTransaction, isOfPrefix, isRead, TRANSACTION_SCHEMA } from "./locks/transaction.ts";
 import { OPERATIONS_SCHEMA } from "./operations.ts";
 import { decodeOperations } from "./placed-operations.ts";
 
@@ -16,19 +17,21 @@ export class TouchedKeys {
   }
 
   #add(index: number, schema: number, bytes: Uint8Array): void {
-    if (schema !== TEXT_SCHEMA && schema !== OPERATIONS_SCHEMA) {
-      this.#prefixes.set("", index);
-      return;
-    }
     try {
       if (schema === TEXT_SCHEMA) {
         const { verb, key } = parseCommand(new TextDecoder().decode(bytes));
         if (verb !== "GET") this.#keys.set(key, index);
-        return;
-      }
-      for (const operation of decodeOperations(bytes).operations) {
-        const isPrefix = operation.type === "delete" && operation.recurse;
-        (isPrefix ? this.#prefixes : this.#keys).set(operation.key, index);
+      } else if (schema === OPERATIONS_SCHEMA) {
+        for (const operation of decodeOperations(bytes).operations) {
+          const isPrefix = operation.type === "delete" && operation.recurse;
+          (isPrefix ? this.#prefixes : this.#keys).set(operation.key, index);
+        }
+      } else if (schema === TRANSACTION_SCHEMA) {
+        for (const step of decodeTransaction(bytes))
+          if (!isRead(step)) (isOfPrefix(step) ? this.#prefixes : this.#keys).set(step.key, index);
+      } else {
+        // The end of a session, for example, does not name its keys.
+        this.#prefixes.set("", index);
       }
     } catch {
       // A command that cannot be read changes nothing: it is refused when it is applied.

@@ -1,12 +1,13 @@
+import { currentIndex } from "../../shared/http/kv-index.ts";
 import type { ReadRequest } from "../../shared/http/kv-parameters.ts";
 import { untilReadable } from "../../shared/http/kv-read-route.ts";
-import { currentIndex } from "../../shared/http/kv-reply.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import { acceptCommand } from "../../shared/store/commands.ts";
-import type { KeyValueStore, StoredKey } from "../../shared/store/key-value-store.ts";
+import type { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { Operation as StoreStep } from "../../shared/store/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/operations.ts";
 import type { BatchResult } from "../../shared/store/results.ts";
+import type { StoredKey } from "../../shared/store/stored-key.ts";
 import type { Operation, Outcome } from "../history.ts";
 import type { ReadOperation, Step, StepResult, StoreAnswer, StoreOperation, Target } from "./operation.ts";
 import { commandText, describeOperation } from "./operation.ts";

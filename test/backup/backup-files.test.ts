@@ -171,6 +171,7 @@ test("data of the first release", async () => {
   const rows = (JSON.parse(text) as object[]).map((row) => JSON.stringify(row));
   expect(rows).toEqual(
     storedContent()
+      .replaceAll('"Value":""', '"Value":null')
       .split("\n")
       .filter((line) => line.includes('"Key"')),
   );

@@ -129,8 +129,8 @@ describe("blocking reads", () => {
     await world.until(() => waiting.every(({ isPending }) => !isPending));
     // Nothing was written: neither is more claimed than was applied, nor less than was shown before.
     expect(waiting.map(({ value }) => [value.status, value.index])).toEqual([
-      [200, applied],
-      [404, applied],
+      [200, index],
+      [404, index],
     ]);
     const again = get(one, `/x?index=${applied}`);
     await world.until(() => waitsAt(one) === 1);
@@ -159,14 +159,14 @@ describe("blocking reads", () => {
     });
   });
 
-  test("the index that a client sees through one node after the other never falls", async () => {
+  test("the index that our own client sees through one node after the other never falls", async () => {
     const world = await cluster();
     let seen = 0;
     for (let round = 0; round < 30; round++) {
       const writer = world.machines[round % 3] as Machine;
       const reader = world.machines[(round * 2 + 1) % 3] as Machine;
       const written = await put(world, writer, `/k${round % 4}`);
-      const blockedRead = get(reader, `/k${(round + 1) % 4}?index=${written.index}&wait=50ms`);
+      const blockedRead = get(reader, `/k${(round + 1) % 4}?index=${written.index}&wait=50ms&timeout=2000`);
       const { index } = await world.answer(blockedRead);
       expect(index).toBeGreaterThanOrEqual(written.index);
       expect(index).toBeGreaterThanOrEqual(seen);

@@ -96,11 +96,8 @@ describe.each(FACES)("writes to /v1/kv over %s", (_name, open) => {
       ["flags=-1", "flags"],
       ["flags=", "flags"],
       ["flags=0x10", "flags"],
-      ["flags=9007199254740992", "flags"],
-      ["flags=18446744073709551615", "flags"],
+      ["flags=18446744073709551616", "flags"],
       ["timeout=soon", "timeout"],
-      ["acquire=session", "acquire"],
-      ["release=session", "release"],
     ])("?%s is refused", async (query, parameter) => {
       const problem = await refused("PUT", `/x?${query}`, "v");
       expect(problem).toMatchObject({ status: 400, code: "bad-parameter", parameter });

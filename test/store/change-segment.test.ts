@@ -7,7 +7,7 @@ const LARGEST = 2 ** 53 - 1;
 
 function change(key: string, revision: number, numbers: Partial<Change> = {}): Change {
   const first = { previousRevision: 0, version: 1, valueOffset: 0, valueLength: 0, createRevision: revision };
-  return { key, keyBytes: utf8(key), revision, flags: 0, ...first, ...numbers };
+  return { key, keyBytes: utf8(key), revision, flags: 0, extra: null, ...first, ...numbers };
 }
 
 test("the largest change has room in a segment that is full but for one byte", () => {

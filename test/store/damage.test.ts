@@ -32,7 +32,7 @@ const DAMAGES: readonly [what: string, query: string][] = [
   ["another checksum", middle("checksum = checksum + 1")],
   ["no checksum", middle("checksum = NULL")],
   ["a missing row", "DELETE FROM keys WHERE key = CAST('k0700' AS BLOB)"],
-  ["a row too many", "INSERT INTO keys SELECT CAST('k07001' AS BLOB), 1, 1, 1, 1, 1, 1, 1"],
+  ["a row too many", "INSERT INTO keys SELECT CAST('k07001' AS BLOB), 1, 1, 1, 1, 1, 1, 1, NULL"],
 ];
 
 test.each([

@@ -133,6 +133,7 @@ describe("a value", () => {
       "entries",
       "keys",
       "keys_written",
+      "locks",
       "prefix_deletions",
     ]);
     expect(holding).toEqual(["entries"]);

@@ -15,6 +15,7 @@ import { unknownCommandError } from "../state-machine/common-version.ts";
 import { ClientReads } from "./client-reads.ts";
 import { CommandRouter } from "./command-router.ts";
 import { Commands } from "./commands.ts";
+import { LeaderTimers } from "./leader-timers.ts";
 import { MemberRequests } from "./member-requests.ts";
 import { NewerCommands } from "./newer-commands.ts";
 import {
@@ -25,6 +26,7 @@ import {
   tooLargeError,
   unavailableError,
 } from "./refusals.ts";
+import { Renewals } from "./renewals.ts";
 import { UndecidedCommands } from "./undecided-commands.ts";
 import { Waits } from "./waits.ts";
 
@@ -40,6 +42,8 @@ export class Clients {
   readonly reads: ClientReads;
   readonly waits: Waits;
   readonly members: MemberRequests;
+  readonly timers: LeaderTimers;
+  readonly renewals: Renewals;
   readonly router: CommandRouter;
   readonly undecidedCommands: UndecidedCommands;
   readonly newerCommands: NewerCommands;
@@ -55,8 +59,10 @@ export class Clients {
     this.reads = new ClientReads(log.boot, whyNoLeader);
     this.waits = new Waits(options.maxWaits ?? DEFAULT_MAX_WAITS);
     this.members = new MemberRequests(context, peers);
+    this.timers = new LeaderTimers(context, this.reads);
+    this.renewals = new Renewals(context, peers, this.timers);
     this.router = new CommandRouter(context, peers, this);
-    this.newerCommands = new NewerCommands(context, this, whyNoLeader);
+    this.newerCommands = new NewerCommands(context, this, peers);
     this.undecidedCommands = new UndecidedCommands(context.tail, () => context.applier.applied);
   }
 
@@ -86,6 +92,15 @@ export class Clients {
       this.#context.schedule();
     });
     return { ordinal: tail.ordinalAfter(applier.applied) - 1, ...this.router.served };
+  }
+
+  renew(name: string, options: RequestOptions): Promise<void> {
+    const refusal = this.#refusal(options, 0);
+    if (refusal) return Promise.reject(refusal);
+    return new Promise((resolve, reject) => {
+      this.renewals.add({ name, deadline: this.#context.clock.now() + options.timeoutMs, resolve, reject });
+      this.#context.schedule();
+    });
   }
 
   wait(subscribe: Subscribe, options: WaitOptions): Promise<WaitEnd> {
@@ -125,9 +140,9 @@ export class Clients {
     return isFull ? overloadedError(this.waiting) : null;
   }
 
-  /** Commands and reads that wait for their answer. */
+  /** Commands, reads and renewals that wait for their answer. */
   get waiting(): number {
-    return this.commands.count + this.reads.count;
+    return this.commands.count + this.reads.count + this.renewals.count;
   }
 
   /** When a request that waits has to be looked at. */
@@ -140,6 +155,8 @@ export class Clients {
       this.reads.deadline,
       this.waits.deadline,
       this.members.deadline,
+      this.renewals.deadline,
+      this.timers.deadline,
     );
   }
 
@@ -151,6 +168,9 @@ export class Clients {
     this.reads.expire(now, leader);
     this.waits.expire(now);
     this.members.poll(now);
+    this.renewals.poll(now);
+    // After all renewals of this turn: they look for an expiry in the log, which has this one only when the turn is over.
+    this.timers.proposeDue(now);
   }
 
   /** Ends all that wait. `error`: by what is known of a command. */
@@ -158,6 +178,7 @@ export class Clients {
     this.commands.rejectAll(error);
     this.reads.rejectAll(error("none"));
     this.waits.rejectAll(error("none"));
+    this.renewals.rejectAll(error("unknown"));
     this.members.rejectAll(error("unknown"));
   }
 }

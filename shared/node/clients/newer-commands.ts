@@ -1,5 +1,8 @@
+import { KNOWN_LEVEL } from "../../raft/level.ts";
+import type { NodeId } from "../../raft/types.ts";
 import type { CommandOutcome, NodeApi, RequestOptions } from "../api.ts";
 import type { NodeContext } from "../node-context.ts";
+import type { Peers } from "../peers/peers.ts";
 import type { Command } from "../state-machine/command.ts";
 import { isNewer } from "../state-machine/common-version.ts";
 import { noLeaderError, olderMembersError } from "./refusals.ts";
@@ -10,25 +13,41 @@ const PATIENCE_MS = 1000;
 type Requests = Pick<NodeApi, "wait" | "execute">;
 
 /**
- * Clients' commands that came with a later version of the state machine than all members are known to run. If all do run it,
+ * Clients' commands that came with a later level, or a later version of the state machine, than all members are known to run. If all do run it,
  * a new leader finds that out within moments: the commands wait for that, and are refused then.
  */
 export class NewerCommands {
   readonly #context: NodeContext;
   readonly #requests: Requests;
-  readonly #whyNoLeader: () => string | null;
+  readonly #peers: Peers;
   readonly #waiting = new Set<() => void>();
 
-  constructor(context: NodeContext, requests: Requests, whyNoLeader: () => string | null) {
+  constructor(context: NodeContext, requests: Requests, peers: Peers) {
     this.#context = context;
     this.#requests = requests;
-    this.#whyNoLeader = whyNoLeader;
+    this.#peers = peers;
   }
 
   /** Whether the command is one of them, as far as this node's log says. */
   has(command: Command): boolean {
     const { options, raft } = this.#context;
-    return isNewer(options.stateMachine, command, raft.configuration);
+    return this.#needsLevel(command) || isNewer(options.stateMachine, command, raft.configuration);
+  }
+
+  /** By what is applied: an entry that raises the level may be replaced, by a leader that would misread the command. */
+  #needsLevel({ schema, bytes }: Command): boolean {
+    const { options, applier } = this.#context;
+    return (
+      applier.level < KNOWN_LEVEL && (options.stateMachine.levelOf?.(schema, bytes) ?? 0) > applier.level
+    );
+  }
+
+  /** By itself the leader waits ten minutes for listed nodes that have never come. */
+  #askForLevel(leader: NodeId): void {
+    const { id } = this.#context;
+    if (leader === id) this.#context.enqueue({ type: "level-needed" });
+    else this.#peers.exchanges.post({ type: "LevelRequest", from: id, to: leader }, false);
+    this.#context.schedule();
   }
 
   async execute(command: Command, options: RequestOptions): Promise<CommandOutcome> {
@@ -37,6 +56,7 @@ export class NewerCommands {
     for (;;) {
       this.#context.wake();
       const { leader } = this.#context.view;
+      if (leader !== null && this.#needsLevel(command)) this.#askForLevel(leader);
       const left = deadline - clock.now();
       const waitMs = leader === null ? left : Math.min(left, PATIENCE_MS);
       const end = await this.#requests.wait((wake) => this.#subscribe(wake), { waitMs });
@@ -45,9 +65,12 @@ export class NewerCommands {
       if (!isEarly && timeoutMs > 0)
         return await this.#requests.execute(command.schema, command.bytes, { ...options, timeoutMs });
       if (end !== "timeout") continue;
-      if (isEarly && leader !== null) throw olderMembersError();
+      // The level is in the log, and about to be applied.
+      const isRising = this.#peers.directory.levels.inForce > this.#context.applier.level;
+      if (isRising && timeoutMs > 0) continue;
+      if (isEarly && leader !== null && !isRising) throw olderMembersError();
       const message = "no leader was known in time; the command was not carried out";
-      throw noLeaderError(message, "none", this.#whyNoLeader());
+      throw noLeaderError(message, "none", this.#peers.whyNoLeader());
     }
   }
 

@@ -1,5 +1,6 @@
 import type { NodeId, RaftTrace, Term } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
+import { isListed } from "../../storage/entry.ts";
 import type { Clock } from "../ports.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import type { EntryCounter, EntryStep, NodeEventSink, NodeTrace } from "./events.ts";
@@ -71,14 +72,14 @@ export class NodeReporter {
     let count = 0;
     let last: LogEntry | undefined;
     for (const entry of entries) {
-      if (entry.kind !== "command") continue;
+      if (!isListed(entry)) continue;
       count++;
       last = entry;
     }
     if (last === undefined) return;
     if (this.#counts("appended", count, last.ordinal, last.term === leaderTerm)) return;
     for (const entry of entries) {
-      if (entry.kind !== "command") continue;
+      if (!isListed(entry)) continue;
       this.report(new EntryAppended(entry, this.#stateMachine, entry.term === leaderTerm));
     }
   }
@@ -90,13 +91,14 @@ export class NodeReporter {
     entries: () => Iterable<LogEntry>,
   ): void {
     if (this.#counts("committed", count, ordinal, leader)) return;
-    for (const { kind, ordinal, index } of entries()) {
-      if (kind === "command") this.report({ type: "entry-committed", leader, ordinal, index });
+    for (const entry of entries()) {
+      const { ordinal, index } = entry;
+      if (isListed(entry)) this.report({ type: "entry-committed", leader, ordinal, index });
     }
   }
 
   applied(entry: LogEntry): void {
-    if (this.#counts("applied", 1, entry.ordinal, false)) return;
+    if (!isListed(entry) || this.#counts("applied", 1, entry.ordinal, false)) return;
     this.report(new EntryApplied(entry, this.#stateMachine));
   }
 

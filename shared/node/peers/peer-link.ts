@@ -31,6 +31,11 @@ export class PeerLink {
     if (isAnswer(message) && this.#answer(message, afterWrite)) return;
     const queue = this.#queues[laneOf(message)];
     if (message.type === "AppendEntries" && message.entries.length > 0) dropRepeated(queue, message);
+    if (
+      message.type === "RenewRequest" &&
+      queue.some((one) => one.type === message.type && one.call === message.call)
+    )
+      return;
     if (isSuperseding(message)) {
       const older = queue.findIndex((queued) => queued.type === message.type && isSuperseding(queued));
       if (older >= 0) queue.splice(older, 1);
@@ -104,6 +109,7 @@ const batchBytes = 2 << 20;
 function payloadBytes(message: NodeMessage): number {
   if (message.type === "AppendEntries") return message.entries.reduce((sum, { size }) => sum + size, 0);
   if (message.type === "Forward") return message.commands.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  if (message.type === "RenewRequest") return message.timers.reduce((sum, { length }) => sum + length, 0);
   return 0;
 }
 
@@ -122,6 +128,7 @@ function isAnswer({ type }: NodeMessage): boolean {
     type === "ReadIndexResponse" ||
     type === "ForwardResponse" ||
     type === "SnapshotPart" ||
+    type === "RenewResponse" ||
     type === "MembersResponse"
   );
 }
@@ -139,5 +146,5 @@ function answerLane({ type }: NodeMessage): Lane {
 /** A heartbeat or a request for votes contains all that an older one of its kind said. */
 function isSuperseding(message: NodeMessage): boolean {
   if (message.type === "AppendEntries") return message.entries.length === 0;
-  return message.type === "RequestVote";
+  return message.type === "RequestVote" || message.type === "LevelRequest";
 }

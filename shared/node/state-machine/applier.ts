@@ -133,6 +133,11 @@ export class Applier {
     return this.#version.problem;
   }
 
+  /** The cluster's level as of the last applied entry. */
+  get level(): number {
+    return this.#version.level;
+  }
+
   /** No entry up to here waits to be applied by this process. */
   get passed(): LogIndex {
     return this.problem === null ? this.#applied : this.#target;
@@ -155,6 +160,7 @@ export class Applier {
   beginAnew(index: LogIndex): void {
     Sessions.remove(this.#storage);
     this.#storedState?.beginAnew(index);
+    this.#stateMachine.beginAnew?.(index);
   }
 
   /** See `StateMachine.forgetSome`. */

@@ -31,9 +31,15 @@ export class CommonVersion {
     return this.#problem;
   }
 
+  /** The cluster's level as of the last applied entry. */
+  get level(): number {
+    return this.#configuration?.level ?? FIRST_LEVEL;
+  }
+
   /** A configuration is applied. */
   follow(configuration: Configuration | undefined): void {
     this.#configuration = configuration;
+    this.#stateMachine.followLevel?.(this.level);
     const version = versionOf(configuration);
     const { version: own = 1 } = this.#stateMachine;
     if (version > own)
@@ -43,7 +49,7 @@ export class CommonVersion {
   /** Whether this program can apply the entry. Once it cannot, there is a `problem`. */
   admits({ index, kind, data }: LogEntry): boolean {
     if (this.#problem !== null) return false;
-    if (kind !== "command" || (this.#configuration?.level ?? FIRST_LEVEL) === FIRST_LEVEL) return true;
+    if (kind !== "command" || this.level === FIRST_LEVEL) return true;
     if (this.#stateMachine.since?.(data.schema, data.bytes) !== null) return true;
     this.#problem = `it does not know the command "${nameOf(this.#stateMachine, data)}" at Raft index ${index}`;
     return false;

@@ -19,6 +19,16 @@ export interface StateCopy {
   end(): void;
 }
 
+/** Times after which something in the state ends. The leader keeps them (clients/leader-timers.ts). */
+export interface Timers {
+  /** The length of each timer in milliseconds, by its name. Follows from the applied entries alone. */
+  readonly running: ReadonlyMap<string, number>;
+  /** Set by the node. To be called when a timer was added to `running`, or removed. */
+  onChange: ((name: string) => void) | null;
+  /** A command of UNLISTED_SCHEMA that ends the timers which it takes from `due`. It takes one at least. */
+  expiry(due: Iterable<string>): Uint8Array;
+}
+
 /**
  * What the log is applied to. Deterministic: its results and its state follow from the entries alone; time is the
  * entry's. All calls come from one node, one at a time, in the order of the log.
@@ -41,6 +51,14 @@ export interface StateMachine {
    * that of the node that took the command in. Left out: all commands are known, and came with version 1.
    */
   since?(schema: number, bytes: Uint8Array): number | null;
+  /** The cluster's level (raft/level.ts) that a command needs. It is not put into the log before. Left out: the first. */
+  levelOf?(schema: number, bytes: Uint8Array): number;
+  /** Tells the cluster's level for the entries that follow: before `open`, and at each configuration in the log. */
+  followLevel?(level: number): void;
+  /** Read after `open`. Left out: nothing in its state ends with time. */
+  readonly timers?: Timers | undefined;
+  /** The state comes from a backup, and a new cluster begins with entry `index`. Writes in the caller's transaction. */
+  beginAnew?(index: number): void;
   /**
    * Called once, before anything else. Creates its tables when they are missing. `applied` is the index up to which its
    * durable state stands; entries after it are applied again.

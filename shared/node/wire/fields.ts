@@ -86,6 +86,12 @@ export class Fields {
     return value;
   }
 
+  texts(name: string): readonly string[] {
+    const list = this.list(name);
+    if (!list.every((item) => typeof item === "string")) throw this.#wrong(name, "a list of texts");
+    return list;
+  }
+
   object(name: string): Fields {
     const value = this.#values[name];
     if (typeof value !== "object" || value === null || Array.isArray(value))

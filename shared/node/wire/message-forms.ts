@@ -316,7 +316,7 @@ function readMembers(fields: Fields, draft: Draft): void {
   if (fields.has("members")) draft.members = fields.list("members").map(readMember);
 }
 
-function field(name: string, kind: "nameOrNull" | "countOrNull"): Pick<Part, "read"> {
+function field(name: string, kind: "nameOrNull" | "countOrNull" | "texts"): Pick<Part, "read"> {
   return {
     read: (fields, draft) => {
       draft[name] = fields[kind](name);
@@ -342,6 +342,9 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<Part, "read">[] | und
   TimeoutNow: [term],
   MembersRequest: [count("call"), field("remove", "nameOrNull")],
   MembersResponse: [count("call"), { read: readMembers }, field("problem", "nameOrNull")],
+  RenewRequest: [count("call"), field("timers", "texts")],
+  RenewResponse: [count("call"), count("index")],
+  LevelRequest: [],
   SnapshotRequest: [count("snapshot"), count("offset"), count("maxBytes"), count("after")],
   ReadIndex: [term, count("readId")],
   ReadIndexResponse: [term, count("readId"), field("readIndex", "countOrNull")],

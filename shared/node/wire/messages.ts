@@ -93,6 +93,25 @@ export interface MembersResponse extends Addressed {
   readonly problem: string | null;
 }
 
+/** Asks the leader to start timers anew (clients/leader-timers.ts). */
+export interface RenewRequest extends Addressed {
+  readonly type: "RenewRequest";
+  readonly call: number;
+  readonly timers: readonly string[];
+}
+
+interface RenewResponse extends Addressed {
+  readonly type: "RenewResponse";
+  readonly call: number;
+  /** The timers that are still there after this entry were renewed. */
+  readonly index: LogIndex;
+}
+
+/** Tells the leader that a client waits for the cluster's next level. */
+interface LevelRequest extends Addressed {
+  readonly type: "LevelRequest";
+}
+
 export type NodeMessage =
   | Message
   | Forward
@@ -100,7 +119,10 @@ export type NodeMessage =
   | SnapshotRequest
   | SnapshotPart
   | MembersRequest
-  | MembersResponse;
+  | MembersResponse
+  | RenewRequest
+  | RenewResponse
+  | LevelRequest;
 
 /** What a node says of data directories, its own and those of its peers (peer-history.ts). */
 export interface Histories {

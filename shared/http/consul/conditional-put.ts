@@ -1,0 +1,39 @@
+import type { Step, TransactionResult } from "../../store/locks/transaction.ts";
+import { encodeTransaction, TRANSACTION_SCHEMA } from "../../store/locks/transaction.ts";
+import { clientCommand } from "../client-command.ts";
+import type { HttpContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { withBody } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import { putRequest } from "../kv-parameters.ts";
+import { indexHeaders, kvReply } from "../kv-reply.ts";
+import { badParameter, parameter } from "../parameters.ts";
+
+/**
+ * PUT /v1/kv/KEY with `?acquire`, `?release` or `?cas`: a transaction of one step. The answer to an acquisition carries the
+ * fencing token. No read gives it, because a holder whose session has ended would read its successor's.
+ */
+export function conditionalPutRoute(context: HttpContext): RouteHandler {
+  const prepare = (request: RoutedRequest) => {
+    const { cas, ...put } = putRequest(context.host, request);
+    const step = { ...put, ...conditionOf(request), index: cas ?? 0 };
+    return withBody(context, request, (value) => encodeTransaction([{ ...step, value }]));
+  };
+  return clientCommand(context, TRANSACTION_SCHEMA, prepare, ({ result }) => {
+    const { errors, token } = result as TransactionResult;
+    const [error] = errors;
+    if (error?.code === "invalid-session")
+      throw httpError(500, error.code, error.message, { outcome: "none" });
+    if (token === undefined) return kvReply(context, String(error === undefined));
+    return kvReply(context, "true", { ...indexHeaders(token), "raft-lock-token": String(token) });
+  });
+}
+
+function conditionOf(request: RoutedRequest): Pick<Step, "verb" | "session"> {
+  const given = ["cas", "acquire", "release"].filter((name) => parameter(request, name) !== undefined);
+  const [name = "cas"] = given;
+  if (given.length > 1) throw badParameter(name, `Conflicting flags: ${given.join(" and ")}`);
+  if (name === "cas") return { verb: "cas", session: "" };
+  const session = parameter(request, name)!.slice(0, 64).toWellFormed().toLowerCase();
+  if (session === "") throw httpError(500, "invalid-session", "missing session");
+  return { verb: name === "acquire" ? "lock" : "unlock", session };
+}

@@ -1,0 +1,121 @@
+import { commitUnknownError } from "../../node/clients/refusals.ts";
+import { UNLISTED_SCHEMA } from "../../storage/entry.ts";
+import type { Session } from "../../store/locks/lock-sessions.ts";
+import { encodeSessionCommand, isSessionId } from "../../store/locks/session-command.ts";
+import { clientCommand } from "../client-command.ts";
+import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { withBody } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import { bodyText } from "../json.ts";
+import { jsonArrayBody } from "../json-array.ts";
+import { firstIndex } from "../kv-index.ts";
+import { blocking, isStaleRead } from "../kv-parameters.ts";
+import { kvReply, readHeaders } from "../kv-reply.ts";
+import { requestOptions } from "../parameters.ts";
+import { jsonReply, jsonText } from "../reply.ts";
+import { NS_PER_MS, parseSessionTerms } from "./session-terms.ts";
+
+/** PUT /v1/session/create. */
+export function createSessionRoute(context: LockContext): RouteHandler {
+  return (request) => {
+    const id = crypto.randomUUID();
+    const encode = (body: Uint8Array) => {
+      const session = { id, owner: "", ...parseSessionTerms(bodyText(body), context.node.id) };
+      return encodeSessionCommand({ type: "create", session });
+    };
+    const prepare = () => withBody(context, request, encode);
+    return clientCommand(context, UNLISTED_SCHEMA, prepare, () => jsonReply(context.host, { ID: id }))(
+      request,
+    );
+  };
+}
+
+/** PUT /v1/session/destroy/ID: `true` also for one that has ended before. */
+export function destroySessionRoute(context: LockContext): RouteHandler {
+  const answer = () => jsonReply(context.host, true);
+  const prepare = (request: RoutedRequest) => {
+    const id = sessionIn(request);
+    return isSessionId(id) ? encodeSessionCommand({ type: "destroy", id }) : answer();
+  };
+  return clientCommand(context, UNLISTED_SCHEMA, prepare, answer);
+}
+
+/** PUT /v1/session/renew/ID. It puts nothing into the log. */
+export function renewSessionRoute(context: LockContext): RouteHandler {
+  const { node, store } = context;
+  return async (request) => {
+    const id = sessionIn(request);
+    const options = requestOptions(request);
+    // A leader of an earlier level would not answer a renewal. This node may only be behind, though.
+    if (!store.hasLocks) await node.read(options);
+    if (store.hasLocks && isSessionId(id)) await node.renew(id, options);
+    const session = store.sessions.get(id);
+    if (session === undefined)
+      throw httpError(404, "session-not-found", `Session id '${id.slice(0, 64)}' not found`);
+    return kvReply(context, `[${sessionText(session)}]`, readHeaders(context, sessionsIndex(context)));
+  };
+}
+
+/** GET /v1/session/info/ID, list and node/NODE. They take `?stale`, `?index` and `?wait` as reads of keys do. */
+export function readSessionsRoute(context: LockContext, which: "info" | "list" | "node"): RouteHandler {
+  const { store, pacer } = context;
+  return async (request) => {
+    const id = which === "info" ? sessionIn(request) : null;
+    const node = which === "node" ? lastSegment(request, "node name") : null;
+    await untilReadable(context, request, id);
+    await pacer.turn();
+    // A generator, so that the pacer's turn is ended also if the store throws.
+    function* texts(): Generator<string | null, void> {
+      const all = id === null ? [...store.sessions.values()] : [store.sessions.get(id)];
+      for (const one of all)
+        yield one !== undefined && (node === null || one.node === node) ? sessionText(one) : null;
+    }
+    const body = jsonArrayBody(texts(), pacer) ?? "[]";
+    return kvReply(context, body, readHeaders(context, sessionsIndex(context), isStaleRead(request)));
+  };
+}
+
+async function untilReadable(context: LockContext, request: RoutedRequest, id: string | null): Promise<void> {
+  const { node, store } = context;
+  const wait = blocking(request);
+  if (!isStaleRead(request)) await node.read(requestOptions(request));
+  else if (node.undecided?.()) throw commitUnknownError();
+  if (wait === null || wait.index > sessionsIndex(context)) return;
+  // A session that is there has not changed since it was made.
+  const changed = store.sessions.get(id ?? "")?.createIndex ?? sessionsIndex(context);
+  if (changed > wait.index) return;
+  await node.wait((wake) => store.onSessionChange(id, wake), { waitMs: wait.waitMs, signal: request.signal });
+}
+
+function sessionsIndex({ node, store }: LockContext): number {
+  return Math.max(firstIndex(node), store.lastSessionChange);
+}
+
+function sessionIn(request: RoutedRequest): string {
+  return lastSegment(request, "session").toLowerCase();
+}
+
+function lastSegment({ params: { name = "" } }: RoutedRequest, what: string): string {
+  if (name === "") throw httpError(400, "bad-path", `Missing ${what}`);
+  try {
+    return decodeURIComponent(name);
+  } catch {
+    throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
+  }
+}
+
+function sessionText({ id, name, node, lockDelayMs, behavior, ttl, createIndex }: Session): string {
+  return jsonText({
+    ID: id,
+    Name: name,
+    Node: node,
+    LockDelay: lockDelayMs * NS_PER_MS,
+    Behavior: behavior,
+    TTL: ttl,
+    Checks: [],
+    NodeChecks: [],
+    ServiceChecks: null,
+    CreateIndex: createIndex,
+    ModifyIndex: createIndex,
+  });
+}

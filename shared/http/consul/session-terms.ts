@@ -1,0 +1,66 @@
+import type { SessionTerms } from "../../store/locks/session-command.ts";
+import { MAX_SESSION_TEXT } from "../../store/locks/session-command.ts";
+import { quote } from "../../store/quote.ts";
+import { durationMs } from "../duration.ts";
+import { httpError } from "../http-error.ts";
+import { parseValue } from "../json.ts";
+import { AnyCase } from "./any-case.ts";
+
+/** Consul's limits and defaults. */
+export const MIN_TTL_MS = 10_000;
+const MAX_TTL_MS = 86_400_000;
+const DEFAULT_LOCK_DELAY_MS = 15_000;
+const MAX_LOCK_DELAY_MS = 60_000;
+export const NS_PER_MS = 1e6;
+
+/** Reads the body of PUT /v1/session/create, which may be empty. `node`: the default for `Node`. Errors have Consul's statuses. */
+export function parseSessionTerms(body: string, node: string): Omit<SessionTerms, "id" | "owner"> {
+  const json = body.trim() === "" ? null : parseValue(body, '{"TTL":"15s"}');
+  const fields = new AnyCase(json ?? {}, "the session");
+  const behavior = fields.text("Behavior") || "release";
+  if (behavior !== "release" && behavior !== "delete")
+    throw httpError(
+      500,
+      "bad-behavior",
+      `Invalid Behavior setting ${quote(behavior)}: it is "release" or "delete"`,
+    );
+  refuseChecks(fields);
+  return {
+    name: fields.text("Name", MAX_SESSION_TEXT),
+    node: fields.text("Node", MAX_SESSION_TEXT) || node,
+    ...ttlOf(fields.digits("TTL")),
+    lockDelayMs: lockDelayOf(fields),
+    behavior,
+  };
+}
+
+function ttlOf(text: string): Pick<SessionTerms, "ttl" | "ttlMs"> {
+  const ms = text === "" ? 0 : durationMs(text);
+  if (ms === null || (ms !== 0 && (ms < MIN_TTL_MS || ms > MAX_TTL_MS)))
+    throw httpError(500, "bad-ttl", `Invalid Session TTL '${text}', must be between [10s=24h0m0s]`);
+  // Clients read it back as a duration.
+  return { ttl: /^\d+$/.test(text) ? `${ms / 1000}s` : text, ttlMs: Math.ceil(ms) };
+}
+
+function lockDelayOf(fields: AnyCase): number {
+  const text = fields.digits("LockDelay");
+  if (text === "") return DEFAULT_LOCK_DELAY_MS;
+  // Far beyond the limit as milliseconds: these are nanoseconds, as answers show them.
+  const ms = /^\d{7,}$/.test(text) ? Number(text) / NS_PER_MS : durationMs(text);
+  if (ms === null) throw fields.wrong("LockDelay", "a duration such as 15s, or milliseconds");
+  return Math.min(MAX_LOCK_DELAY_MS, Math.round(ms));
+}
+
+/** A client that names a check of its own counts on the session to end when that fails. Many name Consul's default. */
+function refuseChecks(fields: AnyCase): void {
+  for (const name of ["Checks", "NodeChecks", "ServiceChecks"]) {
+    const checks = fields.get(name) ?? [];
+    if (!Array.isArray(checks)) throw fields.wrong(name, "an array");
+    if (checks.every((check) => check === "serfHealth")) continue;
+    throw httpError(
+      500,
+      "no-checks",
+      "Missing check registration: there are no health checks here; give the session a TTL",
+    );
+  }
+}

@@ -1,0 +1,34 @@
+import { RaftLiteError } from "../../errors.ts";
+import { printable } from "../../printable.ts";
+import type { NodeContext, RouteHandler } from "../context.ts";
+import { headersOf } from "../reply.ts";
+
+/** What Consul's errors of the same kind begin with. */
+const CONSUL_WORDS: Readonly<Record<string, string>> = {
+  "no-leader": "No cluster leader: ",
+  "bad-json": "Request decode failed: ",
+  "bad-field": "Request decode failed: ",
+};
+
+/**
+ * Answers a route's errors in text, as Consul does: its clients know an error by its status and first words. `code` and
+ * `outcome` are in the headers `raft-code` and `raft-outcome`.
+ */
+export function withTextErrors({ host }: NodeContext, route: RouteHandler): RouteHandler {
+  return async (request) => {
+    try {
+      return await route(request);
+    } catch (error) {
+      if (!(error instanceof RaftLiteError) || error.code === "internal") throw error;
+      const { code, message, status, details } = error;
+      const headers = {
+        ...headersOf(error),
+        "content-type": "text/plain; charset=utf-8",
+        "x-content-type-options": "nosniff",
+        "raft-code": code,
+        "raft-outcome": String(details.outcome ?? "none"),
+      };
+      return host.respond(printable((CONSUL_WORDS[code] ?? "") + message), { status, headers });
+    }
+  };
+}

@@ -1,0 +1,146 @@
+import { fromBase64 } from "../../base64.ts";
+import type { RequestOptions } from "../../node/api.ts";
+import { FLAGS_RANGE, parseFlags } from "../../store/flags.ts";
+import type { Step, TransactionResult } from "../../store/locks/transaction.ts";
+import {
+  checkSteps,
+  encodeTransaction,
+  isOfPrefix,
+  isRead,
+  MAX_STEPS,
+  TRANSACTION_SCHEMA,
+  VERBS,
+} from "../../store/locks/transaction.ts";
+import { quote } from "../../store/quote.ts";
+import { clientCommand } from "../client-command.ts";
+import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { withBody } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import { bodyText, kindOf, parseValue } from "../json.ts";
+import { jsonArrayBody } from "../json-array.ts";
+import { currentIndex } from "../kv-index.ts";
+import { isStaleRead } from "../kv-parameters.ts";
+import { checkStaleRead } from "../kv-read-route.ts";
+import { readHeaders, rowText } from "../kv-reply.ts";
+import { JSON_TYPE, jsonText } from "../reply.ts";
+import { AnyCase } from "./any-case.ts";
+
+const EXAMPLE = '[{"KV":{"Verb":"set","Key":"x","Value":"NQ=="}},{"KV":{"Verb":"get","Key":"y"}}]';
+/** A part of reading ahead takes all the steps that the pacer allows in a turn. */
+const STEPS_PER_PART = 512;
+
+/** PUT /v1/txn, as Consul: all operations or none. One that only reads leaves no entry in the log. */
+export function transactionRoute(context: LockContext): RouteHandler {
+  const prepare = async (request: RoutedRequest, options: RequestOptions) => {
+    const steps = parseSteps(await withBody(context, request, bodyText));
+    if (!steps.every(isRead)) return encodeTransaction(steps);
+    if (!isStaleRead(request)) await context.node.read(options);
+    else for (const step of steps) checkStaleRead(context.node, step.key, isOfPrefix(step));
+    return await answer(context, await read(context, steps));
+  };
+  return clientCommand(context, TRANSACTION_SCHEMA, prepare, ({ result, index }) =>
+    answer(context, {
+      result: result as TransactionResult,
+      index: Math.min(index, currentIndex(context)),
+      isWrite: true,
+    }),
+  );
+}
+
+interface Outcome {
+  readonly result: TransactionResult;
+  /** A client that waits for changes after this index misses none. */
+  readonly index: number;
+  readonly isWrite?: true;
+}
+
+async function read(context: LockContext, steps: readonly Step[]): Promise<Outcome> {
+  const { store, pacer } = context;
+  for (const parts = store.readTransaction(steps); ; ) {
+    await pacer.turn();
+    let taken = STEPS_PER_PART;
+    try {
+      const { value: result } = parts.next();
+      if (!result) continue;
+      taken = steps.length + result.rows.length;
+      return { result, index: currentIndex(context) };
+    } finally {
+      pacer.done(taken);
+    }
+  }
+}
+
+async function answer(
+  context: LockContext,
+  { result: { rows, errors, token }, index, isWrite }: Outcome,
+): Promise<Response> {
+  const { host, pacer } = context;
+  const headers = { "content-type": JSON_TYPE, ...readHeaders(context, index) };
+  if (errors.length > 0) {
+    const Errors = errors.map(({ position, message }) => ({ OpIndex: position, What: message }));
+    const refused = { ...headers, "raft-code": "rolled-back", "raft-outcome": "none" };
+    return host.respond(jsonText({ Results: null, Errors }), { status: 409, headers: refused });
+  }
+  function* texts(): Generator<string, void> {
+    for (const row of rows) yield `{"KV":${rowText(row, true)}}`;
+  }
+  await pacer.turn();
+  const body = jsonArrayBody(texts(), pacer, { before: '{"Results":', behind: ',"Errors":null}' });
+  // A host must not refuse this answer for its size: the client would take that for a write that was not carried out.
+  const done = {
+    ...headers,
+    ...(isWrite && { "raft-outcome": "applied" }),
+    ...(token !== undefined && { "raft-lock-token": String(token) }),
+  };
+  return host.respond(body, { status: 200, headers: done });
+}
+
+function parseSteps(text: string): Step[] {
+  const list = parseValue(text, EXAMPLE);
+  if (!Array.isArray(list))
+    throw httpError(
+      400,
+      "bad-json",
+      `the request body is ${kindOf(list)}, not an array; send e.g. ${EXAMPLE}`,
+    );
+  if (list.length > MAX_STEPS)
+    throw httpError(
+      413,
+      "transaction-too-large",
+      `Transaction contains too many operations (${list.length} > ${MAX_STEPS})`,
+    );
+  const steps = list.map(parseStep);
+  checkSteps(steps);
+  return steps;
+}
+
+function parseStep(operation: unknown, position: number): Step {
+  const what = `operation ${position}`;
+  const kv = new AnyCase(operation, what).get("KV");
+  if (kv === undefined)
+    throw httpError(400, "bad-field", `${what} has no "KV": there are no nodes, services and checks here`);
+  const fields = new AnyCase(kv, what);
+  const name = fields.text("Verb");
+  const verb = VERBS.find((known) => known === name);
+  if (verb === undefined)
+    throw httpError(
+      400,
+      "unknown-verb",
+      `unknown KV verb ${quote(name)} in ${what}: the verbs are ${VERBS.join(", ")}`,
+    );
+  const value = fromBase64(fields.text("Value"));
+  if (value === null) throw fields.wrong("Value", "base64");
+  const flags = parseFlags(fields.digits("Flags") || "0");
+  if (flags === null) throw fields.wrong("Flags", FLAGS_RANGE);
+  const index = fields.digits("Index") || "0";
+  if (!/^\d+$/.test(index)) throw fields.wrong("Index", "a whole number from 0");
+  const session = fields.text("Session", 64).toLowerCase();
+  return {
+    verb,
+    key: fields.text("Key"),
+    value,
+    ...flags,
+    index: Math.min(Number(index), Number.MAX_SAFE_INTEGER),
+    session,
+  };
+}

@@ -1,0 +1,18 @@
+const UNIT_MS: Readonly<Record<string, number>> = {
+  ns: 1e-6,
+  us: 1e-3,
+  µs: 1e-3,
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+};
+
+/** Milliseconds of a duration as Consul takes it (`10s`, `1m30s`, `1.5h`), or of a bare number of them. null: it is neither. */
+export function durationMs(text: string): number | null {
+  if (/^\d{1,9}$/.test(text)) return Number(text);
+  if (!/^(\d{1,15}(\.\d{1,18})?([nuµm]?s|m|h))+$/.test(text)) return null;
+  let ms = 0;
+  for (const [, amount, unit] of text.matchAll(/([\d.]+)([^\d.]+)/g)) ms += Number(amount) * UNIT_MS[unit!]!;
+  return ms;
+}

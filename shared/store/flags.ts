@@ -1,0 +1,18 @@
+/** A client's own number beside a value, from 0 to 2^64-1. Above 2^53-1 it is `exactFlags`, in decimal digits, and `flags` is 0. */
+export interface Flags {
+  readonly flags: number;
+  readonly exactFlags?: string | undefined;
+}
+
+export const FLAGS_RANGE = "a whole number from 0 to 2^64-1";
+
+/** null: the text is no such number. */
+export function parseFlags(digits: string): Flags | null {
+  if (!/^\d{1,20}$/.test(digits)) return null;
+  if (Number.isSafeInteger(Number(digits))) return { flags: Number(digits) };
+  return BigInt(digits) < 2n ** 64n ? { flags: 0, exactFlags: String(BigInt(digits)) } : null;
+}
+
+export function flagsText({ flags, exactFlags }: Flags): string {
+  return exactFlags ?? String(flags);
+}

@@ -1,0 +1,158 @@
+import { RaftLiteError } from "../../errors.ts";
+import { getOrAdd } from "../../get-or-add.ts";
+import { extraOf } from "../key-extra.ts";
+import type { KeySpace } from "../key-space.ts";
+import type { LockTable } from "./lock-table.ts";
+import type { SessionTerms } from "./session-command.ts";
+
+export interface Session extends SessionTerms {
+  /** The entry that made it. */
+  readonly createIndex: number;
+}
+
+/** One entry releases all keys of a session, so it may hold as many as a batch may change. */
+const MOST_KEYS = 4096;
+/** Sessions and locks together. All of them are in memory. */
+const MOST_ROWS = 65_536;
+
+const NO_KEYS: ReadonlySet<string> = new Set();
+
+/**
+ * Sessions, and the keys that each has locked. The rows of their table:
+ *
+ *     live ID       a session, as JSON
+ *     ended ID      the same while its keys wait for the lock-delay to pass
+ *     key "KEY"     the id of the session that acquired the key last
+ *     index         the last entry that made or ended a session
+ *
+ * Who holds a lock is in the key's own state (key-extra.ts). A key may be listed here although it was deleted since, because a
+ * deletion of a prefix does not look at each key.
+ */
+export class LockSessions {
+  readonly table: LockTable;
+  readonly live = new Map<string, Session>();
+  readonly ended = new Map<string, Session>();
+  /** By key, the id of the session that lists it. */
+  readonly listed = new Map<string, string>();
+  lastChange = 0;
+  readonly #keys = new Map<string, Set<string>>();
+  readonly #space: KeySpace;
+
+  constructor(space: KeySpace, table: LockTable) {
+    this.#space = space;
+    this.table = table;
+  }
+
+  opening(): Generator<void, void> {
+    return this.table.opening((name, value) => {
+      const [kind = ""] = name.split(" ", 1);
+      const rest = name.slice(kind.length + 1);
+      if (kind === "live" || kind === "ended") this[kind].set(rest, JSON.parse(value) as Session);
+      else if (kind === "key") this.#remember(JSON.parse(rest) as string, value);
+      else this.lastChange = Number(value);
+    });
+  }
+
+  keysOf(id: string): ReadonlySet<string> {
+    return this.#keys.get(id) ?? NO_KEYS;
+  }
+
+  isDelayed(key: string): boolean {
+    return this.ended.has(this.listed.get(key) ?? "");
+  }
+
+  holderOf(key: string): string | undefined {
+    const state = this.#space.staged.present(key);
+    return state === null ? undefined : extraOf(state).session;
+  }
+
+  /** Throws `session-exists` and `too-many-locks`, before it changes anything. */
+  create(revision: number, terms: SessionTerms): void {
+    const { id } = terms;
+    if (this.live.has(id) || this.ended.has(id))
+      throw new RaftLiteError("session-exists", `there is a session ${id} already`, { status: 409 });
+    this.#checkRows(1);
+    this.#store("live", id, { ...terms, createIndex: revision });
+    this.#noteChange(revision);
+  }
+
+  /** Throws `too-many-locks` unless the session may lock these keys too. */
+  checkRoom(id: string, keys: readonly string[]): void {
+    const added = () => keys.filter((key) => this.listed.get(key) !== id).length;
+    const isFull = () => this.keysOf(id).size + added() > MOST_KEYS;
+    if (isFull()) for (const key of this.keysOf(id)) this.follow(key);
+    if (isFull())
+      throw tooMany(`a session may hold ${MOST_KEYS} keys: release some, or use several sessions`);
+    if (added() > 0) this.#checkRows(added());
+  }
+
+  #checkRows(added: number): void {
+    if (this.live.size + this.ended.size + this.listed.size + added <= MOST_ROWS) return;
+    throw tooMany(
+      `there may be ${MOST_ROWS} sessions and locks together: destroy some, and give new ones a TTL`,
+    );
+  }
+
+  /** Lists a key under the session that holds it now. */
+  follow(key: string): void {
+    if (!this.isDelayed(key)) this.#list(key, this.holderOf(key));
+  }
+
+  /** Ends a session, if it is there. Releases or deletes its keys by staged changes, which the caller commits. */
+  end(revision: number, id: string): void {
+    const session = this.live.get(id);
+    if (session === undefined) return;
+    const { staged, values } = this.#space;
+    values.countRows(this.keysOf(id).size);
+    for (const key of this.keysOf(id)) {
+      const record = this.#space.find(key);
+      if (extraOf(record).session !== id) this.#list(key, undefined);
+      else if (session.behavior === "delete") staged.delete(revision, record);
+      else staged.release(revision, record);
+    }
+    this.#store("live", id, null);
+    this.#store("ended", id, session);
+    if (session.lockDelayMs === 0 || this.keysOf(id).size === 0) this.endDelay(id);
+    this.#noteChange(revision);
+  }
+
+  /** The keys of an ended session may be acquired again. */
+  endDelay(id: string): void {
+    if (!this.ended.has(id)) return;
+    for (const key of this.keysOf(id)) this.#list(key, undefined);
+    this.#store("ended", id, null);
+  }
+
+  #store(kind: "live" | "ended", id: string, session: Session | null): void {
+    if (session === null) this[kind].delete(id);
+    else this[kind].set(id, session);
+    this.table.set(`${kind} ${id}`, session && JSON.stringify(session));
+  }
+
+  #noteChange(revision: number): void {
+    this.lastChange = revision;
+    this.table.set("index", String(revision));
+  }
+
+  #list(key: string, id: string | undefined): void {
+    const before = this.listed.get(key);
+    if (before === id) return;
+    if (before !== undefined) {
+      this.listed.delete(key);
+      this.#keys.get(before)?.delete(key);
+      if (this.keysOf(before).size === 0) this.#keys.delete(before);
+    }
+    if (id !== undefined) this.#remember(key, id);
+    // As JSON, because a key may contain the character 0, at which SQLite's texts end.
+    this.table.set(`key ${JSON.stringify(key)}`, id ?? null);
+  }
+
+  #remember(key: string, id: string): void {
+    this.listed.set(key, id);
+    getOrAdd(this.#keys, id, () => new Set<string>()).add(key);
+  }
+}
+
+function tooMany(message: string): RaftLiteError {
+  return new RaftLiteError("too-many-locks", message, { status: 409 });
+}

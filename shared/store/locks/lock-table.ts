@@ -1,0 +1,94 @@
+import { damaged, readable, rowChecksum } from "../../storage/entry-row.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import type { TableRows } from "../../storage/table-rows.ts";
+import { readTable } from "../../storage/table-rows.ts";
+import { quote } from "../quote.ts";
+
+export const LOCKS = { table: "locks", columns: ["name", "value", "checksum"], first: "", together: 512 };
+
+const TABLE = `
+  CREATE TABLE IF NOT EXISTS locks (name TEXT PRIMARY KEY, value TEXT NOT NULL, checksum INTEGER NOT NULL) WITHOUT ROWID`;
+const PUT = "INSERT OR REPLACE INTO locks (name, value, checksum) VALUES (?, ?, ?)";
+const DELETE = "DELETE FROM locks WHERE name = ?";
+/** The row with the sum of all other checksums, which shows a missing row. */
+const SUM = "sum";
+
+type Row = readonly [name: string, value: string, checksum: number];
+
+/** Keeps sessions and their locks as named texts (lock-sessions.ts). Changes are in memory until `flush`. */
+export class LockTable {
+  readonly #sql: SqlStorage;
+  /** As in the table, so that a copy of one moment takes no reading. */
+  readonly #written = new Map<string, Row>();
+  /** null: the row is to be removed. */
+  readonly #changed = new Map<string, string | null>();
+  #sum = 0;
+
+  /** Creates the table if it is missing. */
+  constructor(sql: SqlStorage) {
+    this.#sql = sql;
+    sql.exec(TABLE);
+  }
+
+  /** Verifies all rows in steps, and passes them on. Throws `storage-damaged`. */
+  *opening(each: (name: string, value: string) => void): Generator<void, void> {
+    const pages = readTable(this.#sql, LOCKS);
+    for (;;) {
+      const page = readable("locks", "some row", () => pages.next());
+      if (page.done) break;
+      for (const row of page.value.rows as Row[]) {
+        const [name, value, checksum] = row;
+        if (rowChecksum(name, value) !== checksum)
+          throw damaged("locks", `name=${quote(String(name))}`, "its columns do not match their checksum");
+        this.#written.set(name, row);
+        if (name === SUM) continue;
+        this.#sum += checksum;
+        each(name, value);
+      }
+      yield;
+    }
+    if (this.#sum !== Number(this.#written.get(SUM)?.[1] ?? 0))
+      throw damaged("locks", "all rows", "some are missing, or older than they should be");
+  }
+
+  get unwritten(): number {
+    return this.#changed.size;
+  }
+
+  set(name: string, value: string | null): void {
+    if (value === null && !this.#written.has(name)) this.#changed.delete(name);
+    else this.#changed.set(name, value);
+  }
+
+  /** In the caller's transaction. */
+  flush(): void {
+    if (this.#changed.size === 0) return;
+    for (const [name, value] of this.#changed) {
+      this.#sum -= this.#written.get(name)?.[2] ?? 0;
+      if (value !== null) this.#sum += this.#put(name, value);
+      else {
+        this.#sql.exec(DELETE, name);
+        this.#written.delete(name);
+      }
+    }
+    this.#changed.clear();
+    this.#put(SUM, String(this.#sum));
+  }
+
+  /** Returns the row's checksum. */
+  #put(name: string, value: string): number {
+    const row: Row = [name, value, rowChecksum(name, value)];
+    this.#sql.exec(PUT, ...row);
+    this.#written.set(name, row);
+    return row[2];
+  }
+
+  /** The rows as of the last flush. */
+  copy(): TableRows[] {
+    const { table, columns, together } = LOCKS;
+    const all = [...this.#written.values()];
+    return Array.from({ length: Math.ceil(all.length / together) }, (_, page) => {
+      return { table, columns, rows: all.slice(page * together, (page + 1) * together) };
+    });
+  }
+}

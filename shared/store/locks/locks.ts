@@ -1,0 +1,121 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { StateCopy } from "../../node/state-machine/state-machine.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import type { KeySpace } from "../key-space.ts";
+import type { Session } from "./lock-sessions.ts";
+import { LockSessions } from "./lock-sessions.ts";
+import { LOCKS, LockTable } from "./lock-table.ts";
+import { decodeSessionCommand } from "./session-command.ts";
+import { delayTimer, SessionTimers } from "./session-timers.ts";
+import type { Step, TransactionResult } from "./transaction.ts";
+import { decodeTransaction } from "./transaction.ts";
+import type { Place } from "./transaction-run.ts";
+import { TransactionRun } from "./transaction-run.ts";
+
+/** A key that cannot be acquired now. */
+export interface TakenKey {
+  readonly key: string;
+  readonly session: Session;
+  /** Its session has ended, and the lock-delay has not. */
+  readonly isDelayed: boolean;
+  /** The timer that ends this. */
+  readonly timer: string;
+}
+
+/** The part of an open store that applies and reads sessions and transactions. */
+export class Locks {
+  readonly sessions: LockSessions;
+  readonly timers: SessionTimers;
+  readonly #space: KeySpace;
+  /** The transaction that is applied next. */
+  #next: (Place & { readonly run: TransactionRun; readonly ahead: Iterator<void> }) | null = null;
+
+  private constructor(space: KeySpace, sessions: LockSessions) {
+    this.#space = space;
+    this.sessions = sessions;
+    this.timers = new SessionTimers(sessions);
+  }
+
+  /** Throws `storage-damaged`. */
+  static *opening(sql: SqlStorage, space: KeySpace): Generator<void, Locks> {
+    const sessions = new LockSessions(space, new LockTable(sql));
+    yield* sessions.opening();
+    return new Locks(space, sessions);
+  }
+
+  /** Reads a part of what the transaction in entry `revision` needs. Returns whether that was all. */
+  prepareTransaction(revision: number, body: Uint8Array): boolean {
+    try {
+      if (this.#next?.revision !== revision) {
+        const run = new TransactionRun(this.#space, this.sessions, decodeTransaction(body));
+        this.#next = { revision, body, run, ahead: run.readAhead() };
+      }
+    } catch (error) {
+      // `applyTransaction` will refuse the entry.
+      if (error instanceof RaftLiteError) return true;
+      throw error;
+    }
+    return this.#next.ahead.next().done === true;
+  }
+
+  /** Throws like `decodeTransaction` and `TransactionRun.apply`. */
+  applyTransaction(revision: number, body: Uint8Array): TransactionResult {
+    const next = this.#next;
+    this.#next = null;
+    if (next?.revision === revision) return next.run.apply(next);
+    return new TransactionRun(this.#space, this.sessions, decodeTransaction(body)).apply({ revision, body });
+  }
+
+  /** Gives null until it has read all that it needs, and then the result as of that moment. */
+  *readTransaction(steps: readonly Step[]): Generator<TransactionResult | null, void> {
+    const run = new TransactionRun(this.#space, this.sessions, steps);
+    for (const _ of run.readAhead()) yield null;
+    yield run.read();
+  }
+
+  /** Returns the ids of the sessions that it is about. Throws like `decodeSessionCommand` and `LockSessions.create`. */
+  applySessionCommand(revision: number, body: Uint8Array): readonly string[] {
+    const command = decodeSessionCommand(body);
+    if (command.type === "create") {
+      this.sessions.create(revision, command.session);
+      this.timers.follow(command.session.id);
+      return [command.session.id];
+    }
+    if (command.type === "expire") for (const timer of command.timers) this.timers.expire(revision, timer);
+    else {
+      this.sessions.end(revision, command.id);
+      this.timers.follow(command.id);
+    }
+    this.#space.commit(revision);
+    return command.type === "expire" ? command.timers : [command.id];
+  }
+
+  /** Ends all sessions, without lock-delays. */
+  endAll(revision: number): void {
+    for (const id of this.sessions.live.keys()) this.timers.expire(revision, id);
+    for (const id of this.sessions.ended.keys()) this.timers.expire(revision, delayTimer(id));
+    this.#space.commit(revision);
+  }
+
+  /** Gives null for a key that was deleted while it was held. */
+  *takenKeys(): Generator<TakenKey | null, void> {
+    const { listed, live, ended } = this.sessions;
+    for (const [key, id] of listed) {
+      const isDelayed = ended.has(id);
+      const session = ended.get(id) ?? live.get(id)!;
+      const isTaken = isDelayed || this.sessions.holderOf(key) === id;
+      yield isTaken ? { key, session, isDelayed, timer: isDelayed ? delayTimer(id) : id } : null;
+    }
+  }
+
+  /** A copy of the keys, together with the sessions of the same moment. */
+  addTo(keys: StateCopy): StateCopy {
+    const late = () => concat(keys.late(), this.sessions.table.copy());
+    return { ...keys, tables: [...keys.tables, LOCKS.table], late };
+  }
+}
+
+function* concat<Item>(first: Iterable<Item>, second: Iterable<Item>): Generator<Item, void> {
+  yield* first;
+  yield* second;
+}

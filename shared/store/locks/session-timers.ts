@@ -1,0 +1,64 @@
+import type { Timers } from "../../node/state-machine/state-machine.ts";
+import type { LockSessions } from "./lock-sessions.ts";
+import { encodeSessionCommand } from "./session-command.ts";
+
+const DELAY = "delay ";
+/** One entry ends sessions until they are so many, together with their keys. */
+const CHANGES_PER_EXPIRY = 512;
+/** For the entry that ends a session to be committed within two TTLs. */
+const COMMIT_MS = 1000;
+
+/** The timer of a session's TTL has the session's id. This is the name of the one for its lock-delay. */
+export function delayTimer(id: string): string {
+  return DELAY + id;
+}
+
+/** The times that the leader keeps for sessions: TTLs and lock-delays. */
+export class SessionTimers implements Timers {
+  readonly running = new Map<string, number>();
+  onChange: ((name: string) => void) | null = null;
+  readonly #sessions: LockSessions;
+
+  constructor(sessions: LockSessions) {
+    this.#sessions = sessions;
+    for (const id of [...sessions.live.keys(), ...sessions.ended.keys()]) this.follow(id);
+  }
+
+  /** Starts and stops the timers of a session that has changed. */
+  follow(id: string): void {
+    const ttlMs = this.#sessions.live.get(id)?.ttlMs ?? 0;
+    // Consul waits for two TTLs, and programs count on it: Patroni asks for half of the time that it needs.
+    this.#set(id, Math.max(1.5 * ttlMs, 2 * ttlMs - COMMIT_MS));
+    this.#set(delayTimer(id), this.#sessions.ended.get(id)?.lockDelayMs ?? 0);
+  }
+
+  #set(name: string, lengthMs: number): void {
+    if (lengthMs === (this.running.get(name) ?? 0)) return;
+    if (lengthMs === 0) this.running.delete(name);
+    else this.running.set(name, lengthMs);
+    this.onChange?.(name);
+  }
+
+  expiry(due: Iterable<string>): Uint8Array {
+    const timers: string[] = [];
+    let changes = 0;
+    for (const name of due) {
+      timers.push(name);
+      changes += 1 + this.#sessions.keysOf(sessionOf(name)).size;
+      if (changes >= CHANGES_PER_EXPIRY) break;
+    }
+    return encodeSessionCommand({ type: "expire", timers });
+  }
+
+  /** Entry `revision` says that this timer has run out. */
+  expire(revision: number, name: string): void {
+    const id = sessionOf(name);
+    if (name === id) this.#sessions.end(revision, id);
+    else this.#sessions.endDelay(id);
+    this.follow(id);
+  }
+}
+
+function sessionOf(timer: string): string {
+  return timer.startsWith(DELAY) ? timer.slice(DELAY.length) : timer;
+}

@@ -1,0 +1,112 @@
+import { ByteReader, ByteWriter } from "../bytes.ts";
+import type { Flags } from "../flags.ts";
+import { FLAGS_RANGE, flagsText, parseFlags } from "../flags.ts";
+import { checkKey } from "../keys.ts";
+import { badOperation, placed } from "../operation-rules.ts";
+import type { StoredKey } from "../stored-key.ts";
+
+/** Schema number of a transaction in Consul's verbs. `encodeTransaction` describes the layout. */
+export const TRANSACTION_SCHEMA = 3;
+export const MAX_STEPS = 128;
+
+const PUTS = ["set", "cas", "lock", "unlock"] as const;
+const DELETIONS = ["delete", "delete-cas", "delete-tree"] as const;
+const READS = [
+  "get",
+  "get-or-empty",
+  "get-tree",
+  "check-index",
+  "check-session",
+  "check-not-exists",
+] as const;
+/** A verb is stored as its position, so a new one goes behind all others. */
+export const VERBS = [...PUTS, ...DELETIONS, ...READS] as const;
+export type Verb = (typeof VERBS)[number];
+
+/** One operation of a transaction. A verb ignores the fields that it has no use for. */
+export interface Step extends Flags {
+  readonly verb: Verb;
+  /** For `get-tree` and `delete-tree` a prefix, which may be empty. */
+  readonly key: string;
+  readonly value: Uint8Array;
+  /** The ModifyIndex that the key must have. */
+  readonly index: number;
+  readonly session: string;
+}
+
+export interface StepError {
+  readonly position: number;
+  readonly code: "refused" | "invalid-session";
+  /** Begins with Consul's words, which its clients look for. */
+  readonly message: string;
+}
+
+/** With `errors` nothing was changed, and there are no rows. */
+export interface TransactionResult {
+  /** Only the rows of `get`, `get-or-empty` and `get-tree` have their values. */
+  readonly rows: readonly StoredKey[];
+  readonly errors: readonly StepError[];
+  /** The fencing token of the last `lock`. */
+  readonly token?: number;
+}
+
+export function isPut({ verb }: Step): boolean {
+  return (PUTS as readonly Verb[]).includes(verb);
+}
+
+export function isRead({ verb }: Step): boolean {
+  return (READS as readonly Verb[]).includes(verb);
+}
+
+export function isOfPrefix({ verb }: Step): boolean {
+  return verb === "get-tree" || verb === "delete-tree";
+}
+
+/**
+ * Throws like `encodeOperations`. Numbers are varints; texts and values come after their length in bytes:
+ *
+ *     transaction = count, step …
+ *     step        = verb, key, index, session, flags in decimal digits, value
+ */
+export function encodeTransaction(steps: readonly Step[]): Uint8Array {
+  checkSteps(steps);
+  const writer = new ByteWriter();
+  writer.varint(steps.length);
+  for (const step of steps) {
+    writer.byte(VERBS.indexOf(step.verb));
+    writer.sizedText(step.key);
+    writer.varint(step.index);
+    writer.sizedText(step.session);
+    writer.sizedText(flagsText(step));
+    writer.sized(isPut(step) ? step.value : new Uint8Array(0));
+  }
+  return writer.finish();
+}
+
+/** The inverse of `encodeTransaction`, and throws like it. Values are views of `bytes`. */
+export function decodeTransaction(bytes: Uint8Array): Step[] {
+  const reader = new ByteReader(bytes);
+  const length = Math.min(reader.varint(), MAX_STEPS + 1);
+  const steps = Array.from({ length }, (_, position): Step => {
+    const verb = VERBS[reader.byte()];
+    if (verb === undefined) throw badOperation("unknown verb", position);
+    const head = { verb, key: reader.text(), index: reader.varint(), session: reader.text() };
+    const flags = parseFlags(reader.text());
+    if (flags === null) throw badOperation(`flags is not ${FLAGS_RANGE}`, position);
+    return { ...head, ...flags, value: reader.sized() };
+  });
+  checkSteps(steps);
+  if (!reader.atEnd) throw badOperation("not a transaction");
+  return steps;
+}
+
+export function checkSteps(steps: readonly Step[]): void {
+  if (steps.length > MAX_STEPS) throw badOperation(`there are more than ${MAX_STEPS} operations`);
+  for (const [position, step] of steps.entries()) {
+    try {
+      checkKey(step.key, isOfPrefix(step));
+    } catch (error) {
+      throw placed(error, position);
+    }
+  }
+}
