@@ -18,10 +18,7 @@ export interface Line {
   readonly isWhole: boolean;
 }
 
-/** Followers may lag a few writes behind, no more: what a stale read shows is looked up among so many states. */
-const STATES_KEPT = 64;
-
-/** What must be so after all that was acknowledged, and was so after each of the latest writes. */
+/** What must be so after all that was acknowledged, and was so after each write. */
 export class Ledger {
   readonly #model = new Model();
   /** What /status is to show, in order. */
@@ -45,7 +42,6 @@ export class Ledger {
     const result = this.#model.operations(revision, operations, atomic);
     if (this.lastChange === revision) {
       this.#states.push({ index: revision, keys: new Map(this.#model.keys) });
-      if (this.#states.length > STATES_KEPT) this.#states.shift();
     }
     return result;
   }
@@ -55,10 +51,10 @@ export class Ledger {
     return stored === undefined ? null : { key, ...stored };
   }
 
-  /** All rows under a prefix as they were at an X-Consul-Index; null when no state had that index. */
+  /** All rows under a prefix as they were at an X-Consul-Index; null when the store is not that far. */
   listAt(index: number, prefix: string): readonly Row[] | null {
-    const state = this.#states.find((one) => Math.max(1, one.index) === index);
-    if (state === undefined) return null;
+    const state = this.#states.findLast((one) => one.index <= index);
+    if (state === undefined || index > this.index) return null;
     const past = new Model();
     past.keys = state.keys;
     return past.list(prefix);
@@ -69,9 +65,12 @@ export class Ledger {
   }
 
   /** Whether the key, or any key under the prefix, has changed after `index`. */
-  hasChanged(key: string, isPrefix: boolean, index: number): boolean {
+  hasChanged(key: string, isPrefix: boolean, index: number, upTo = this.index): boolean {
     return this.#model.changes.some(
-      (change) => change.revision > index && (isPrefix ? change.key.startsWith(key) : change.key === key),
+      (change) =>
+        change.revision > index &&
+        change.revision <= upTo &&
+        (isPrefix ? change.key.startsWith(key) : change.key === key),
     );
   }
 }

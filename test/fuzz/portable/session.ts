@@ -159,9 +159,16 @@ export class Session {
 
   #judgeRead(read: Read, reply: Reply, isHead: boolean, node: number): void {
     const index = judgeRead(read, reply, isHead, this.#ledger);
-    if (read.isStale) demand(index >= this.#seen[node]!, () => `from ${this.#seen[node]} back to ${index}`);
-    else demandEqual(index, this.#ledger.index, "x-consul-index");
-    this.#seen[node] = index;
+    // It may be the index of what was read, so it may be lower than one before. But no change may lie between them.
+    const least = read.isStale ? this.#seen[node]! : this.#ledger.index;
+    const isOld = this.#ledger.hasChanged(
+      read.key,
+      read.form === "rows" || read.form === "keys",
+      index,
+      least,
+    );
+    demand(!isOld, () => `x-consul-index ${index} lacks a change up to ${least}`);
+    this.#seen[node] = Math.max(least, index);
   }
 
   #judgeCommandRead(key: string, reply: Reply, { id, term }: NodePicture): void {

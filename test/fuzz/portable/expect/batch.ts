@@ -99,7 +99,7 @@ class OperationReader {
   #number(name: string): number | null {
     if (!this.#has(name)) return null;
     const value = this.#fields[name];
-    if (typeof value !== "number") this.#wrong("bad-field");
+    if (typeof value !== "number" || (name === "flags" && value === 2 ** 64)) this.#wrong("bad-field");
     else if (!Number.isSafeInteger(value) || value < 0) this.#wrong("bad-operation");
     return typeof value === "number" ? value : null;
   }

@@ -50,7 +50,6 @@ function expectRead(request: SentRequest, query: Query, encodedKey: string, at: 
 }
 
 function expectPut(request: SentRequest, query: Query, encodedKey: string, at: Circumstances): Expectation {
-  if (query.text("acquire") !== null || query.text("release") !== null) query.wrong();
   const [cas, flags] = [query.number("cas"), query.number("flags") ?? 0];
   const timeoutMs = query.timeoutMs();
   const { key, faults } = readKey(encodedKey, false);

@@ -107,11 +107,11 @@ const introduction = fc.record(
     ),
     version: fc.oneof(
       { weight: 9, arbitrary: fc.constant<unknown>(1) },
-      { weight: 1, arbitrary: fc.constantFrom<unknown>(2, 3, 0, "1", null) },
+      { weight: 1, arbitrary: fc.constantFrom<unknown>(3, 4, 0, "1", null) },
     ),
     level: fc.oneof(
-      { weight: 9, arbitrary: fc.constant<unknown>(2) },
-      { weight: 1, arbitrary: fc.constantFrom<unknown>(undefined, 1, 3, "2", null) },
+      { weight: 9, arbitrary: fc.constant<unknown>(3) },
+      { weight: 1, arbitrary: fc.constantFrom<unknown>(undefined, 2, 4, "3", null) },
     ),
     size: fc.constantFrom<unknown>(3, 2, "x"),
     storeId: fc.constantFrom<unknown>("{{store:other}}", "another", "{{store:self}}", 7),

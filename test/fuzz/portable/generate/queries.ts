@@ -71,15 +71,15 @@ export const BLOCKING: readonly Parameter[] = [
 ];
 export const PUT: readonly Parameter[] = [
   cas,
-  { name: "flags", good: ["0", "42", "9007199254740991"], bad: NUMBERS },
+  {
+    name: "flags",
+    good: ["0", "42", "9007199254740991"],
+    bad: [...NUMBERS.filter((text) => !/^\d+$/.test(text)), String(2n ** 64n)],
+  },
   timeout,
   unknown,
   // Reads' own: they mean nothing here.
   { name: "raw", good: ["", "yes"], bad: [] },
-];
-export const LOCK: readonly Parameter[] = [
-  { name: "acquire", good: [], bad: ["s", ""] },
-  { name: "release", good: [], bad: ["s"] },
 ];
 export const DELETE: readonly Parameter[] = [cas, flag("recurse"), timeout, unknown];
 export const COMMAND: readonly Parameter[] = [timeout, unknown];

@@ -77,7 +77,6 @@ const sketches: fc.Arbitrary<Sketch> = fc.oneof(
     weight: 4,
     arbitrary: sketch(one("PUT"), fc.tuple(keyPath(plainKey), query([parameters.PUT[0]!], 1)), valueBody),
   },
-  { weight: 1, arbitrary: sketch(one("PUT"), fc.tuple(keyPath(key), query(parameters.LOCK)), valueBody) },
   { weight: 8, arbitrary: sketch(one("DELETE"), fc.tuple(keyPath(key), query(parameters.DELETE))) },
   { weight: 1, arbitrary: sketch(one("DELETE"), fc.tuple(keyPath(prefix), one("?recurse"))) },
   {

@@ -84,7 +84,7 @@ export const anything: fc.Arbitrary<unknown> = fc.oneof(
     1.5,
     -0,
     1e300,
-    2 ** 53,
+    2 ** 64,
     "",
     "x",
     "0",

@@ -9,7 +9,7 @@ import { jsonOf, problemOf } from "./form.ts";
 export function judgeRead(read: Read, reply: Reply, isHead: boolean, ledger: Ledger): number {
   const index = indexOf(reply);
   const rows = ledger.listAt(index, read.key);
-  demand(rows !== null, () => `x-consul-index ${index}: nothing was written there, or it is long past`);
+  demand(rows !== null, () => `x-consul-index ${index}: the store is not that far`);
   const found =
     read.form === "rows" || read.form === "keys" ? rows : rows.filter(({ key }) => key === read.key);
   // The empty prefix has keys, if none at all.
@@ -38,7 +38,7 @@ function judgeRaw(reply: Reply, { value }: Row): void {
 export function shown({ key, value, flags, createRevision, modifyRevision }: Row): Record<string, unknown> {
   return {
     Key: key,
-    Value: toBase64(value),
+    Value: value.length === 0 ? null : toBase64(value),
     Flags: flags,
     CreateIndex: createRevision,
     ModifyIndex: modifyRevision,

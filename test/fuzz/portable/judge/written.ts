@@ -1,5 +1,6 @@
 import type { Operation } from "../../../../shared/store/operations.ts";
 import type { BatchResult } from "../../../../shared/store/results.ts";
+import { toBase64 } from "../bytes.ts";
 import type { Write } from "../expect/expectation.ts";
 import type { Ledger, Row } from "../ledger.ts";
 import type { NodePicture } from "../picture.ts";
@@ -19,12 +20,22 @@ export interface Written {
 export function enter(write: Write, revision: number, ledger: Ledger): Written {
   const before = ledger.get(write.operations[0]?.key ?? "");
   const operations = operationsOf(write, before);
-  const batch = ledger.write(revision, operations, write.atomic);
+  const batch =
+    before !== null && keepsIndex(write, before)
+      ? { ok: true, results: [{ ok: true, ModifyIndex: before.modifyRevision }] }
+      : ledger.write(revision, operations, write.atomic);
   ledger.lines.push(write.line);
   const { answer } = write;
   if (typeof answer === "string" || answer.verb === "SET") return { batch, result: "OK" };
   if (answer.verb === "DEL") return { batch, result: before === null ? 0 : 1 };
   return { batch, result: operations.length > 0 };
+}
+
+/** A lone put of what is there changes nothing, unless it is a batch's and has a cas. */
+function keepsIndex({ answer, operations: [put, ...others] }: Write, before: Row): boolean {
+  if (put?.type !== "put" || others.length > 0) return false;
+  if (put.cas !== null && (answer !== "boolean" || put.cas !== before.modifyRevision)) return false;
+  return put.flags === before.flags && toBase64(put.value) === toBase64(before.value);
 }
 
 /** A CAS of the lab compares values, which a list of operations cannot say. */
