@@ -12,6 +12,12 @@ const resolve = {
 
 /** Files that take long, or start many processes: `npm run test:slow`. All others are `npm test`, which takes two minutes. */
 const SLOW = "**/*.slow.test.ts";
+/** Those of them that only compute, in virtual time: `npm run test:sweeps`. */
+const SWEEPS = [
+  "{fuzz,model,node,recording,store}/*.slow.test.ts",
+  "sim/!(main).slow.test.ts",
+  "aws/{crashes,rough-weather}.slow.test.ts",
+];
 
 /** Tests that run under Node alone: first all that compute, then all that start nodes as processes. */
 function underNode(
@@ -74,7 +80,25 @@ export default defineConfig({
     },
     projects: [
       ...underNode("", { exclude: [SLOW] }),
-      ...underNode("slow-", { include: [SLOW] }),
+      ...underNode("slow-", { include: [SLOW], exclude: SWEEPS }),
+      {
+        resolve,
+        test: {
+          name: "sweeps",
+          dir: "test",
+          include: SWEEPS,
+          pool: "forks",
+          isolate: false,
+          restoreMocks: true,
+          unstubEnvs: true,
+          unstubGlobals: true,
+          maxWorkers: "100%",
+          // CI gives them only the processor time that other tests leave.
+          testTimeout: 1_800_000,
+          hookTimeout: 1_800_000,
+          sequence: { groupOrder: 1 },
+        },
+      },
       {
         plugins: [
           cloudflareTest({
