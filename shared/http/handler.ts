@@ -3,6 +3,7 @@ import { IttyRouter } from "itty-router";
 import { RaftLiteError } from "../errors.ts";
 import type { NodeApi } from "../node/api.ts";
 import { guards } from "./auth.ts";
+import { withPatroniStatus } from "./consul/patroni-status.ts";
 import type { StoreReader } from "./context.ts";
 import type { HandlerOptions } from "./handler-options.ts";
 import type { HttpHost } from "./host.ts";
@@ -50,7 +51,7 @@ export function createHandler(
   const refuse = (request: HttpRequest, error: unknown): Response => {
     const known = error instanceof RaftLiteError ? error : (fromUrl(request) ?? unexpected(error));
     if (known.code === "internal") options.onError?.(known.cause);
-    return problemReply(host, known);
+    return problemReply(host, withPatroniStatus(request, known));
   };
   if (options.pages === false) return answer;
   const rules = { ...options.pages, members: () => node.memberUrls?.() ?? [] };

@@ -56,12 +56,15 @@ export function indexHeaders(index: number): Headers {
   return { "x-consul-index": String(index), "cache-control": "no-store" };
 }
 
+/** Without a leader the age of an answer is unknown. A client that bounds it must not take it for fresh. */
+const NO_CONTACT_MS = 2 ** 31 - 1;
+
 /** By these a client judges how old the answer to a `?stale` read may be. Any other was confirmed by the leader. */
 export function readHeaders({ node }: HttpContext, index: number, isStale = false): Headers {
   const contactMs = isStale && node.leaderContactMs ? node.leaderContactMs() : 0;
   return {
     ...indexHeaders(index),
     "x-consul-knownleader": String(contactMs !== null),
-    "x-consul-lastcontact": String(contactMs ?? 0),
+    "x-consul-lastcontact": String(contactMs ?? NO_CONTACT_MS),
   };
 }

@@ -1,10 +1,12 @@
 import { writeSync } from "node:fs";
 import { describe, expect } from "vitest";
+import { KNOWN_LEVEL } from "../../shared/raft/level.ts";
 import type { Cluster } from "../process/support/cluster.ts";
 import { test } from "../process/support/lab.ts";
 import { until } from "../process/support/until.ts";
 import { Writers } from "../process/support/writers.ts";
 import { expectSound } from "./support/evidence.ts";
+import { expectFirstClientWatches, expectFirstRules, expectLocks } from "./support/level-rules.ts";
 import type { ReleasedNode } from "./support/mixed-cluster.ts";
 import { mixedCluster } from "./support/mixed-cluster.ts";
 import type { Release } from "./support/release.ts";
@@ -66,12 +68,13 @@ describe.skipIf(firstReleaseMissing !== null)("nodes of the first release and of
       cluster.start();
       await cluster.leader();
       const writers = new Writers(cluster);
+      await killEach(cluster, writers);
       for (const release of [first, PRESENT]) {
         const leader = await leaderOf(release, cluster, writers);
         for (const node of cluster.nodes) await node.insist(`SET under-${leader.id}-at-${node.id}=x`);
       }
-      await killEach(cluster, writers);
       await expectSound(lab, cluster, writers);
+      await expectFirstRules(cluster, "same");
     },
   );
 
@@ -100,10 +103,12 @@ describe.skipIf(firstReleaseMissing !== null)("nodes of the first release and of
       await writers.more(50);
     }
     await until("the next level, as no node of the first release is left", async () =>
-      (await cluster.statuses()).every(({ raft }) => raft.level === 2),
+      (await cluster.statuses()).every(({ raft }) => raft.level === KNOWN_LEVEL),
     );
+    await expectLocks(b);
     await expectNoWayBack(a, first);
     await killEach(cluster, writers);
     await expectSound(lab, cluster, writers);
+    await expectFirstClientWatches(first, b);
   });
 });

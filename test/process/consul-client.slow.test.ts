@@ -1,6 +1,8 @@
 import { once } from "node:events";
 import Consul from "consul";
 import { describe, expect } from "vitest";
+import type { Cluster } from "./support/cluster.ts";
+import { contendForLock, useSessions, useTransactions } from "./support/consul-script.ts";
 import { HOSTS } from "./support/hosts.ts";
 import { test } from "./support/lab.ts";
 import type { TestNode } from "./support/test-node.ts";
@@ -70,10 +72,38 @@ class Watcher {
   }
 }
 
+/** Keys of every kind come back as they were put, at another node. */
+async function putOddKeys(cluster: Cluster<TestNode>, host: string): Promise<void> {
+  const [here, there] = cluster.nodes.map((node) => clientOf(node).kv) as [Consul["kv"], Consul["kv"]];
+  const keys = [
+    "a b",
+    "a+b",
+    "100%",
+    "%41",
+    "q?recurse#f",
+    "a\\b",
+    "/leading//and/trailing/",
+    // Fetch takes them for steps from folder to folder: no Worker ever sees them.
+    ...(host === "Node" ? [".", ".."] : []),
+    "../status",
+    "a/../b",
+    "tab\tline\nend",
+    "größe/日本/😀",
+    "\u0000",
+    "\u202eright",
+    "k".repeat(512),
+  ];
+  for (const [position, key] of keys.entries()) expect(await here.set(key, String(position))).toBe(true);
+  for (const [position, key] of keys.entries()) {
+    expect(await there.get(key)).toMatchObject({ Key: key, Value: String(position) });
+  }
+  const sorted = keys.toSorted((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  expect(await there.keys("")).toEqual(sorted);
+  await expect(here.set("k".repeat(513), "")).rejects.toMatchObject({ statusCode: 413 });
+}
+
 describe.each(HOSTS)("%s", (host, start) => {
-  test("a follower puts, gets, lists, deletes and compares for it, flags and bytes exact", async ({
-    lab,
-  }) => {
+  test("a follower serves its keys, sessions, transactions and locks", async ({ lab }) => {
     const cluster = await start(lab, "ABC");
     const leader = await cluster.leader();
     const client = clientOf(await cluster.follower());
@@ -111,7 +141,7 @@ describe.each(HOSTS)("%s", (host, start) => {
     expect((await rows(client, "app/")).map(({ Key, Value }) => [Key, Value])).toEqual([
       ["app/bytes", bytes.toString()],
       ["app/name", second.Value],
-      ["app/other", ""],
+      ["app/other", null],
     ]);
     await kv.set("app/deep/er/one", "1");
     await kv.set("app/deep/two", "2");
@@ -138,40 +168,19 @@ describe.each(HOSTS)("%s", (host, start) => {
 
     // A client that believes to hold a lock must not get a plain write.
     await expect(kv.set({ key: "lock", value: "", acquire: "session" })).rejects.toMatchObject({
-      statusCode: 400,
+      statusCode: 500,
+      message: expect.stringContaining("invalid session"),
     });
     expect(await kv.get("lock")).toBeUndefined();
-  });
 
-  test("keys of every kind come back as they were put, at every node", async ({ lab }) => {
-    const cluster = await start(lab, "AB");
-    await cluster.leader();
-    const [here, there] = cluster.nodes.map((node) => clientOf(node).kv) as [Consul["kv"], Consul["kv"]];
-    const keys = [
-      "a b",
-      "a+b",
-      "100%",
-      "%41",
-      "q?recurse#f",
-      "a\\b",
-      "/leading//and/trailing/",
-      // Fetch takes them for steps from folder to folder: no Worker ever sees them.
-      ...(host === "Node" ? [".", ".."] : []),
-      "../status",
-      "a/../b",
-      "tab\tline\nend",
-      "größe/日本/😀",
-      "\u0000",
-      "\u202eright",
-      "k".repeat(512),
-    ];
-    for (const [position, key] of keys.entries()) expect(await here.set(key, String(position))).toBe(true);
-    for (const [position, key] of keys.entries()) {
-      expect(await there.get(key)).toMatchObject({ Key: key, Value: String(position) });
-    }
-    const sorted = keys.toSorted((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
-    expect(await there.keys("")).toEqual(sorted);
-    await expect(here.set("k".repeat(513), "")).rejects.toMatchObject({ statusCode: 413 });
+    await useSessions(client);
+    await useTransactions(client);
+    await contendForLock(
+      cluster.nodes.map(({ url }) => url),
+      client,
+    );
+    await kv.del({ recurse: true });
+    await putOddKeys(cluster, host);
   });
 
   test("watches tell of every last value, once and in order, over the death of the leader", async ({

@@ -1,4 +1,6 @@
 import type { LockContext, RouteHandler } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import { parameter } from "../parameters.ts";
 import { jsonReply } from "../reply.ts";
 import {
   createSessionRoute,
@@ -12,6 +14,7 @@ import { transactionRoute } from "./transaction-route.ts";
 
 /** Clients choose what to use by Consul's version. This one has all of the verbs that are here. */
 const CONSUL_VERSION = "1.16.0";
+const DATACENTER = "dc1";
 
 interface ConsulRoute {
   readonly method: "GET" | "PUT";
@@ -24,7 +27,7 @@ interface ConsulRoute {
 export function consulRoutes(context: LockContext): ConsulRoute[] {
   const route = (method: ConsulRoute["method"], path: string, handler: RouteHandler): ConsulRoute => {
     const pattern = new RegExp(`^${path.replace(/\/[A-Z]+$/, "(?:/(?<name>[^/]*))?")}/?$`);
-    return { method, path, pattern, handler: withTextErrors(context, handler) };
+    return { method, path, pattern, handler: withTextErrors(context, inDatacenter(handler)) };
   };
   return [
     route("PUT", "/v1/session/create", createSessionRoute(context)),
@@ -38,13 +41,25 @@ export function consulRoutes(context: LockContext): ConsulRoute[] {
   ];
 }
 
+/** A client that names another datacenter means other locks than those of this cluster. */
+function inDatacenter(route: RouteHandler): RouteHandler {
+  return (request) => {
+    if ((parameter(request, "dc") || DATACENTER) === DATACENTER) return route(request);
+    throw httpError(
+      500,
+      "unknown-datacenter",
+      `No path to datacenter: there is only ${DATACENTER}; leave out dc`,
+    );
+  };
+}
+
 /** The fields that clients read before they make a session. */
 function agentRoute({ node, host }: LockContext): RouteHandler {
   return () =>
     jsonReply(host, {
       Config: {
         NodeName: node.id,
-        Datacenter: "dc1",
+        Datacenter: DATACENTER,
         Server: true,
         Version: CONSUL_VERSION,
         SessionTTLMin: MIN_TTL_MS * NS_PER_MS,

@@ -20,7 +20,7 @@ export function createSessionRoute(context: LockContext): RouteHandler {
   return (request) => {
     const id = crypto.randomUUID();
     const encode = (body: Uint8Array) => {
-      const session = { id, owner: "", ...parseSessionTerms(bodyText(body), context.node.id) };
+      const session = { id, owner: "", ...parseSessionTerms(bodyText(body), context.node) };
       return encodeSessionCommand({ type: "create", session });
     };
     const prepare = () => withBody(context, request, encode);

@@ -1,3 +1,4 @@
+import type { NodeApi } from "../../node/api.ts";
 import type { SessionTerms } from "../../store/locks/session-command.ts";
 import { MAX_SESSION_TEXT } from "../../store/locks/session-command.ts";
 import { quote } from "../../store/quote.ts";
@@ -13,8 +14,8 @@ const DEFAULT_LOCK_DELAY_MS = 15_000;
 const MAX_LOCK_DELAY_MS = 60_000;
 export const NS_PER_MS = 1e6;
 
-/** Reads the body of PUT /v1/session/create, which may be empty. `node`: the default for `Node`. Errors have Consul's statuses. */
-export function parseSessionTerms(body: string, node: string): Omit<SessionTerms, "id" | "owner"> {
+/** Reads the body of PUT /v1/session/create, which may be empty. Errors have Consul's statuses. */
+export function parseSessionTerms(body: string, node: NodeApi): Omit<SessionTerms, "id" | "owner"> {
   const json = body.trim() === "" ? null : parseValue(body, '{"TTL":"15s"}');
   const fields = new AnyCase(json ?? {}, "the session");
   const behavior = fields.text("Behavior") || "release";
@@ -27,11 +28,21 @@ export function parseSessionTerms(body: string, node: string): Omit<SessionTerms
   refuseChecks(fields);
   return {
     name: fields.text("Name", MAX_SESSION_TEXT),
-    node: fields.text("Node", MAX_SESSION_TEXT) || node,
+    node: nodeOf(fields, node),
     ...ttlOf(fields.digits("TTL")),
     lockDelayMs: lockDelayOf(fields),
     behavior,
   };
+}
+
+function nodeOf(fields: AnyCase, node: NodeApi): string {
+  const name = fields.text("Node", MAX_SESSION_TEXT) || node.id;
+  if (name === node.id || node.status(0).raft.peers.some(({ id }) => id === name)) return name;
+  throw httpError(
+    500,
+    "unknown-member",
+    `Missing node registration: ${quote(name)} is no member; leave out Node`,
+  );
 }
 
 function ttlOf(text: string): Pick<SessionTerms, "ttl" | "ttlMs"> {
@@ -45,9 +56,13 @@ function ttlOf(text: string): Pick<SessionTerms, "ttl" | "ttlMs"> {
 function lockDelayOf(fields: AnyCase): number {
   const text = fields.digits("LockDelay");
   if (text === "") return DEFAULT_LOCK_DELAY_MS;
+  const value = fields.get("LockDelay");
+  // Consul reads a number below 1000 as seconds. As milliseconds it would protect the key for a thousandth of that time.
+  if (typeof value === "number" && value >= 0 && value < 1000)
+    return Math.min(MAX_LOCK_DELAY_MS, Math.round(value * 1000));
   // Far beyond the limit as milliseconds: these are nanoseconds, as answers show them.
   const ms = /^\d{7,}$/.test(text) ? Number(text) / NS_PER_MS : durationMs(text);
-  if (ms === null) throw fields.wrong("LockDelay", "a duration such as 15s, or milliseconds");
+  if (ms === null) throw fields.wrong("LockDelay", "a duration such as 15s");
   return Math.min(MAX_LOCK_DELAY_MS, Math.round(ms));
 }
 

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import { printable } from "../../printable.ts";
 import type { NodeContext, RouteHandler } from "../context.ts";
 import { headersOf } from "../reply.ts";
+import { withPatroniStatus } from "./patroni-status.ts";
 
 /** What Consul's errors of the same kind begin with. */
 const CONSUL_WORDS: Readonly<Record<string, string>> = {
@@ -20,7 +21,7 @@ export function withTextErrors({ host }: NodeContext, route: RouteHandler): Rout
       return await route(request);
     } catch (error) {
       if (!(error instanceof RaftLiteError) || error.code === "internal") throw error;
-      const { code, message, status, details } = error;
+      const { code, message, status, details } = withPatroniStatus(request, error);
       const headers = {
         ...headersOf(error),
         "content-type": "text/plain; charset=utf-8",

@@ -34,9 +34,10 @@ export function transactionRoute(context: LockContext): RouteHandler {
   const prepare = async (request: RoutedRequest, options: RequestOptions) => {
     const steps = parseSteps(await withBody(context, request, bodyText));
     if (!steps.every(isRead)) return encodeTransaction(steps);
-    if (!isStaleRead(request)) await context.node.read(options);
+    const isStale = isStaleRead(request);
+    if (!isStale) await context.node.read(options);
     else for (const step of steps) checkStaleRead(context.node, step.key, isOfPrefix(step));
-    return await answer(context, await read(context, steps));
+    return await answer(context, { ...(await read(context, steps)), isStale });
   };
   return clientCommand(context, TRANSACTION_SCHEMA, prepare, ({ result, index }) =>
     answer(context, {
@@ -52,6 +53,7 @@ interface Outcome {
   /** A client that waits for changes after this index misses none. */
   readonly index: number;
   readonly isWrite?: true;
+  readonly isStale?: boolean;
 }
 
 async function read(context: LockContext, steps: readonly Step[]): Promise<Outcome> {
@@ -72,10 +74,10 @@ async function read(context: LockContext, steps: readonly Step[]): Promise<Outco
 
 async function answer(
   context: LockContext,
-  { result: { rows, errors, token }, index, isWrite }: Outcome,
+  { result: { rows, errors, token }, index, isWrite, isStale }: Outcome,
 ): Promise<Response> {
   const { host, pacer } = context;
-  const headers = { "content-type": JSON_TYPE, ...readHeaders(context, index) };
+  const headers = { "content-type": JSON_TYPE, ...readHeaders(context, index, isStale) };
   if (errors.length > 0) {
     const Errors = errors.map(({ position, message }) => ({ OpIndex: position, What: message }));
     const refused = { ...headers, "raft-code": "rolled-back", "raft-outcome": "none" };
