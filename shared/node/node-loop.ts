@@ -422,6 +422,7 @@ export class NodeLoop {
       exchanges.replyAt,
       raft.quiet ? Number.POSITIVE_INFINITY : exchanges.askAt,
       this.#leaving.deadline,
+      this.#fetched.restsUntil,
     );
     options.host.timer.set(at, () => this.context.schedule());
   }

@@ -120,3 +120,21 @@ test("while a node starts from a snapshot it refuses clients with a reason, and 
   await world.until(() => isCaughtUp(world, away));
   expect(dump(away)).toEqual(dump(world.leader));
 });
+
+test("a follower rests between the parts of a snapshot, and goes on without waiting for a heartbeat", async () => {
+  const [world, away] = await withOneLeftBehind();
+  for (let n = 0; n < 10; n++)
+    await world.answer(world.leader.execute(`SET large${n}=${"v".repeat(200_000)}`));
+  const askedAt: number[] = [];
+  world.fate = ({ body }) => {
+    if (!body.includes("SnapshotRequest")) return "arrives";
+    askedAt.push(world.scheduler.now);
+    return { afterMs: 20 };
+  };
+  await away.start();
+  await world.until(() => away.eventsOf("snapshot-taken").length > 0);
+  const gaps = askedAt.slice(1).map((at, before) => at - askedAt[before]!);
+  expect(gaps.length).toBeGreaterThan(4);
+  expect(Math.min(...gaps)).toBeGreaterThan(35);
+  expect(Math.max(...gaps)).toBeLessThan(60);
+});

@@ -15,6 +15,9 @@ const LEAST_BYTES = 16 << 10;
 const RETRY_MS = 100;
 /** A part that has not come by then is asked for again. So is a snapshot that this node could not use. */
 const PATIENCE_MS = 10_000;
+/** After a full part the node rests for this share of the time that it took, so that the leader has time for its clients. */
+const REST_SHARE = 0.75;
+const LONGEST_REST_MS = 50;
 const ENTRIES = "entries";
 
 /** The snapshot that is being read. */
@@ -56,6 +59,10 @@ export class FetchedSnapshot {
   #applied: LogIndex = 0;
   /** No snapshot is asked for before that. */
   #notBefore = 0;
+  /** When the last part was asked for, if it was a full one and no rest has followed it yet. */
+  #busySince: number | null = null;
+  /** When the present rest is over; Infinity: there is none. */
+  restsUntil = Number.POSITIVE_INFINITY;
 
   constructor(context: NodeContext, exchanges: Exchanges) {
     this.#context = context;
@@ -72,6 +79,7 @@ export class FetchedSnapshot {
   /** Asks for the next part, if there is one to ask for. */
   poll(now: number): void {
     const { raft, id, log, room } = this.#context;
+    if (now >= this.restsUntil) this.restsUntil = Number.POSITIVE_INFINITY;
     const from = raft.snapshotFrom;
     if (from === null) {
       // The leader may have changed. The next one offers a snapshot too, unless it still has what this node needs.
@@ -85,6 +93,12 @@ export class FetchedSnapshot {
     if (isWaiting || reading.arrived.length > 0 || reading.end !== null) return;
     // Rows that find no room would end the node.
     if (room.isFull) return;
+    if (this.#busySince !== null) {
+      this.restsUntil = now + Math.min(LONGEST_REST_MS, REST_SHARE * (now - this.#busySince));
+      this.#notBefore = this.restsUntil;
+      this.#busySince = null;
+      return;
+    }
     reading.askedAt = now;
     const { number: snapshot, offset } = reading;
     const part = { snapshot, offset, maxBytes: this.#maxBytes, after: this.#lastEntry };
@@ -112,6 +126,7 @@ export class FetchedSnapshot {
     if (reading === null || reading.from !== from || offset !== reading.offset) return;
     // The sender has none to give now, and is asked again after a while.
     if (snapshot === 0 && reading.number === 0) return;
+    if (bytes.length === MOST_BYTES) this.#busySince = reading.askedAt;
     reading.askedAt = null;
     if (snapshot === 0 || (reading.number !== 0 && snapshot !== reading.number)) {
       // The sender has been started again, or this node did not ask for too long.
