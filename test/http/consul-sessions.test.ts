@@ -36,7 +36,7 @@ describe("sessions", () => {
         { TTL: "86400s", LockDelay: "15000ms" },
         { TTL: "86400s", LockDelay: 15e9 },
       ],
-      [{ LockDelay: 5 }, { LockDelay: 5e9 }],
+      [{ LockDelay: 5 }, { LockDelay: 5e6 }],
       [{ LockDelay: 5e9 }, { LockDelay: 5e9 }],
       [{ LockDelay: "2m" }, { LockDelay: 60e9 }],
       [

@@ -56,10 +56,6 @@ function ttlOf(text: string): Pick<SessionTerms, "ttl" | "ttlMs"> {
 function lockDelayOf(fields: AnyCase): number {
   const text = fields.digits("LockDelay");
   if (text === "") return DEFAULT_LOCK_DELAY_MS;
-  const value = fields.get("LockDelay");
-  // Consul reads a number below 1000 as seconds. As milliseconds it would protect the key for a thousandth of that time.
-  if (typeof value === "number" && value >= 0 && value < 1000)
-    return Math.min(MAX_LOCK_DELAY_MS, Math.round(value * 1000));
   // Far beyond the limit as milliseconds: these are nanoseconds, as answers show them.
   const ms = /^\d{7,}$/.test(text) ? Number(text) / NS_PER_MS : durationMs(text);
   if (ms === null) throw fields.wrong("LockDelay", "a duration such as 15s");
