@@ -36,6 +36,11 @@ export function extraAfterPut(state: Pick<KeyState, "extra">, exactFlags?: strin
   return extraText({ session, token, exactFlags });
 }
 
+/** Whether a client would see no difference if the key had `extra`. */
+export function hasExtra(state: Pick<KeyState, "extra">, extra: string | null): boolean {
+  return state.extra === extra || extraText({ ...extraOf(state), valueRevision: undefined }) === extra;
+}
+
 /** The entry in whose body the value lies. */
 export function valueEntry(state: Pick<KeyState, "extra" | "revision">): number {
   return extraOf(state).valueRevision ?? state.revision;

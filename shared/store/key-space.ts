@@ -210,6 +210,17 @@ export class KeySpace {
     return this.#read(own);
   }
 
+  /** The same for one prefix after the other, all as they are when the first page is asked for. */
+  *scanEach(prefixes: readonly string[]): Generator<readonly KeyState[], void> {
+    const all = prefixes.map((prefix) => new OpenScan(prefix, this.#lastChange, encodeKey(prefix, true)));
+    for (const own of all) this.#scans.add(own);
+    try {
+      for (const pages of all.map((own) => this.#read(own))) yield* pages;
+    } finally {
+      for (const own of all) this.#scans.remove(own);
+    }
+  }
+
   #read(own: OpenScan): Generator<readonly KeyState[], void> {
     const { prefixes } = this.#deletions;
     const newest = this.#cache.dirtyUnder(own.prefix).map((record) => {

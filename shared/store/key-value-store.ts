@@ -71,7 +71,7 @@ export class KeyValueStore implements StateMachine {
     fail: (error: unknown) => void = () => undefined,
   ): Generator<void, void> {
     const space = yield* KeySpace.opening(storage, this.#subscriptions, this.#limits);
-    this.#openedLocks = yield* Locks.opening(storage.sql, space);
+    this.#openedLocks = yield* Locks.opening(storage, space);
     this.#fail = fail;
     this.#applied = applied;
     invariant(
@@ -82,6 +82,7 @@ export class KeyValueStore implements StateMachine {
     this.#opened = space;
     // After a snapshot any key may be another one.
     this.#subscriptions.notifyAll();
+    this.#sessionSubscriptions.notifyAll();
   }
 
   close(): void {
@@ -264,7 +265,8 @@ export class KeyValueStore implements StateMachine {
     try {
       return read();
     } catch (error) {
-      const isClients = error instanceof RaftLiteError && error.status < 500;
+      const isClients =
+        error instanceof RaftLiteError && (error.status < 500 || error.code === "list-overtaken");
       if (!isClients && this.#opened !== null) this.#fail(error);
       throw error;
     }
@@ -330,7 +332,7 @@ export class KeyValueStore implements StateMachine {
     return this.#reading(this.#space, this.#locks.takenKeys());
   }
 
-  /** Carries out steps that only read. Gives null while it reads ahead, and then the result as of that moment. */
+  /** Carries out steps that only read. Gives null while it reads ahead, and then the result as of one moment in between. */
   readTransaction(steps: readonly Step[]): Generator<TransactionResult | null, void> {
     return this.#reading(this.#space, this.#locks.readTransaction(steps));
   }

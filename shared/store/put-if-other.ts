@@ -1,4 +1,5 @@
 import { crc32c } from "../storage/crc32c.ts";
+import { hasExtra } from "./key-extra.ts";
 import type { KeyRecord } from "./key-record.ts";
 import { UNKNOWN_SUM } from "./key-record.ts";
 import type { KeySpace } from "./key-space.ts";
@@ -23,7 +24,7 @@ export function putIfOther(
     !isAbsent(record) &&
     record.valueLength === length &&
     record.flags === flags &&
-    record.extra === extra;
+    hasExtra(record, extra);
   const isSame =
     mayBeSame &&
     compareBytes(space.values.of(record.snapshot()), body.subarray(offset, offset + length)) === 0;

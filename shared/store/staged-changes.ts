@@ -9,7 +9,7 @@ import type { RowState } from "./key-row.ts";
 import type { KeyHead, KeyState } from "./key-state.ts";
 import { isAbsent } from "./key-state.ts";
 import type { KeyTables } from "./key-tables.ts";
-import { compareBytes, compareKeys, encodeKey, endOfPrefix } from "./keys.ts";
+import { compareKeys, encodeKey } from "./keys.ts";
 import type { OpenScans } from "./open-scans.ts";
 import type { PendingDeletions } from "./pending-deletions.ts";
 import { PrefixMap } from "./prefix-map.ts";
@@ -100,29 +100,6 @@ export class StagedChanges {
     this.#parts.tables.values.countRows(1);
     const record = this.#parts.cache.find(key);
     return this.#isPresent(record) ? record.snapshot() : null;
-  }
-
-  /** The same for all keys that begin with `prefix`, in their order. Of more than `atMost` it gives any `atMost + 1`. */
-  presentUnder(prefix: string, atMost: number): KeyState[] {
-    const { tables, cache } = this.#parts;
-    const found = new Set(cache.dirtyInAnyOrder(prefix).filter((record) => this.#isPresent(record)));
-    let from: Uint8Array = encodeKey(prefix, true);
-    for (const end = endOfPrefix(from); found.size <= atMost && compareBytes(from, end) < 0; ) {
-      const page = tables.findPage(from, end, NONE);
-      for (const record of page.states.map((state) => cache.recordOf(state)))
-        if (this.#isPresent(record)) found.add(record);
-      from = page.end;
-      // This entry may have deleted a million keys, whose rows do not show it.
-      this.#emptied.visit(page.states.at(-1)?.key ?? "", (emptied) => {
-        const after = endOfPrefix(encodeKey(emptied, true));
-        if (compareBytes(after, from) > 0) from = after;
-      });
-    }
-    tables.values.countRows(found.size);
-    return [...found]
-      .slice(0, atMost + 1)
-      .sort(compareKeys)
-      .map((record) => record.snapshot());
   }
 
   delete(revision: number, record: KeyRecord): void {

@@ -222,3 +222,15 @@ test("a million deleted keys are passed over without a look at their rows", () =
   expect([...bench.store.scanKeys("")]).toEqual(["z"]);
   expect(statements.mock.calls.length).toBeLessThan(8);
 });
+
+test("a list that too many changes have overtaken fails alone, and does not stop the node", () => {
+  const failures: unknown[] = [];
+  bench.store.open(bench.storage, 0, (error) => failures.push(error));
+  const puts = Array.from({ length: 1001 }, (_, n) => put(`k${n}`, "v"));
+  bench.operations(puts);
+  bench.flush();
+  const [first] = Array.from({ length: 300 }, () => bench.store.scanKeys(""));
+  bench.operations(puts);
+  expect(() => [...first!]).toThrow(expect.objectContaining({ code: "list-overtaken" }));
+  expect(failures).toEqual([]);
+});

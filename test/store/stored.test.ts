@@ -131,9 +131,9 @@ describe("a value", () => {
     expect(tables.map(({ name }) => name).sort()).toEqual([
       "change_segments",
       "entries",
+      "key_locks",
       "keys",
       "keys_written",
-      "locks",
       "prefix_deletions",
     ]);
     expect(holding).toEqual(["entries"]);

@@ -1,5 +1,7 @@
 import type { SQLInputValue, StatementSync } from "node:sqlite";
 import { DatabaseSync } from "node:sqlite";
+import type { Command } from "../../shared/node/state-machine/command.ts";
+import { FIRST_LEVEL } from "../../shared/raft/level.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import { bindEntry, ENTRY_COLUMNS } from "../../shared/storage/entry-row.ts";
@@ -127,6 +129,7 @@ export class Bench {
   readonly #log: LogEntry[] = [];
   #search: { steps: ReturnType<KeyValueStore["neededEntries"]>; upTo: number } | null = null;
   readonly #limits: Partial<KeySpaceLimits>;
+  #level = FIRST_LEVEL;
 
   /** `limits`: unless they are given, every flush brings the table of keys up to date. */
   constructor(limits: Partial<KeySpaceLimits> = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1e6 }) {
@@ -134,6 +137,13 @@ export class Bench {
     this.#limits = limits;
     this.store = new KeyValueStore(limits);
     this.store.open(this.storage, 0);
+  }
+
+  /** Makes this the cluster's level. To be called before the first entry. */
+  atLevel(level: number): this {
+    this.#level = level;
+    this.store.followLevel(level);
+    return this;
   }
 
   append(schema: number, bytes: Uint8Array): LogEntry {
@@ -152,21 +162,27 @@ export class Bench {
 
   /** Appends and applies operations as one entry. */
   operations(operations: readonly Operation[], atomic = false): ApplyResult {
-    const entry = this.append(OPERATIONS_SCHEMA, encodeOperations({ atomic, operations }));
+    return this.execute({ schema: OPERATIONS_SCHEMA, bytes: encodeOperations({ atomic, operations }) });
+  }
+
+  /** Appends, prepares and applies any command. */
+  execute({ schema, bytes }: Command): ApplyResult {
+    const entry = this.append(schema, bytes);
     // What was applied before may be written at any time.
-    while (!this.store.prepare(entry)) this.storage.transactionSync(() => this.store.flush());
+    while (!this.store.prepare(entry)) this.flush(entry.index - 1);
     return this.store.apply(entry);
   }
 
-  flush(): void {
+  flush(applied: number = this.last): void {
     this.storage.transactionSync(() => this.store.flush());
-    this.durable = this.last;
+    this.durable = applied;
   }
 
   /** Loses the store's memory, opens it again and applies what the log has beyond the flush. Returns the results. */
   crash(): ApplyResult[] {
     this.#search = null;
     this.store = new KeyValueStore(this.#limits);
+    this.store.followLevel(this.#level);
     this.store.open(this.storage, this.durable);
     return this.#log.slice(this.durable).map((entry) => this.store.apply(entry));
   }

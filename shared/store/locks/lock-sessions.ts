@@ -10,8 +10,8 @@ export interface Session extends SessionTerms {
   readonly createIndex: number;
 }
 
-/** One entry releases all keys of a session, so it may hold as many as a batch may change. */
-const MOST_KEYS = 4096;
+/** One entry releases all keys of a session, in one turn of the event loop. */
+const MOST_KEYS = 1024;
 /** Sessions and locks together. All of them are in memory. */
 const MOST_ROWS = 65_536;
 
@@ -76,14 +76,17 @@ export class LockSessions {
     this.#noteChange(revision);
   }
 
-  /** Throws `too-many-locks` unless the session may lock these keys too. */
-  checkRoom(id: string, keys: readonly string[]): void {
-    const added = () => keys.filter((key) => this.listed.get(key) !== id).length;
-    const isFull = () => this.keysOf(id).size + added() > MOST_KEYS;
-    if (isFull()) for (const key of this.keysOf(id)) this.follow(key);
-    if (isFull())
+  /** Throws `too-many-locks` unless the sessions may lock these keys too. */
+  checkRoom(locks: readonly { readonly key: string; readonly session: string }[]): void {
+    const ids = [...new Set(locks.map(({ session }) => session))].filter((id) => this.live.has(id));
+    const added = (id: string) =>
+      locks.filter(({ key, session }) => session === id && this.listed.get(key) !== id).length;
+    const isFull = (id: string) => this.keysOf(id).size + added(id) > MOST_KEYS;
+    // Some of its keys may be deleted. An entry has time to look at those of one session.
+    for (const key of this.keysOf(ids.find(isFull) ?? "")) this.follow(key);
+    if (ids.some(isFull))
       throw tooMany(`a session may hold ${MOST_KEYS} keys: release some, or use several sessions`);
-    if (added() > 0) this.#checkRows(added());
+    this.#checkRows(ids.reduce((sum, id) => sum + added(id), 0));
   }
 
   #checkRows(added: number): void {

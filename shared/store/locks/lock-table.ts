@@ -4,13 +4,14 @@ import type { TableRows } from "../../storage/table-rows.ts";
 import { readTable } from "../../storage/table-rows.ts";
 import { quote } from "../quote.ts";
 
-export const LOCKS = { table: "locks", columns: ["name", "value", "checksum"], first: "", together: 512 };
+export const LOCKS = { table: "key_locks", columns: ["name", "value", "checksum"], first: "", together: 512 };
 
 const TABLE = `
-  CREATE TABLE IF NOT EXISTS locks (name TEXT PRIMARY KEY, value TEXT NOT NULL, checksum INTEGER NOT NULL) WITHOUT ROWID`;
-const PUT = "INSERT OR REPLACE INTO locks (name, value, checksum) VALUES (?, ?, ?)";
-const DELETE = "DELETE FROM locks WHERE name = ?";
-/** The row with the sum of all other checksums, which shows a missing row. */
+  CREATE TABLE key_locks (name TEXT PRIMARY KEY, value TEXT NOT NULL, checksum INTEGER NOT NULL) WITHOUT ROWID`;
+const EXISTS = "SELECT name FROM sqlite_master WHERE name = 'key_locks'";
+const PUT = "INSERT OR REPLACE INTO key_locks (name, value, checksum) VALUES (?, ?, ?)";
+const DELETE = "DELETE FROM key_locks WHERE name = ?";
+/** The row with the sum of all other checksums, which shows a missing row. It is always there. */
 const SUM = "sum";
 
 type Row = readonly [name: string, value: string, checksum: number];
@@ -24,22 +25,28 @@ export class LockTable {
   readonly #changed = new Map<string, string | null>();
   #sum = 0;
 
-  /** Creates the table if it is missing. */
+  /** Creates the table if it is missing, in the caller's transaction. */
   constructor(sql: SqlStorage) {
     this.#sql = sql;
+    if (sql.exec(EXISTS).toArray().length > 0) return;
     sql.exec(TABLE);
+    this.#put(SUM, "0");
   }
 
   /** Verifies all rows in steps, and passes them on. Throws `storage-damaged`. */
   *opening(each: (name: string, value: string) => void): Generator<void, void> {
     const pages = readTable(this.#sql, LOCKS);
     for (;;) {
-      const page = readable("locks", "some row", () => pages.next());
+      const page = readable("key_locks", "some row", () => pages.next());
       if (page.done) break;
       for (const row of page.value.rows as Row[]) {
         const [name, value, checksum] = row;
         if (rowChecksum(name, value) !== checksum)
-          throw damaged("locks", `name=${quote(String(name))}`, "its columns do not match their checksum");
+          throw damaged(
+            "key_locks",
+            `name=${quote(String(name))}`,
+            "its columns do not match their checksum",
+          );
         this.#written.set(name, row);
         if (name === SUM) continue;
         this.#sum += checksum;
@@ -47,8 +54,8 @@ export class LockTable {
       }
       yield;
     }
-    if (this.#sum !== Number(this.#written.get(SUM)?.[1] ?? 0))
-      throw damaged("locks", "all rows", "some are missing, or older than they should be");
+    if (String(this.#sum) !== this.#written.get(SUM)?.[1])
+      throw damaged("key_locks", "all rows", "some are missing, or older than they should be");
   }
 
   get unwritten(): number {

@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { StateCopy } from "../../node/state-machine/state-machine.ts";
-import type { SqlStorage } from "../../storage/port.ts";
+import type { DurableStorage } from "../../storage/port.ts";
 import type { KeySpace } from "../key-space.ts";
 import type { Session } from "./lock-sessions.ts";
 import { LockSessions } from "./lock-sessions.ts";
@@ -28,7 +28,7 @@ export class Locks {
   readonly timers: SessionTimers;
   readonly #space: KeySpace;
   /** The transaction that is applied next. */
-  #next: (Place & { readonly run: TransactionRun; readonly ahead: Iterator<void> }) | null = null;
+  #next: (Place & { readonly run: TransactionRun }) | null = null;
 
   private constructor(space: KeySpace, sessions: LockSessions) {
     this.#space = space;
@@ -37,8 +37,9 @@ export class Locks {
   }
 
   /** Throws `storage-damaged`. */
-  static *opening(sql: SqlStorage, space: KeySpace): Generator<void, Locks> {
-    const sessions = new LockSessions(space, new LockTable(sql));
+  static *opening(storage: DurableStorage, space: KeySpace): Generator<void, Locks> {
+    const table = storage.transactionSync(() => new LockTable(storage.sql));
+    const sessions = new LockSessions(space, table);
     yield* sessions.opening();
     return new Locks(space, sessions);
   }
@@ -48,14 +49,14 @@ export class Locks {
     try {
       if (this.#next?.revision !== revision) {
         const run = new TransactionRun(this.#space, this.sessions, decodeTransaction(body));
-        this.#next = { revision, body, run, ahead: run.readAhead() };
+        this.#next = { revision, body, run };
       }
     } catch (error) {
       // `applyTransaction` will refuse the entry.
       if (error instanceof RaftLiteError) return true;
       throw error;
     }
-    return this.#next.ahead.next().done === true;
+    return this.#next.run.ahead.next().done === true;
   }
 
   /** Throws like `decodeTransaction` and `TransactionRun.apply`. */
@@ -66,10 +67,10 @@ export class Locks {
     return new TransactionRun(this.#space, this.sessions, decodeTransaction(body)).apply({ revision, body });
   }
 
-  /** Gives null until it has read all that it needs, and then the result as of that moment. */
+  /** Gives null until it has read all that it needs, and then the result as of one moment in between. */
   *readTransaction(steps: readonly Step[]): Generator<TransactionResult | null, void> {
     const run = new TransactionRun(this.#space, this.sessions, steps);
-    for (const _ of run.readAhead()) yield null;
+    for (const _ of run.ahead) yield null;
     yield run.read();
   }
 

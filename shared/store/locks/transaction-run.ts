@@ -1,5 +1,5 @@
-import { RaftLiteError } from "../../errors.ts";
-import { extraAfterPut, extraOf, extraText, valueEntry } from "../key-extra.ts";
+import { runSteps } from "../../run-steps.ts";
+import { extraAfterPut, extraOf, extraText, hasExtra } from "../key-extra.ts";
 import type { KeySpace } from "../key-space.ts";
 import type { KeyState } from "../key-state.ts";
 import { compareBytes } from "../keys.ts";
@@ -9,10 +9,7 @@ import { toStoredKey } from "../stored-key.ts";
 import type { LockSessions } from "./lock-sessions.ts";
 import type { Step, StepError, TransactionResult } from "./transaction.ts";
 import { isOfPrefix, isPut, isRead } from "./transaction.ts";
-
-/** What one transaction may read. It is carried out in one turn of the event loop, so it must be short. */
-const MOST_ROWS = 4096;
-const MOST_BYTES = 4 << 20;
+import { checkSize, TransactionReads } from "./transaction-reads.ts";
 
 const NO_VALUE = new Uint8Array(0);
 const ABSENT = { value: NO_VALUE, flags: 0, createRevision: 0, modifyRevision: 0, version: 0 };
@@ -25,11 +22,12 @@ export interface Place {
 
 /** Carries out one transaction by Consul's rules. Each step sees the changes of those before it. */
 export class TransactionRun {
+  /** Reads ahead, in steps. `read` and `apply` take those that are left. */
+  readonly ahead: Generator<void, void>;
   readonly #space: KeySpace;
   readonly #sessions: LockSessions;
   readonly #steps: readonly Step[];
-  /** Values that were read ahead, by their place in the log. */
-  readonly #values = new Map<string, Uint8Array>();
+  readonly #reads: TransactionReads;
   readonly #rows: StoredKey[] = [];
   readonly #errors: StepError[] = [];
   #position = 0;
@@ -40,30 +38,8 @@ export class TransactionRun {
     this.#space = space;
     this.#sessions = sessions;
     this.#steps = steps;
-  }
-
-  /** Reads the values that will be needed, in steps, because each may lie in another large entry. Changes nothing. */
-  *readAhead(): Generator<void, void> {
-    const { staged, values } = this.#space;
-    let bytes = 0;
-    let rows = 0;
-    for (const step of this.#steps) {
-      const isGet = step.verb.startsWith("get");
-      if (!isGet && !isPut(step)) continue;
-      const found = isOfPrefix(step) ? staged.presentUnder(step.key, MOST_ROWS) : [staged.present(step.key)];
-      rows += found.length;
-      if (rows > MOST_ROWS) return;
-      const since = this.#space.lastChange;
-      for (const known of found) {
-        // The entry of a value that has been replaced meanwhile may be gone.
-        const state = known && since !== this.#space.lastChange ? staged.present(known.key) : known;
-        if (state === null || (!isGet && state.valueLength !== step.value.length)) continue;
-        bytes += state.valueLength;
-        if (bytes > 2 * MOST_BYTES) return;
-        this.#values.set(placeOf(state), values.of(state));
-        if (values.needsPause()) yield;
-      }
-    }
+    this.#reads = new TransactionReads(space, steps);
+    this.ahead = this.#reads.readAhead();
   }
 
   /** For steps that only read. Throws `transaction-too-large` 413. */
@@ -73,11 +49,7 @@ export class TransactionRun {
 
   /** All steps or none. Throws `transaction-too-large` 413 and `too-many-locks` 409, and has changed no key then. */
   apply(place: Place): TransactionResult {
-    const locks = this.#steps.filter(({ verb }) => verb === "lock");
-    for (const [id, steps] of Map.groupBy(locks, ({ session }) => session)) {
-      const keys = steps.map(({ key }) => key);
-      if (this.#sessions.live.has(id)) this.#sessions.checkRoom(id, keys);
-    }
+    this.#sessions.checkRoom(this.#steps.filter(({ verb }) => verb === "lock"));
     const { staged } = this.#space;
     staged.keepForRollback();
     let result: TransactionResult | undefined;
@@ -92,6 +64,8 @@ export class TransactionRun {
   }
 
   #run(carryOut: (step: Step) => void): TransactionResult {
+    runSteps(this.ahead);
+    this.#reads.checkComplete();
     for (; this.#position < this.#steps.length; this.#position++) carryOut(this.#steps[this.#position]!);
     if (this.#errors.length > 0) return { rows: [], errors: this.#errors };
     return { rows: this.#rows, errors: [], ...(this.#token !== undefined && { token: this.#token }) };
@@ -99,14 +73,11 @@ export class TransactionRun {
 
   #read(step: Step): void {
     const { verb, key } = step;
-    const { staged } = this.#space;
     if (verb === "get-tree") {
-      const states = staged.presentUnder(key, MOST_ROWS);
-      this.#checkSize(states);
-      for (const state of states) this.#show(state, true);
+      for (const state of this.#reads.presentUnder(key)) this.#show(state, true);
       return;
     }
-    const state = staged.present(key);
+    const state = this.#reads.present(key);
     const problem = readProblem(step, state);
     if (problem !== null) this.#refuse(problem);
     else if (state !== null) this.#show(state, verb.startsWith("get"));
@@ -116,6 +87,7 @@ export class TransactionRun {
   #write(step: Step, place: Place): void {
     const { verb, key, session } = step;
     const { staged } = this.#space;
+    this.#reads.noteWrite(step);
     if (verb === "delete-tree") {
       staged.deleteUnder(place.revision, key);
       return;
@@ -137,41 +109,27 @@ export class TransactionRun {
     const extra = extraAfter(step, before ?? { extra: null }, revision);
     const record = this.#space.find(key);
     const isSame =
-      before?.extra === extra &&
+      before !== null &&
+      hasExtra(before, extra) &&
       before.flags === flags &&
       before.valueLength === value.length &&
-      compareBytes(this.#valueOf(before), value) === 0;
+      compareBytes(this.#reads.value(before), value) === 0;
     const offset = value.byteOffset - body.byteOffset;
     if (!isSame) this.#space.staged.put(revision, record, body, offset, value.length, flags, extra);
     if (step.verb === "lock") this.#token = extraOf(record).token;
     this.#show(record, false);
   }
 
-  #valueOf(state: KeyState): Uint8Array {
-    return this.#values.get(placeOf(state)) ?? this.#space.values.of(state);
-  }
-
   #show(state: KeyState, withValue: boolean): void {
-    if (withValue) this.#checkSize([state]);
-    const value = withValue ? this.#valueOf(state) : NO_VALUE;
+    if (withValue) checkSize(this.#rows.length + 1, this.#bytes + state.valueLength);
+    const value = withValue ? this.#reads.value(state) : NO_VALUE;
     this.#bytes += value.length;
     this.#rows.push(toStoredKey(state, value));
-  }
-
-  #checkSize(more: readonly KeyState[]): void {
-    const bytes = more.reduce((sum, { valueLength }) => sum + valueLength, this.#bytes);
-    if (this.#rows.length + more.length <= MOST_ROWS && bytes <= MOST_BYTES) return;
-    const message = `a transaction may read ${MOST_ROWS} keys and ${MOST_BYTES >> 20} MiB: GET /v1/kv/PREFIX?recurse has no limit`;
-    throw new RaftLiteError("transaction-too-large", message, { status: 413 });
   }
 
   #refuse(message: string, code: StepError["code"] = "refused"): void {
     this.#errors.push({ position: this.#position, code, message });
   }
-}
-
-function placeOf(state: KeyState): string {
-  return `${valueEntry(state)} ${state.valueOffset}`;
 }
 
 function readProblem({ verb, key, index, session }: Step, state: KeyState | null): string | null {

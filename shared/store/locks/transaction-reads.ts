@@ -1,0 +1,140 @@
+import { RaftLiteError } from "../../errors.ts";
+import { hasValue } from "../entry-values.ts";
+import { valueEntry } from "../key-extra.ts";
+import type { KeySpace } from "../key-space.ts";
+import type { KeyState, KeyValue } from "../key-state.ts";
+import { compareBytes } from "../keys.ts";
+import type { Step } from "./transaction.ts";
+import { isOfPrefix, isPut, isRead } from "./transaction.ts";
+
+/** What one transaction may read. It is carried out in one turn of the event loop, so it must be short. */
+const MOST_ROWS = 4096;
+const MOST_BYTES = 4 << 20;
+/** About so many rows are read for a page of a list, even if all of their keys are deleted. */
+const ROWS_PER_PAGE = 256;
+
+/**
+ * Reads what a transaction needs before it is carried out, in steps: each value may lie in another large entry, and a few keys
+ * among thousands of deleted ones. Keys may change meanwhile only if the transaction writes nothing.
+ */
+export class TransactionReads {
+  readonly #space: KeySpace;
+  readonly #steps: readonly Step[];
+  /** Values of single keys, by their place in the log. */
+  readonly #values = new Map<string, Uint8Array>();
+  /** Where nothing is written: the single keys, as of the same moment as the trees. */
+  readonly #single = new Map<string, KeyState | null>();
+  /** The keys of all trees as they were before the transaction, without those under prefixes that it has deleted. */
+  #trees: KeyValue[] = [];
+  readonly #written = new Set<string>();
+  #rows = 0;
+  #bytes = 0;
+
+  constructor(space: KeySpace, steps: readonly Step[]) {
+    this.#space = space;
+    this.#steps = steps;
+  }
+
+  /** Changes nothing. All steps must be done before other methods are called. */
+  *readAhead(): Generator<void, void> {
+    yield* this.#readValues();
+    if (this.#steps.every(isRead)) this.#keepSingle();
+    const { values } = this.#space;
+    for (const page of this.#space.scanEach(treesOf(this.#steps))) {
+      if (!page.every((state) => this.#makeRoom(state))) return;
+      for (const state of page) {
+        this.#trees.push({ ...state, value: values.of(state) });
+        if (values.needsPause()) yield;
+      }
+      values.countRows(Math.max(ROWS_PER_PAGE, page.length));
+      if (values.needsPause()) yield;
+    }
+  }
+
+  *#readValues(): Generator<void, void> {
+    const { staged, values } = this.#space;
+    let bytes = 0;
+    for (const step of this.#steps) {
+      const state = isGet(step) || isPut(step) ? staged.present(step.key) : null;
+      if (state === null || (isPut(step) && state.valueLength !== step.value.length)) continue;
+      bytes += state.valueLength;
+      if (bytes > 2 * MOST_BYTES) return;
+      this.#values.set(placeOf(state), this.value(state));
+      if (values.needsPause()) yield;
+    }
+  }
+
+  #keepSingle(): void {
+    for (const step of this.#steps.filter((one) => !isOfPrefix(one))) {
+      const state = this.present(step.key);
+      this.#single.set(step.key, state);
+      // If the key changes, the entry with this value may be gone by the time the trees are read.
+      if (state !== null && isGet(step) && this.#makeRoom(state))
+        this.#values.set(placeOf(state), this.value(state));
+    }
+  }
+
+  #makeRoom({ valueLength }: KeyState): boolean {
+    this.#bytes += valueLength;
+    return ++this.#rows <= MOST_ROWS && this.#bytes <= MOST_BYTES;
+  }
+
+  /** Throws `transaction-too-large` 413 if there was too much to read. */
+  checkComplete(): void {
+    checkSize(this.#rows, this.#bytes);
+  }
+
+  /** The transaction comes to a step that writes. */
+  noteWrite(step: Step): void {
+    if (isOfPrefix(step)) this.#trees = this.#trees.filter(({ key }) => !key.startsWith(step.key));
+    else this.#written.add(step.key);
+  }
+
+  /** The state of a key, with the transaction's changes so far; null: it is absent. */
+  present(key: string): KeyState | null {
+    const kept = this.#single.get(key);
+    return kept === undefined ? this.#space.staged.present(key) : kept;
+  }
+
+  /** The same for all keys of a `get-tree`, in their order. */
+  presentUnder(prefix: string): KeyState[] {
+    const same = this.#trees.filter(({ key }) => key.startsWith(prefix) && !this.#written.has(key));
+    const written = [...this.#written].filter((key) => key.startsWith(prefix));
+    return [...same, ...written.flatMap((key) => this.present(key) ?? [])].sort((a, b) =>
+      compareBytes(a.keyBytes, b.keyBytes),
+    );
+  }
+
+  value(state: KeyState): Uint8Array {
+    return hasValue(state)
+      ? state.value
+      : (this.#values.get(placeOf(state)) ?? this.#space.values.read(state));
+  }
+}
+
+/** Throws `transaction-too-large` 413 unless a transaction may read so much. */
+export function checkSize(rows: number, bytes: number): void {
+  if (rows <= MOST_ROWS && bytes <= MOST_BYTES) return;
+  const message = `a transaction may read ${MOST_ROWS} keys and ${MOST_BYTES >> 20} MiB: GET /v1/kv/PREFIX?recurse has no limit`;
+  throw new RaftLiteError("transaction-too-large", message, { status: 413 });
+}
+
+/** The prefixes to read. None lies under another one, or under one that an earlier step deletes. */
+function treesOf(steps: readonly Step[]): string[] {
+  const earlier: string[] = [];
+  let trees: string[] = [];
+  for (const { verb, key } of steps.filter(isOfPrefix)) {
+    if (earlier.some((prefix) => key.startsWith(prefix))) continue;
+    earlier.push(key);
+    if (verb === "get-tree") trees = [...trees.filter((prefix) => !prefix.startsWith(key)), key];
+  }
+  return trees;
+}
+
+function isGet({ verb }: Step): boolean {
+  return verb === "get" || verb === "get-or-empty";
+}
+
+function placeOf(state: KeyState): string {
+  return `${valueEntry(state)} ${state.valueOffset}`;
+}
