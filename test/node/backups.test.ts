@@ -10,7 +10,9 @@ import type { DurableStorage } from "../../shared/storage/port.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/operations.ts";
 import { CrashingStorage } from "../../sim/crashing-storage.ts";
+import { acquire, create, ONE, TWO } from "../store/locks/commands.ts";
 import { commandEntry, noopEntry, openLog, origin } from "./support/entries.ts";
+import { renew, send } from "./support/locks.ts";
 import type { Machine } from "./support/machine.ts";
 import { addressOf } from "./support/machine.ts";
 import { Waiting } from "./support/waiting.ts";
@@ -268,4 +270,28 @@ test("a command that came into the log twice is carried out once after a restore
   const node = await restored(world, parts, { program: () => program });
   expect(program.state.sum).toBe(7);
   expect(node.log).toEqual(["add 1", "add 2", "add 4"]);
+});
+
+test("a restore ends all sessions; locks and the status work with its indexes above 2^32", async () => {
+  const world = await cluster(["A"]);
+  for (const [id, behavior] of [
+    [ONE, "release"],
+    [TWO, "delete"],
+  ] as const) {
+    await send(world, create(id, { behavior, ttlMs: 60_000, lockDelayMs: 60_000 }));
+    await send(world, acquire(behavior, id));
+  }
+  const machine = await restored(world, partsOf(await begin(world, world.leader)), { id: "A" });
+  expect([...machine.store.sessions, ...machine.store.takenKeys()]).toEqual([]);
+  expect(dump(machine)).toMatchObject([{ key: "release", value: "v" }]);
+  await send(world, create(TWO, { ttlMs: 2000 }));
+  expect(await send(world, acquire("release", TWO))).toMatchObject({ token: machine.raft.lastIndex });
+  expect(machine.raft.lastIndex).toBeGreaterThan(2 ** 32);
+  for (let n = 0; n < 110; n++) await world.answer(machine.execute(`SET x=${n}`));
+  expect(await world.answer(renew(machine, TWO))).toBe(true);
+  await world.run(5000);
+  machine.crash();
+  await machine.start();
+  expect(machine.node.status(100).log[0]?.cmd).toBe("SET x=10");
+  expect(dump(machine)[0]).toMatchObject({ value: "v", lockIndex: 2, version: 4 });
 });

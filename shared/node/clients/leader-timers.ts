@@ -46,7 +46,9 @@ export class LeaderTimers {
   }
 
   get #timers(): Timers | undefined {
-    return this.#context.options.stateMachine.timers;
+    const { stateMachine } = this.#context.options;
+    // In a program for the first release, a member of this name is something else.
+    return stateMachine.levelOf === undefined ? undefined : stateMachine.timers;
   }
 
   /** While there is any timer the cluster must not become quiet, because a quiet leader may lose its memory. */

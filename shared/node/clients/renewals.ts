@@ -3,12 +3,16 @@ import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { RenewRequest } from "../wire/messages.ts";
+import type { Due } from "./deadline-queue.ts";
+import { DeadlineQueue } from "./deadline-queue.ts";
 import type { LeaderTimers } from "./leader-timers.ts";
 import { noLeaderError } from "./refusals.ts";
 
 /** After this time without an answer the leader is asked again. */
 const ASK_EVERY_MS = 250;
 const CALLS_PER_START = 2 ** 30;
+/** Further renewals wait and go together. Otherwise thousands of calls would pile up while there is no leader. */
+const MOST_CALLS = 16;
 
 interface Renewal {
   readonly name: string;
@@ -17,24 +21,28 @@ interface Renewal {
   readonly reject: (error: RaftLiteError) => void;
 }
 
-/** The renewals of one turn. */
+interface Pending extends Renewal, Due {
+  /** The renewals that go to the leader together with it. */
+  readonly group: Set<Pending>;
+}
+
 interface Call {
-  renewals: Renewal[];
+  readonly group: Set<Pending>;
   askAt: number;
   asked: NodeId | null;
-  /** The leader's answer: they are done when this entry is applied here. */
-  index: LogIndex | null;
 }
 
 /** Brings clients' renewals of timers to the leader (leader-timers.ts). They put nothing into the log. */
 export class Renewals {
-  /** How many wait. */
-  count = 0;
   readonly #context: NodeContext;
   readonly #peers: Peers;
   readonly #timers: LeaderTimers;
+  readonly #pending = new DeadlineQueue<Pending>();
+  #unsent = new Set<Pending>();
+  /** Those without an answer, by their numbers. */
   readonly #calls = new Map<number, Call>();
-  #unsent: Renewal[] = [];
+  /** Each group is done when this entry is applied here. */
+  readonly #answered = new Map<Set<Pending>, LogIndex>();
   #last: number;
 
   constructor(context: NodeContext, peers: Peers, timers: LeaderTimers) {
@@ -45,13 +53,19 @@ export class Renewals {
     this.#last = context.log.boot * CALLS_PER_START;
   }
 
+  /** How many wait. */
+  get count(): number {
+    return this.#pending.size;
+  }
+
   add(renewal: Renewal): void {
-    this.#unsent.push(renewal);
-    this.count++;
+    const pending = { ...renewal, group: this.#unsent, position: -1 };
+    this.#unsent.add(pending);
+    this.#pending.add(pending);
   }
 
   get deadline(): number {
-    let deadline = Number.POSITIVE_INFINITY;
+    let { deadline } = this.#pending;
     for (const { askAt } of this.#calls.values()) deadline = Math.min(deadline, askAt);
     return deadline;
   }
@@ -59,25 +73,34 @@ export class Renewals {
   /** Asks the leader for all that wait, and refuses those whose time is over. */
   poll(now: number): void {
     if (this.count === 0) return;
-    if (this.#unsent.length > 0)
-      this.#calls.set(++this.#last, { renewals: this.#unsent, askAt: now, asked: null, index: null });
-    this.#unsent = [];
+    this.#expire(now);
+    if (this.#unsent.size > 0 && this.#calls.size < MOST_CALLS) {
+      this.#calls.set(++this.#last, { group: this.#unsent, askAt: now, asked: null });
+      this.#unsent = new Set();
+    }
     const { leader } = this.#context.raft;
     for (const [number, call] of this.#calls) {
       if (call.askAt > now && call.asked === leader) continue;
-      for (const { reject } of this.#remove(number, call, ({ deadline }) => deadline <= now))
-        reject(
-          noLeaderError("no leader has confirmed the renewal in time", "unknown", this.#peers.whyNoLeader()),
-        );
-      call.askAt = call.renewals.reduce((at, { deadline }) => Math.min(at, deadline), now + ASK_EVERY_MS);
+      call.askAt = now + ASK_EVERY_MS;
       call.asked = leader;
-      if (leader !== null && call.index === null && call.renewals.length > 0) this.#ask(leader, number, call);
+      if (leader !== null) this.#ask(leader, number, call);
     }
   }
 
-  #ask(leader: NodeId, call: number, { renewals }: Call): void {
+  #expire(now: number): void {
+    for (let due = this.#pending.takeDue(now); due !== undefined; due = this.#pending.takeDue(now)) {
+      due.group.delete(due);
+      if (due.group.size === 0) this.#answered.delete(due.group);
+      due.reject(
+        noLeaderError("no leader has confirmed the renewal in time", "unknown", this.#peers.whyNoLeader()),
+      );
+    }
+    for (const [number, { group }] of this.#calls) if (group.size === 0) this.#calls.delete(number);
+  }
+
+  #ask(leader: NodeId, call: number, { group }: Call): void {
     const { id } = this.#context;
-    const timers = renewals.map(({ name }) => name);
+    const timers = Array.from(group, ({ name }) => name);
     if (leader === id) this.#timers.renew(timers, (index) => this.recordAnswer(call, index));
     else this.#peers.exchanges.post({ type: "RenewRequest", from: id, to: leader, call, timers }, false);
   }
@@ -92,30 +115,29 @@ export class Renewals {
 
   recordAnswer(number: number, index: LogIndex): void {
     const call = this.#calls.get(number);
-    if (call !== undefined) call.index ??= index;
+    if (call === undefined) return;
+    this.#calls.delete(number);
+    this.#answered.set(call.group, index);
+    if (this.#unsent.size > 0) this.#context.schedule();
   }
 
   noticeApplied(): void {
     if (this.count === 0) return;
     const { applied } = this.#context.applier;
-    for (const [number, call] of this.#calls) {
-      if (call.index === null || call.index > applied) continue;
-      for (const { resolve } of this.#remove(number, call, () => true)) resolve();
+    for (const [group, index] of this.#answered) {
+      if (index > applied) continue;
+      this.#answered.delete(group);
+      for (const pending of group) {
+        this.#pending.remove(pending);
+        pending.resolve();
+      }
     }
   }
 
   rejectAll(error: RaftLiteError): void {
-    const sent = [...this.#calls.values()].flatMap(({ renewals }) => renewals);
-    for (const { reject } of [...sent, ...this.#unsent.splice(0)]) reject(error);
+    for (const { reject } of this.#pending.takeAll()) reject(error);
+    this.#unsent.clear();
     this.#calls.clear();
-    this.count = 0;
-  }
-
-  #remove(number: number, call: Call, isOver: (renewal: Renewal) => boolean): Renewal[] {
-    const over = call.renewals.filter(isOver);
-    call.renewals = call.renewals.filter((renewal) => !isOver(renewal));
-    this.count -= over.length;
-    if (call.renewals.length === 0) this.#calls.delete(number);
-    return over;
+    this.#answered.clear();
   }
 }

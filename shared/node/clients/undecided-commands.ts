@@ -29,10 +29,15 @@ export class UndecidedCommands implements Iterable<LogEntry> {
     this.#last = Math.min(this.#last, index - 1);
   }
 
-  /** Whether there is none left. Entries that are no client's command change nothing that is read. */
+  /** Whether there is none left. Entries that are no commands change nothing that is read. */
   get isEmpty(): boolean {
     const applied = this.#applied();
-    return applied >= this.#last || this.#tail.ordinalAfter(applied) === this.#tail.ordinalAfter(this.#last);
+    if (applied >= this.#last) return true;
+    if (this.#tail.ordinalAfter(applied) < this.#tail.ordinalAfter(this.#last)) return false;
+    // Ordinals do not count the commands of sessions, which change keys too.
+    while (this.#last > applied && this.#tail.read(this.#last, this.#last, 1)[0]!.kind !== "command")
+      this.#last--;
+    return applied === this.#last;
   }
 
   /** Those that are left, in the order of the log. */

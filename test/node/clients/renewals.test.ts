@@ -1,0 +1,126 @@
+import { expect, test, vi } from "vitest";
+import { acquire, create, ONE, sessionId } from "../../store/locks/commands.ts";
+import { REQUEST, renew, send } from "../support/locks.ts";
+import type { Machine } from "../support/machine.ts";
+import { Waiting } from "../support/waiting.ts";
+import { cluster } from "../support/world.ts";
+
+/** Such a session ends 3 s after its last renewal. */
+const SHORT = { ttlMs: 2000 };
+
+test("a lock is held while any node renews its session, and released on all when none does", async () => {
+  const world = await cluster();
+  await send(world, create(ONE, SHORT), world.followers[0]);
+  expect(await send(world, acquire("k", ONE))).toMatchObject({ token: world.leader.raft.lastIndex });
+  for (const machine of world.machines) {
+    expect(await world.answer(renew(machine, ONE), 20)).toBe(true);
+    await world.run(2900);
+  }
+  for (const { store } of world.machines) expect(store.get("k")?.session).toBe(ONE);
+  await world.run(500);
+  for (const machine of world.machines) {
+    expect(machine.store.get("k")).not.toHaveProperty("session");
+    expect(await world.answer(renew(machine, ONE))).toBe(false);
+  }
+});
+
+test("a leader that was deposed during a pause does not renew what its successor has ended", async () => {
+  const world = await cluster();
+  await send(world, create(ONE, SHORT));
+  const old = world.leader;
+  world.isolate(old);
+  old.pause();
+  // Its clock stands still too, so that it cannot know.
+  old.workedMs -= 8000;
+  await world.run(8000);
+  expect(world.leader.store.sessions.size).toBe(0);
+  const renewal = renew(old, ONE);
+  await old.resume();
+  await world.run(50);
+  expect([old.leads, renewal.isPending]).toEqual([true, true]);
+  world.heal();
+  expect(await world.answer(renewal)).toBe(false);
+});
+
+test("a renewal fails if the expiry is in the log, although that is not committed yet", async () => {
+  const world = await cluster();
+  await send(world, create(ONE, SHORT));
+  const { leader } = world;
+  const { lastIndex } = leader.raft;
+  await world.run(2900);
+  for (const { storage } of world.followers) {
+    const sync = storage.sync.bind(storage);
+    vi.spyOn(storage, "sync").mockImplementation(() =>
+      new Promise<void>((done) => world.scheduler.after(100, done)).then(sync),
+    );
+  }
+  await world.until(() => leader.raft.lastIndex > lastIndex);
+  expect(leader.store.sessions.has(ONE)).toBe(true);
+  expect(await world.answer(renew(leader, ONE))).toBe(false);
+});
+
+test("a renewal is asked for again when its call fails, and refused when its time is over", async () => {
+  const world = await cluster();
+  await send(world, create(ONE, { ttlMs: 60_000 }));
+  const [follower] = world.followers as [Machine];
+  world.fate = ({ from }) => (from === follower ? { failure: "timeout" } : "arrives");
+  const early = Array.from({ length: 3 }, () => renew(follower, ONE));
+  await world.run(4000);
+  const late = renew(follower, ONE);
+  await world.run(1001);
+  for (const { error } of early)
+    expect(error).toMatchObject({ status: 503, details: { outcome: "unknown" } });
+  world.heal();
+  expect(await world.answer(late, 500)).toBe(true);
+});
+
+test("renewals that pile up without a leader cause few turns, and reach the next one in few messages", async () => {
+  const world = await cluster();
+  await send(world, create(ONE, { ttlMs: 60_000 }));
+  const [follower] = world.followers as [Machine];
+  world.isolate(follower);
+  await world.until(() => follower.status.leader === null);
+  const renewals: Waiting<boolean>[] = [];
+  for (let n = 0; n < 500; n++) {
+    renewals.push(renew(follower, ONE));
+    await world.run(0.3);
+  }
+  const { turns } = follower;
+  await world.run(1000);
+  expect(follower.turns - turns).toBeLessThan(100);
+  world.heal();
+  let messages = 0;
+  world.fate = ({ body }) => {
+    messages += body.split("RenewRequest").length - 1;
+    return "arrives";
+  };
+  for (const renewal of renewals) expect(await world.answer(renewal)).toBe(true);
+  expect(messages).toBeGreaterThan(0);
+  expect(messages).toBeLessThan(50);
+});
+
+test("ten thousand sessions that are renewed every 5 s cause no write, and end in few entries", async () => {
+  const world = await cluster(["A", "B"]);
+  const { leader, machines } = world;
+  const ids = Array.from({ length: 10_000 }, (_, n) => sessionId(n));
+  const forAll = (ask: (at: Machine, id: string) => Promise<unknown>) =>
+    world.answer(new Waiting(Promise.all(ids.map((id, n) => ask(machines[n % 2]!, id)))));
+  await forAll(({ node }, id) => {
+    const { schema, bytes } = create(id, { ttlMs: 5000 });
+    return node.execute(schema, bytes, REQUEST);
+  });
+  await world.run(2000);
+  const { lastIndex } = leader.raft;
+  const writes = machines.flatMap(({ storage }) => [
+    vi.spyOn(storage, "transactionSync"),
+    vi.spyOn(storage, "sync"),
+  ]);
+  for (let round = 0; round < 3; round++) {
+    await forAll(({ node }, id) => node.renew(id, REQUEST));
+    await world.run(5000);
+  }
+  for (const write of writes) expect(write).not.toHaveBeenCalled();
+  for (const { store } of machines) expect(store.sessions.size).toBe(10_000);
+  await world.until(() => machines.every(({ store }) => store.sessions.size === 0), 5000);
+  expect(leader.raft.lastIndex - lastIndex).toBeLessThan(25);
+}, 60_000);

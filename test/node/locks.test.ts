@@ -1,0 +1,158 @@
+import { expect, test } from "vitest";
+import { acquire, create, destroy, ONE, sessionId, TWO } from "../store/locks/commands.ts";
+import { utf8 } from "../store/text.ts";
+import { renew, send } from "./support/locks.ts";
+import type { Machine } from "./support/machine.ts";
+import { evict, isQuiet, quietCluster } from "./support/quiet.ts";
+import { cluster, isCaughtUp, World } from "./support/world.ts";
+
+/** Sessions and locks in whole nodes. */
+
+const compaction = { leastEntries: 20, keptEntries: 5, followerPatienceMs: 500 };
+const allCaughtUp = (world: World) =>
+  world.until(() => world.machines.every((one) => isCaughtUp(world, one)));
+
+test("a new leader starts TTLs and lock-delays anew", async () => {
+  const world = await cluster();
+  await send(world, create(ONE, { lockDelayMs: 3000 }));
+  await send(world, create(TWO, { ttlMs: 3000 }));
+  await send(world, acquire("k", ONE));
+  await send(world, destroy(ONE));
+  await world.run(2500);
+  world.leader.crash();
+  await world.until(() => world.leaders.length > 0);
+  await world.run(2900);
+  expect(await send(world, acquire("k", TWO))).toMatchObject({ errors: [{ code: "refused" }] });
+  await world.run(200);
+  expect(await send(world, acquire("k", TWO))).toMatchObject({ errors: [] });
+  await world.until(() => world.leader.store.sessions.size === 0, 2000);
+});
+
+test.for(["A", "ABC"])(
+  "nodes %s stay awake while a timer runs, without a busy loop, and no longer",
+  async (ids) => {
+    const world = await quietCluster([...ids]);
+    await send(world, create(TWO));
+    await send(world, create(ONE, { ttlMs: 4000, lockDelayMs: 4000 }));
+    await send(world, acquire("k", ONE));
+    await world.run(1500);
+    await evict(...world.machines);
+    await world.until(() => !world.machines.some(isQuiet));
+    await world.until(() => world.machines.some(isQuiet), 16_000);
+    for (const { store, turns } of world.machines) {
+      expect([...store.sessions.keys(), ...store.takenKeys()]).toEqual([TWO]);
+      expect(turns).toBeLessThan(2000);
+    }
+    await world.until(() => world.machines.every(isQuiet), 1000);
+    expect(await world.answer(renew(world.followers[0] ?? world.leader, TWO), 100)).toBe(true);
+  },
+);
+
+test("a session raises the level although a listed node never came; that node replays the log to the same state", async () => {
+  const world = new World(["A", "B", "C"]);
+  for (const id of "AB") await world.machine(id).start();
+  await world.until(() => world.leaders.length > 0);
+  const setTwice = async (key: string) => {
+    for (let n = 0; n < 2; n++) await world.answer(world.leader.execute(`SET ${key}=1`));
+    return world.leader.store.get(key)?.version;
+  };
+  expect(await setTwice("before")).toBe(2);
+  expect(await send(world, create(ONE), world.followers[0])).toBe(true);
+  expect(await setTwice("after")).toBe(1);
+  const keys = world.leader.store.list("");
+  for (const machine of world.machines) machine.crash();
+  for (const machine of world.machines) await machine.start();
+  await allCaughtUp(world);
+  for (const { store } of world.machines) expect(store.list("")).toEqual(keys);
+});
+
+test("a snapshot brings sessions, locks, lock-delays, released values and the count of commands", async () => {
+  const world = await cluster(undefined, { compaction });
+  const [away] = world.followers as [Machine];
+  away.crash();
+  await world.run(1000);
+  for (const id of [ONE, TWO]) {
+    await send(world, create(id, { ttlMs: 60_000, lockDelayMs: 60_000 }));
+    await send(world, acquire(id, id));
+  }
+  await send(world, destroy(ONE));
+  for (let n = 3; n < 80; n++) await send(world, create(sessionId(n)));
+  await world.run(1500);
+  await away.start();
+  await world.until(() => away.eventsOf("snapshot-taken").length > 0);
+  await allCaughtUp(world);
+  const stateOf = ({ store }: Machine) => [
+    store.list(""),
+    store.sessions,
+    [...store.takenKeys()],
+    store.timers?.running,
+  ];
+  expect(stateOf(away)).toEqual(stateOf(world.leader));
+  expect(away.store.get(ONE)?.value).toEqual(utf8("v"));
+  for (const { status } of world.machines) expect(status).toMatchObject({ commitIndex: 1, log: [] });
+});
+
+test("the status neither shows nor counts entries of sessions, also after a restart", async () => {
+  const world = await cluster(["A"]);
+  const { leader } = world;
+  const commands = ["SET a=1", "SET b=2", "SET c=3"];
+  for (const command of commands) {
+    await world.answer(leader.execute(command));
+    for (let n = 0; n < 30; n++) await send(world, destroy(ONE));
+  }
+  expect(leader.eventsOf("entry-committed").map(({ ordinal }) => ordinal)).toEqual([0, 1, 2]);
+  for (let start = 0; start < 2; start++) {
+    expect(leader.status.commitIndex).toBe(2);
+    for (const limit of [1, 2, 3, 4])
+      expect(leader.node.status(limit).log.map(({ cmd }) => cmd)).toEqual(commands.slice(-limit));
+    leader.crash();
+    await leader.start();
+    await allCaughtUp(world);
+  }
+});
+
+test("after a crash the end of a session is undecided, like any command that may have been acknowledged", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  await send(world, create(ONE));
+  await send(world, acquire("k", ONE));
+  await world.run(1500);
+  await send(world, destroy(ONE));
+  leader.crash();
+  await leader.start();
+  expect(leader.store.get("k")?.session).toBe(ONE);
+  expect(leader.node.undecided()).not.toBeNull();
+  await allCaughtUp(world);
+  expect(leader.node.undecided()).toBeNull();
+});
+
+test("on a full disk sessions are renewed, destroyed and expire, but none begins", async () => {
+  const world = new World(["A"]);
+  const machine = world.machine("A");
+  machine.disk = { used: 1e9, quota: 10e9, free: 50e9 };
+  await machine.start();
+  for (const id of [ONE, TWO]) await send(world, create(id, { ttlMs: 2000 }), machine);
+  machine.disk = { ...machine.disk, used: 9.1e9 };
+  await world.run(500);
+  for (const command of [create(sessionId(3)), acquire("k", ONE)])
+    await expect(send(world, command)).rejects.toMatchObject({ code: "storage-full" });
+  expect(await world.answer(renew(machine, ONE))).toBe(true);
+  expect(await send(world, destroy(TWO))).toBe(true);
+  await world.until(() => machine.store.sessions.size === 0, 4000);
+});
+
+test("an older program's state machine may have a member `timers` of its own", async () => {
+  const world = new World(["A"]);
+  const machine = world.machine("A");
+  const own: object = { timers: Object.freeze([]) };
+  machine.program = () => ({
+    ...own,
+    open() {},
+    flush() {},
+    apply: () => "done",
+    acceptText: utf8,
+    describe: () => "",
+  });
+  await machine.start();
+  expect(await world.answer(machine.execute("ANY"))).toMatchObject({ result: "done" });
+});
