@@ -58,6 +58,8 @@ interface Outcome {
 
 async function read(context: LockContext, steps: readonly Step[]): Promise<Outcome> {
   const { store, pacer } = context;
+  // The result is of some moment from now on.
+  const index = currentIndex(context);
   for (const parts = store.readTransaction(steps); ; ) {
     await pacer.turn();
     let taken = STEPS_PER_PART;
@@ -65,7 +67,7 @@ async function read(context: LockContext, steps: readonly Step[]): Promise<Outco
       const { value: result } = parts.next();
       if (!result) continue;
       taken = steps.length + result.rows.length;
-      return { result, index: currentIndex(context) };
+      return { result, index };
     } finally {
       pacer.done(taken);
     }

@@ -12,8 +12,8 @@ export interface Session extends SessionTerms {
 
 /** One entry releases all keys of a session, in one turn of the event loop. */
 const MOST_KEYS = 1024;
-/** Sessions and locks together. All of them are in memory. */
-const MOST_ROWS = 65_536;
+/** Sessions and locks together. All of them are in memory, with about 700 bytes each. */
+const MOST_ROWS = 32_768;
 
 const NO_KEYS: ReadonlySet<string> = new Set();
 
