@@ -12,7 +12,18 @@ export type { Entry } from "../shared/client/entry.ts";
 export type { Attempt, Outcome } from "../shared/client/errors.ts";
 export { ClientError, UnknownOutcomeError } from "../shared/client/errors.ts";
 export type { Send } from "../shared/client/exchange.ts";
-export type { CommandResult, Health, NodeStatus, ShownValue } from "../shared/client/observe.ts";
+export type { Lock } from "../shared/client/held-lock.ts";
+export type { LockOptions } from "../shared/client/lock.ts";
+export type {
+  CommandResult,
+  Executed,
+  Health,
+  NodeStatus,
+  ShownValue,
+  TypedCommand,
+} from "../shared/client/observe.ts";
+export type { TxnOperation, TxnResult } from "../shared/client/txn.ts";
+export type { Change } from "../shared/client/update.ts";
 export type { Watch, WatchedKey, WatchedPrefix, WatchOptions } from "../shared/client/watch.ts";
 export type {
   BatchResult,

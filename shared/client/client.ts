@@ -1,14 +1,22 @@
 import type { Entry } from "./entry.ts";
 import { badInput } from "./errors.ts";
 import type { Connection, Send } from "./exchange.ts";
+import type { Lock } from "./held-lock.ts";
 import { checkCount, checkFetch, checkMs, checkToken, nodeUrls } from "./input.ts";
+import type { LockOptions } from "./lock.ts";
+import { Acquisition, elect } from "./lock.ts";
 import type { KnownNode } from "./nodes.ts";
 import { Nodes } from "./nodes.ts";
-import type { CommandResult, Health, NodeStatus } from "./observe.ts";
-import { commandCall, healthCall, leaderCall, membersCall, statusCall } from "./observe.ts";
+import type { CommandResult, Executed, Health, NodeStatus, TypedCommand } from "./observe.ts";
+import { commandCall, executeCall, healthCall, leaderCall, membersCall, statusCall } from "./observe.ts";
 import type { Call, Terms } from "./perform.ts";
 import { perform } from "./perform.ts";
 import { getCall, keysCall, listCall } from "./reads.ts";
+import type { Caller } from "./session.ts";
+import type { TxnOperation, TxnResult } from "./txn.ts";
+import { txnCall } from "./txn.ts";
+import type { Change } from "./update.ts";
+import { Update } from "./update.ts";
 import type { Watch, WatchedKey, WatchedPrefix, WatchOptions } from "./watch.ts";
 import { watchKey, watchPrefix } from "./watch.ts";
 import type { BatchResult, Operation, WriteResult } from "./writes.ts";
@@ -46,8 +54,8 @@ export interface WriteOptions extends CallOptions {
 export interface PutOptions extends WriteOptions {
   /** Only if the key's `modifyIndex` is this; 0: only if the key is absent. */
   readonly cas?: number | undefined;
-  /** A number of your own, kept with the value: 0 to 2^53-1. */
-  readonly flags?: number | undefined;
+  /** A number of your own, kept with the value: 0 to 2^53-1, or a bigint up to 2^64-1. */
+  readonly flags?: number | bigint | undefined;
 }
 
 export interface NodeOptions extends CallOptions {
@@ -128,7 +136,7 @@ export class Client {
   ): Watch<WatchedKey> | Watch<WatchedPrefix> {
     checkCount("from", options.from);
     checkMs("waitMs", options.waitMs, LONGEST_WAIT_MS);
-    const terms = { connection: this.#connection, timeoutMs: this.#timeoutMs, options };
+    const terms = { ...this.#caller(), options };
     return typeof subject === "string" ? watchKey(terms, subject) : watchPrefix(terms, subject?.prefix);
   }
 
@@ -159,6 +167,55 @@ export class Client {
     return await this.#perform(batchCall(operations, options.atomic), options);
   }
 
+  /** Up to 128 reads, checks and writes: all of them or none. */
+  async txn(operations: readonly TxnOperation[], options: WriteOptions = {}): Promise<TxnResult> {
+    return await this.#perform(txnCall(operations), options);
+  }
+
+  /**
+   * Reads a key and stores what `change` makes of it, again if another client has written in between. Resolves with the entry
+   * as this call has left it. The change is then made exactly once, even if answers were lost. After UnknownOutcomeError it is
+   * made once or not at all, and after any other error not at all.
+   */
+  async update(key: string, change: Change, options: CallOptions = {}): Promise<Entry | null> {
+    checkMs("timeoutMs", options.timeoutMs);
+    return await new Update(this.#caller(options.timeoutMs), key, change, options.signal).run();
+  }
+
+  /**
+   * Waits for the lock on the key `name`, whose value it replaces and at last deletes (docs/locks.md). Rejects with ClientError
+   * `lock-taken` when the lock is still taken after `timeoutMs`.
+   */
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    return await new Acquisition(this.#caller(), name, options).wait(false);
+  }
+
+  /** As `lock`, but resolves with null when the lock is taken. */
+  async tryLock(name: string, options: LockOptions = {}): Promise<Lock | null> {
+    return await new Acquisition(this.#caller(), name, options).once();
+  }
+
+  /**
+   * Runs `lead` each time this client gets the lock `name`. `lead` must end when `lock.lost` fires; the client then waits for
+   * the lock again. When `lead` ends before that, the lock is released and the call ends as `lead` did. `signal` fires
+   * `lock.lost` too, and the call rejects with its reason once `lead` has ended.
+   */
+  async elect<Result>(
+    name: string,
+    lead: (lock: Lock) => Result | Promise<Result>,
+    options: LockOptions = {},
+  ): Promise<Result> {
+    return await elect(this.#caller(), name, lead, options);
+  }
+
+  /** A command of your own state machine, with the type of its result: `execute(counter.commands.add(5))`. */
+  async execute<Result>(
+    command: TypedCommand<Result>,
+    options: WriteOptions = {},
+  ): Promise<Executed<Result>> {
+    return await this.#perform(executeCall(command), options);
+  }
+
   /** A text command: `SET x=5`, `GET x`, `DEL x`, `CAS x 5 6`. */
   async command(cmd: string, options: WriteOptions = {}): Promise<CommandResult> {
     return await this.#perform(commandCall(cmd), options);
@@ -185,6 +242,10 @@ export class Client {
   /** The addresses of all members within the cluster. */
   async members(options: CallOptions = {}): Promise<readonly string[]> {
     return await this.#perform(membersCall(), options);
+  }
+
+  #caller(timeoutMs = this.#timeoutMs): Caller {
+    return { connection: this.#connection, timeoutMs };
   }
 
   #node({ node: url }: NodeOptions): KnownNode | null {

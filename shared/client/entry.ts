@@ -1,6 +1,7 @@
 import { fromBase64 } from "../base64.ts";
 import { RaftLiteError } from "../errors.ts";
 import { isCount, members } from "../json.ts";
+import { readFlags } from "./flags.ts";
 
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
@@ -9,19 +10,33 @@ export class Entry {
   readonly key: string;
   /** The bytes, exactly as they were put. */
   readonly value: Uint8Array<ArrayBuffer>;
-  /** The number stored with the value; 0 by default. */
+  /** The number stored with the value; 0 by default. Above 2^53-1 it is rounded: see `exactFlags`. */
   readonly flags: number;
   /** Raft index of the write that created the key. */
   readonly createIndex: number;
   /** Raft index of the newest write to the key: what `cas` compares. No two writes share one. */
   readonly modifyIndex: number;
+  /** The session that holds the key's lock; null when none does. */
+  readonly session: string | null;
+  /** How often the lock was acquired since the last plain put. It is no fencing token. */
+  readonly lockIndex: number;
+  /** Private, because `JSON.stringify` refuses a bigint. */
+  readonly #exactFlags: bigint;
 
-  constructor(fields: Pick<Entry, "key" | "value" | "flags" | "createIndex" | "modifyIndex">) {
+  constructor(fields: Omit<Entry, "flags" | "text" | "json">) {
     this.key = fields.key;
     this.value = fields.value;
-    this.flags = fields.flags;
+    this.flags = Number(fields.exactFlags);
+    this.#exactFlags = fields.exactFlags;
     this.createIndex = fields.createIndex;
     this.modifyIndex = fields.modifyIndex;
+    this.session = fields.session;
+    this.lockIndex = fields.lockIndex;
+  }
+
+  /** All 64 bits of `flags`. */
+  get exactFlags(): bigint {
+    return this.#exactFlags;
   }
 
   /** The value as text. Throws RaftLiteError `not-text` when it is not UTF-8. */
@@ -50,12 +65,24 @@ export function readEntries(rows: unknown): Entry[] | null {
 }
 
 function readEntry(row: unknown): Entry | null {
-  const { Key: key, Value, Flags: flags, CreateIndex: createIndex, ModifyIndex: modifyIndex } = members(row);
+  const { Key: key, Value, Flags, CreateIndex: createIndex, ModifyIndex: modifyIndex } = members(row);
   // Consul writes null for an empty value.
   const value = Value === null ? new Uint8Array() : typeof Value === "string" ? fromBase64(Value) : null;
   if (typeof key !== "string" || value === null) return null;
-  if (!isCount(flags) || !isCount(createIndex) || !isCount(modifyIndex)) return null;
-  return new Entry({ key, value: value as Uint8Array<ArrayBuffer>, flags, createIndex, modifyIndex });
+  const { Session, LockIndex: lockIndex = 0 } = members(row);
+  const session = typeof Session === "string" ? Session : null;
+  const exactFlags = readFlags(Flags);
+  if (exactFlags === null || !isCount(lockIndex) || !isCount(createIndex) || !isCount(modifyIndex))
+    return null;
+  return new Entry({
+    key,
+    value: value as Uint8Array<ArrayBuffer>,
+    exactFlags,
+    createIndex,
+    modifyIndex,
+    session,
+    lockIndex,
+  });
 }
 
 export function isSameEntry(a: Entry, b: Entry): boolean {
@@ -63,8 +90,12 @@ export function isSameEntry(a: Entry, b: Entry): boolean {
     a.key === b.key &&
     a.modifyIndex === b.modifyIndex &&
     a.createIndex === b.createIndex &&
-    a.flags === b.flags &&
-    a.value.length === b.value.length &&
-    a.value.every((byte, at) => byte === b.value[at])
+    a.exactFlags === b.exactFlags &&
+    a.session === b.session &&
+    isSameBytes(a.value, b.value)
   );
+}
+
+export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {
+  return a.length === b.length && a.every((byte, at) => byte === b[at]);
 }

@@ -66,3 +66,8 @@ export class UnknownOutcomeError extends ClientError {
 export function badInput(code: string, message: string, status: 400 | 413 = 400): ClientError {
   return new ClientError(code, message, "none", { status });
 }
+
+/** Whether the same call may succeed later. */
+export function isTemporary({ code, status }: ClientError): boolean {
+  return status === 408 || status === 429 || (status >= 500 && code !== "no-node");
+}

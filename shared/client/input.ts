@@ -20,7 +20,7 @@ export function checkPrefix(prefix: unknown): asserts prefix is string {
   checkPath(prefix, "prefix");
 }
 
-function checkPath(text: unknown, what: string): asserts text is string {
+export function checkPath(text: unknown, what: string): asserts text is string {
   checkText(text, what);
   if (encoder.encode(text).length > LONGEST_KEY_BYTES) {
     throw badInput("key-too-large", `the ${what} is longer than ${LONGEST_KEY_BYTES} bytes`, 413);
@@ -42,6 +42,12 @@ export function checkValue(value: unknown): asserts value is string | Uint8Array
   }
 }
 
+/** Checks a value, and returns a copy of its bytes. */
+export function bytesOf(value: unknown): Uint8Array<ArrayBuffer> {
+  checkValue(value);
+  return new Uint8Array(typeof value === "string" ? encoder.encode(value) : value);
+}
+
 export function checkBody(body: string): void {
   const size = encoder.encode(body).length;
   if (size > LARGEST_BODY_BYTES) {
@@ -49,19 +55,19 @@ export function checkBody(body: string): void {
   }
 }
 
-/** For `cas`, `flags` and `from`: a whole number from 0 to 2^53-1, or undefined. */
+/** For `cas`, `index` and `from`: a whole number from 0 to 2^53-1, or undefined. */
 export function checkCount(name: string, value: unknown): asserts value is number | undefined {
   if (value === undefined || isCount(value)) return;
   throw badInput(`bad-${name}`, `${name} is ${shown(value)}, not a whole number from 0 to 2^53-1`);
 }
 
 /** Milliseconds, or undefined. */
-export function checkMs(name: string, value: unknown, mostMs = LONGEST_TIMER_MS): void {
+export function checkMs(name: string, value: unknown, mostMs = LONGEST_TIMER_MS, leastMs = 1): void {
   if (value === undefined) return;
-  if (typeof value === "number" && value >= 1 && value <= mostMs) return;
+  if (typeof value === "number" && value >= leastMs && value <= mostMs) return;
   throw badInput(
     "bad-timeout",
-    `${name} is ${shown(value)}, not a number of milliseconds from 1 to ${mostMs}`,
+    `${name} is ${shown(value)}, not a number of milliseconds from ${leastMs} to ${mostMs}`,
   );
 }
 

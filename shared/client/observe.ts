@@ -137,3 +137,32 @@ export function commandCall(cmd: string): Call<CommandResult> {
     },
   };
 }
+
+/** What `commands` of `defineStateMachine` make. */
+export interface TypedCommand<Result> {
+  /** The command as text. */
+  readonly name: string;
+  /** Never set: it tells the compiler the type of the result. */
+  readonly result?: Result;
+}
+
+export interface Executed<Result> extends Omit<CommandResult, "result"> {
+  /** What the handler has returned, as JSON carries it: null for undefined. */
+  readonly result: undefined extends Result ? Exclude<Result, void> | null : Result;
+}
+
+/** A handler may have any name and result: here `get` is no read, and false is no refusal. */
+export function executeCall<Result>(command: TypedCommand<Result>): Call<Executed<Result>> {
+  const { name } = members(command);
+  if (typeof name !== "string")
+    throw badInput(
+      "bad-command",
+      "execute takes a command of defineStateMachine, e.g. counter.commands.add(5)",
+    );
+  const call = commandCall(name);
+  const read = (reply: Reply): Answer<Executed<Result>> | null => {
+    const answer = call.read(reply);
+    return answer && { ...answer, value: answer.value as Executed<Result>, refused: false };
+  };
+  return { ...call, safety: "write", read };
+}

@@ -24,6 +24,8 @@ export interface Call<Value> {
   readonly ask: Preference | KnownNode;
   /** How long the node is asked to wait for a change before it answers. */
   readonly holdMs?: number;
+  /** What the message of an error begins with, where "read" and "write" would mislead. */
+  readonly failure?: string;
   /** null for a reply that does not answer this call. */
   readonly read: (reply: Reply) => Answer<Value> | null;
 }
@@ -174,6 +176,6 @@ export async function perform<Value>(
       return new ClientError(code, message, "applied", options);
     }
     const what = call.safety === "read" ? "the read failed" : "the write was not carried out";
-    return new ClientError(code, `${what}${why}${heard}`, "none", options);
+    return new ClientError(code, `${call.failure ?? what}${why}${heard}`, "none", options);
   }
 }

@@ -1,6 +1,7 @@
-import { isCount, parseJson } from "../json.ts";
+import { isCount } from "../json.ts";
 import type { Entry } from "./entry.ts";
 import { readEntries } from "./entry.ts";
+import { parseRows } from "./flags.ts";
 import { checkKey, checkPrefix, checkText } from "./input.ts";
 import type { Call } from "./perform.ts";
 
@@ -72,7 +73,7 @@ function readCall<Row>(
       if (!isCount(index)) return null;
       // A 404 with an index is the store's answer. Without one the route is unknown.
       if (status === 404) return { value: { rows: [], index } };
-      const rows = status === 200 ? parse(parseJson(body)) : null;
+      const rows = status === 200 ? parse(parseRows(body)) : null;
       return rows === null ? null : { value: { rows, index } };
     },
   };

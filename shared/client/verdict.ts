@@ -69,7 +69,7 @@ function judgeSilence(exchanged: Exclude<Unanswered, { type: "reply" }>, patienc
 }
 
 function judgeReply({ status, headers, body }: Reply): Verdict {
-  const said = members(parseJson(body));
+  const said = textProblem(headers, body) ?? members(parseJson(body));
   const { code, detail } = said;
   const isNode = typeof code === "string";
   // The state machine's own error would be the same at every node.
@@ -91,11 +91,22 @@ function judgeReply({ status, headers, body }: Reply): Verdict {
   }
   // The cluster's disks are full (507): it is the same at every node, and does not pass soon.
   if (isNode && status === 507) return { ...reply, nodeFailed: false, outcome: "none", again: false };
+  // Consul's words for a wrong request, such as `invalid session`, come with 500.
+  if (status === 500 && headers.get("raft-outcome") === "none")
+    return { ...reply, nodeFailed: false, outcome: "none", again: false };
   if (isApplied) return { ...reply, outcome: "applied", again: false };
   // Only a node's own reply tells the outcome. A proxy does not know whether the node behind it has carried out the
   // write.
   const outcome = isNode && said.outcome === "none" ? "none" : "unknown";
   return { ...reply, outcome, again: status >= 500 || status === 408 };
+}
+
+/** Sessions and transactions answer errors in text, with code and outcome in headers. null for any other reply. */
+function textProblem(headers: Headers, body: Uint8Array): Readonly<Record<string, unknown>> | null {
+  const code = headers.get("raft-code");
+  return code === null
+    ? null
+    : { code, outcome: headers.get("raft-outcome"), detail: new TextDecoder().decode(body) };
 }
 
 /** Cut and made printable, because it becomes part of an error's message and any server may have sent it. */

@@ -1,6 +1,6 @@
 import type { Entry } from "./entry.ts";
 import { isSameEntry } from "./entry.ts";
-import { ClientError } from "./errors.ts";
+import { ClientError, isTemporary } from "./errors.ts";
 import type { Connection } from "./exchange.ts";
 import { sleep } from "./limit.ts";
 import type { KnownNode } from "./nodes.ts";
@@ -16,6 +16,8 @@ export interface WatchOptions {
   readonly waitMs?: number | undefined;
   /** Called for each error after which the watch continues, for example when no node answers. Must not throw. */
   readonly onRetry?: ((error: ClientError) => void) | undefined;
+  /** Called at the first answer after such errors, also when nothing has changed. Must not throw. */
+  readonly onReconnect?: (() => void) | undefined;
 }
 
 /**
@@ -100,6 +102,7 @@ function watch<Shown>(
   let node: KnownNode | null = null;
   /** Number of pauses in a row. */
   let pauses = 0;
+  let hasFailed = false;
 
   const shown = states();
   return {
@@ -152,12 +155,15 @@ function watch<Shown>(
     try {
       const once = { timeoutMs, signal, retryUnknown: false, isOnce: true };
       const found = await perform(connection, call, once);
+      if (hasFailed) options.onReconnect?.();
+      hasFailed = false;
       const wasHeld = hold !== undefined;
       return { found, wasHeld, isEarly: wasHeld && performance.now() - startedAt < holdMs };
     } catch (error) {
       // After an abort the error is the signal's reason, which may be a ClientError of another call.
       if (signal.aborted || !(error instanceof ClientError) || !isTemporary(error)) throw error;
       node = null;
+      hasFailed = true;
       options.onRetry?.(error);
       await pause(Math.min(LONGEST_RETRY_AFTER_MS, error.retryAfterMs));
       return null;
@@ -192,10 +198,6 @@ function watch<Shown>(
     const ms = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** pauses++);
     return sleep(askedMs + ms * (0.5 + Math.random() / 2), stop.signal);
   }
-}
-
-function isTemporary({ code, status }: ClientError): boolean {
-  return status === 408 || status === 429 || (status >= 500 && code !== "no-node");
 }
 
 function isSameState(a: readonly Entry[], b: readonly Entry[]): boolean {

@@ -2,6 +2,7 @@ import { toBase64 } from "../base64.ts";
 import { isCount, members, parseJson } from "../json.ts";
 import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
+import { flagDigits, withNumericFlags } from "./flags.ts";
 import { checkBody, checkCount, checkKey, checkPrefix, checkValue } from "./input.ts";
 import type { Answer, Call } from "./perform.ts";
 import type { Safety } from "./verdict.ts";
@@ -18,8 +19,8 @@ export interface PutOperation {
   readonly value: string | Uint8Array;
   /** Only if the key's `modifyIndex` is this; 0: only if the key is absent. */
   readonly cas?: number | undefined;
-  /** Any number from 0 to 2^53-1, stored with the value. */
-  readonly flags?: number | undefined;
+  /** Any number from 0 to 2^53-1, or a bigint up to 2^64-1, stored with the value. */
+  readonly flags?: number | bigint | undefined;
 }
 
 export interface DeleteOperation {
@@ -68,7 +69,7 @@ export function batchCall(operations: readonly Operation[], atomic = false): Cal
   if (!Array.isArray(operations) || operations.length === 0 || operations.length > MOST_OPERATIONS) {
     throw badInput("bad-batch", `a batch is an array of 1 to ${MOST_OPERATIONS} operations`);
   }
-  const body = JSON.stringify({ atomic, ops: operations.map(encode) });
+  const body = withNumericFlags(JSON.stringify({ atomic, ops: operations.map(encode) }));
   checkBody(body);
   const headers = { "content-type": "application/json" };
   return {
@@ -90,8 +91,12 @@ function encode(operation: Operation): object {
     const { put, value, flags } = operation;
     checkKey(put);
     checkValue(value);
-    checkCount("flags", flags);
-    return { put, ...(typeof value === "string" ? { value } : { base64: toBase64(value) }), cas, flags };
+    return {
+      put,
+      ...(typeof value === "string" ? { value } : { base64: toBase64(value) }),
+      cas,
+      flags: flagDigits(flags),
+    };
   }
   const { delete: key, recurse = false } = operation;
   if (!recurse) checkKey(key);

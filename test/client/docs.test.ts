@@ -7,14 +7,16 @@ import * as library from "../../exports/client.ts";
 import type { ClientOptions } from "../../shared/client/client.ts";
 import { realCluster } from "./real-cluster.ts";
 
-/** The examples of docs/client.md, as they stand there, against real nodes: they print what they say they print. */
+/** The examples of docs/client.md and locks.md, as they stand there, against real nodes: they print what they say they print. */
 
 afterEach(() => {
   vi.unstubAllGlobals();
   vi.restoreAllMocks();
 });
 
-const page = readFileSync(join(import.meta.dirname, "../../docs/client.md"), "utf8");
+const page = ["client", "locks"]
+  .map((name) => readFileSync(join(import.meta.dirname, `../../docs/${name}.md`), "utf8"))
+  .join("");
 const examples = [...page.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, source]) => source!);
 
 type Program = (library: object, console: object) => Promise<void>;
@@ -27,7 +29,7 @@ function programOf(source: string): Program {
 }
 
 test("there are examples", () => {
-  expect(examples).toHaveLength(3);
+  expect(examples).toHaveLength(7);
 });
 
 test.each(examples)("example %#", async (source) => {

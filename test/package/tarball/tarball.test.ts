@@ -167,6 +167,10 @@ test("what the documents show compiles", () => {
     project.write(`document${at}.ts`, blocks.join("\n"));
     return `document${at}.ts`;
   });
+  for (const [at, program] of blocksOf("docs/locks.md", "ts").entries()) {
+    project.write(`locks${at}.ts`, program);
+    files.push(`locks${at}.ts`);
+  }
   project.write(
     "documents.json",
     JSON.stringify({ compilerOptions: { ...compilerOptions, typeRoots }, files }),

@@ -1,0 +1,157 @@
+import { ClientError } from "./errors.ts";
+import { sleep } from "./limit.ts";
+import type { Caller } from "./session.ts";
+import { ask, destroySession, OWN_KEYS, renewSession, repeatable } from "./session.ts";
+import type { TxnOperation } from "./txn.ts";
+import { txnCall } from "./txn.ts";
+import { watchKey } from "./watch.ts";
+
+/** `Symbol.asyncDispose`, in programs whose types have it. */
+type DisposeKey = SymbolConstructor extends { readonly asyncDispose: infer Key extends symbol } ? Key : never;
+
+/** A lock that renews itself until it is released or lost. `await using` releases it. */
+export interface Lock extends Record<DisposeKey, () => Promise<void>> {
+  readonly name: string;
+  /** The fencing token: higher than that of every earlier holder. */
+  readonly token: number;
+  /** For `check-session` in a transaction. */
+  readonly session: string;
+  /**
+   * Fires before another client can hold the lock, with ClientError `lock-lost` or `lock-released`. Reading this property
+   * looks at the clocks, so `lock.lost.aborted` is right even in the first statement after a pause.
+   */
+  readonly lost: AbortSignal;
+  /** The time until `lost` fires unless a renewal is confirmed; 0 when it has fired. */
+  readonly remainingMs: number;
+  /** Call it also after a loss. Never rejects: a lock that cannot be released ends by its TTL. */
+  release(): Promise<void>;
+}
+
+/** A session, and the time since the request that made or last renewed it was sent. The leader's count began later. */
+export interface Lease {
+  readonly session: string;
+  readonly ageMs: () => number;
+}
+
+/** Timers stand still while a machine is suspended, so the clocks are looked at this often. */
+const LOOK_EVERY_MS = 250;
+const LONGEST_RENEWAL_PERIOD_MS = 30_000;
+
+export function renewalPeriodMs(ttlMs: number): number {
+  return Math.min(LONGEST_RENEWAL_PERIOD_MS, ttlMs / 3);
+}
+
+/** Takes the longer time of two clocks: the monotonic one may stop in a suspension, and the wall clock may be set back. */
+export function stopwatch(): () => number {
+  const [monotonic, wall] = [performance.now(), Date.now()];
+  return () => Math.max(performance.now() - monotonic, Date.now() - wall);
+}
+
+/**
+ * A lock holds two keys. A deleted key is free at once, before its holder can know. The other key then keeps clients out
+ * until the holder has released it.
+ */
+export function keysOfLock(name: string): string[] {
+  return [`${OWN_KEYS}locks/${name}`, name];
+}
+
+/** Deletes those keys that the session holds, so that its end starts no lock-delay, and destroys it. Never rejects. */
+export async function giveUp(caller: Caller, keys: readonly string[], session: string): Promise<void> {
+  let held = keys;
+  for (let round = 0; round < keys.length && held.length > 0; round++) {
+    const checks = held.map((key): TxnOperation => ({ verb: "check-session", key, session }));
+    const call = txnCall([...checks, ...held.map((key): TxnOperation => ({ verb: "delete", key }))]);
+    const result = await ask(caller, repeatable(call, "the lock was not released")).catch(() => null);
+    if (result === null || result.ok) break;
+    held = held.filter((_, at) => !result.errors.some(({ operation }) => operation === at));
+  }
+  await destroySession(caller, session);
+}
+
+interface Acquired extends Lease {
+  readonly name: string;
+  readonly token: number;
+  readonly ttlMs: number;
+}
+
+/** Renews and watches a lock. `end` is the controller of its signal `lost`. */
+export function holdLock(caller: Caller, acquired: Acquired, end: AbortController): Lock {
+  const { name, token, session, ttlMs } = acquired;
+  const { signal } = end;
+  const periodMs = renewalPeriodMs(ttlMs);
+  let { ageMs } = acquired;
+  /** Why the last renewal has failed. */
+  let failure: unknown;
+  let released: Promise<void> | undefined;
+
+  void watchClocks();
+  void renew();
+  watchHolder().catch((cause: unknown) => lose("its key cannot be read", cause));
+  // Compilers use the registered symbol where the runtime has none.
+  const dispose = (Symbol as { asyncDispose?: symbol }).asyncDispose ?? Symbol.for("Symbol.asyncDispose");
+  const lock: Omit<Lock, DisposeKey> = {
+    name,
+    token,
+    session,
+    get lost() {
+      remainingMs();
+      return signal;
+    },
+    get remainingMs() {
+      return remainingMs();
+    },
+    release,
+    [dispose]: release,
+  };
+  return lock as Lock;
+
+  function release(): Promise<void> {
+    finish("lock-released", "was released");
+    released ??= giveUp(caller, keysOfLock(name), session);
+    return released;
+  }
+
+  /** Also fires `lost` when no time is left. */
+  function remainingMs(): number {
+    const leftMs = ttlMs - ageMs();
+    if (leftMs <= 0) lose(`no renewal was confirmed for ${ttlMs} ms`, failure);
+    return signal.aborted ? 0 : leftMs;
+  }
+
+  async function watchClocks(): Promise<void> {
+    while (!signal.aborted) await sleep(Math.min(LOOK_EVERY_MS, Math.ceil(remainingMs())), signal);
+  }
+
+  async function renew(): Promise<void> {
+    while (!signal.aborted) {
+      await sleep(Math.max(LOOK_EVERY_MS, periodMs - ageMs()), signal);
+      const sinceSent = stopwatch();
+      try {
+        // A short call, because the new TTL counts from its first request.
+        const isAlive = await renewSession({ ...caller, timeoutMs: Math.ceil(periodMs) }, session, signal);
+        if (!isAlive) lose("its session has ended");
+        else if (remainingMs() > 0) ageMs = sinceSent;
+        failure = undefined;
+      } catch (error) {
+        failure = error;
+      }
+    }
+  }
+
+  async function watchHolder(): Promise<void> {
+    for await (const { entry } of watchKey({ ...caller, options: { signal, waitMs: periodMs } }, name))
+      if (entry?.session !== session)
+        return lose("its key was deleted or released, or its session has ended");
+  }
+
+  function lose(why: string, cause?: unknown): void {
+    finish("lock-lost", `is lost: ${why}`, cause);
+  }
+
+  function finish(code: string, what: string, cause?: unknown): void {
+    if (signal.aborted) return;
+    end.abort(
+      new ClientError(code, `the lock ${JSON.stringify(name)} ${what}`, "none", { status: 409, cause }),
+    );
+  }
+}

@@ -1,0 +1,98 @@
+import { members, parseJson } from "../json.ts";
+import type { Connection } from "./exchange.ts";
+import { Limit } from "./limit.ts";
+import type { Call } from "./perform.ts";
+import { perform } from "./perform.ts";
+
+/** Sessions, on which locks and updates stand. The keys of a session are deleted when it ends. */
+
+/** The client keeps keys of its own below this prefix, each as long as a call or a lock lasts. */
+export const OWN_KEYS = ".raft-lite/";
+/** A node's limits. */
+export const SHORTEST_TTL_MS = 10_000;
+export const LONGEST_TTL_MS = 86_400_000;
+/** How long a call that is over may go on, so that it leaves no session behind. */
+export const TIDY_MS = 2_000;
+
+/** A client's connection, and the time for each single call. */
+export interface Caller {
+  readonly connection: Connection;
+  readonly timeoutMs: number;
+}
+
+interface SessionTerms {
+  readonly name: string;
+  readonly ttlMs: number;
+  readonly lockDelayMs: number;
+}
+
+export function ask<Value>(
+  { connection, timeoutMs }: Caller,
+  call: Call<Value>,
+  signal?: AbortSignal,
+): Promise<Value> {
+  return perform(connection, call, { timeoutMs, signal, retryUnknown: false });
+}
+
+/** A write that is sent again like a read, because further copies do no harm. */
+export function repeatable<Value>(call: Call<Value>, failure: string): Call<Value> {
+  return { ...call, safety: "read", failure };
+}
+
+/**
+ * Resolves with the id, also shortly after an abort, because the caller needs the id to destroy the session. A session
+ * whose answer was lost holds nothing, and ends by its TTL.
+ */
+export async function createSession(
+  caller: Caller,
+  terms: SessionTerms,
+  signal: AbortSignal,
+): Promise<string> {
+  const body = JSON.stringify({
+    Name: terms.name,
+    TTL: `${Math.ceil(terms.ttlMs)}ms`,
+    LockDelay: `${Math.ceil(terms.lockDelayMs)}ms`,
+    Behavior: "delete",
+  });
+  const call = sessionCall("create", body, (reply) => {
+    const { ID } = members(parseJson(reply.body));
+    return reply.status === 200 && typeof ID === "string" ? { value: ID } : null;
+  });
+  signal.throwIfAborted();
+  const late = new AbortController();
+  let grace: Limit | undefined;
+  const onAbort = (): void => {
+    grace = new Limit(TIDY_MS);
+    grace.signal.addEventListener("abort", () => late.abort(signal.reason));
+  };
+  signal.addEventListener("abort", onAbort);
+  try {
+    return await ask(caller, call, late.signal);
+  } finally {
+    signal.removeEventListener("abort", onAbort);
+    grace?.dispose();
+  }
+}
+
+/** Resolves with false when the session has ended. */
+export function renewSession(caller: Caller, id: string, signal: AbortSignal): Promise<boolean> {
+  const call = sessionCall<boolean>(`renew/${id}`, "", ({ status, headers, body }) => {
+    if (headers.get("raft-code") === "session-not-found") return { value: false };
+    return status === 200 && members(members(parseJson(body))[0]).ID === id ? { value: true } : null;
+  });
+  return ask(caller, call, signal);
+}
+
+/** Never rejects: a session that cannot be destroyed ends by its TTL. */
+export async function destroySession({ connection }: Caller, id: string): Promise<void> {
+  const call = sessionCall(`destroy/${id}`, "", ({ status }) => (status === 200 ? { value: true } : null));
+  await ask({ connection, timeoutMs: TIDY_MS }, call).catch(() => undefined);
+}
+
+function sessionCall<Value>(path: string, body: string, read: Call<Value>["read"]): Call<Value> {
+  const message = { method: "PUT", target: `/v1/session/${path}`, body } as const;
+  return repeatable(
+    { message, safety: "write", ask: "leader", read },
+    `could not ${path.split("/")[0]} a session`,
+  );
+}

@@ -1,0 +1,81 @@
+import { toBase64 } from "../base64.ts";
+import { isCount, members } from "../json.ts";
+import type { Entry } from "./entry.ts";
+import { readEntries } from "./entry.ts";
+import { badInput } from "./errors.ts";
+import type { Reply } from "./exchange.ts";
+import { flagDigits, parseRows } from "./flags.ts";
+import { bytesOf, checkBody, checkCount, checkKey, checkPrefix } from "./input.ts";
+import type { Answer, Call } from "./perform.ts";
+
+/** PUT /v1/txn as a call. */
+
+interface Stored {
+  readonly value: string | Uint8Array;
+  readonly flags?: number | bigint | undefined;
+}
+
+/** One operation in Consul's verbs (docs/http.md). `key` is a prefix for the two `-tree` verbs; `index` is a `modifyIndex`. */
+export type TxnOperation = { readonly key: string } & (
+  | { readonly verb: "get" | "get-or-empty" | "get-tree" | "check-not-exists" | "delete" | "delete-tree" }
+  | { readonly verb: "check-index" | "delete-cas"; readonly index: number }
+  | { readonly verb: "check-session"; readonly session: string }
+  | ({ readonly verb: "set" } & Stored)
+  | ({ readonly verb: "cas"; readonly index: number } & Stored)
+  | ({ readonly verb: "lock" | "unlock"; readonly session: string } & Stored)
+);
+
+export interface TxnResult {
+  /** false: an operation was refused, and nothing was changed. */
+  readonly ok: boolean;
+  /** The keys that were read, checked or stored, in order. Only those of the `get` verbs have their values. */
+  readonly entries: readonly Entry[];
+  /** The refused operations, each with its position from 0. */
+  readonly errors: readonly { readonly operation: number; readonly message: string }[];
+  /** The fencing token of the last `lock`. */
+  readonly token?: number;
+}
+
+const MOST_OPERATIONS = 128;
+
+export function txnCall(operations: readonly TxnOperation[]): Call<TxnResult> {
+  if (!Array.isArray(operations) || operations.length === 0 || operations.length > MOST_OPERATIONS)
+    throw badInput("bad-txn", `a transaction is an array of 1 to ${MOST_OPERATIONS} operations`);
+  const body = JSON.stringify(operations.map(encode));
+  checkBody(body);
+  return {
+    message: { method: "PUT", target: "/v1/txn", headers: { "content-type": "application/json" }, body },
+    // A `cas` is no guard here: a put of an unchanged value keeps its index, so a second copy would pass too.
+    safety: operations.every(({ verb }) => /^(get|check)/.test(verb)) ? "read" : "write",
+    ask: "leader",
+    read: readResult,
+  };
+}
+
+function encode(operation: TxnOperation): object {
+  const { verb, key, value, flags, index, session } = members(operation);
+  if (typeof verb !== "string") throw badInput("bad-txn", 'an operation is e.g. { verb: "get", key: "x" }');
+  if (verb.endsWith("-tree")) checkPrefix(key);
+  else checkKey(key);
+  // A node would take a missing index for 0, and a missing session for "not locked".
+  if (/(cas|index)$/.test(verb)) checkCount("index", index ?? null);
+  if (/(lock|session)$/.test(verb) && typeof session !== "string")
+    throw badInput("bad-txn", `${verb} needs a session`);
+  const Value = /^(set|cas|lock|unlock)$/.test(verb) ? toBase64(bytesOf(value)) : undefined;
+  return { KV: { Verb: verb, Key: key, Value, Flags: flagDigits(flags), Index: index, Session: session } };
+}
+
+function readResult({ status, headers, body }: Reply): Answer<TxnResult> | null {
+  const { Results, Errors } = members(parseRows(body));
+  if (status === 409 && Array.isArray(Errors)) {
+    const errors = Errors.map(members).map(({ OpIndex, What }) => ({
+      operation: Number(OpIndex),
+      message: String(What),
+    }));
+    return { value: { ok: false, entries: [], errors }, refused: true };
+  }
+  if (status !== 200 || !Array.isArray(Results)) return null;
+  const entries = readEntries(Results.map((result) => members(result).KV));
+  const token = Number(headers.get("raft-lock-token") ?? Number.NaN);
+  return entries && { value: { ok: true, entries, errors: [], ...(isCount(token) && { token }) } };
+}

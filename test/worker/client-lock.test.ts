@@ -1,0 +1,20 @@
+import { exports } from "cloudflare:workers";
+import { expect, it } from "vitest";
+import { createClient } from "../../shared/client/client.ts";
+import { ask, leaderOf, ORIGIN } from "./support/cluster.ts";
+
+it("the client's lock works inside a Worker", async () => {
+  await leaderOf();
+  const worker = (exports as unknown as { default: Fetcher }).default;
+  const client = createClient({ nodes: [ORIGIN], fetch: (request) => worker.fetch(request) });
+  const first = await client.lock("job");
+  const waiting = client.lock("job");
+  expect(await client.tryLock("job")).toBeNull();
+  await first.release();
+  const second = await waiting;
+  expect(second.token).toBeGreaterThan(first.token);
+  expect([first.lost.aborted, second.lost.aborted]).toEqual([true, false]);
+  await second.release();
+  expect(await client.keys("")).toEqual([]);
+  expect((await ask(`/v1/session/info/${second.session}`)).json()).toEqual([]);
+});
