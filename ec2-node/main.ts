@@ -3,6 +3,7 @@ import { chaosCommand } from "./cli/chaos-command.ts";
 import { commandCommand } from "./cli/command-command.ts";
 import { ec2Command } from "./cli/ec2/ec2-command.ts";
 import { labCommand } from "./cli/lab-command.ts";
+import { lockCommand } from "./cli/lock-command.ts";
 import { membersCommand } from "./cli/members-command.ts";
 import { nodeCommand } from "./cli/node-command.ts";
 import { runProgram } from "./cli/program.ts";
@@ -17,6 +18,7 @@ await runProgram([
   statusCommand(),
   membersCommand(),
   commandCommand(),
+  lockCommand(),
   chaosCommand(),
   labCommand(),
   backupCommand(),

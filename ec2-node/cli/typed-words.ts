@@ -6,7 +6,9 @@
 export function joinPeerWords(argv: readonly string[]): string[] {
   const joined: string[] = [];
   let open = false;
-  for (const word of argv) {
+  for (const [at, word] of argv.entries()) {
+    // The rest is another program's command line.
+    if (word === "--") return [...joined, ...argv.slice(at)];
     if (open && !word.startsWith("-")) {
       const value = joined.pop();
       joined.push(value === "--peers" ? `--peers=${word}` : `${value} ${word}`);

@@ -1,0 +1,94 @@
+import { hostname } from "node:os";
+import { Command, Option } from "commander";
+import { createClient } from "../../shared/client/client.ts";
+import type { Lock } from "../../shared/client/held-lock.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { durationMs } from "../../shared/http/duration.ts";
+import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
+import { errorLine } from "./error-line.ts";
+import { exitCodeOf, PASSED_SIGNALS, runLocked } from "./locked-run.ts";
+import { readUrl } from "./node-options.ts";
+import { readSecretFile } from "./secrets.ts";
+
+interface Flags {
+  readonly url: string;
+  readonly tokenFile?: string;
+  readonly ttl: string;
+  readonly timeout?: string;
+  readonly try?: boolean;
+  readonly holder?: string;
+}
+
+/** 75 is EX_TEMPFAIL of sysexits.h; 126 and 127 are as in shells. */
+const EXIT_CODES = new Map([
+  ["lock-taken", 75],
+  ["lock-lost", 76],
+  ["command-not-started", 126],
+  ["command-not-found", 127],
+]);
+
+/** `raft-lite lock NAME -- COMMAND`: runs a command while it holds a lock. */
+export function lockCommand(): Command {
+  return new Command("lock")
+    .description("run a command while holding a lock; its fencing token is in RAFT_LOCK_TOKEN")
+    .usage("[options] <name> -- <command...>")
+    .argument("<name>", "the lock's key")
+    .argument("<command...>", "a program and its arguments; no shell reads them")
+    .option(
+      "--url <urls>",
+      "nodes of the cluster, with commas between",
+      `http://${LOCAL_HOST}:${DEFAULT_PORT}`,
+    )
+    .option("--token-file <file>", "the token that the clients' routes ask for")
+    .option("--ttl <duration>", "end the command after this time without a renewal", "10s")
+    .option("--timeout <duration>", "wait no longer for the lock, and exit with 75")
+    .addOption(new Option("--try", "do not wait: exit with 75 if the lock is taken").conflicts("timeout"))
+    .option("--holder <text>", "the holder's name on the page (default: host and process id)")
+    .action(async (name: string, words: string[], flags: Flags) => {
+      process.exitCode = await run(name, words, flags);
+    });
+}
+
+async function run(name: string, words: readonly string[], flags: Flags): Promise<number> {
+  const stop = new AbortController();
+  for (const signal of PASSED_SIGNALS) process.on(signal, () => stop.abort(signal));
+  try {
+    return await runLocked(await acquire(name, flags, stop.signal), words, stop.signal);
+  } catch (error) {
+    if (error === stop.signal.reason) return exitCodeOf(error as NodeJS.Signals);
+    const code = error instanceof RaftLiteError ? EXIT_CODES.get(error.code) : undefined;
+    if (code === undefined) throw error;
+    say(error);
+    return code;
+  }
+}
+
+async function acquire(name: string, flags: Flags, signal: AbortSignal): Promise<Lock> {
+  const client = createClient({
+    nodes: flags.url.split(",").map((url) => readUrl("--url", url.trim())),
+    token: flags.tokenFile === undefined ? undefined : readSecretFile("--token-file", flags.tokenFile),
+  });
+  const options = {
+    ttlMs: readDuration("--ttl", flags.ttl, "10s", "24h"),
+    timeoutMs:
+      flags.timeout === undefined ? undefined : readDuration("--timeout", flags.timeout, "1ms", "500h"),
+    holder: flags.holder ?? `${hostname()}, process ${process.pid}`,
+    signal,
+    onRetry: say,
+  };
+  const lock = await (flags.try ? client.tryLock(name, options) : client.lock(name, options));
+  if (lock !== null) return lock;
+  throw new RaftLiteError("lock-taken", `the lock ${JSON.stringify(name)} is taken; the command was not run`);
+}
+
+/** A bare number is refused, because users mean seconds by it as often as milliseconds. */
+function readDuration(flag: string, text: string, least: string, most: string): number {
+  const ms = /\d$/.test(text) ? null : durationMs(text);
+  if (ms !== null && ms >= durationMs(least)! && ms <= durationMs(most)!) return ms;
+  throw usageError(`${flag}: "${text}" is not a duration from ${least} to ${most}; write e.g. 30s`);
+}
+
+function say(error: unknown): void {
+  process.stderr.write(`${errorLine(error)}\n`);
+}
