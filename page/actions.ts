@@ -54,12 +54,14 @@ export async function changeKey(
   value: string | null,
 ): Promise<string | null> {
   if (node === undefined) return NO_NODE;
-  const { key, flags, modifyIndex: cas } = read;
+  const { key, flags, exactFlags = String(flags), modifyIndex: cas } = read;
   const operation =
     value === null
       ? { delete: key, cas }
-      : { put: key, value: withLineEnds(read.value ?? "", value), flags, cas };
-  const answer = await post<{ results: { ok: boolean }[] }>(`${node.url}/v1/kv`, { ops: [operation] });
+      : { put: key, value: withLineEnds(read.value ?? "", value), flags: exactFlags, cas };
+  // The node wants a number, and JavaScript's would round 64 bits.
+  const body = JSON.stringify({ ops: [operation] }).replace(/,"flags":"(\d+)"/, ',"flags":$1');
+  const answer = await post<{ results: { ok: boolean }[] }>(`${node.url}/v1/kv`, body);
   if (!answer.ok) return failureText(answer);
   return answer.body.results[0]?.ok
     ? null

@@ -44,10 +44,11 @@ export function get<Body>(url: string): Promise<Answer<Body>> {
   return ask(url, { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
 }
 
-export function post<Body>(url: string, body: object = {}): Promise<Answer<Body>> {
+/** `body`: a value, or its JSON. */
+export function post<Body>(url: string, body: object | string = {}): Promise<Answer<Body>> {
   return ask(url, {
     method: "POST",
-    body: JSON.stringify(body),
+    body: typeof body === "string" ? body : JSON.stringify(body),
     signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
   });
 }

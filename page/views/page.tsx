@@ -5,6 +5,7 @@ import type { Watcher } from "../watcher.ts";
 import { CommandBox } from "./command-box.tsx";
 import { Headline, Margin, Silence, TokenForm } from "./headline.tsx";
 import { Keys } from "./keys.tsx";
+import { Locks } from "./locks.tsx";
 import { Logs } from "./logs.tsx";
 import { Operators } from "./operators.tsx";
 import { Picture } from "./picture.tsx";
@@ -37,6 +38,7 @@ function Cluster({ watcher }: { readonly watcher: Watcher }): VNode {
         {situation && <Margin situation={situation} />}
         <StoryList happenings={watcher.story.happenings} />
         {nodes.some(({ look }) => look?.keysIndex !== undefined) && <Keys watcher={watcher} />}
+        {situation?.leader?.look.locks && <Locks locks={situation.leader.look.locks} />}
       </div>
       <Operators nodes={nodes} leader={situation?.leader} />
     </>

@@ -37,8 +37,15 @@ function* previews(store: StoreReader, search: string): Generator<string | null,
       yield null;
       continue;
     }
-    const { value, flags, modifyRevision: modifyIndex } = stored;
-    yield jsonText({ key, value: textOf(value), bytes: value.length, flags, modifyIndex } satisfies FoundKey);
+    const { value, flags, exactFlags, modifyRevision: modifyIndex } = stored;
+    yield jsonText({
+      key,
+      value: textOf(value),
+      bytes: value.length,
+      flags,
+      exactFlags,
+      modifyIndex,
+    } satisfies FoundKey);
     yield* idleSteps(STEPS_PER_VALUE);
   }
 }

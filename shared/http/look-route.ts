@@ -4,6 +4,7 @@ import type { NodeContext, RoutedRequest, RouteHandler, StoreReader } from "./co
 import { httpError } from "./http-error.ts";
 import { idleSteps, jsonArrayBody } from "./json-array.ts";
 import type { HostFacts, Look } from "./look.ts";
+import { seenLocks } from "./look-locks.ts";
 import { badValue, parameter } from "./parameters.ts";
 import { freshReply, jsonText } from "./reply.ts";
 
@@ -32,11 +33,13 @@ export function lookRoute(
     const logMark = [observed?.run, status.term, status.logStart, lastIndex, durableIndex, commitIndex].join(
       ".",
     );
+    const locks = status.state === "Leader" && store?.hasLocks ? seenLocks(node, store) : null;
     const look: Omit<Look, "log"> = {
       ...status,
       ...facts,
       ...(observed && { observed }),
       ...(store && { keysIndex: store.lastChange }),
+      ...(locks && { locks }),
       logMark,
     };
     const lines = shortLines(parameter(request, "logMark") === logMark ? [] : log);

@@ -20,6 +20,24 @@ export interface Look extends NodeStatus, HostFacts {
   readonly logMark?: string;
   /** Index of the last change of a key. Absent where the state machine is not the key-value store. */
   readonly keysIndex?: number;
+  /** At the leader, when there are any. */
+  readonly locks?: SeenLocks;
+}
+
+export interface SeenLocks {
+  readonly shown: readonly SeenLock[];
+  readonly hasMore: boolean;
+}
+
+export interface SeenLock {
+  readonly key: string;
+  readonly session: string;
+  /** The beginning of the session's name. */
+  readonly holder: string;
+  /** The session has ended, and its lock-delay has not. */
+  readonly isDelayed: boolean;
+  /** Until the session ends unless it is renewed, or until the lock-delay ends. null: the leader is new, or is just ending it. */
+  readonly leftMs: number | "unlimited" | null;
 }
 
 /** An item of GET /v1/observe/keys. The list ends with `"more"` where not all keys were looked at. */
@@ -31,5 +49,7 @@ export interface KeyPreview {
   readonly value: string | null;
   readonly bytes: number;
   readonly flags: number;
+  /** In place of `flags` above 2^53-1: their decimal digits. */
+  readonly exactFlags?: string | undefined;
   readonly modifyIndex: number;
 }

@@ -1,4 +1,5 @@
 import { expect } from "vitest";
+import { createClient } from "../../../shared/client/client.ts";
 import type { ClusterPage } from "./cluster-page.ts";
 import type { Lab } from "./lab-room.ts";
 import { until } from "./until.ts";
@@ -26,7 +27,11 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   const value = seen.page.getByLabel("Value of x");
   await seen.press("Edit x");
   await value.fill("too late");
-  await fetch(`${url}/v1/kv/x?flags=7`, { method: "PUT", body: "of another" });
+  const client = createClient({ nodes: [url] });
+  await using lock = await client.lock("x", { holder: "replica-2", ttlMs: 60_000 });
+  const flags = 2n ** 64n - 3n;
+  await client.put("x", "of another", { flags });
+  await seen.shows(/Until\s*x\s*replica-2\s*\d+ s from now, unless renewed$/, "Locks");
   await seen.shows("of another", KEYS);
   await seen.press("Save");
   await seen.shows("Not saved", KEYS);
@@ -34,10 +39,14 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   await value.fill("mine");
   await seen.press("Save");
   await value.waitFor({ state: "detached" });
-  expect(await (await fetch(`${url}/v1/kv/x`)).json()).toMatchObject([{ Value: btoa("mine"), Flags: 7 }]);
+  const saved = await client.get("x");
+  expect([saved?.text(), saved?.exactFlags, saved?.session]).toEqual(["mine", flags, lock.session]);
   await seen.shows("mine", KEYS);
   await seen.press("Edit x");
   await seen.press("Delete");
+  await until("the holder has lost its lock", () => lock.lost.aborted);
+  await lock.release();
+  await seen.region("Locks").waitFor({ state: "detached" });
   await seen.shows("No key matches", KEYS);
 
   await seen.page.getByText("For operators").click();
