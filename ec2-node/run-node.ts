@@ -1,3 +1,4 @@
+import type { CredentialText } from "../shared/http/access/credentials.ts";
 import { createHandler } from "../shared/http/handler.ts";
 import type { OwnRoutes } from "../shared/http/handler-options.ts";
 import type { HostFacts } from "../shared/http/look.ts";
@@ -54,9 +55,9 @@ export interface NodeSettings {
   readonly quiesceAfterMs: number;
   readonly electionPriority: ElectionPriority;
   /** Guards the nodes' own routes. */
-  readonly secret: string | null;
+  readonly secret: CredentialText | null;
   /** Guards the clients' routes. */
-  readonly token: string | null;
+  readonly token: CredentialText | null;
   /** Origins of other sites whose pages may ask this node. */
   readonly allowOrigins: readonly string[];
   /** Names under which browsers may reach it, beside those that members advertise. */
@@ -140,24 +141,18 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     );
     const connections = new PeerConnections((peer) => void watch.connectionClosed(peer));
     const ownRoutes = parts.fetch?.(node);
+    const tellRefusal = (code: string, address: string | null, message: string) =>
+      onEvent({ now: host.clock.now(), trace: { type: "refused", peer: null, address, code, message } });
     const handler = (clientsOnly: boolean) =>
       createHandler(node, stateMachine instanceof KeyValueStore ? stateMachine : null, {
         secret: settings.secret ?? undefined,
         token: settings.token ?? undefined,
+        onForbidden: (token, message) => tellRefusal("forbidden", `token ${token}`, message),
         clientsOnly,
         pages: {
           allowOrigins: settings.allowOrigins,
           hostNames: settings.hostNames,
-          onRefused: ({ site, message }) => {
-            const trace = {
-              type: "refused",
-              peer: null,
-              address: site,
-              code: "cross-site",
-              message,
-            } as const;
-            onEvent({ now: host.clock.now(), trace });
-          },
+          onRefused: ({ site, message }) => tellRefusal("cross-site", site, message),
         },
         host: nodeHttpHost,
         acceptText: stateMachine.acceptText && ((text) => stateMachine.acceptText!(text)),

@@ -4,7 +4,7 @@ import { LONGEST_QUIESCE_AFTER_MS, readElectionPriority } from "../shared/config
 import { LEAST_QUOTA_BYTES } from "../shared/config/sizes.ts";
 import { chooseTimings, LONGEST_HEARTBEAT_MS, LONGEST_MS } from "../shared/config/timings.ts";
 import { usageError } from "../shared/config/usage-error.ts";
-import { checkCredential } from "../shared/http/auth.ts";
+import { guards } from "../shared/http/auth.ts";
 import { nodeIdProblem } from "../shared/ids.ts";
 import type { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
 import type { Timings } from "../shared/node/defaults.ts";
@@ -64,10 +64,10 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly electionPriority?: ElectionPriority | undefined;
   /** Where the node records what it does, for `raft-lite verify`: `trace` in `dataDir` unless given; false: nowhere. */
   readonly trace?: string | false | undefined;
-  /** The cluster's secret: without it the nodes' routes refuse a caller. */
-  readonly secret?: string | undefined;
+  /** The cluster's secret: without it the nodes' routes refuse a caller. As `token`, it may be a function (docs/security.md). */
+  readonly secret?: string | (() => string) | undefined;
   /** What clients must show on their routes, the program's own included. */
-  readonly token?: string | undefined;
+  readonly token?: string | (() => string) | undefined;
   /**
    * Other sites whose pages may ask this node, e.g. `["https://tools.example"]`. Pages of all others are refused (403
    * `cross-site`), but for those that the cluster's nodes serve.
@@ -121,8 +121,8 @@ export function readStartNodeOptions(
   if (trace === "" || (typeof trace !== "string" && trace !== false)) {
     throw usageError("trace must name the directory in which this node records what it does, or be false");
   }
-  if (secret !== undefined) checkCredential("secret", secret);
-  if (token !== undefined) checkCredential("token", token);
+  // Throws for a malformed one, before the data directory is touched.
+  guards({ secret, token });
   const port = whole("port", options.port ?? DEFAULT_PORT, 0, 65535);
   const clientPort =
     options.clientPort === undefined ? null : whole("clientPort", options.clientPort, 0, 65535);

@@ -11,7 +11,7 @@ interface ObjectFaults extends Readonly<Record<ChaosAction, () => Promise<void>>
   state(): ChaosState;
 }
 
-/** Answers GET /chaos and POST /chaos/ACTION, guarded by the clients' token; null for any other path. */
+/** Answers GET /chaos and POST /chaos/ACTION, guarded by a token with all rights; null for any other path. */
 export function chaosRoutes(
   config: Pick<Config, "secret" | "token">,
   faults: ObjectFaults,
@@ -21,7 +21,7 @@ export function chaosRoutes(
     const wish = chaosWish(new URL(request.url).pathname);
     if (wish === null) return null;
     try {
-      guard.client(request);
+      guard.client(request).checkAll();
       checkChaosMethod(wish, request.method);
       if (wish === "state") return jsonReply(webHost, faults.state());
       await faults[wish]();

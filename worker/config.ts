@@ -5,7 +5,7 @@ import { LEAST_QUOTA_BYTES, readSize } from "../shared/config/sizes.ts";
 import { parseTimings } from "../shared/config/timings.ts";
 import { usageError } from "../shared/config/usage-error.ts";
 import { RaftLiteError } from "../shared/errors.ts";
-import { checkCredential } from "../shared/http/auth.ts";
+import { parseSecrets, parseTokens } from "../shared/http/access/credentials.ts";
 import { nodeIdProblem } from "../shared/ids.ts";
 import type { Timings } from "../shared/node/defaults.ts";
 import { printable } from "../shared/printable.ts";
@@ -128,8 +128,8 @@ function parse(settings: Settings): Config {
   const nodes = parseNodes(settings.RAFT_NODES ?? DEFAULT_NODES, settings.RAFT_LOCATIONS);
   const { RAFT_SECRET: secret, RAFT_TOKEN: token } = settings;
   // An empty one is refused, because the user who set it wanted a guarded cluster.
-  if (secret !== undefined) checkCredential("RAFT_SECRET", secret);
-  if (token !== undefined) checkCredential("RAFT_TOKEN", token);
+  if (secret !== undefined) parseSecrets("RAFT_SECRET", secret);
+  if (token !== undefined) parseTokens("RAFT_TOKEN", token);
   const elsewhere = nodes.find(({ url }) => url !== null);
   if (elsewhere !== undefined && secret === undefined) {
     throw usageError(

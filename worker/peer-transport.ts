@@ -1,3 +1,4 @@
+import { parseSecrets } from "../shared/http/access/credentials.ts";
 import { authorization } from "../shared/http/auth.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../shared/node/ports.ts";
 import { TransportError } from "../shared/node/ports.ts";
@@ -63,7 +64,7 @@ export class PeerTransport implements Transport {
     if (typeof body !== "string") throw new TransportError("broken", "only text travels by plain HTTP");
     const { secret } = this.#options;
     const headers: Record<string, string> = { "content-type": "application/json" };
-    if (secret !== undefined) headers.authorization = authorization(secret);
+    if (secret !== undefined) headers.authorization = authorization(parseSecrets("secret", secret)[0]);
     const abort = new AbortController();
     const call = async (): Promise<TransportReply> => {
       // The call may have been aborted while it waited for a connection.

@@ -144,6 +144,11 @@ export async function openNode<Machine extends StateMachine>(
     return createHandler(presented(node, show, problemsOf), store, {
       secret: config.secret,
       token: config.token,
+      onForbidden: (token, message) =>
+        lines.report({
+          now: host.clock.now(),
+          trace: { type: "refused", peer: null, address: `token ${token}`, code: "forbidden", message },
+        }),
       closesRaftRoutes: true,
       // The Worker in front has looked at them (front.ts).
       pages: false,

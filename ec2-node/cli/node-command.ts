@@ -34,7 +34,10 @@ export function nodeCommand(): Command {
     )
     .option("--election-priority <normal|low>", "low: lead only where no other can (default: normal)")
     .option("--secret-file <file>", "the cluster's secret, asked for on the nodes' routes (or RAFT_SECRET)")
-    .option("--token-file <file>", "a token, asked for on the clients' routes")
+    .option(
+      "--token-file <file>",
+      "a token for the clients' routes, or lines of NAME SECRET write:PREFIX read:PREFIX",
+    )
     .option("--allow-origin <list>", ALLOW_ORIGIN_HELP, append)
     .option("--host-name <list>", HOST_NAME_HELP, append)
     .option(

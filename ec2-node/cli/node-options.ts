@@ -12,9 +12,10 @@ import { defaultTimings, labTimings } from "../../shared/node/defaults.ts";
 import type { JoinWish } from "../../shared/node/wire/messages.ts";
 import { DEFAULT_DATA_DIRECTORY, TRACE_DIRECTORY } from "../defaults.ts";
 import type { NodeSettings } from "../run-node.ts";
+import { readCredentials } from "./credential-files.ts";
 import type { PeerAddress } from "./peers.ts";
 import { parsePeers } from "./peers.ts";
-import { readSecret, readSecretFile } from "./secrets.ts";
+import { secretOf } from "./secrets.ts";
 import type { SelfDescription } from "./self.ts";
 import { withoutSelf } from "./self.ts";
 
@@ -54,7 +55,9 @@ export interface NodeFlags {
 }
 
 /** The checked settings of a node process. */
-export interface NodeOptions extends NodeSettings {
+export interface NodeOptions extends NodeSettings, Pick<NodeFlags, "secretFile" | "tokenFile"> {
+  readonly secret: string | null;
+  readonly token: string | null;
   /** Log every event, and every entry also when they come fast. */
   readonly verbose: boolean;
   readonly logFormat: "text" | "json";
@@ -93,8 +96,13 @@ export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: 
     }),
     quiesceAfterMs: readQuiesceAfter("--quiesce-after", flags.quiesceAfter ?? "off"),
     electionPriority: readElectionPriority("--election-priority", flags.electionPriority ?? "normal"),
-    secret: readSecret(flags.secretFile, env.RAFT_SECRET),
-    token: flags.tokenFile === undefined ? null : readSecretFile("--token-file", flags.tokenFile),
+    secret:
+      flags.secretFile === undefined
+        ? secretOf(env.RAFT_SECRET)
+        : readCredentials("--secret-file", flags.secretFile),
+    secretFile: flags.secretFile,
+    tokenFile: flags.tokenFile,
+    token: flags.tokenFile === undefined ? null : readCredentials("--token-file", flags.tokenFile),
     allowOrigins: readOrigins("--allow-origin", flags.allowOrigin ?? []),
     hostNames: readHostNames("--host-name", flags.hostName ?? []),
     verbose: flags.verbose ?? false,

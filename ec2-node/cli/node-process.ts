@@ -8,6 +8,7 @@ import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../defaults.ts";
 import { systemClock } from "../host.ts";
 import { LastingNode } from "../lasting-node.ts";
 import { LineOutput } from "../line-output.ts";
+import { followCredentials } from "./credential-files.ts";
 import { errorLine } from "./error-line.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { onStopSignals } from "./stop-signals.ts";
@@ -65,8 +66,17 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
 
   if (options.token !== null && options.secret === null) process.stderr.write(`${TOKEN_ALONE}\n`);
 
+  const tell = (message: string) =>
+    log.report({ now: systemClock.now(), trace: { type: "notice", message } });
+  const { secret, secretFile, token, tokenFile } = options;
+  const settings = {
+    ...options,
+    ...(secret && secretFile && { secret: followCredentials("--secret-file", secretFile, secret, tell) }),
+    ...(token && tokenFile && { token: followCredentials("--token-file", tokenFile, token, tell) }),
+  };
+
   let stopping = false;
-  const node = new LastingNode(options, {
+  const node = new LastingNode(settings, {
     parts: () => ({
       stateMachine: new KeyValueStore(),
       onEvent: (event) => log.report(event),

@@ -1,18 +1,27 @@
 import { readFileSync } from "node:fs";
 import { decodeText } from "../../shared/decode-text.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { parseSecrets } from "../../shared/http/access/credentials.ts";
 
-/**
- * The cluster's secret: from `--secret-file`, else from RAFT_SECRET in the environment, else null. An empty one is
- * refused, because the user who set it wanted a guarded cluster.
- */
-export function readSecret(file: string | undefined, environment: string | undefined): string | null {
-  if (file !== undefined) return readSecretFile("--secret-file", file);
-  return environment === undefined ? null : check("RAFT_SECRET", environment);
+/** RAFT_SECRET; null where it is not set. An empty one is refused, because the user who set it wanted a guarded cluster. */
+export function secretOf(environment: string | undefined): string | null {
+  if (environment === undefined) return null;
+  const text = withoutLineEnd("RAFT_SECRET", environment);
+  parseSecrets("RAFT_SECRET", text);
+  return text;
 }
 
-/** Reads a file of one line, without the line end. `flag` is named in errors. */
+/** Reads a client's token: a file of one line. `flag` is named in errors, which never show the token. */
 export function readSecretFile(flag: string, file: string): string {
+  const secret = readCredentialFile(flag, file);
+  // It is sent in an HTTP header.
+  if (/^[\x21-\x7e]{1,4096}$/.test(secret)) return secret;
+  const message = `${flag} ${file} must be one line of at most 4096 visible ASCII characters without spaces: the token alone`;
+  throw new RaftLiteError("secret-malformed", message);
+}
+
+/** The text of a file, without its last line end. Throws if there is none. */
+export function readCredentialFile(flag: string, file: string): string {
   let bytes: Uint8Array;
   try {
     bytes = readFileSync(file);
@@ -23,16 +32,11 @@ export function readSecretFile(flag: string, file: string): string {
     });
   }
   // Bytes that are not text are refused like any other malformed secret.
-  return check(`${flag} ${file}`, decodeText(bytes) ?? "\0");
+  return withoutLineEnd(`${flag} ${file}`, decodeText(bytes) ?? "\0");
 }
 
-/** Allows visible ASCII only, because a secret is sent in an HTTP header. Errors never show it, even when it is wrong. */
-function check(source: string, text: string): string {
-  const secret = text.replace(/[\r\n]+$/, "");
-  if (secret === "") throw new RaftLiteError("secret-empty", `${source} is empty`);
-  if (/^[\x21-\x7e]{1,4096}$/.test(secret)) return secret;
-  throw new RaftLiteError(
-    "secret-malformed",
-    `${source} must be one line of at most 4096 visible ASCII characters without spaces`,
-  );
+function withoutLineEnd(source: string, text: string): string {
+  const rest = text.replace(/[\r\n]+$/, "");
+  if (rest === "") throw new RaftLiteError("secret-empty", `${source} is empty`);
+  return rest;
 }

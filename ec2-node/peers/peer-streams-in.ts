@@ -1,5 +1,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
+import type { CredentialText } from "../../shared/http/access/credentials.ts";
+import type { Guard } from "../../shared/http/auth.ts";
 import { guards } from "../../shared/http/auth.ts";
 import { bodyTooLarge, RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import type { ExchangeReply } from "../../shared/node/api.ts";
@@ -10,7 +12,7 @@ import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
 
 export interface PeerStreamsInOptions {
   /** A caller that asks for a stream must show it, where set. */
-  readonly secret: string | undefined;
+  readonly secret: CredentialText | undefined;
   /** Takes in the body of one exchange, which came from that IP address; never rejects. */
   readonly exchange: (body: ExchangeBody, from: string | undefined) => Promise<ExchangeReply>;
   /** A member of the cluster speaks on this connection; told with every exchange. */
@@ -26,21 +28,28 @@ const LINGER_MS = 2_000;
 export class PeerStreamsIn {
   readonly #options: PeerStreamsInOptions;
   readonly #open = new Set<Socket>();
+  readonly #guard: Guard;
+  /** The header with which each connection was opened. */
+  readonly #shown = new WeakMap<Socket, string>();
   #closed = false;
 
   constructor(options: PeerStreamsInOptions) {
     this.#options = options;
+    this.#guard = guards(options).raft;
   }
 
   /** Whether this request asks for a stream and may have one. Any other goes the way of all requests. */
   accepts(request: IncomingMessage): boolean {
     if (request.headers.upgrade?.toLowerCase() !== PEER_PROTOCOL) return false;
     if (request.method !== "GET" || request.url !== "/raft") return false;
-    const { authorization = "" } = request.headers;
+    this.#shown.set(request.socket, request.headers.authorization ?? "");
+    return this.#knowsSecret(request.socket);
+  }
+
+  #knowsSecret(socket: Socket): boolean {
+    const authorization = this.#shown.get(socket) ?? "";
     try {
-      guards({ secret: this.#options.secret }).raft(
-        new Request("http://node/raft", { headers: { authorization } }),
-      );
+      this.#guard(new Request("http://node/raft", { headers: { authorization } }));
       return true;
     } catch {
       return false;
@@ -56,6 +65,14 @@ export class PeerStreamsIn {
     }
     this.#open.add(socket);
     const from = socket.remoteAddress;
+    const { secret } = this.#options;
+    let checked: string | null = null;
+    /** A secret that was withdrawn ends the connections that it has opened. A member connects again, with its new one. */
+    const isWithdrawn = () => {
+      if (typeof secret !== "function" || secret() === checked) return false;
+      checked = secret();
+      return !this.#knowsSecret(socket);
+    };
     let isBusy = false;
     let timer: NodeJS.Timeout | undefined;
     const refuse = (error: unknown) => {
@@ -76,7 +93,7 @@ export class PeerStreamsIn {
     const reader = new FrameReader(RAFT_BODY_LIMIT_BYTES, {
       frame: (_status, body) => {
         // One call at a time: a caller that sends another one speaks some other protocol.
-        if (isBusy) {
+        if (isBusy || socket.destroyed || isWithdrawn()) {
           socket.destroy();
           return;
         }

@@ -2,7 +2,9 @@ import type { ClientRequest, IncomingMessage } from "node:http";
 import { Agent, request as requestHttp } from "node:http";
 import { request as requestHttps, Agent as TlsAgent } from "node:https";
 import { getOrAdd } from "../../shared/get-or-add.ts";
-import { authorization, checkCredential } from "../../shared/http/auth.ts";
+import type { CredentialText } from "../../shared/http/access/credentials.ts";
+import { followed, parseSecrets } from "../../shared/http/access/credentials.ts";
+import { authorization } from "../../shared/http/auth.ts";
 import { RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
@@ -20,7 +22,7 @@ export const CONNECT_WITHIN_MS = 3_000;
 
 export interface HttpTransportOptions {
   /** The cluster's secret, sent with every call. */
-  readonly secret?: string | undefined;
+  readonly secret?: CredentialText | undefined;
 }
 
 /** Where a peer is called. */
@@ -45,14 +47,17 @@ export class HttpTransport implements Transport {
   readonly #tlsAgent = new TlsAgent({ keepAlive: true, keepAliveMsecs: TCP_KEEP_ALIVE_MS });
   readonly #targets = new Map<string, Target>();
   readonly #open = new Set<ClientRequest>();
-  /** The header with the cluster's secret, where there is one. */
-  readonly credentials: Readonly<Record<string, string>>;
+  readonly #secret: (() => string) | undefined;
   #closed = false;
 
   /** Throws `bad-credential` for a secret that no header can carry. */
   constructor({ secret }: HttpTransportOptions = {}) {
-    if (secret !== undefined) checkCredential("secret", secret);
-    this.credentials = secret === undefined ? {} : { authorization: authorization(secret) };
+    if (secret !== undefined) this.#secret = followed(secret, (text) => parseSecrets("secret", text)[0]);
+  }
+
+  /** The header with the cluster's secret, where there is one. */
+  get credentials(): Readonly<Record<string, string>> {
+    return this.#secret === undefined ? {} : { authorization: authorization(this.#secret()) };
   }
 
   post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {

@@ -1,7 +1,8 @@
+import { LOCK_KEYS } from "../own-keys.ts";
 import { ClientError } from "./errors.ts";
 import { sleep } from "./limit.ts";
 import type { Caller } from "./session.ts";
-import { ask, destroySession, OWN_KEYS, renewSession, repeatable } from "./session.ts";
+import { ask, destroySession, renewSession, repeatable } from "./session.ts";
 import type { TxnOperation } from "./txn.ts";
 import { txnCall } from "./txn.ts";
 import { watchKey } from "./watch.ts";
@@ -52,7 +53,7 @@ export function stopwatch(): () => number {
  * until the holder has released it.
  */
 export function keysOfLock(name: string): string[] {
-  return [`${OWN_KEYS}locks/${name}`, name];
+  return [LOCK_KEYS + name, name];
 }
 
 /** Deletes those keys that the session holds, so that its end starts no lock-delay, and destroys it. Never rejects. */

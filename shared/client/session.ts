@@ -6,8 +6,6 @@ import { perform } from "./perform.ts";
 
 /** Sessions, on which locks and updates stand. The keys of a session are deleted when it ends. */
 
-/** The client keeps keys of its own below this prefix, each as long as a call or a lock lasts. */
-export const OWN_KEYS = ".raft-lite/";
 /** A node's limits. */
 export const SHORTEST_TTL_MS = 10_000;
 export const LONGEST_TTL_MS = 86_400_000;

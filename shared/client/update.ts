@@ -1,3 +1,4 @@
+import { RECEIPT_KEYS } from "../own-keys.ts";
 import { Entry, isSameBytes } from "./entry.ts";
 import { badInput, ClientError, UnknownOutcomeError } from "./errors.ts";
 import { bytesOf, checkKey } from "./input.ts";
@@ -9,7 +10,6 @@ import {
   createSession,
   destroySession,
   LONGEST_TTL_MS,
-  OWN_KEYS,
   repeatable,
   SHORTEST_TTL_MS,
 } from "./session.ts";
@@ -55,7 +55,7 @@ export class Update {
       const terms = { name: "update", ttlMs, lockDelayMs: 0 };
       this.#session = await createSession(this.#inTime(), terms, this.#signal ?? this.#limit.signal);
       for (let round = 0; ; round++) {
-        const after = await this.#attempt(`${OWN_KEYS}receipts/${this.#session}/${round}`);
+        const after = await this.#attempt(`${RECEIPT_KEYS}${this.#session}/${round}`);
         if (after !== undefined) return after;
         await sleep(
           Math.random() * Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** round),

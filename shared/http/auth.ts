@@ -1,12 +1,20 @@
+import { Access, FULL_ACCESS } from "./access/access.ts";
+import { followed, parseSecrets, parseTokens } from "./access/credentials.ts";
 import type { HandlerOptions } from "./handler-options.ts";
 import { httpError } from "./http-error.ts";
 import type { HttpRequest } from "./request.ts";
 
 /** The cluster's secret opens the clients' routes too. A client's token never opens the Raft routes. */
-type AuthOptions = Pick<HandlerOptions, "secret" | "token" | "closesRaftRoutes" | "clientsOnly">;
+type AuthOptions = Pick<
+  HandlerOptions,
+  "secret" | "token" | "closesRaftRoutes" | "clientsOnly" | "onForbidden"
+>;
 
 /** Throws `unauthorized` (401) or `raft-routes-closed` (403). Looks at the request's header alone. */
-export type Guard = (request: HttpRequest) => void;
+export type Guard = (request: HttpRequest) => Access;
+
+/** Gives the credentials that are good now. */
+type Accepted = () => readonly { readonly secret: string; readonly access: Access }[];
 
 export interface Guards {
   readonly client: Guard;
@@ -20,18 +28,30 @@ export interface Guards {
  */
 export function guards(options: AuthOptions): Guards {
   const { secret, token } = options;
-  if (secret !== undefined) checkCredential("secret", secret);
-  if (token !== undefined) checkCredential("token", token);
-  const raft = secret === undefined ? [] : [secret];
-  const client = token === undefined ? [] : [token, ...raft];
+  const secrets =
+    secret === undefined
+      ? null
+      : followed(secret, (text) =>
+          parseSecrets("secret", text).map((one) => ({ secret: one, access: FULL_ACCESS })),
+        );
+  const tokens =
+    token === undefined
+      ? null
+      : followed(token, (text) =>
+          parseTokens("token", text).map((one) => ({
+            secret: one.secret,
+            access: new Access(one, options.onForbidden),
+          })),
+        );
+  const ofNodes = secrets === null ? [] : [secrets];
   const isClosed = secret === undefined && options.closesRaftRoutes === true;
   return {
     raft: options.clientsOnly
       ? closed(NOT_HERE)
       : isClosed
         ? closed(NOT_WITHOUT_SECRET)
-        : guard(raft, bearer, "the cluster's secret", SECRET_HINT),
-    client: guard(client, consulToken, "a token"),
+        : guard(ofNodes, bearer, "the cluster's secret", SECRET_HINT),
+    client: guard(tokens === null ? [] : [tokens, ...ofNodes], consulToken, "a token"),
   };
 }
 
@@ -47,20 +67,6 @@ function closed(message: string): Guard {
   return () => {
     throw httpError(403, "raft-routes-closed", message);
   };
-}
-
-/**
- * Throws `bad-credential` for what no header could carry. An empty one is refused too: an empty file must not turn
- * into an open node.
- */
-export function checkCredential(name: string, value: string): void {
-  if (/^[\x21-\x7e]+$/.test(value)) return;
-  const wrong = value === "" ? "is empty" : "holds something else than visible ASCII characters";
-  throw httpError(
-    400,
-    "bad-credential",
-    `the ${name} ${wrong}: use e.g. the output of "openssl rand -hex 32"`,
-  );
 }
 
 /** The header that carries `credential`. */
@@ -79,12 +85,12 @@ function consulToken(request: HttpRequest): string | undefined {
 }
 
 function guard(
-  accepted: readonly string[],
+  accepted: readonly Accepted[],
   shownBy: (request: HttpRequest) => string | undefined,
   what: string,
   hint = "",
 ): Guard {
-  if (accepted.length === 0) return () => undefined;
+  if (accepted.length === 0) return () => FULL_ACCESS;
   return (request) => {
     const shown = shownBy(request);
     if (shown === undefined) {
@@ -92,9 +98,12 @@ function guard(
       throw httpError(401, "unauthorized", message);
     }
     // Every one is compared, so that the time taken does not tell which one was nearly right.
-    let known = false;
-    for (const credential of accepted) if (equalInConstantTime(shown, credential)) known = true;
-    if (!known) throw httpError(401, "unauthorized", `this is not ${what} of this node${hint}`);
+    let found: Access | undefined;
+    for (const present of accepted) {
+      for (const { secret, access } of present()) if (equalInConstantTime(shown, secret)) found = access;
+    }
+    if (found === undefined) throw httpError(401, "unauthorized", `this is not ${what} of this node${hint}`);
+    return found;
   };
 }
 

@@ -14,6 +14,7 @@ export function commandRoute(context: HttpContext): RouteHandler {
   const { node, store } = context;
   return textRoute(context, async (request, options) => {
     const { command, bytes } = acceptCommand(await commandText(context, request, '{"cmd":"SET x=5"}'));
+    request.access.check(command.verb === "GET" ? "read" : "write", command.key);
     if (command.verb !== "GET") return bytes;
     const point = await node.read(options);
     const found = store.get(command.key);

@@ -1,5 +1,6 @@
 import type { NodeApi } from "../node/api.ts";
 import type { KeyValueStore } from "../store/key-value-store.ts";
+import type { Access } from "./access/access.ts";
 import type { HttpHost } from "./host.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "./limits.ts";
 import type { Pacer } from "./pacer.ts";
@@ -36,6 +37,8 @@ export interface NodeContext {
   readonly node: NodeApi;
   readonly host: HttpHost;
   readonly onPeerRequest: (request: Request, peer: string) => void;
+  /** Asks for the token again, after a wait in which it may have been withdrawn. Throws `unauthorized`. */
+  readonly accessOf: (request: HttpRequest) => Access;
   /** For answers that may be long, or may be many. */
   readonly pacer: Pacer;
 }
@@ -57,6 +60,8 @@ export function servesLocks(context: HttpContext): context is LockContext {
 
 /** A request as the router hands it on. */
 export interface RoutedRequest extends HttpRequest {
+  /** Each route checks what it reads and writes against this. */
+  readonly access: Access;
   /** Of the query, decoded. */
   readonly parameters: URLSearchParams;
   /** The named parts of the path, as they were sent. */

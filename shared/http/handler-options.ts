@@ -3,10 +3,12 @@ import type { HostFacts } from "./look.ts";
 import type { PageOptions } from "./page-rules.ts";
 
 export interface HandlerOptions {
-  /** Guards the Raft routes, where set (`authorization: Bearer SECRET`). */
-  readonly secret?: string | undefined;
-  /** Guards the clients' routes, where set: all but the Raft routes, /health and /metrics. */
-  readonly token?: string | undefined;
+  /** Guards the Raft routes, where set (`authorization: Bearer SECRET`). Two lines: both are good. A function gives the present text. */
+  readonly secret?: string | (() => string) | undefined;
+  /** Guards the clients' routes, where set: all but the Raft routes, /health and /metrics. May list tokens with rights (docs/security.md). */
+  readonly token?: string | (() => string) | undefined;
+  /** Called with the name of a token whose rights do not allow a request, and a line that says so. */
+  readonly onForbidden?: ((token: string, message: string) => void) | undefined;
   /**
    * The Raft routes refuse every caller (403 `raft-routes-closed`) unless a secret is set: the nodes have another way to
    * each other.

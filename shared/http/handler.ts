@@ -31,7 +31,7 @@ export function createHandler(
   const host = options.host ?? webHost;
   const guard = guards(options);
   const onPeerRequest = options.onPeerRequest ?? (() => undefined);
-  const context = { node, host, onPeerRequest, pacer: new Pacer() };
+  const context = { node, host, onPeerRequest, accessOf: guard.client, pacer: new Pacer() };
   const routes = routesOf(context, store, guard, options);
   const router = routerOf(routes);
   const shortcut = shortcuts(host, routes);
@@ -60,7 +60,7 @@ export function createHandler(
 
   async function ownReply(request: HttpRequest): Promise<Response | undefined> {
     if (options.fetch === undefined) return undefined;
-    guard.client(request);
+    guard.client(request).checkAll();
     return await options.fetch(host.wholeRequest(request));
   }
 }

@@ -1,4 +1,5 @@
 import { checkKey } from "../store/keys.ts";
+import type { Access } from "./access/access.ts";
 import type { HttpContext, RouteHandler, StoreReader } from "./context.ts";
 import { idleSteps, jsonArrayBody } from "./json-array.ts";
 import type { FoundKey } from "./look.ts";
@@ -20,14 +21,14 @@ export function keySearchRoute({ store, host, pacer }: HttpContext): RouteHandle
     const search = parameter(request, "search") ?? "";
     checkKey(search, true);
     await pacer.turn();
-    return freshReply(host, jsonArrayBody(previews(store, search), pacer) ?? "[]");
+    return freshReply(host, jsonArrayBody(previews(store, search, request.access), pacer) ?? "[]");
   };
 }
 
-function* previews(store: StoreReader, search: string): Generator<string | null, void> {
+function* previews(store: StoreReader, search: string, access: Access): Generator<string | null, void> {
   let found = 0;
   let searched = 0;
-  for (const key of candidates(store, search)) {
+  for (const key of candidates(store, search, access)) {
     if (++searched > MOST_SEARCHED || (key !== null && ++found > MOST_FOUND)) {
       yield jsonText("more" satisfies FoundKey);
       return;
@@ -51,12 +52,19 @@ function* previews(store: StoreReader, search: string): Generator<string | null,
 }
 
 /** First the keys that begin with `search`, then those that hold it in any letter case; null for each other key. */
-function* candidates(store: StoreReader, search: string): Generator<string | null, void> {
-  yield* store.scanKeys(search);
+function* candidates(store: StoreReader, search: string, { rights }: Access): Generator<string | null, void> {
+  const all = [...new Set(rights.read)].sort();
+  const readable = all.filter((prefix) => !all.some((other) => other !== prefix && prefix.startsWith(other)));
+  for (const prefix of readable) {
+    if (search.startsWith(prefix)) yield* store.scanKeys(search);
+    else if (prefix.startsWith(search)) yield* store.scanKeys(prefix);
+  }
   if (search === "") return;
   const lower = search.toLowerCase();
-  for (const key of store.scanKeys(""))
-    yield !key.startsWith(search) && key.toLowerCase().includes(lower) ? key : null;
+  for (const prefix of readable) {
+    for (const key of store.scanKeys(prefix))
+      yield !key.startsWith(search) && key.toLowerCase().includes(lower) ? key : null;
+  }
 }
 
 function textOf(value: Uint8Array): string | null {

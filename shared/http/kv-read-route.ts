@@ -1,6 +1,7 @@
 import type { NodeApi, RequestOptions, Undecided } from "../node/api.ts";
 import { commitUnknownError } from "../node/clients/refusals.ts";
 import { TouchedKeys } from "../store/touched-keys.ts";
+import { checkRights } from "./access/session-access.ts";
 import type { HttpContext, RouteHandler } from "./context.ts";
 import { httpError } from "./http-error.ts";
 import { answerOne, pacedAnswers } from "./kv-answers.ts";
@@ -15,9 +16,14 @@ export function kvReadRoute(context: HttpContext): RouteHandler {
   return async (request) => {
     const asked = readRequest(context.host, request);
     const options = requestOptions(request);
+    if (!request.access.may("read", asked.key))
+      await checkRights(context, request, [
+        { verb: isList(asked.form) ? "get-tree" : "get", key: asked.key, session: "" },
+      ]);
     // A signal is made when it is first asked for, and costs more than the rest of a read.
     const signal = asked.blocking ? request.signal : undefined;
     const hasWaited = await untilReadable(context, asked, options, signal);
+    if (hasWaited) context.accessOf(request).check("read", asked.key);
     // Thousands may have waited for the same key, or the same leader.
     if (hasWaited || isList(asked.form)) return await answer(asked);
     return answerOne(context, asked);

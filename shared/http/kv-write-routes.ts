@@ -16,6 +16,7 @@ import { kvProblem, kvReply } from "./kv-reply.ts";
 export function kvPutRoute(context: HttpContext): RouteHandler {
   const plain = write(context, (request) => {
     const { key, cas, flags, exactFlags } = putRequest(context.host, request);
+    request.access.check("write", key);
     return withBody(context, request, (value) => one({ type: "put", key, value, flags, exactFlags, cas }));
   });
   const conditional = conditionalPutRoute(context);
@@ -30,7 +31,11 @@ export function kvPutRoute(context: HttpContext): RouteHandler {
 
 /** DELETE /v1/kv/KEY, as Consul: `true` also when there was nothing to delete. */
 export function kvDeleteRoute(context: HttpContext): RouteHandler {
-  return write(context, (request) => one({ type: "delete", ...deleteRequest(context.host, request) }));
+  return write(context, (request) => {
+    const deletion = deleteRequest(context.host, request);
+    request.access.check("write", deletion.key);
+    return one({ type: "delete", ...deletion });
+  });
 }
 
 function write(
@@ -48,8 +53,12 @@ function one(operation: Operation): Uint8Array {
 
 /** POST /v1/kv: many operations in one entry of the log, with a result each. */
 export function kvBatchRoute(context: HttpContext): RouteHandler {
-  const encode = (body: Uint8Array) => encodeOperations(parseBatch(bodyText(body)));
-  const prepare = (request: RoutedRequest) => withBody(context, request, encode);
+  const prepare = (request: RoutedRequest) =>
+    withBody(context, request, (body) => {
+      const batch = parseBatch(bodyText(body));
+      for (const { key } of batch.operations) request.access.check("write", key);
+      return encodeOperations(batch);
+    });
   return clientCommand(context, OPERATIONS_SCHEMA, prepare, ({ result }) => {
     const { ok, results } = result as BatchResult;
     if (ok) return kvReply(context, `{"ok":true,"results":[${resultTexts(results)}]}`);

@@ -1,4 +1,5 @@
 import type { NodeApi } from "../node/api.ts";
+import type { Access } from "./access/access.ts";
 import type { StoreReader } from "./context.ts";
 import type { SeenLock, SeenLocks } from "./look.ts";
 
@@ -8,12 +9,12 @@ const MOST_LOOKED_AT = 200;
 const HOLDER_LENGTH = 80;
 
 /** The first few locks; null when there are none. Only the leader knows their times. */
-export function seenLocks(node: NodeApi, store: StoreReader): SeenLocks | null {
+export function seenLocks(node: NodeApi, store: StoreReader, access: Access): SeenLocks | null {
   const shown: SeenLock[] = [];
   let lookedAt = 0;
   for (const taken of store.takenKeys?.() ?? []) {
     if (++lookedAt > MOST_LOOKED_AT || shown.length === MOST_SHOWN) return { shown, hasMore: true };
-    if (taken === null) continue;
+    if (taken === null || !access.may("read", taken.key)) continue;
     const { key, session, isDelayed, timer } = taken;
     const leftMs = node.timeLeftMs?.(timer) ?? null;
     shown.push({

@@ -33,16 +33,18 @@ export function lookRoute(
     const logMark = [observed?.run, status.term, status.logStart, lastIndex, durableIndex, commitIndex].join(
       ".",
     );
-    const locks = status.state === "Leader" && store?.hasLocks ? seenLocks(node, store) : null;
+    const locks =
+      status.state === "Leader" && store?.hasLocks ? seenLocks(node, store, request.access) : null;
     const look: Omit<Look, "log"> = {
       ...status,
       ...facts,
+      ...(!request.access.rights.hasAll && { chaos: [] }),
       ...(observed && { observed }),
       ...(store && { keysIndex: store.lastChange }),
       ...(locks && { locks }),
       logMark,
     };
-    const lines = shortLines(parameter(request, "logMark") === logMark ? [] : log);
+    const lines = shortLines(parameter(request, "logMark") === logMark ? [] : request.access.visible(log));
     const around = { before: `${jsonText(look).slice(0, -1)},"log":`, behind: "}" };
     await pacer.turn();
     return freshReply(host, jsonArrayBody(lines, pacer, around));

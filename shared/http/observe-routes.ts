@@ -16,7 +16,7 @@ export function statusRoute({ node, host, pacer }: NodeContext): RouteHandler {
       behind: `,${jsonText({ commitIndex, logStart, raft }).slice(1)}`,
     };
     await pacer.turn();
-    const body = jsonArrayBody(lines(log), pacer, around);
+    const body = jsonArrayBody(lines(request.access.visible(log)), pacer, around);
     return host.respond(body, { status: 200, headers: { "content-type": JSON_TYPE } });
   };
 }

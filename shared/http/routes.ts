@@ -1,4 +1,6 @@
 import type { IRequest } from "itty-router";
+import type { Access } from "./access/access.ts";
+import { NO_ACCESS } from "./access/access.ts";
 import type { Guard, Guards } from "./auth.ts";
 import { backupRoute } from "./backup-route.ts";
 import { isMarked } from "./browser-request.ts";
@@ -40,7 +42,7 @@ export function routesOf(
     ...(store !== null
       ? storeRoutes(store)
       : acceptText
-        ? commandRoutes(textCommandRoute(context, acceptText))
+        ? commandRoutes(withAllRights, textCommandRoute(context, acceptText))
         : []),
     ...(context.node.backup === undefined ? [] : [backupOf(context)]),
     ...get("/v1/status/leader", guard.client, leaderRoute(context)),
@@ -49,7 +51,7 @@ export function routesOf(
     {
       method: "DELETE",
       path: "/v1/members/:id",
-      handle: guarded(guard.client, removeMemberRoute(context)),
+      handle: guarded(withAllRights, removeMemberRoute(context)),
     },
     ...get("/v1/observe", guard.client, lookRoute(context, store, facts)),
     ...(store === null ? [] : get("/v1/observe/keys", guard.client, keySearchRoute({ ...context, store }))),
@@ -64,7 +66,7 @@ export function routesOf(
   ];
 
   function backupOf(context: NodeContext): Route {
-    const handle = guarded(guard.client, backupRoute(context));
+    const handle = guarded(readingAll, backupRoute(context));
     return { method: "GET", path: "/v1/backup", handle };
   }
 
@@ -73,7 +75,7 @@ export function routesOf(
     const key = { path: "/v1/kv/KEY", pattern: KV_PATH };
     const read = guarded(guard.client, kvReadRoute(all));
     return [
-      ...commandRoutes(commandRoute(all)),
+      ...commandRoutes(guard.client, commandRoute(all)),
       { method: "GET", ...key, handle: read },
       { method: "HEAD", ...key, handle: read },
       { method: "PUT", ...key, handle: guarded(guard.client, kvPutRoute(all)) },
@@ -91,8 +93,8 @@ export function routesOf(
     ];
   }
 
-  function commandRoutes(command: RouteHandler): Route[] {
-    const handle = guarded(guard.client, command);
+  function commandRoutes(allowed: Guard, command: RouteHandler): Route[] {
+    const handle = guarded(allowed, command);
     return ["/command", "/client", "/client_command"].map((path) => ({ method: "POST", path, handle }));
   }
 
@@ -103,15 +105,27 @@ export function routesOf(
     return paths.map((path) => ({ method, path, handle }));
   }
 
-  function forNodes(request: HttpRequest): void {
+  function withAllRights(request: HttpRequest): Access {
+    const access = guard.client(request);
+    access.checkAll();
+    return access;
+  }
+
+  function readingAll(request: HttpRequest): Access {
+    const access = guard.client(request);
+    access.check("read", "");
+    return access;
+  }
+
+  function forNodes(request: HttpRequest): Access {
     if (isMarked(request.headers)) {
       throw httpError(403, "raft-routes-closed", "the nodes' routes are closed to browsers");
     }
-    guard.raft(request);
+    return guard.raft(request);
   }
 }
 
-const open: Guard = () => undefined;
+const open: Guard = () => NO_ACCESS;
 
 function get(path: string, allowed: Guard, handler: RouteHandler): Route[] {
   const handle = guarded(allowed, handler);
@@ -123,9 +137,9 @@ const NO_PARAMETERS = new URLSearchParams();
 /** The guard sees the request before anything is parsed or read. */
 function guarded(allowed: Guard, handler: RouteHandler) {
   return (request: IRequest) => {
-    allowed(request);
+    const access = allowed(request);
     // The router's own `query` forgets an empty value when another follows: `?cas=&cas=5`.
     const parameters = request.url.includes("?") ? new URL(request.url).searchParams : NO_PARAMETERS;
-    return handler(Object.assign(request as unknown as RoutedRequest, { parameters }));
+    return handler(Object.assign(request as unknown as RoutedRequest, { parameters, access }));
   };
 }

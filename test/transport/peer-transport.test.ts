@@ -39,7 +39,7 @@ class Stage {
   }
 
   /** A node's server, as run-node.ts makes it. */
-  async node(exchange: Exchange, secret?: string): Promise<HttpServer> {
+  async node(exchange: Exchange, secret?: string | (() => string)): Promise<HttpServer> {
     const answer = async (way: "stream" | "plain", body: ExchangeBody) => {
       this.heard.push(way);
       return { ...(await exchange(body)), peer: "B" };
@@ -168,6 +168,16 @@ describe("a stream", () => {
     expect((await stage.transport().post(url, "{}", LONG_MS)).status).toBe(401);
     expect(stage.heard).toEqual([]);
     expect((await stage.transport("right").post(url, "{}", LONG_MS)).status).toBe(200);
+    expect(stage.heard).toEqual(["stream"]);
+  });
+
+  test("ends when the secret that opened it is withdrawn", async () => {
+    let secret = "old";
+    const { url } = await stage.node(echo, () => secret);
+    const transport = stage.transport("old");
+    expect((await transport.post(url, "{}", LONG_MS)).status).toBe(200);
+    secret = "new";
+    await expect(transport.post(url, "{}", LONG_MS)).rejects.toThrow();
     expect(stage.heard).toEqual(["stream"]);
   });
 

@@ -1,5 +1,6 @@
 import type { Step, TransactionResult } from "../../store/locks/transaction.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../store/locks/transaction.ts";
+import { checkRights } from "../access/session-access.ts";
 import { clientCommand } from "../client-command.ts";
 import type { HttpContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
@@ -13,10 +14,11 @@ import { badParameter, parameter } from "../parameters.ts";
  * fencing token. No read gives it, because a holder whose session has ended would read its successor's.
  */
 export function conditionalPutRoute(context: HttpContext): RouteHandler {
-  const prepare = (request: RoutedRequest) => {
+  const prepare = async (request: RoutedRequest) => {
     const { cas, ...put } = putRequest(context.host, request);
     const step = { ...put, ...conditionOf(request), index: cas ?? 0 };
-    return withBody(context, request, (value) => encodeTransaction([{ ...step, value }]));
+    await checkRights(context, request, [step]);
+    return await withBody(context, request, (value) => encodeTransaction([{ ...step, value }]));
   };
   return clientCommand(context, TRANSACTION_SCHEMA, prepare, ({ result }) => {
     const { errors, token } = result as TransactionResult;

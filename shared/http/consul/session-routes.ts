@@ -2,6 +2,7 @@ import { commitUnknownError } from "../../node/clients/refusals.ts";
 import { UNLISTED_SCHEMA } from "../../storage/entry.ts";
 import type { Session } from "../../store/locks/lock-sessions.ts";
 import { encodeSessionCommand, isSessionId } from "../../store/locks/session-command.ts";
+import { ownSession } from "../access/session-access.ts";
 import { clientCommand } from "../client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
@@ -18,9 +19,11 @@ import { NS_PER_MS, parseSessionTerms } from "./session-terms.ts";
 /** PUT /v1/session/create. */
 export function createSessionRoute(context: LockContext): RouteHandler {
   return (request) => {
+    const { access } = request;
+    if (access.rights.write.length === 0) access.refuse("make sessions, since it may write no key");
     const id = crypto.randomUUID();
     const encode = (body: Uint8Array) => {
-      const session = { id, owner: "", ...parseSessionTerms(bodyText(body), context.node) };
+      const session = { id, owner: access.owner, ...parseSessionTerms(bodyText(body), context.node) };
       return encodeSessionCommand({ type: "create", session });
     };
     const prepare = () => withBody(context, request, encode);
@@ -33,8 +36,10 @@ export function createSessionRoute(context: LockContext): RouteHandler {
 /** PUT /v1/session/destroy/ID: `true` also for one that has ended before. */
 export function destroySessionRoute(context: LockContext): RouteHandler {
   const answer = () => jsonReply(context.host, true);
-  const prepare = (request: RoutedRequest) => {
+  const prepare = async (request: RoutedRequest) => {
     const id = sessionIn(request);
+    if ((await ownSession(context, request, id)) === undefined && !request.access.rights.hasAll)
+      return answer();
     return isSessionId(id) ? encodeSessionCommand({ type: "destroy", id }) : answer();
   };
   return clientCommand(context, UNLISTED_SCHEMA, prepare, answer);
@@ -46,6 +51,7 @@ export function renewSessionRoute(context: LockContext): RouteHandler {
   return async (request) => {
     const id = sessionIn(request);
     const options = requestOptions(request);
+    await ownSession(context, request, id);
     // A leader of an earlier level would not answer a renewal. This node may only be behind, though.
     if (!store.hasLocks) await node.read(options);
     if (store.hasLocks && isSessionId(id)) await node.renew(id, options);
@@ -63,12 +69,14 @@ export function readSessionsRoute(context: LockContext, which: "info" | "list" |
     const id = which === "info" ? sessionIn(request) : null;
     const node = which === "node" ? lastSegment(request, "node name") : null;
     await untilReadable(context, request, id);
+    const access = context.accessOf(request);
+    const isShown = (one: Session) =>
+      (access.owns(one) || access.may("read", "")) && (node === null || one.node === node);
     await pacer.turn();
     // A generator, so that the pacer's turn is ended also if the store throws.
     function* texts(): Generator<string | null, void> {
       const all = id === null ? [...store.sessions.values()] : [store.sessions.get(id)];
-      for (const one of all)
-        yield one !== undefined && (node === null || one.node === node) ? sessionText(one) : null;
+      for (const one of all) yield one !== undefined && isShown(one) ? sessionText(one) : null;
     }
     const body = jsonArrayBody(texts(), pacer) ?? "[]";
     return kvReply(context, body, readHeaders(context, sessionsIndex(context), isStaleRead(request)));

@@ -12,6 +12,7 @@ import {
   VERBS,
 } from "../../store/locks/transaction.ts";
 import { quote } from "../../store/quote.ts";
+import { checkRights } from "../access/session-access.ts";
 import { clientCommand } from "../client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
@@ -33,6 +34,7 @@ const STEPS_PER_PART = 512;
 export function transactionRoute(context: LockContext): RouteHandler {
   const prepare = async (request: RoutedRequest, options: RequestOptions) => {
     const steps = parseSteps(await withBody(context, request, bodyText));
+    await checkRights(context, request, steps);
     if (!steps.every(isRead)) return encodeTransaction(steps);
     const isStale = isStaleRead(request);
     if (!isStale) await context.node.read(options);

@@ -42,6 +42,8 @@ export type NodeTrace =
   | { readonly type: "snapshot-taken"; readonly index: LogIndex }
   /** Something about the node's own recording, for people: it stopped, or goes on. */
   | { readonly type: "recording"; readonly message: string }
+  /** Something about the host, for people: a file of tokens or a certificate was read again. */
+  | { readonly type: "notice"; readonly message: string }
   /** The state machine's state cannot be stored, so every start applies the log from an earlier entry on. Reported once. */
   | { readonly type: "state-not-stored"; readonly reason: string }
   /** The disk has no room for new values any more, or has some again. Sizes in bytes. */

@@ -136,6 +136,7 @@ export function logText(id: string, trace: NodeEvent["trace"]): LogText {
       return shown(`${node} Waiting for a majority: ${awaitedText(trace.peers)}`);
     case "disk":
       return shown(`${node} ${diskText(trace)}`);
+    case "notice":
     case "recording":
     case "refused":
       return shown(`${node} ${trace.message}`);

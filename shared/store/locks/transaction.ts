@@ -54,11 +54,11 @@ export function isPut({ verb }: Step): boolean {
   return (PUTS as readonly Verb[]).includes(verb);
 }
 
-export function isRead({ verb }: Step): boolean {
+export function isRead({ verb }: Pick<Step, "verb">): boolean {
   return (READS as readonly Verb[]).includes(verb);
 }
 
-export function isOfPrefix({ verb }: Step): boolean {
+export function isOfPrefix({ verb }: Pick<Step, "verb">): boolean {
   return verb === "get-tree" || verb === "delete-tree";
 }
 

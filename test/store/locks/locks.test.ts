@@ -5,7 +5,7 @@ import { LOCKS } from "../../../shared/store/locks/lock-table.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/operations.ts";
 import { Random } from "../../../sim/random.ts";
 import { Bench, del, put, TestStorage, utf8 } from "../support.ts";
-import { acquire, create, destroy, expire, ONE, step, TWO, transaction } from "./commands.ts";
+import { acquire, create, destroy, expire, ONE, sessionId, step, TWO, transaction } from "./commands.ts";
 
 const widePut = {
   type: "put",
@@ -166,4 +166,23 @@ test("subscribers to sessions are woken by their end, and when the store is open
   expect(woken.splice(0)).toEqual([ONE]);
   bench.store.open(bench.storage, bench.durable);
   expect(woken.sort()).toEqual([ONE, TWO]);
+});
+
+test("there are 32,768 sessions and locks at most", () => {
+  const { store } = new Bench().atLevel(LEVEL_WITH_LOCKS);
+  let index = 0;
+  const apply = (command: (typeof NEW_COMMANDS)[number]) =>
+    store.apply({
+      index: ++index,
+      term: 1,
+      kind: "command",
+      size: 0,
+      ordinal: 0,
+      data: { time: 0, origin: null, ...command },
+    });
+  for (let n = 1; n <= 32_768; n++) apply(create(sessionId(n)));
+  for (const more of [create(sessionId(0)), acquire("k", ONE)])
+    expect(apply(more)).toMatchObject({ refused: "too-many-locks" });
+  apply(destroy(TWO));
+  expect(apply(acquire("k", ONE))).toMatchObject({ errors: [] });
 });

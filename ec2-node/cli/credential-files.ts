@@ -1,0 +1,55 @@
+import { parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
+import { errorLine } from "./error-line.ts";
+import { readCredentialFile } from "./secrets.ts";
+
+/** The file is read, not watched: a watch misses files that are replaced through a link, as Kubernetes does it. */
+const READ_EVERY_MS = 1000;
+
+/** Each says in one line what a text holds, without any secret. Throws `bad-credential`. */
+const DESCRIBE = {
+  "--secret-file": (what: string, text: string) =>
+    parseSecrets(what, text).length === 1 ? "one secret" : "two secrets, of which the first is sent",
+  "--token-file": (what: string, text: string) =>
+    `tokens ${parseTokens(what, text)
+      .map(({ name }) => name || "(no name)")
+      .join(", ")}`,
+};
+
+type Flag = keyof typeof DESCRIBE;
+
+/** The text of a node's file. Throws errors of one line. */
+export function readCredentials(flag: Flag, file: string): string {
+  const text = readCredentialFile(flag, file);
+  DESCRIBE[flag](`${flag} ${file}`, text);
+  return text;
+}
+
+/** Gives the newest good text of the file, from `first` on. `tell` gets a line for each change, and for each mistake. */
+export function followCredentials(
+  flag: Flag,
+  file: string,
+  first: string,
+  tell: (line: string) => void,
+): () => string {
+  let inForce = first;
+  let readLast = first;
+  let complaint = "";
+  const look = (): void => {
+    try {
+      const text = readCredentials(flag, file);
+      // Half of a line may give other rights than the whole, so a text counts when it was read twice.
+      if (text === readLast && (text !== inForce || complaint !== "")) {
+        inForce = text;
+        complaint = "";
+        tell(`Read ${file} again: ${DESCRIBE[flag](flag, text)}`);
+      }
+      readLast = text;
+    } catch (error) {
+      if (complaint !== errorLine(error)) tell(`Goes on with what ${file} held before: ${errorLine(error)}`);
+      complaint = errorLine(error);
+    }
+  };
+  if (/\s/.test(first)) tell(`Read ${file}: ${DESCRIBE[flag](flag, first)}`);
+  setInterval(look, READ_EVERY_MS).unref();
+  return () => inForce;
+}

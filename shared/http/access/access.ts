@@ -1,0 +1,61 @@
+import type { LogLine } from "../../node/api.ts";
+import { LOCK_KEYS } from "../../own-keys.ts";
+import { quote } from "../../store/quote.ts";
+import { httpError } from "../http-error.ts";
+import type { Rights } from "./credentials.ts";
+import { ALL_RIGHTS } from "./credentials.ts";
+
+/** Is told of each request that a token's rights do not allow. */
+export type OnForbidden = (token: string, message: string) => void;
+
+/** What the caller of one request may do. The methods that check throw `forbidden` 403. */
+export class Access {
+  readonly rights: Rights;
+  readonly #onForbidden: OnForbidden | undefined;
+
+  constructor(rights: Rights, onForbidden?: OnForbidden) {
+    this.rights = rights;
+    this.#onForbidden = onForbidden;
+  }
+
+  /** Of a prefix it tells whether all keys under it are allowed. The second key of a lock has the rights of the lock's name. */
+  may(verb: "read" | "write", key: string): boolean {
+    if (this.rights.hasAll) return true;
+    return this.rights[verb].some((prefix) => key.startsWith(prefix) || key.startsWith(LOCK_KEYS + prefix));
+  }
+
+  check(verb: "read" | "write", key: string): void {
+    if (!this.may(verb, key)) this.refuse(`${verb} ${key === "" ? "all keys" : quote(key)}`);
+  }
+
+  checkAll(): void {
+    if (!this.rights.hasAll) this.refuse('use this route, which needs the right "all"');
+  }
+
+  /** The owner of the sessions that the caller makes. */
+  get owner(): string {
+    return this.rights.hasAll ? "" : this.rights.name;
+  }
+
+  owns({ owner }: { readonly owner: string }): boolean {
+    return this.rights.hasAll || (owner === this.rights.name && this.rights.write.length > 0);
+  }
+
+  /** The log has keys and values of all programs. */
+  *visible(log: Iterable<LogLine>): Generator<LogLine, void> {
+    if (this.may("read", "")) yield* log;
+    else for (const { term } of log) yield { term, cmd: "(hidden)" };
+  }
+
+  refuse(action: string): never {
+    const { name } = this.rights;
+    // Consul's words, which its clients look for.
+    const message = `Permission denied: token ${name} may not ${action}`;
+    this.#onForbidden?.(name, message);
+    throw httpError(403, "forbidden", message);
+  }
+}
+
+export const FULL_ACCESS: Access = new Access(ALL_RIGHTS);
+/** For routes that ask for no token. */
+export const NO_ACCESS: Access = new Access({ name: "", hasAll: false, read: [], write: [] });

@@ -1,0 +1,118 @@
+import { httpError } from "../http-error.ts";
+
+/** Secrets and tokens as people write them: the text of a file or of a variable. No error shows any part of it. */
+
+/** The text, or a function that gives the present one. That is called for every request, so it should do no work. */
+export type CredentialText = string | (() => string);
+
+/** What a token may do. Each list holds prefixes of keys, and `read` has those of `write` too. */
+export interface Rights {
+  /** For the log, and as the owner of sessions. Empty: the token has none. */
+  readonly name: string;
+  /** Also what is not about keys: members, the sessions of others, the program's own routes. */
+  readonly hasAll: boolean;
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+}
+
+export interface Token extends Rights {
+  readonly secret: string;
+}
+
+export const ALL_RIGHTS: Rights = { name: "", hasAll: true, read: [""], write: [""] };
+
+/** What a header can carry. */
+const WORD = /^[\x21-\x7e]+$/;
+const RIGHT = /^(read|write):(.*)$/;
+/** A line with the two in each other's places is refused by this, and its secret is not logged as a name. */
+const LONGEST_NAME = 24;
+const SHORTEST_SECRET = 25;
+const HOW = 'use e.g. the output of "openssl rand -hex 32"';
+
+/**
+ * One credential, or two on a line each while one takes the place of the other. `what` is named in errors. Throws
+ * `bad-credential`, also for an empty text: an empty file must not turn into an open node.
+ */
+export function parseSecrets(what: string, text: string): readonly [string, ...string[]] {
+  const lines = text.replace(/[\r\n]+$/, "").split(/\r?\n/) as [string, ...string[]];
+  if (text.trim() === "") throw bad(`the ${what} is empty: ${HOW}`);
+  if (!lines.every((line) => WORD.test(line)))
+    throw bad(`the ${what} must be one line of visible ASCII characters: ${HOW}`);
+  if (lines.length === 1) return lines;
+  // A comment, or the end of base64 that a tool has wrapped, would be a credential that can be guessed.
+  if (lines.some((line) => line.startsWith("#"))) throw bad(`the ${what} may have no comment`);
+  const isWrapped =
+    /^(.{64}|.{76})$/.test(lines[0]) && /[G-Zg-z]/.test(lines[0]) && lines[1]!.length < SHORTEST_SECRET;
+  if (lines.length > 2 || isWrapped || lines.every(({ length }) => length < SHORTEST_SECRET))
+    throw bad(
+      `the ${what} must be one line; or two, the old one and a new one of ${SHORTEST_SECRET} characters at least: ${HOW}`,
+    );
+  return lines;
+}
+
+/** As `parseSecrets`, with all rights; or lines of `NAME SECRET RIGHT…`, and comments that begin with `#`. */
+export function parseTokens(what: string, text: string): readonly Token[] {
+  if (!/\S[ \t]+\S/.test(text)) return parseSecrets(what, text).map((secret) => ({ ...ALL_RIGHTS, secret }));
+  const tokens: Token[] = [];
+  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
+    const words = line.replace(/(^|\s)#.*/, "").match(/\S+/g);
+    if (words === null) continue;
+    const where = `line ${at + 1} of the ${what}`;
+    const token = parseLine(where, words);
+    if (tokens.some(({ secret }) => secret === token.secret))
+      throw bad(`${where} has the secret of an earlier line`);
+    tokens.push(token);
+  }
+  if (tokens.length === 0) throw bad(`the ${what} holds nothing but comments`);
+  return tokens;
+}
+
+function parseLine(where: string, [name = "", secret = "", ...rights]: readonly string[]): Token {
+  if (rights.length === 0 || RIGHT.test(secret))
+    throw bad(`${where} must be a name, a secret and rights, e.g. "shop SECRET write:shop/ read:config/"`);
+  if (!/^[\w.@-]+$/.test(name) || name.length > LONGEST_NAME)
+    throw bad(`${where} must begin with a name of up to ${LONGEST_NAME} letters, digits and . _ - @`);
+  if (!WORD.test(secret) || secret.length < SHORTEST_SECRET)
+    throw bad(`${where} needs a secret of at least ${SHORTEST_SECRET} visible ASCII characters: ${HOW}`);
+  if (rights.length === 1 && rights[0] === "all") return { ...ALL_RIGHTS, name, secret };
+  const read = rights.map((right, at) => prefixOf(`word ${at + 3} in ${where}`, right));
+  const write = read.filter((_, at) => rights[at]!.startsWith("write"));
+  return { name, secret, hasAll: false, read, write };
+}
+
+function prefixOf(where: string, right: string): string {
+  const prefix = RIGHT.exec(right)?.[2];
+  if (!prefix) throw bad(`${where} must be read:PREFIX or write:PREFIX, with * for all keys; or "all" alone`);
+  if (/\*.|,/.test(prefix))
+    throw bad(`${where} is one prefix, not a pattern or a list: write * as %2A, and a comma as %2C`);
+  try {
+    return decodeURIComponent(prefix.replace(/\*$/, "")).toWellFormed();
+  } catch {
+    throw bad(`${where} has malformed percent-encoding: write % as %25`);
+  }
+}
+
+/**
+ * Gives what `parse` makes of the present text. Throws what `parse` throws for the first text. A later one that cannot be read
+ * changes nothing.
+ */
+export function followed<Parsed>(source: CredentialText, parse: (text: string) => Parsed): () => Parsed {
+  const present = typeof source === "function" ? source : () => source;
+  let text = present();
+  let parsed = parse(text);
+  return () => {
+    try {
+      if (present() !== text) {
+        text = present();
+        parsed = parse(text);
+      }
+    } catch {
+      // To refuse everything would cut the node off, and to allow everything is worse.
+    }
+    return parsed;
+  };
+}
+
+function bad(message: string): Error {
+  return httpError(400, "bad-credential", message);
+}

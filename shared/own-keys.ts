@@ -1,0 +1,6 @@
+/** Keys that the client keeps beside those of its caller. The nodes know them, so that a token for a prefix may use them. */
+
+/** Followed by the name of a lock. */
+export const LOCK_KEYS = ".raft-lite/locks/";
+/** Followed by the id of a session, a slash and a number. */
+export const RECEIPT_KEYS = ".raft-lite/receipts/";
