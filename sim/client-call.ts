@@ -56,6 +56,7 @@ export function callMachine<Machine extends StateMachine>(
         },
         wait: (subscribe, waitOptions) => node.wait(subscribe, waitOptions),
         undecided: () => node.undecided(),
+        renew: (timer, renewOptions) => node.renew(timer, renewOptions),
       };
       await (operation.settle?.(reading, stateMachine, options) ?? reading.read(options));
       record.held = { fromMs, toMs: scheduler.now };

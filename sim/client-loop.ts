@@ -54,8 +54,9 @@ export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machi
   }
 
   #think(atMostMs: number): void {
-    const { cluster, lulls } = this.#ground;
-    cluster.scheduler.after(this.#random.between(0, atMostMs), () => {
+    const { clients, cluster, lulls } = this.#ground;
+    const pauseMs = clients.pauseMs?.(this.#number, this.#random) ?? 0;
+    cluster.scheduler.after(pauseMs + this.#random.between(0, atMostMs), () => {
       const { remainingMs } = lulls;
       if (this.#stopped) return;
       if (remainingMs === 0) this.#askNext();

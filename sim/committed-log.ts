@@ -1,10 +1,13 @@
 import { getOrAdd } from "../shared/get-or-add.ts";
+import { KNOWN_LEVEL } from "../shared/raft/level.ts";
 import type { LogIndex, NodeId } from "../shared/raft/types.ts";
 import type { LogEntry } from "../shared/storage/entry.ts";
 
-/** A client's command that took effect. */
+/** A command that took effect. */
 export interface CommittedCommand {
   readonly index: LogIndex;
+  /** The cluster's level at this entry. */
+  readonly level: number;
   readonly schema: number;
   readonly bytes: Uint8Array;
   readonly result: unknown;
@@ -22,6 +25,8 @@ interface Run {
 /** The commands that took effect, in the order of the log, and when each run of each node applied them. */
 export class CommittedLog {
   readonly commands: CommittedCommand[] = [];
+  /** Called with each command when the first node applies it. */
+  onCommand: ((command: CommittedCommand) => void) | null = null;
   readonly #runs = new Map<NodeId, Run[]>();
 
   started(id: NodeId, applied: LogIndex, held: LogIndex): void {
@@ -33,10 +38,12 @@ export class CommittedLog {
     return this.#runs.get(id)?.length ?? 0;
   }
 
-  applied(id: NodeId, { index, data }: LogEntry, result: unknown, nowMs: number): void {
+  applied(id: NodeId, { index, data }: LogEntry, result: unknown, nowMs: number, level = KNOWN_LEVEL): void {
     this.#runs.get(id)?.at(-1)?.appliedMs.set(index, nowMs);
     if (index <= (this.commands.at(-1)?.index ?? 0)) return;
-    this.commands.push({ index, schema: data.schema, bytes: data.bytes, result });
+    const command = { index, level, schema: data.schema, bytes: data.bytes, result };
+    this.commands.push(command);
+    this.onCommand?.(command);
   }
 
   /** The newest committed entry in a node's log when this run started. */

@@ -1,4 +1,5 @@
 import { Faults } from "./faults.ts";
+import { mustOccurWithLocks } from "./locks/coverage.ts";
 import type { HistoryFigures } from "./store/figures.ts";
 import { isEvidence } from "./store/figures.ts";
 
@@ -88,6 +89,7 @@ export const mustOccur: readonly string[] = [
   "blocking read of a key, unchanged",
   "blocking recurse read, changed",
   "blocking recurse read, unchanged",
+  ...mustOccurWithLocks,
 ];
 
 export function proveEnough(histories: readonly HistoryFigures[]): boolean {

@@ -1,6 +1,8 @@
 import type { NodeApi, RequestOptions } from "../shared/node/api.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import type { CommittedLog } from "./committed-log.ts";
+import type { Counts } from "./counts.ts";
+import type { Report } from "./invariants/violation.ts";
 import type { Random } from "./random.ts";
 
 /** What a client asks for. `name`: for messages. */
@@ -26,7 +28,7 @@ export type Operation<Machine extends StateMachine> =
     };
 
 /** What a read may ask of a node. */
-export type ReadingNode = Pick<NodeApi, "read" | "wait" | "undecided">;
+export type ReadingNode = Pick<NodeApi, "read" | "wait" | "undecided" | "renew">;
 
 export type Outcome =
   /** `index`: of a command's entry in the log; null for reads. */
@@ -86,13 +88,30 @@ export class History<Op> {
   }
 }
 
+/** What clients need to check promises about time while a simulation runs. */
+export interface Stage {
+  readonly log: CommittedLog;
+  readonly counts: Counts;
+  readonly report: Report;
+  /** Virtual milliseconds. */
+  readonly now: () => number;
+  /** The virtual time in which the fastest machine's clock advances by `localMs`. */
+  readonly shortestMs: (localMs: number) => number;
+}
+
 /** The clients of a simulation, and the judge of their history. */
 export interface Clients<Machine extends StateMachine, Op extends Operation<Machine>> {
   readonly count: number;
+  /** Called once, before the first operation. */
+  begin?(stage: Stage): void;
   /** The next operation of `client`. Commands should differ from each other, or the judge can find little. */
   next(client: number, random: Random): Op;
   /** Called with every ended operation, in order: later operations may depend on it. */
   answered?(record: HistoryRecord<Op>): void;
+  /** For how many virtual milliseconds `client` stands still before its next operation, beyond the usual. */
+  pauseMs?(client: number, random: Random): number;
+  /** What the cluster has yet to end by itself. After the faults and the last request it must end all of that. */
+  unfinished?(): readonly string[];
   /** Why the operations could not have happened one at a time; null when they could. */
   judge(history: readonly HistoryRecord<Op>[]): string | null;
   /** Why an answer does not fit the committed log, which clients do not see; null when all do. */

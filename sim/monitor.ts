@@ -2,6 +2,7 @@ import { InvariantViolation } from "../shared/errors.ts";
 import type { NodeStatus } from "../shared/node/api.ts";
 import type { NodeEvent } from "../shared/node/observe/events.ts";
 import type { ExchangeBody } from "../shared/node/ports.ts";
+import { FIRST_LEVEL } from "../shared/raft/level.ts";
 import type { LogIndex, NodeId, Term } from "../shared/raft/types.ts";
 import type { LogEntry } from "../shared/storage/entry.ts";
 import { CommittedLog } from "./committed-log.ts";
@@ -172,7 +173,8 @@ export class Monitor {
   applied(id: NodeId, entry: LogEntry, result: unknown): void {
     const { commit } = this.logs.of(id);
     this.effects.applied(id, entry, result, commit, this.logs.committedTerm(entry.index));
-    this.log.applied(id, entry, result, this.#options.now());
+    const level = this.logs.committedLog[entry.index - 1]?.configuration?.level ?? FIRST_LEVEL;
+    this.log.applied(id, entry, result, this.#options.now(), level);
   }
 
   dumped(id: NodeId, index: LogIndex, dump: string): void {

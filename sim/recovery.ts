@@ -4,6 +4,7 @@ import type { NodeId } from "../shared/raft/types.ts";
 import type { HistoryRecord } from "./history.ts";
 import { isUpToDate } from "./invariants/logs.ts";
 import { hasMajority, roleIn } from "./invariants/members.ts";
+import type { InvariantName } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
 import type { Cluster, SimulatedMachine } from "./machine.ts";
 import type { StoredEntry } from "./observed-disk.ts";
@@ -31,6 +32,8 @@ const catchUpMs = 30_000;
  */
 const agreementMs = 5000;
 const mostAgreements = 10;
+/** Two of the longest TTLs and a lock-delay on a slow clock, and the same again for a new leader. */
+const timersMs = 22_000;
 const answerMs = 6000;
 const stopMs = 4000;
 /** One after the other: reads and commands. */
@@ -67,6 +70,12 @@ export async function catchUp(recovery: Recovery): Promise<void> {
   if (await recovery.runUntil(() => statuses(recovery).every(isThere), catchUpMs)) return;
   const what = `not all nodes reach entry ${committedIndex} within ${catchUpMs} ms while clients write`;
   throw fail(recovery, "liveness", `${what}: ${describe(recovery)}`);
+}
+
+/** What the clients have left behind ends by itself. */
+export async function awaitTimers(recovery: Recovery, unfinished: () => readonly string[]): Promise<void> {
+  if (await recovery.runUntil(() => unfinished().length === 0, timersMs)) return;
+  throw fail(recovery, "timers-end", `${unfinished()} not ended after ${timersMs} ms: ${describe(recovery)}`);
 }
 
 /** The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. */
@@ -224,6 +233,6 @@ function describe(recovery: Recovery): string {
   return texts.join("; ");
 }
 
-function fail({ cluster }: Recovery, invariant: "liveness" | "replicas-agree", detail: string): Violation {
+function fail({ cluster }: Recovery, invariant: InvariantName, detail: string): Violation {
   return new Violation(invariant, detail, cluster.scheduler.now);
 }

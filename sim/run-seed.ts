@@ -1,8 +1,10 @@
 import type { LogEntry } from "../shared/storage/entry.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import type { InvariantName } from "./invariants/violation.ts";
+import { LockClients } from "./locks/clients.ts";
+import { figuresOfLockRun, kindsOfLockRun } from "./locks/coverage.ts";
 import { Random } from "./random.ts";
-import type { SimulationOptions } from "./simulate.ts";
+import type { SimulationOptions, SimulationReport } from "./simulate.ts";
 import { simulate } from "./simulate.ts";
 import { callsOf, keyValueClients } from "./store/clients.ts";
 import type { HistoryFigures } from "./store/figures.ts";
@@ -46,33 +48,46 @@ class PreparingStore extends KeyValueStore {
   }
 }
 
+interface SeedOptions extends Omit<SimulationOptions, "seed"> {
+  /** The clients use sessions, locks and transactions. Left out: in every seventh seed. */
+  readonly locks?: boolean;
+}
+
 /** Simulates the key-value store. Never rejects. */
 export async function runSeed(
   seed: number,
-  options: Omit<SimulationOptions, "seed"> = {},
+  { locks = seed % 7 === 6, ...more }: SeedOptions = {},
 ): Promise<SeedResult> {
   const random = new Random(seed, "clients");
-  const clients = keyValueClients(random.int(4, 12), drawShape(random));
   const Store = seed % 10 === 7 ? PreparingStore : KeyValueStore;
-  const memberChanges = new Random(seed, "members").chance(shareOfMemberChanges);
+  const createStore = () => new Store(storeLimits);
+  const options = { seed, memberChanges: new Random(seed, "members").chance(shareOfMemberChanges), ...more };
   try {
-    const { violation, counts, history, leaderChanges, events, virtualMs } = await simulate(
-      () => new Store(storeLimits),
-      clients,
-      { seed, memberChanges, ...options },
+    if (locks) {
+      const report = await simulate(createStore, new LockClients(random), options);
+      return resultOf(report, kindsOfLockRun(report), figuresOfLockRun(report));
+    }
+    const report = await simulate(
+      createStore,
+      keyValueClients(random.int(4, 12), drawShape(random)),
+      options,
     );
-    const calls = callsOf(history);
-    for (const kind of kindsOf(calls)) counts.add(kind);
-    const figures = figuresOf(calls, leaderChanges);
-    const failure = violation && {
-      invariant: violation.invariant,
-      message: violation.message,
-      at: violation.at,
-    };
-    return { seed, events, virtualMs, figures, counts: counts.entries(), failure };
+    const calls = callsOf(report.history);
+    return resultOf(report, kindsOf(calls), figuresOf(calls, report.leaderChanges));
   } catch (error) {
     return noResult(seed, `the simulator failed: ${(error as Error)?.stack ?? error}`);
   }
+}
+
+function resultOf(report: SimulationReport, kinds: readonly string[], figures: HistoryFigures): SeedResult {
+  const { seed, violation, counts, events, virtualMs } = report;
+  for (const kind of kinds) counts.add(kind);
+  const failure = violation && {
+    invariant: violation.invariant,
+    message: violation.message,
+    at: violation.at,
+  };
+  return { seed, events, virtualMs, figures, counts: counts.entries(), failure };
 }
 
 /** For a seed that gave no result, because the simulator itself failed. */

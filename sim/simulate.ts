@@ -20,7 +20,7 @@ import { Network } from "./network.ts";
 import { Random } from "./random.ts";
 import type { Recordings } from "./recordings.ts";
 import type { Recovery } from "./recovery.ts";
-import { awaitLeader, awaitMembers, catchUp, finish } from "./recovery.ts";
+import { awaitLeader, awaitMembers, awaitTimers, catchUp, finish } from "./recovery.ts";
 import { repeatCalls } from "./repeated-calls.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { World } from "./world.ts";
@@ -99,6 +99,13 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   });
   const patient = new ClientLoop(clients.count, ground, random.fork("patient client"));
   patient.stop();
+  clients.begin?.({
+    log: monitor.log,
+    counts,
+    report: monitor.report,
+    now: () => scheduler.now,
+    shortestMs: (localMs) => Math.min(...cluster.machines.map((one) => one.options.clock.trueMs(localMs))),
+  });
   let leaderChanges = 0;
   let violation: Violation | null = null;
   try {
@@ -165,6 +172,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     leaderChanges = monitor.leaderChanges;
     for (const loop of loops) loop.stop();
     await runUntil(() => loops.every((loop) => !loop.isWaiting), longestFaultsMs);
+    if (serves) await awaitTimers(recovery, () => clients.unfinished?.() ?? []);
     if (serves) await finish(recovery);
 
     judge("linearizability", () => clients.judge(history.records));

@@ -62,6 +62,19 @@ export const invariantNames = [
   /** Answers fit the committed log, reads are not too old, and no watch misses a change. */
   "answers-follow-log",
 
+  /** A key is not given to a session while another one holds it. */
+  "one-session-per-key",
+  /** Each new holder of a key gets a higher token. A holder that acquires again gets the same. */
+  "tokens-rise",
+  /** A resource that checks tokens accepts no holder after a later one, and refuses no other. */
+  "tokens-fence",
+  /** No session expires within its TTL after it was made, or after an acknowledged renewal was sent. */
+  "ttl-is-kept",
+  /** The keys of an ended session are not acquired until its lock-delay has passed, by the fastest clock. */
+  "lock-delay-is-kept",
+  /** Abandoned sessions and their lock-delays end, without any request. */
+  "timers-end",
+
   /** A node gives up only when its storage failed. */
   "node-does-not-fail",
   /** A node stops when its storage fails. */

@@ -19,14 +19,16 @@ export function keyValueClients(count: number, shape: StoreShape): Clients<KeyVa
     },
     judge: (history) => judgeStore(callsOf(history)),
     compare: compareWithLog,
-    dump(store) {
-      const rows = [...store.dump()].map(({ value, ...rest }) => ({ ...rest, value: decoder.decode(value) }));
-      return JSON.stringify(rows);
-    },
+    dump: dumpKeys,
   };
 }
 
 const decoder = new TextDecoder();
+
+export function dumpKeys(store: KeyValueStore): string {
+  const rows = [...store.dump()].map(({ value, ...rest }) => ({ ...rest, value: decoder.decode(value) }));
+  return JSON.stringify(rows);
+}
 
 /** Without the operations that were certainly not carried out. */
 export function callsOf(history: readonly HistoryRecord<KeyValueOperation>[]): StoreCall[] {

@@ -42,7 +42,6 @@ interface Interval {
   readonly endedAt: number;
 }
 
-/** @internal */
 export function countOverlapping(intervals: readonly Interval[]): number {
   const overlapping = new Set<Interval>();
   let open: Interval[] = [];

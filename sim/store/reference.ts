@@ -1,4 +1,5 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
+import { LEVEL_WITH_LOCKS } from "../../shared/raft/level.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import { parseCommand } from "../../shared/store/commands.ts";
 import type { Operation } from "../../shared/store/operations.ts";
@@ -30,9 +31,12 @@ export class ReferenceStore {
   readonly #revisions: number[] = [];
   /** Keys that the present entry has changed so far. */
   #staged = new Map<string, ReferenceItem | null>();
+  /** In the present entry, a put of what is there changes nothing. */
+  #keepsSame = false;
 
   /** Applies the next command of the log, and returns the right result. */
-  apply({ index, schema, bytes }: CommittedCommand): unknown {
+  apply({ index, level, schema, bytes }: CommittedCommand): unknown {
+    this.#keepsSame = level >= LEVEL_WITH_LOCKS;
     const result = schema === TEXT_SCHEMA ? this.#text(index, bytes) : this.#batch(index, bytes);
     for (const [key, item] of this.#staged) {
       getOrAdd(this.#versions, key, () => []).push({ revision: index, item });
@@ -74,7 +78,9 @@ export class ReferenceStore {
   }
 
   #put(key: string, value: string, flags: number, index: number): void {
-    const createIndex = this.#get(key)?.createIndex ?? index;
+    const before = this.#get(key);
+    if (this.#keepsSame && before?.value === value && before.flags === flags) return;
+    const createIndex = before?.createIndex ?? index;
     this.#staged.set(key, { value, flags, createIndex, modifyIndex: index });
   }
 
@@ -104,6 +110,7 @@ export class ReferenceStore {
 
   #batch(index: number, bytes: Uint8Array): BatchResult {
     const { atomic, operations } = decodeOperations(bytes);
+    this.#keepsSame &&= operations.length === 1 && operations[0]?.cas === null;
     const results = operations.map((operation) => this.#operation(operation, index));
     if (!atomic || results.every(({ ok }) => ok)) return { ok: true, results };
     this.#staged = new Map();
@@ -130,6 +137,6 @@ export class ReferenceStore {
     if (cas !== null && cas !== ModifyIndex) return { ok: false, ModifyIndex, code: "cas-failed" };
     if (operation.type === "delete") this.#staged.set(key, null);
     else this.#put(key, decoder.decode(operation.value), operation.flags, index);
-    return { ok: true, ModifyIndex: index };
+    return { ok: true, ModifyIndex: this.#get(key)?.modifyIndex ?? index };
   }
 }

@@ -16,7 +16,7 @@ let found: unknown = null;
 for (let i = 0; i < Number(count) && found === null; i++) {
   const seed = (Number(first) + i) % Number(count);
   const recordings = new Recordings(seed);
-  await runSeed(seed, { watched: [], recordings, memberChanges: false });
+  await runSeed(seed, { watched: [], recordings, memberChanges: false, locks: false });
   const { findings } = await verifyRecordings(recordings.files());
   const finding = findings.find(({ rule }) => rules.split(",").includes(rule));
   if (finding !== undefined) found = { seed, ...finding };

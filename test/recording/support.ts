@@ -201,7 +201,7 @@ export function healthyState(node: string): RecordedState {
 /** What the nodes of a simulation record: many starts, elections and gaps. */
 export async function simulated(seed: number): Promise<MemoryFile[]> {
   const recordings = new Recordings(seed);
-  await runSeed(seed, { recordings, memberChanges: false });
+  await runSeed(seed, { recordings, memberChanges: false, locks: false });
   return await Promise.all(recordings.files().map((file) => MemoryFile.of(file)));
 }
 

@@ -13,11 +13,11 @@ export async function breakMutant(
   name: string,
   invariant: string,
   first: number,
-  members: "stay" | "change" = "stay",
+  kind: "plain" | "members" | "locks" = "plain",
 ): Promise<unknown> {
   using faulty = mutant(name);
   const search = join(import.meta.dirname, "find-violation.ts");
-  const args = [search, faulty.directory, invariant, String(first), String(SEEDS), members];
+  const args = [search, faulty.directory, invariant, String(first), String(SEEDS), kind];
   const { stdout } = await promisify(execFile)(process.execPath, args);
   return JSON.parse(stdout);
 }

@@ -11,7 +11,7 @@ test.each([
   ["fault: restored copy, later", 62],
   ["fault: clone, later", 59],
 ])("%s: nothing acknowledged is lost", async (what, seed) => {
-  const { failure, counts } = await runSeed(seed, { memberChanges: false });
+  const { failure, counts } = await runSeed(seed, { memberChanges: false, locks: false });
   expect(failure).toBeNull();
   expect(new Map(counts).get(what)).toBeGreaterThan(0);
 });

@@ -16,5 +16,5 @@ test.each([
   ["core-learner-counts", "committed-on-quorum", 52],
   ["core-member-swapped", "one-change-at-a-time", 52],
 ])("%s breaks %s", { timeout: 300_000 }, async (name, invariant, first) => {
-  expect(await breakMutant(name, invariant, first, "change")).toMatchObject({ invariant });
+  expect(await breakMutant(name, invariant, first, "members")).toMatchObject({ invariant });
 });

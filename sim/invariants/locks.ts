@@ -1,0 +1,157 @@
+import type { LogIndex } from "../../shared/raft/types.ts";
+import type { SessionTerms } from "../../shared/store/locks/session-command.ts";
+import { delayTimer } from "../../shared/store/locks/session-timers.ts";
+import type { Step, TransactionResult } from "../../shared/store/locks/transaction.ts";
+import type { CommittedCommand } from "../committed-log.ts";
+import type { Stage } from "../history.ts";
+import { readCommand } from "../locks/operation.ts";
+
+/** Times are virtual milliseconds, which no clock's fault changes. */
+interface Life extends SessionTerms {
+  /** Its creation, or the last renewal that was acknowledged. */
+  renewedMs: number;
+  /** Infinity: it has not expired. */
+  expiredMs: number;
+  hasEnded: boolean;
+}
+
+interface Acquisition {
+  readonly key: string;
+  readonly session: string;
+  readonly index: LogIndex;
+  /** Absent until a result tells it. */
+  token?: number;
+}
+
+/** What locks promise. It goes by the results that the nodes gave, and needs no model of the store. */
+export class LockInvariants {
+  readonly #stage: Stage;
+  readonly #sessions = new Map<string, Life>();
+  /** These four are by key. */
+  readonly #held = new Map<string, Acquisition>();
+  readonly #highestToken = new Map<string, number>();
+  readonly #delayedUntilMs = new Map<string, number>();
+  readonly #lastAccepted = new Map<string, Acquisition>();
+  /** By the entry whose result told the token. */
+  readonly #told = new Map<LogIndex, Acquisition>();
+  /** The TTLs and lock-delays that have yet to end. */
+  readonly timers = new Set<string>();
+
+  constructor(stage: Stage) {
+    this.#stage = stage;
+  }
+
+  /** The next command of the log is applied for the first time. */
+  applied(committed: CommittedCommand): void {
+    const command = readCommand(committed);
+    if (command.type === "transaction") this.#transaction(command.steps, committed);
+    else if (command.type === "create") this.#create(command.session);
+    else if (command.type === "destroy") this.#end(command.id, "destroyed");
+    else if (command.type === "expire") for (const timer of command.timers) this.#end(timer, "expired");
+  }
+
+  /** A renewal was acknowledged. It reached its node at `atMs`, so it was sent before that. */
+  renewed(id: string, atMs: number): void {
+    const life = this.#sessions.get(id)!;
+    life.renewedMs = Math.max(life.renewedMs, atMs);
+    this.#checkTtl(life);
+  }
+
+  /**
+   * A holder uses a resource with the token that entry `index` gave it. The resource refuses tokens that are lower than one it
+   * has seen. That must keep out exactly the holders whose successor was there.
+   */
+  usesResource(index: LogIndex): void {
+    const own = this.#told.get(index)!;
+    const last = this.#lastAccepted.get(own.key) ?? own;
+    const isAccepted = own.token! >= last.token!;
+    const what = isAccepted ? "accepted" : "refused";
+    this.#stage.counts.add(`locks: tokens ${what}`);
+    if (isAccepted) this.#lastAccepted.set(own.key, own);
+    if (isAccepted === own.index >= last.index) return;
+    this.#stage.report(
+      "tokens-fence",
+      `a resource ${what} ${JSON.stringify(own)} after ${JSON.stringify(last)}`,
+    );
+  }
+
+  #create(terms: SessionTerms): void {
+    const times = { renewedMs: this.#stage.now(), expiredMs: Number.POSITIVE_INFINITY };
+    this.#sessions.set(terms.id, { ...terms, ...times, hasEnded: false });
+    if (terms.ttlMs > 0) this.timers.add(terms.id);
+  }
+
+  #end(timer: string, how: "destroyed" | "expired"): void {
+    const { counts, now, shortestMs } = this.#stage;
+    this.timers.delete(timer);
+    const life = this.#sessions.get(timer);
+    if (life === undefined || life.hasEnded) return;
+    life.hasEnded = true;
+    counts.add(`locks: sessions ${how}`);
+    if (how === "expired") life.expiredMs = now();
+    this.#checkTtl(life);
+    for (const [key, { session }] of this.#held) {
+      if (session !== life.id) continue;
+      counts.add(`locks: keys ${life.behavior}d with their session`);
+      this.#held.delete(key);
+      if (life.lockDelayMs === 0) continue;
+      this.#delayedUntilMs.set(key, now() + shortestMs(life.lockDelayMs));
+      this.timers.add(delayTimer(life.id));
+    }
+  }
+
+  #checkTtl({ id, ttlMs, renewedMs, expiredMs }: Life): void {
+    if (expiredMs >= renewedMs + (ttlMs || Number.POSITIVE_INFINITY)) return;
+    const times = `was made or renewed at ${renewedMs.toFixed(1)}, and expired at ${expiredMs.toFixed(1)}`;
+    this.#stage.report("ttl-is-kept", `session ${id} with a TTL of ${ttlMs} ms ${times}`);
+  }
+
+  #transaction(steps: readonly Step[], { index, result }: CommittedCommand): void {
+    const { errors, token = 0 } = result as Partial<TransactionResult>;
+    if (errors?.length !== 0) return;
+    let last: Acquisition | undefined;
+    for (const { verb, key, session } of steps) {
+      if (verb === "lock") last = this.#acquire({ key, session, index });
+      else if (verb === "delete-tree") this.#deleteUnder(key);
+      else if (verb.startsWith("delete")) this.#held.delete(key);
+      else if (verb === "unlock" && this.#held.get(key)?.session === session) this.#held.delete(key);
+    }
+    if (last !== undefined) this.#tell(index, last, token);
+  }
+
+  #deleteUnder(prefix: string): void {
+    for (const key of this.#held.keys()) if (key.startsWith(prefix)) this.#held.delete(key);
+  }
+
+  #acquire(next: Acquisition): Acquisition {
+    const { counts, now, report } = this.#stage;
+    const { key, session, index } = next;
+    const held = this.#held.get(key);
+    if (held?.session === session) {
+      counts.add("locks: acquired again by the holder");
+      return held;
+    }
+    const what = `entry ${index} gives ${key} to ${session}`;
+    if (held !== undefined) report("one-session-per-key", `${what}, while ${held.session} holds it`);
+    const earlyMs = (this.#delayedUntilMs.get(key) ?? 0) - now();
+    if (earlyMs > 0) report("lock-delay-is-kept", `${what}, ${earlyMs.toFixed(1)} ms too early`);
+    counts.add(this.#delayedUntilMs.delete(key) ? "locks: acquired after a lock-delay" : "locks: acquired");
+    this.#held.set(key, next);
+    return next;
+  }
+
+  #tell(index: LogIndex, acquisition: Acquisition, token: number): void {
+    const { key, token: known } = acquisition;
+    const highest = this.#highestToken.get(key) ?? 0;
+    if (known === undefined ? token <= highest : token !== known) {
+      const whom = known === undefined ? "a new holder" : "the same holder";
+      this.#stage.report(
+        "tokens-rise",
+        `entry ${index} gives ${whom} of ${key} token ${token}, after ${highest}`,
+      );
+    }
+    acquisition.token = token;
+    this.#highestToken.set(key, token);
+    this.#told.set(index, acquisition);
+  }
+}
