@@ -17,6 +17,8 @@ const FLAGS = ["7", "18446744073709551614", "18446744073709551615"].map((text) =
 /** Draws sessions, and the requests of clients that hold no lock: transactions of all verbs, also on locked keys. */
 export class LockLoad {
   readonly #longestTtlMs: number;
+  /** High in some runs, because only a cluster without TTLs becomes quiet and has its nodes evicted. */
+  readonly #shareWithoutTtl: number;
   #sessions = 0;
   #values = 0;
   /** So that some conditions are true. */
@@ -25,10 +27,11 @@ export class LockLoad {
   /** TTLs are far shorter than HTTP allows, so that faults and lulls outlast them. */
   constructor(random: Random) {
     this.#longestTtlMs = random.pick([300, 800, 2500]);
+    this.#shareWithoutTtl = random.chance(0.3) ? 0.8 : 0.1;
   }
 
   session(random: Random): SessionTerms {
-    const ttlMs = random.chance(0.15) ? 0 : random.int(100, this.#longestTtlMs);
+    const ttlMs = random.chance(this.#shareWithoutTtl) ? 0 : random.int(100, this.#longestTtlMs);
     return {
       id: sessionId(++this.#sessions),
       name: "",
