@@ -48,7 +48,8 @@ export class Faults {
   readonly #calm: NetworkProfile;
   #held = false;
 
-  constructor(cluster: Cluster, random: Random) {
+  /** `rate`: see `SimulationOptions.faultRate`. */
+  constructor(cluster: Cluster, random: Random, rate = 1) {
     this.#cluster = cluster;
     this.#random = random;
     this.#calm = cluster.network.profile;
@@ -58,7 +59,7 @@ export class Faults {
     // Some kinds in each run: a kind that is always there can hide what happens without it.
     const enabled = possible.filter(() => random.chance(0.55));
     this.#enabled = enabled.length > 0 ? enabled : [random.pick(possible)];
-    this.#gapMs = random.between(120, 900);
+    this.#gapMs = random.between(120, 900) / rate;
     for (const machine of cluster.machines) this.supervise(machine);
   }
 
@@ -84,6 +85,16 @@ export class Faults {
     const part = [id, machines.at(-1)?.id];
     if (this.#random.chance(0.5)) this.#cut((from, to) => part.includes(from) !== part.includes(to));
     else this.#crash(machines.find((one) => one.id === id)!, this.#random.chance(0.5));
+  }
+
+  /** See `Stage.pauseLeader`. */
+  pauseLeader(id: NodeId, forMs: number): boolean {
+    const { machines, monitor, faultsHaveEnded } = this.#cluster;
+    const leader = machines.find((one) => one.id === id && one.isLeader);
+    if (faultsHaveEnded || this.#held || leader === undefined) return false;
+    if (!this.#pauseCutOff(leader, forMs)) return false;
+    monitor.does(id, "fault: pause behind a partition");
+    return true;
   }
 
   start(): void {

@@ -97,6 +97,8 @@ export interface Stage {
   readonly now: () => number;
   /** The virtual time in which the fastest machine's clock advances by `localMs`. */
   readonly shortestMs: (localMs: number) => number;
+  /** Pauses a node behind a partition, if it leads and faults are allowed now. Returns whether it did. */
+  readonly pauseLeader: (node: string, forMs: number) => boolean;
 }
 
 /** The clients of a simulation, and the judge of their history. */

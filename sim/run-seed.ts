@@ -29,6 +29,8 @@ export interface SeedResult {
 }
 
 const shareOfMemberChanges = 0.4;
+/** Each new leader starts all TTLs anew. At the full rate few leaders last long enough to end a session. */
+const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
 /** Small, so that the store writes its table of keys in so short a run, while nodes crash. */
 const storeLimits = { dirtyKeys: 5, dirtyChanges: 30, keysPerFlush: 1, deletedKeys: 1 };
@@ -64,7 +66,10 @@ export async function runSeed(
   const options = { seed, memberChanges: new Random(seed, "members").chance(shareOfMemberChanges), ...more };
   try {
     if (locks) {
-      const report = await simulate(createStore, new LockClients(random), options);
+      const report = await simulate(createStore, new LockClients(random), {
+        faultRate: random.pick(faultRatesWithLocks),
+        ...options,
+      });
       return resultOf(report, kindsOfLockRun(report), figuresOfLockRun(report));
     }
     const report = await simulate(

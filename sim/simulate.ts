@@ -34,6 +34,8 @@ export interface SimulationOptions {
   readonly watched?: readonly InvariantName[] | undefined;
   /** Nodes join, are replaced and are removed during the faults. Left out: the members stay. */
   readonly memberChanges?: boolean | undefined;
+  /** Above 0. With 0.5, faults come half as often. Left out: 1. */
+  readonly faultRate?: number | undefined;
   /** Takes the nodes' recordings. */
   readonly recordings?: Recordings | undefined;
 }
@@ -91,7 +93,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   const latecomers: SimulatedMachine<Machine>[] = [];
   const cluster: Cluster<Machine> = { ...world, machines: createMachines(), faultsHaveEnded: false };
   const lookRandom = random.fork("looks");
-  const faults = new Faults(cluster, random.fork("faults"));
+  const faults = new Faults(cluster, random.fork("faults"), options.faultRate);
   const history = new History<Op>();
   const ground = { clients, cluster, history, lulls };
   const loops = Array.from({ length: clients.count }, (_, client) => {
@@ -104,6 +106,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     counts,
     report: monitor.report,
     now: () => scheduler.now,
+    pauseLeader: (id, forMs) => faults.pauseLeader(id, forMs),
     shortestMs: (localMs) => Math.min(...cluster.machines.map((one) => one.options.clock.trueMs(localMs))),
   });
   let leaderChanges = 0;

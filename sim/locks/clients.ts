@@ -44,11 +44,11 @@ export class LockClients implements Clients<KeyValueStore, LockOperation> {
     return this.#holders[client]?.pauseMs(random) ?? 0;
   }
 
-  answered({ client, operation: { request }, outcome, held }: HistoryRecord<LockOperation>): void {
+  answered({ client, node, operation: { request }, outcome, held }: HistoryRecord<LockOperation>): void {
     const { counts } = this.#stage;
     if (outcome.type === "unknown") counts.add(`locks: unknown outcome of ${request.type}`);
     if (outcome.type !== "ok") return;
-    this.#holders[client]?.heard(request, outcome);
+    this.#holders[client]?.heard(request, outcome, node);
     if (request.type === "transaction") this.#heard(request.steps, outcome.result as TransactionResult);
     if (request.type !== "renew") return;
     counts.add(`locks: renewals ${outcome.result ? "acknowledged" : "too late"}`);

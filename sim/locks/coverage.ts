@@ -26,6 +26,7 @@ export const mustOccurWithLocks: readonly string[] = [
   "locks: refused, invalid session",
   "locks: refused, lock delay",
   "locks: holders paused beyond their TTL",
+  "locks: leaders paused beyond a TTL",
   "locks: keys deleted with their session",
   "locks: keys released with their session",
   "locks: renewals acknowledged",

@@ -7,6 +7,9 @@ import type { LockLoad } from "./load.ts";
 import type { LockRequest } from "./operation.ts";
 import { step, transaction } from "./operation.ts";
 
+/** In a shorter pause a leader is seldom replaced. */
+const ELECTION_MS = 400;
+
 /**
  * A client that makes a session, renews it, and works under a lock. It is careless: it takes the lock for its own until an
  * answer says otherwise, however long ago the last renewal was.
@@ -16,6 +19,8 @@ export class Holder {
   lock: { readonly key: string; readonly index: LogIndex } | null = null;
   #session: SessionTerms | null = null;
   #renewAtMs = 0;
+  /** The node that answered last, which mostly gets the next request too. */
+  #node = "";
   readonly #load: LockLoad;
   readonly #stage: Stage;
 
@@ -32,13 +37,21 @@ export class Holder {
     }
     if (this.#session === null) return { type: "create", session: this.#load.session(random) };
     const { id } = this.#session;
-    if (this.#stage.now() >= this.#renewAtMs || random.chance(0.2)) return { type: "renew", id };
+    if (this.#stage.now() >= this.#renewAtMs || random.chance(0.2)) return this.#renew(this.#session, random);
     if (random.chance(0.04)) return { type: "destroy", id };
     const key = this.lock?.key ?? this.#load.lockKey(random);
     const own = { session: id, value: this.#load.value(random) };
     if (this.lock === null || random.chance(0.15)) return transaction(step("lock", key, own));
     if (random.chance(0.3)) return transaction(step("unlock", key, own));
     return transaction(step("check-session", key, own), step("set", "data/1", { value: own.value }));
+  }
+
+  /** Some renewals wait at a leader that is deposed meanwhile, and wakes near the session's end. Chance alone seldom does that. */
+  #renew({ id, ttlMs }: SessionTerms, random: Random): LockRequest {
+    const { counts, pauseLeader } = this.#stage;
+    if (ttlMs > ELECTION_MS && random.chance(0.3) && pauseLeader(this.#node, ttlMs * random.between(1, 1.6)))
+      counts.add("locks: leaders paused beyond a TTL");
+    return { type: "renew", id };
   }
 
   /** Now and then it stands still for longer than its TTL, mostly with the lock. */
@@ -49,7 +62,8 @@ export class Holder {
     return random.between(ttlMs, 4 * ttlMs);
   }
 
-  heard(request: LockRequest, { result, index }: Outcome & { type: "ok" }): void {
+  heard(request: LockRequest, { result, index }: Outcome & { type: "ok" }, node: string): void {
+    this.#node = node;
     if (request.type === "transaction") {
       const { verb, key } = request.steps[0]!;
       if ((result as TransactionResult).errors.length > 0 || verb === "unlock") this.lock = null;

@@ -26,7 +26,7 @@ export class LockLoad {
 
   /** TTLs are far shorter than HTTP allows, so that faults and lulls outlast them. */
   constructor(random: Random) {
-    this.#longestTtlMs = random.pick([300, 800, 2500]);
+    this.#longestTtlMs = random.pick([300, 1200, 2500]);
     this.#shareWithoutTtl = random.chance(0.3) ? 0.8 : 0.1;
   }
 
@@ -55,6 +55,7 @@ export class LockLoad {
 
   next(random: Random): LockRequest {
     const luck = random.float();
+    if (luck < 0.04) return { type: luck < 0.01 ? "destroy" : "renew", id: this.#recentSession(random) };
     if (luck < 0.1) return { type: "list" };
     if (luck < 0.2) return { type: "set", key: this.#key(random), value: this.value(random) };
     const verbs = luck < 0.45 ? READS : VERBS;
@@ -67,6 +68,10 @@ export class LockLoad {
     for (const row of rows) this.#seen.set(row.key, row);
   }
 
+  #recentSession(random: Random): string {
+    return sessionId(Math.max(0, this.#sessions - random.int(0, 3)));
+  }
+
   #key(random: Random): string {
     return random.pick(random.chance(0.15) ? LOCKS : DATA);
   }
@@ -77,11 +82,10 @@ export class LockLoad {
     if (verb === "get-tree") return step(verb, random.pick(["", prefix]));
     if (verb === "delete-tree") return step(verb, prefix);
     const seen = random.chance(0.8) ? this.#seen.get(key) : undefined;
-    const recent = sessionId(Math.max(0, this.#sessions - random.int(0, 3)));
     return step(verb, key, {
       value: this.value(random),
       ...(/cas|index/.test(verb) && { index: seen?.modifyRevision ?? 0 }),
-      ...(/lock|session/.test(verb) && { session: seen?.session ?? recent }),
+      ...(/lock|session/.test(verb) && { session: seen?.session ?? this.#recentSession(random) }),
       ...(random.chance(0.2) && random.pick(FLAGS)),
     });
   }

@@ -5,6 +5,7 @@ import { compareWithLog } from "../../sim/store/compare.ts";
 import type { KeyValueOperation, Shown } from "../../sim/store/node-operation.ts";
 import { toNodeOperation } from "../../sim/store/node-operation.ts";
 import type { StoreOperation } from "../../sim/store/operation.ts";
+import { ReferenceStore } from "../../sim/store/reference.ts";
 import { all, del, delUnder, each, local, put, read, text, watch } from "./store-history.ts";
 
 type Record = HistoryRecord<KeyValueOperation>;
@@ -158,4 +159,19 @@ test("a deletion is a change, and one of another key is none", () => {
   const held = { fromMs: 0, toMs: 5000 };
   expect(compareWithLog([record(watch("x", 7), shown(7, ["x", "v6", 7, 7]), { held })], log)).toBeNull();
   expect(compareWithLog([record(watch("a/2", 2), shown(7), { held })], log)).toMatch(/after change 6/);
+});
+
+test.each([
+  ["SET", text(put("x", "v")), 3, 1],
+  ["SET", text(put("x", "v")), 2, 2],
+  ["a lone put", each(put("x", "v")), 3, 1],
+  ["a put by index", each(put("x", "v", { index: 1 })), 3, 2],
+  ["a batch", each(put("x", "v"), del("y")), 3, 2],
+])("the index after %s of what is there (%#)", (_, again, level, modifyIndex) => {
+  const reference = new ReferenceStore();
+  for (const [at, operation] of [text(put("x", "v")), again].entries()) {
+    const { schema, bytes } = toNodeOperation(operation) as KeyValueOperation & { type: "command" };
+    reference.apply({ index: at + 1, level, schema, bytes, result: null });
+  }
+  expect(reference.at({ key: "x" }, 2)).toMatchObject([{ modifyIndex }]);
 });
