@@ -10,7 +10,7 @@ test.concurrent.each([
   ["core-vote-before-durability", "election-safety", 115],
   ["core-old-term-commit", "leader-completeness", 142],
   ["core-ack-before-durability", "committed-on-quorum", 0],
-  ["core-truncation-without-conflict", "committed-never-changes", 37],
+  ["core-truncation-without-conflict", "committed-never-changes", 210],
   ["node-forward-applied-twice", "at-most-once", 15],
   ["node-outcome-guessed", "none-means-none", 0],
   ["node-refusal-by-later-run", "none-means-none", 95],
