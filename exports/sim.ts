@@ -4,7 +4,7 @@
  */
 export type { CommittedLog } from "../sim/committed-log.ts";
 export type { Counts } from "../sim/counts.ts";
-export type { Clients, HistoryRecord, Operation, Outcome, ReadingNode } from "../sim/history.ts";
+export type { Clients, HistoryRecord, Operation, Outcome, ReadingNode, Stage } from "../sim/history.ts";
 export type { InvariantName } from "../sim/invariants/violation.ts";
 export { invariantNames, Violation } from "../sim/invariants/violation.ts";
 export type { Call, Model, Refutation } from "../sim/linearizability.ts";

@@ -6,8 +6,6 @@ import type { CloudOptions } from "./support/fake-cloud.ts";
 import { ingress, shape, untagged } from "./support/inventory.ts";
 import { mockClients } from "./support/mock-clients.ts";
 
-/** Some hundred runs of a command each. */
-const LIMIT_MS = 200_000;
 const MOMENTS = ["before", "after"] as const;
 
 let mocked: ReturnType<typeof mockClients> | undefined;
@@ -71,7 +69,7 @@ async function sweep(
 }
 
 describe("killed at any call and run again, it ends in the same state", () => {
-  test("replace of a node whose data is damaged", { timeout: LIMIT_MS }, async () => {
+  test("replace of a node whose data is damaged", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -80,7 +78,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("up with more nodes", { timeout: LIMIT_MS }, async () => {
+  test("up with more nodes", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -89,21 +87,21 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("up", { timeout: LIMIT_MS }, async () => {
+  test("up", async () => {
     await sweep(
       async () => {},
       (d) => d.up(),
     );
   });
 
-  test("destroy", { timeout: LIMIT_MS }, async () => {
+  test("destroy", async () => {
     await sweep(
       async (d) => void (await d.up()),
       (d) => d.destroy(),
     );
   });
 
-  test("destroy --delete-data", { timeout: LIMIT_MS }, async () => {
+  test("destroy --delete-data", async () => {
     const { wanted } = await sweep(
       async (d) => void (await d.up()),
       (d) => d.destroy({ deleteData: true }),
@@ -111,7 +109,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     expect(wanted).toMatchObject({ shape: [], ingress: [] });
   });
 
-  test("replace", { timeout: LIMIT_MS }, async () => {
+  test("replace", async () => {
     await sweep(
       async (d) => void (await d.up()),
       (d) => d.replace("B"),
@@ -119,7 +117,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("update", { timeout: LIMIT_MS }, async () => {
+  test("update", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -129,7 +127,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("update --rollback", { timeout: LIMIT_MS }, async () => {
+  test("update --rollback", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -140,7 +138,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
     );
   });
 
-  test("authorize", { timeout: LIMIT_MS }, async () => {
+  test("authorize", async () => {
     await sweep(
       async (d) => {
         await d.up();
@@ -152,7 +150,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
 });
 
 describe("killed at any call of one command, another one goes on from there", () => {
-  test("up, then destroy --delete-data: nothing is left", { timeout: LIMIT_MS }, async () => {
+  test("up, then destroy --delete-data: nothing is left", async () => {
     const whole = deployment();
     await whole.up();
     for (let call = 1; call <= whole.cloud.callsOfRun; call++) {
@@ -168,7 +166,7 @@ describe("killed at any call of one command, another one goes on from there", ()
     }
   });
 
-  test("destroy, then up: the cluster is back, with its data", { timeout: LIMIT_MS }, async () => {
+  test("destroy, then up: the cluster is back, with its data", async () => {
     const whole = deployment();
     await whole.up();
     whole.comeBack();
@@ -230,7 +228,7 @@ describe("killed while what it made is not seen yet, and run again at once", () 
     return d.cloud.calls.filter(({ operation }) => creates.test(operation)).map(({ number }) => number);
   }
 
-  test("up makes nothing twice", { timeout: LIMIT_MS }, async () => {
+  test("up makes nothing twice", async () => {
     const whole = deployment();
     await whole.up();
     const wanted = state(whole);

@@ -18,7 +18,7 @@ test.concurrent.each([
   ["http-watch-passes-over-change", /^Finding: (no reply within|the reader of .* is not answered)/m],
   ["store-batch-wakes-first-key", /^Finding: the reader of .* is not answered/m],
   ["node-foreign-cluster-heard", /^Finding: (status 200, wanted .*foreign-cluster|nothing has changed)/m],
-])(`%s is found within ${runs} runs`, { timeout: 300_000 }, async (name, what) => {
+])(`%s is found within ${runs} runs`, async (name, what) => {
   using faulty = mutant(name, ["test/fuzz", "test/node/support", "test/store"]);
   const args = [join(import.meta.dirname, "find-fault.ts"), faulty.directory, "1", String(runs)];
   const { stdout } = await promisify(execFile)(process.execPath, args);

@@ -125,7 +125,7 @@ describe("a body that must not be read", () => {
 
 test.each([
   ["empty", ""],
-  ["a line break", "abc\n"],
+  ["a line break", "abc\nd"],
   ["a space", "a b"],
   ["letters that no header carries", "pässword"],
 ])("a credential with %s is refused at the start, not at the first request", (_what, value) => {

@@ -11,7 +11,7 @@ const VOTERS: Readonly<Record<string, readonly string[]>> = {
   "rival removals": ["ABC", "ABCD", "BCD"],
 };
 
-test.each(Object.entries(scopes))("no promise is broken in %s", { timeout: 120_000 }, (name, bounds) => {
+test.each(Object.entries(scopes))("no promise is broken in %s", (name, bounds) => {
   const { violation, complete, voters, states, transitions, depth, seconds } = explore(Raft, bounds);
   const count = (value: number) => Math.round(value).toLocaleString("en");
   console.log(

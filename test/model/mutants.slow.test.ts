@@ -21,7 +21,7 @@ test.concurrent.each([
   ["core-previous-not-compared", "elections", "log matching"],
   ["core-member-before-first-commit", "rival removals", "leader completeness"],
   ["core-member-swapped", "a promotion", "leader completeness"],
-])("%s is caught in %s: %s", { timeout: 120_000 }, async (name, scope, rule) => {
+])("%s is caught in %s: %s", async (name, scope, rule) => {
   using faulty = mutant(name);
   const { violation } = await explored(join(faulty.directory, "shared/raft/raft.ts"), scope);
   expect(violation?.rule).toBe(rule);

@@ -15,7 +15,7 @@ import { mutant } from "../mutants/mutant.ts";
 
 const run = promisify(execFile);
 
-test("whatever crashes and partitions do, the recordings are accepted", { timeout: 120_000 }, async () => {
+test("whatever crashes and partitions do, the recordings are accepted", async () => {
   const kinds = new Set<GapKind>();
   let leaders = 0;
   let records = 0;
@@ -72,7 +72,7 @@ test.concurrent.each([
   ["core-previous-not-compared", "log-matching", 9],
   ["core-old-term-commit", "own-term-commit", 5],
   ["core-own-match-before-durability", "state-machine-safety", 30],
-])("%s is refused by %s", { timeout: 300_000 }, async (name, rule, first) => {
+])("%s is refused by %s", async (name, rule, first) => {
   using faulty = mutant(name);
   const search = join(import.meta.dirname, "find-refusal.ts");
   const { stdout } = await run(process.execPath, [search, faulty.directory, rule, String(first), "300"]);

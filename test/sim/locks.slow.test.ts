@@ -9,6 +9,6 @@ test.concurrent.each([
   ["node-timers-not-taken-over", "timers-end", 26],
   ["store-snapshot-forgets-sessions", "state-machine-safety", 13],
   ["store-lock-delay-skipped", "lock-delay-is-kept", 118],
-])("%s breaks %s within 300 seeds", { timeout: 300_000 }, async (name, invariant, first) => {
+])("%s breaks %s within 300 seeds", async (name, invariant, first) => {
   expect(await breakMutant(name, invariant, first, "locks")).toMatchObject({ invariant });
 });

@@ -4,7 +4,7 @@ import { Recordings } from "../../sim/recordings.ts";
 import { runSeed } from "../../sim/run-seed.ts";
 import { breakMutant } from "./break-mutant.ts";
 
-test("members come and go under faults, and the recordings are accepted", { timeout: 120_000 }, async () => {
+test("members come and go under faults, and the recordings are accepted", async () => {
   const recordings = new Recordings(52);
   const { failure, counts } = await runSeed(52, { memberChanges: true, recordings });
   expect(failure).toBeNull();
@@ -15,6 +15,6 @@ test("members come and go under faults, and the recordings are accepted", { time
 test.each([
   ["core-learner-counts", "committed-on-quorum", 52],
   ["core-member-swapped", "one-change-at-a-time", 52],
-])("%s breaks %s", { timeout: 300_000 }, async (name, invariant, first) => {
+])("%s breaks %s", async (name, invariant, first) => {
   expect(await breakMutant(name, invariant, first, "members")).toMatchObject({ invariant });
 });

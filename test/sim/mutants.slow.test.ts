@@ -35,6 +35,6 @@ test.concurrent.each([
   ["node-removal-before-flush", "removed-was-applied", 0],
   ["node-snapshot-before-sync", "acknowledgement-is-durable", 20],
   ["node-snapshot-without-sessions", "replicas-agree", 29],
-])("%s breaks %s within 300 seeds", { timeout: 300_000 }, async (name, invariant, first) => {
+])("%s breaks %s within 300 seeds", async (name, invariant, first) => {
   expect(await breakMutant(name, invariant, first)).toMatchObject({ invariant });
 });

@@ -43,9 +43,7 @@ class Askers implements Clients<Machine, Operation<Machine>> {
   }
 }
 
-test("nodes that are upgraded one by one, through all faults, make the same of the log", {
-  timeout: 300_000,
-}, async () => {
+test("nodes that are upgraded one by one, through all faults, make the same of the log", async () => {
   let squares = 0;
   for (let seed = 1; seed <= 12; seed++) {
     const clients = new Askers();
