@@ -197,8 +197,8 @@ export class Client {
 
   /**
    * Runs `lead` each time this client gets the lock `name`. `lead` must end when `lock.lost` fires; the client then waits for
-   * the lock again. When `lead` ends before that, the lock is released and the call ends as `lead` did. `signal` fires
-   * `lock.lost` too, and the call rejects with its reason once `lead` has ended.
+   * the lock again. When `lead` ends before that, or has released the lock, the call releases it and ends as `lead` did.
+   * `signal` fires `lock.lost` too, and the call rejects with its reason once `lead` has ended.
    */
   async elect<Result>(
     name: string,

@@ -201,13 +201,18 @@ export async function elect<Result>(
     try {
       signal?.throwIfAborted();
       const result = await lead(lock);
-      if (!lock.lost.aborted) return result;
+      if (!wasInterrupted(lock, signal)) return result;
     } catch (error) {
       // Work that is aborted ends with errors of many kinds.
-      if (!lock.lost.aborted) throw error;
+      if (!wasInterrupted(lock, signal)) throw error;
     } finally {
       signal?.removeEventListener("abort", resign);
       await lock.release();
     }
   }
+}
+
+/** A release by `lead` itself fires `lost` too, but is no reason to run it again. */
+function wasInterrupted({ lost }: Lock, signal: AbortSignal | undefined): boolean {
+  return lost.aborted && (signal?.aborted || (lost.reason as ClientError).code !== "lock-released");
 }

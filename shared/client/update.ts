@@ -37,6 +37,8 @@ export class Update {
   readonly #change: Change;
   readonly #signal: AbortSignal | undefined;
   readonly #limit: Limit;
+  /** Resolves when the time is over or the call is aborted. */
+  readonly #over: Promise<undefined>;
   #session = "";
 
   constructor(caller: Caller, key: string, change: Change, signal: AbortSignal | undefined) {
@@ -47,6 +49,9 @@ export class Update {
     this.#change = change;
     this.#signal = signal;
     this.#limit = new Limit(caller.timeoutMs, signal);
+    this.#over = new Promise((resolve) =>
+      this.#limit.signal.addEventListener("abort", () => resolve(undefined)),
+    );
   }
 
   async run(): Promise<Entry | null> {
@@ -74,7 +79,9 @@ export class Update {
     const before = await this.#get(key);
     // A copy, because `change` may alter the bytes in place.
     const old = before?.value.slice();
-    const changed = await this.#change(before);
+    const changed = await Promise.race([this.#change(before), this.#over]);
+    // Throws if the limit has won the race.
+    this.#inTime();
     if (changed === undefined || (changed === null && before === null)) return before;
     if (changed === null)
       return (await this.#write(before, { verb: "delete", key }, receipt)) === null ? undefined : null;

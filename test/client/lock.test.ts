@@ -210,3 +210,13 @@ test("the leader's look shows holders, lock-delays and their times, and only a f
   });
   expect(await seen()).toMatchObject({ hasMore: true, shown: { length: 40 } });
 });
+
+test("elect does not run a function again that has released the lock itself", async () => {
+  const { client, get, sessions } = await twoClients();
+  let runs = 0;
+  const lead = async (lock: Lock) => {
+    if (++runs === 1) await lock.release();
+    return runs;
+  };
+  expect([await get(client.elect("boss", lead)), sessions()]).toEqual([1, []]);
+});

@@ -1,5 +1,9 @@
 import { expect, expectTypeOf, test } from "vitest";
+import { startNode } from "../../ec2-node/start-node.ts";
 import { defineStateMachine } from "../../exports/main.ts";
+import { createClient } from "../../shared/client/client.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { withDirectory } from "../storage/support.ts";
 import { breakOff, twoClients } from "./lock-support.ts";
 import { broken, inTurn, json, scripted } from "./support.ts";
 
@@ -81,3 +85,29 @@ test("execute has the handler's result type, and does not repeat a command that 
   expectTypeOf(result).toEqualTypeOf<number>();
   expect([result, network.seen[1]?.body]).toEqual([5, '{"cmd":"get 2"}']);
 });
+
+test("execute at a real node: arguments, results and refusals, and one run although the answer is lost", () =>
+  withDirectory(async (dataDir) => {
+    const program = defineStateMachine({
+      initial: () => ({ runs: 0 }),
+      commands: {
+        get: (state) => ++state.runs,
+        echo: (_state, value: unknown) => value,
+        nothing: () => undefined,
+        refuse: () => {
+          throw new RaftLiteError("sold-out", "there is none left", { status: 409 });
+        },
+      },
+    });
+    const { commands } = program;
+    await using node = await startNode({ id: "A", port: 0, dataDir, stateMachine: program.create() });
+    const options = { nodes: [node.url], timeoutMs: 25_000 };
+    const client = createClient(options);
+    for (const value of [false, null, 0, "", ' a\n"ü😀\u2028\ud800 ', [1, [2]], { ok: false, code: "x" }])
+      expect((await client.execute(commands.echo(value))).result).toEqual(value);
+    expect(await client.execute(commands.nothing())).toMatchObject({ result: null, leader: "A" });
+    await expect(client.execute(commands.refuse())).rejects.toMatchObject({ code: "sold-out", status: 409 });
+    const deaf = createClient({ ...options, fetch: (request) => fetch(request).then(breakOff) });
+    await expect(deaf.execute(commands.get())).rejects.toMatchObject({ outcome: "unknown" });
+    expect((await client.execute(commands.get())).result).toBe(2);
+  }));

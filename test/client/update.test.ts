@@ -87,3 +87,16 @@ test("concurrent updates count exactly while requests and answers are lost and t
   expect(new Set(all.map((entry) => entry?.text())).size).toBe(20);
   expect((await get(other.get("n")))?.text()).toBe("20");
 });
+
+test("the time limit and the signal end an update whose function hangs", async () => {
+  const { client, get, sessions } = await twoClients();
+  const hang = () => new Promise<string>(() => undefined);
+  await expect(get(client.update("n", hang, { timeoutMs: 300 }))).rejects.toMatchObject({
+    code: "timeout",
+    outcome: "none",
+  });
+  const stop = new AbortController();
+  setTimeout(() => stop.abort("enough"), 300);
+  await expect(get(client.update("n", hang, { signal: stop.signal }))).rejects.toBe("enough");
+  expect(sessions()).toEqual([]);
+});
