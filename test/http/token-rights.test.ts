@@ -1,6 +1,11 @@
-import { expect, test } from "vitest";
-import { parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { expect, test, vi } from "vitest";
+import { LaneHeaders } from "../../ec2-node/http/lane-request.ts";
+import { startNode } from "../../ec2-node/start-node.ts";
+import { followed, parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
 import { VERBS } from "../../shared/store/locks/transaction.ts";
+import { withDirectory } from "../storage/support.ts";
 import { Caller } from "./consul-support.ts";
 
 const secretOf = (name: string) => name.repeat(20);
@@ -159,3 +164,60 @@ test.each([
   expect(() => parseTokens("file", text)).toThrow(words);
   expect(() => parseTokens("file", text)).not.toThrow(secretOf("app"));
 });
+
+test.each(["admin", "#tokens\n", secretOf("app"), `app\n${secretOf("app")}`])(
+  "what is left of a list, %j, does not become a token with all rights",
+  (rest) => {
+    let text = TOKENS;
+    const present = followed(
+      () => text,
+      (read) => parseTokens("file", read),
+    );
+    const before = present();
+    for (text of ["", rest]) expect(present()).toBe(before);
+    text = `${secretOf("new")}\n`;
+    expect(present()).toMatchObject([{ secret: secretOf("new") }]);
+  },
+);
+
+test("a comment gives no rights, whichever characters it has", () => {
+  expect(parseTokens("file", line("app", "read:a # not\u2028write:*"))).toMatchObject([{ write: [] }]);
+});
+
+test("on the fast lane each request of a connection has the rights of its own token", () =>
+  withDirectory(async (dataDir) => {
+    await using node = await startNode({
+      id: "A",
+      port: 0,
+      dataDir,
+      token: TOKENS,
+      secret: secretOf("nodes"),
+    });
+    await node.execute("SET private=1");
+    const onLane = vi.spyOn(LaneHeaders.prototype, "get");
+    const socket = connect(Number(new URL(node.url).port), "127.0.0.1");
+    const status = async (name: string, request: string, body = "") => {
+      onLane.mockClear();
+      const length = body && `content-length: ${body.length}\r\n`;
+      socket.write(
+        `${request} HTTP/1.1\r\nhost: localhost\r\nx-consul-token: ${secretOf(name)}\r\n${length}\r\n${body}`,
+      );
+      const reply = String(await once(socket, "data"));
+      expect(onLane).toHaveBeenCalled();
+      return Number(reply.split(" ")[1]);
+    };
+    for (const [request, body] of [
+      ["GET /v1/kv/private"],
+      ["PUT /v1/kv/private", "2"],
+      ["PUT /v1/kv/private?cas=1", "2"],
+      ["POST /v1/kv", '{"ops":[{"delete":"private"}]}'],
+      ["POST /command", '{"cmd":"GET private"}'],
+      ["DELETE /v1/kv/private"],
+    ] as [string, string?][]) {
+      for (const name of ["admin", "admin", "app"])
+        expect(await status(name, request, body), request).toBe(name === "app" ? 403 : 200);
+    }
+    expect(await status("app", "PUT /v1/kv/app%2F..%2Fprivate", "3")).toBe(200);
+    expect(await status("admin", "GET /v1/kv/private")).toBe(404);
+    socket.destroy();
+  }));

@@ -90,6 +90,34 @@ describe("a secret", () => {
 });
 
 describe("a token", () => {
+  it("for app/ reads and writes nothing else, and gets what the page asks for", async () => {
+    const [admin, app] = ["a".repeat(25), "b".repeat(25)];
+    const settings = { RAFT_TOKEN: `admin ${admin} all\napp ${app} write:app/`, RAFT_CHAOS: "1" };
+    await nodeUnder("limited", settings, async (ask) => {
+      const said = async (token: string, method: string, path: string, body: string | null = null) => {
+        const reply = await ask(path, { method, body, headers: bearer(token) });
+        return `${reply.status} ${await reply.text()}`;
+      };
+      expect(await said(admin, "PUT", "/v1/kv/private", "1")).toMatch(/^200/);
+      expect(await said(app, "POST", "/v1/kv", '{"ops":[{"put":"app/a","value":"1"}]}')).toMatch(/^200/);
+      for (const request of [
+        ["GET", "/v1/kv/app/%2e%2e/private"],
+        ["DELETE", "/v1/kv/app/..?recurse"],
+        ["PUT", "/v1/kv/private", "2"],
+        ["PUT", "/v1/txn", '[{"KV":{"Verb":"get-tree","Key":""}}]'],
+        ["GET", "/v1/backup"],
+        ["POST", "/chaos/stop"],
+      ] as [string, string, string?][])
+        expect(await said(app, ...request)).toMatch(/^403 .*token app may not/);
+      for (const path of ["/status", "/v1/observe", "/v1/observe/keys"]) {
+        expect(await said(admin, "GET", path)).toContain("private");
+        expect(await said(app, "GET", path)).toMatch(/^200 (?!.*private)/s);
+      }
+      expect(await said(app, "GET", "/v1/observe/keys")).toContain("app/a");
+      expect(await said(admin, "POST", "/chaos/stop")).toMatch(/^200/);
+    });
+  });
+
   it("guards the clients' routes, chaos among them", async () => {
     const settings = { RAFT_TOKEN: "t0ken", RAFT_CHAOS: "1" };
     await nodeUnder("tokened", settings, async (ask) => {

@@ -23,6 +23,8 @@ export const ALL_RIGHTS: Rights = { name: "", hasAll: true, read: [""], write: [
 
 /** What a header can carry. */
 const WORD = /^[\x21-\x7e]+$/;
+/** A text with two words on a line is a list of tokens. */
+const LIST = /\S[ \t]+\S/;
 const RIGHT = /^(read|write):(.*)$/;
 /** A line with the two in each other's places is refused by this, and its secret is not logged as a name. */
 const LONGEST_NAME = 24;
@@ -52,10 +54,10 @@ export function parseSecrets(what: string, text: string): readonly [string, ...s
 
 /** As `parseSecrets`, with all rights; or lines of `NAME SECRET RIGHT…`, and comments that begin with `#`. */
 export function parseTokens(what: string, text: string): readonly Token[] {
-  if (!/\S[ \t]+\S/.test(text)) return parseSecrets(what, text).map((secret) => ({ ...ALL_RIGHTS, secret }));
+  if (!LIST.test(text)) return parseSecrets(what, text).map((secret) => ({ ...ALL_RIGHTS, secret }));
   const tokens: Token[] = [];
   for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
-    const words = line.replace(/(^|\s)#.*/, "").match(/\S+/g);
+    const words = line.replace(/(^|\s)#.*/s, "").match(/\S+/g);
     if (words === null) continue;
     const where = `line ${at + 1} of the ${what}`;
     const token = parseLine(where, words);
@@ -93,18 +95,33 @@ function prefixOf(where: string, right: string): string {
 }
 
 /**
+ * Throws `bad-credential` if `text` looks like a rest of the list `before`. A name or a comment that stands alone would be a token
+ * with all rights, and so would the secret of a token with few.
+ */
+function checkSuccessor(before: string, text: string): void {
+  if (!LIST.test(before) || LIST.test(text)) return;
+  if (text.match(/\S+/g)?.some((word) => word.length < SHORTEST_SECRET || before.includes(word)))
+    throw bad(
+      `only a new secret of at least ${SHORTEST_SECRET} characters can replace a list of tokens: ${HOW}`,
+    );
+}
+
+/**
  * Gives what `parse` makes of the present text. Throws what `parse` throws for the first text. A later one that cannot be read
  * changes nothing.
  */
 export function followed<Parsed>(source: CredentialText, parse: (text: string) => Parsed): () => Parsed {
   const present = typeof source === "function" ? source : () => source;
   let text = present();
+  let inForce = text;
   let parsed = parse(text);
   return () => {
     try {
       if (present() !== text) {
         text = present();
+        checkSuccessor(inForce, text);
         parsed = parse(text);
+        inForce = text;
       }
     } catch {
       // To refuse everything would cut the node off, and to allow everything is worse.
