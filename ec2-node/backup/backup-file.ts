@@ -7,27 +7,33 @@ import { KEYS } from "../../shared/store/state-copies.ts";
 
 const READ_BYTES = 256 << 10;
 
+/** Gives the bytes of a file from its beginning. */
+type Open = (file: string) => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+const fromDisk: Open = (file) => createReadStream(file, { highWaterMark: READ_BYTES });
+
 /**
  * The frames of a backup: a head, rows and an end. Throws `backup-unreadable`, `backup-damaged`, `backup-too-new` or `no-backup`.
  * Only when the last frame has come it is certain that the file is whole.
  */
-export async function* readBackupFile(file: string): AsyncGenerator<Frame, void> {
+export async function* readBackupFile(file: string, open: Open = fromDisk): AsyncGenerator<Frame, void> {
   const reader = new FrameReader();
   let last: Frame | undefined;
   try {
-    for await (const bytes of createReadStream(file, { highWaterMark: READ_BYTES })) {
-      for (const frame of reader.read(bytes as Buffer)) {
+    for await (const bytes of open(file)) {
+      for (const frame of reader.read(bytes)) {
         if (last?.kind === "end") throw damaged(file, "something follows its end");
         if (last === undefined) checkHead(file, frame);
+        else if (frame.kind === "head") throw damaged(file, "it has two beginnings");
         last = frame;
         yield frame;
       }
     }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    if (code === "snapshot-damaged" || code === "bad-message") {
+    if (error instanceof RaftLiteError && code === "snapshot-damaged") {
       if (last === undefined) throw noBackup(file);
-      throw damaged(file, "a checksum in it does not match");
+      throw damaged(file, String(error.details.problem));
     }
     if (error instanceof RaftLiteError) throw error;
     throw new RaftLiteError("backup-unreadable", `cannot read ${file} (${code ?? String(error)})`, {
@@ -61,19 +67,28 @@ export interface BackupContent {
 }
 
 /** Verifies a whole backup. Throws what `readBackupFile` throws. */
-export async function inspectBackup(file: string): Promise<BackupContent> {
+export async function inspectBackup(file: string, open: Open = fromDisk): Promise<BackupContent> {
   const copied = new CopiedKeys();
   let end: SnapshotEnd | undefined;
-  for await (const frame of readBackupFile(file)) {
-    if (frame.kind === "rows") copied.noteChanges(frame.rows);
+  for await (const frame of readBackupFile(file, open)) {
+    if (frame.kind === "rows") readKeys(file, () => copied.noteChanges(frame.rows));
     if (frame.kind === "end") end = frame.end;
   }
   if (!hasKeys(end!)) return { end: end!, keys: null };
-  let keys = copied.changed;
-  for await (const frame of readBackupFile(file)) {
-    if (frame.kind === "rows") keys += copied.count(frame.rows);
+  let keys = readKeys(file, () => copied.changed);
+  for await (const frame of readBackupFile(file, open)) {
+    if (frame.kind === "rows") keys += readKeys(file, () => copied.count(frame.rows));
   }
   return { end: end!, keys };
+}
+
+/** The store's readers trust their rows, and may throw any error for others. */
+function readKeys<Result>(file: string, read: () => Result): Result {
+  try {
+    return read();
+  } catch {
+    throw damaged(file, "its keys cannot be read");
+  }
 }
 
 /** Whether it is a backup of a key-value store. */

@@ -63,15 +63,6 @@ const UNUSUAL = new Set([
   "origin",
   "sec-fetch-site",
 ]);
-/** What is given twice could be read in two ways. */
-const SINGLE = new Set([
-  "host",
-  "content-length",
-  "connection",
-  "authorization",
-  "x-consul-token",
-  "raft-forward",
-]);
 
 /** The part of fetch's `Headers` that routes use. */
 export class LaneHeaders {
@@ -185,7 +176,8 @@ function parseHeaders(text: string): LaneHeaders | null {
     const [, name, value] = HEADER.exec(line) ?? [];
     if (name === undefined || value === undefined) return null;
     const lower = name.toLowerCase();
-    if (UNUSUAL.has(lower) || (SINGLE.has(lower) && values.has(lower))) return null;
+    // What is given twice could be read in two ways.
+    if (UNUSUAL.has(lower) || values.has(lower)) return null;
     // Of what HEADER lets through that is exactly the blanks of RFC 9110, 5.5; the pattern itself would try them all.
     values.set(lower, value.trim());
   }

@@ -19,6 +19,7 @@ const SEGMENT_BYTES = 4096;
 const LARGEST_CHANGE = MAX_KEY_BYTES + MAX_EXTRA_BYTES + 9 * 8;
 /** Above every length of a key. */
 const HAS_EXTRA = 1024;
+const ASCII = /^[ -~]*$/;
 
 /**
  * Writes changes as bytes, in the order in which they were made. All numbers are LEB128 varints:
@@ -90,7 +91,7 @@ function putKey(bytes: Uint8Array, at: number, { keys, keyOffset, keyLength }: K
   return at + keyLength;
 }
 
-/** The changes of a segment, in their order. */
+/** The changes of a segment, in their order. Throws like a ByteReader, or an InvariantViolation. */
 export function readSegment(bytes: Uint8Array): Change[] {
   const reader = new ByteReader(bytes);
   const changes: Change[] = [];
@@ -112,6 +113,14 @@ export function readSegment(bytes: Uint8Array): Change[] {
     invariant(
       previousRevision < revision && createRevision <= revision,
       "changes are chained backwards",
+      () => `revision ${revision}: previous ${previousRevision}, created ${createRevision}`,
+    );
+    invariant(
+      Number.isSafeInteger(revision) &&
+        previousRevision >= 0 &&
+        createRevision >= 0 &&
+        (extra === null || ASCII.test(extra)),
+      "a change has indexes as revisions, and ASCII as its extra",
       () => `revision ${revision}: previous ${previousRevision}, created ${createRevision}`,
     );
     const state = { revision, version, valueOffset, valueLength, createRevision, flags, extra };

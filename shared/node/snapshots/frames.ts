@@ -5,6 +5,8 @@ import { crc32c } from "../../storage/crc32c.ts";
 import type { LogStart } from "../../storage/log-start.ts";
 import type { SqlBinding } from "../../storage/port.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
+import type { Fields } from "../wire/fields.ts";
+import { parseObject } from "../wire/fields.ts";
 import { PackedReader, PackedWriter } from "../wire/packed.ts";
 
 export const SNAPSHOT_FORMAT = 1;
@@ -108,16 +110,50 @@ export class FrameReader {
 }
 
 export function damagedSnapshot(problem: string): RaftLiteError {
-  return new RaftLiteError("snapshot-damaged", `the snapshot is damaged: ${problem}`, { status: 400 });
+  return new RaftLiteError("snapshot-damaged", `the snapshot is damaged: ${problem}`, {
+    status: 400,
+    details: { problem },
+  });
 }
 
+/** A right checksum does not prove that a node wrote the content. */
 function readFrame(content: Uint8Array): Frame {
   const reader = new PackedReader(content);
-  const kind = KINDS[reader.byte()];
-  if (kind === "rows") return { kind, rows: readRows(reader) };
-  if (kind === "head") return { kind, head: JSON.parse(reader.text()) as SnapshotHead };
-  if (kind === "end") return { kind, end: JSON.parse(reader.text()) as SnapshotEnd };
+  try {
+    const kind = KINDS[reader.byte()];
+    if (kind === "rows") return { kind, rows: readRows(reader) };
+    if (kind === "head") return { kind, head: readHead(parseObject(reader.text())) };
+    if (kind === "end") return { kind, end: readEnd(parseObject(reader.text())) };
+  } catch (error) {
+    throw error instanceof RaftLiteError && error.code === "bad-message"
+      ? damagedSnapshot(error.message)
+      : error;
+  }
   throw damagedSnapshot("it has a part that this release does not know");
+}
+
+function readHead(fields: Fields): SnapshotHead {
+  const format = fields.count("format");
+  // Another format may have other fields. The caller refuses it by its number.
+  if (format !== SNAPSHOT_FORMAT)
+    return { format, start: { index: 0, time: 0, commands: 0 }, applied: 0, after: 0 };
+  const start = fields.object("start");
+  return {
+    format,
+    start: { index: start.count("index"), time: start.count("time"), commands: start.count("commands") },
+    applied: fields.count("applied"),
+    after: fields.count("after"),
+  };
+}
+
+function readEnd(fields: Fields): SnapshotEnd {
+  return {
+    index: fields.count("index"),
+    contained: fields.count("contained"),
+    term: fields.count("term"),
+    clusterId: fields.text("clusterId"),
+    tables: fields.texts("tables"),
+  };
 }
 
 // The kinds of values.
@@ -152,6 +188,8 @@ function writeValue(writer: PackedWriter, value: SqlBinding): void {
 function readRows(reader: PackedReader): TableRows {
   const table = reader.text();
   const columns = reader.list(() => reader.text());
+  // Rows without columns take no bytes, so a false number of them would fill the memory.
+  if (columns.length === 0) throw damagedSnapshot("it has a table without columns");
   const rows = reader.list(() => columns.map(() => readValue(reader)));
   return { table, columns, rows };
 }

@@ -28,8 +28,9 @@ export type SessionCommand =
 /** Sessions are kept in memory, so their texts are short. */
 export const MAX_SESSION_TEXT = 256;
 
-/** A type is stored as its position. */
+/** Each is stored as its position. */
 const TYPES = ["create", "destroy", "expire"] as const;
+const BEHAVIORS = ["release", "delete"] as const;
 
 export function isSessionId(text: string): boolean {
   return /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(text);
@@ -43,7 +44,7 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
   else {
     const { id, name, node, owner, ttl, ttlMs, lockDelayMs, behavior } = command.session;
     for (const text of [id, name, node, owner, ttl]) writer.sizedText(text);
-    for (const number of [ttlMs, lockDelayMs, behavior === "delete" ? 1 : 0]) writer.varint(number);
+    for (const number of [ttlMs, lockDelayMs, BEHAVIORS.indexOf(behavior)]) writer.varint(number);
   }
   return writer.finish();
 }
@@ -51,6 +52,12 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
 /** Throws `bad-operation` 400 for bytes that are no such command. */
 export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
   const reader = new ByteReader(bytes);
+  const command = readCommand(reader);
+  if (!reader.atEnd) throw badOperation("not a command for sessions");
+  return command;
+}
+
+function readCommand(reader: ByteReader): SessionCommand {
   const type = TYPES[reader.byte()];
   if (type === undefined) throw badOperation("not a command for sessions");
   if (type === "destroy") return { type, id: reader.text() };
@@ -66,5 +73,7 @@ function readTerms(reader: ByteReader): SessionTerms {
   if (!isSessionId(texts.id) || Object.values(texts).some(({ length }) => length > MAX_SESSION_TEXT))
     throw badOperation(`a session has a UUID, and texts of ${MAX_SESSION_TEXT} characters at most`);
   const times = { ttlMs: reader.varint(), lockDelayMs: reader.varint() };
-  return { ...texts, ...times, behavior: reader.varint() === 1 ? "delete" : "release" };
+  const behavior = BEHAVIORS[reader.varint()];
+  if (behavior === undefined) throw badOperation("a session releases its keys or deletes them");
+  return { ...texts, ...times, behavior };
 }
