@@ -1,4 +1,4 @@
-import { parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
+import { checkSuccessor, parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
 import { errorLine } from "./error-line.ts";
 import { readCredentialFile } from "./secrets.ts";
 
@@ -37,6 +37,7 @@ export function followCredentials(
   const look = (): void => {
     try {
       const text = readCredentials(flag, file);
+      checkSuccessor(inForce, text);
       // Half of a line may give other rights than the whole, so a text counts when it was read twice.
       if (text === readLast && (text !== inForce || complaint !== "")) {
         inForce = text;

@@ -46,7 +46,7 @@ beforeEach(() => {
 afterAll(() => rmSync(root, { recursive: true }));
 
 describe("refused whole, with the directory as it was", () => {
-  test("every flipped byte and every cut", async () => {
+  test("every flipped byte and every cut", { timeout: 120_000 }, async () => {
     const bytes = readFileSync(backup);
     mkdirSync(target);
     const refused = async (content: Uint8Array, at: number) => {

@@ -98,7 +98,7 @@ function prefixOf(where: string, right: string): string {
  * Throws `bad-credential` if `text` looks like a rest of the list `before`. A name or a comment that stands alone would be a token
  * with all rights, and so would the secret of a token with few.
  */
-function checkSuccessor(before: string, text: string): void {
+export function checkSuccessor(before: string, text: string): void {
   if (!LIST.test(before) || LIST.test(text)) return;
   if (text.match(/\S+/g)?.some((word) => word.length < SHORTEST_SECRET || before.includes(word)))
     throw bad(
