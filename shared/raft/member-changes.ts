@@ -112,8 +112,8 @@ function takeNextStep(core: Core, leader: LeaderState): void {
   if (configuration === null || core.state.quiet) return;
   const replacement = members(configuration).find(({ replaces }) => replaces !== undefined);
   if (replacement?.replaces !== undefined) {
-    remove(core, leader, configuration, replacement.replaces);
-    return;
+    // The new voter may have died before the old one could go. The node that replaces it in turn must not wait for that.
+    if (remove(core, leader, configuration, replacement.replaces) !== "no-majority") return;
   }
   const learner = configuration.learners?.find((one) => !one.stays && hasCaughtUp(core, leader, one.id));
   if (learner !== undefined) promote(core, leader, configuration, learner);

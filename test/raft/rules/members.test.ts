@@ -16,8 +16,13 @@ const votersOf = ({ view }: Solo): string => view.configuration!.slots.map(({ id
 
 /** Heartbeats go on, and these nodes answer each. Returns the voters of each configuration. */
 function beat(node: Solo, ...alive: readonly NodeId[]): string[] {
+  return beatUntil(node, null, alive);
+}
+
+/** The same, but it ends early with these voters. */
+function beatUntil(node: Solo, voters: string | null, alive: readonly NodeId[]): string[] {
   const seen = [votersOf(node)];
-  for (let i = 0; i < 20; i++) {
+  for (let i = 0; i < 20 && seen.at(-1) !== voters; i++) {
     const { work } = node;
     node.persist();
     const { term, lastIndex } = node.view;
@@ -53,6 +58,19 @@ test("a node gets its vote after the one that it replaces, where that one is awa
   for (let i = 0; i < 3; i++) beat(node, "B");
   node.step(join({ replaces: "A" }));
   expect(beat(node, "B", "D")).toEqual(["N A B", "N B", "N B D"]);
+});
+
+test("a replacement that dies before the old node has gone can itself be replaced", () => {
+  const node = leaderOfTwo();
+  for (let i = 0; i < 2; i++) {
+    node.step({ type: "remove", id: "B" });
+    beat(node, "A");
+  }
+  node.step(join({ replaces: "A" }));
+  expect(beatUntil(node, "N A D", ["A", "D"])).toEqual(["N A", "N A D"]);
+  for (let i = 0; i < 3; i++) beat(node, "A");
+  node.step(join({ id: "E", storeId: "store-E", replaces: "D" }));
+  expect(beat(node, "A", "E")).toEqual(["N A D", "N A", "N A E"]);
 });
 
 test("a voter goes only once a majority of the others has answered a message that was sent since", () => {
