@@ -99,7 +99,12 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
   onStopSignals(stop, () => end(0));
   onSupervisorGone(stop);
 
-  await Promise.race([starting, ended]);
+  await Promise.race([starting, ended]).catch((error: unknown) => {
+    // After exit code 1 a service manager would start a removed node again and again.
+    if (process.env.RAFT_SERVICE !== "1" || !(error instanceof RaftLiteError) || error.code !== REMOVED)
+      throw error;
+    fail(error);
+  });
   const poll = setInterval(() => log.poll(systemClock.now()), POLL_MS);
   const code = await ended;
   clearInterval(poll);
