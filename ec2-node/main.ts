@@ -8,6 +8,7 @@ import { membersCommand } from "./cli/members-command.ts";
 import { nodeCommand } from "./cli/node-command.ts";
 import { runProgram } from "./cli/program.ts";
 import { restoreCommand } from "./cli/restore-command.ts";
+import { serviceCommand } from "./cli/service-command.ts";
 import { startCommand } from "./cli/start-command.ts";
 import { statusCommand } from "./cli/status-command.ts";
 import { verifyCommand } from "./cli/verify-command.ts";
@@ -23,6 +24,7 @@ await runProgram([
   labCommand(),
   backupCommand(),
   restoreCommand(),
+  serviceCommand(),
   verifyCommand(),
   ec2Command(),
 ]);

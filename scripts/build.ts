@@ -34,3 +34,5 @@ for (const path of globSync("dist/**/*.d.ts")) if (!declarations.has(path)) rmSy
 const BUNDLE = "ec2-node/aws/bundle";
 for (const script of ["boot", "fetch"]) cpSync(join(BUNDLE, script), join("dist", BUNDLE, script));
 writeFileSync(join("dist", BUNDLE, "raft-lite.tar.gz"), await buildBundle());
+// `raft-lite service` makes its unit of this one.
+cpSync(join(BUNDLE, "raft-lite.service"), join("dist", BUNDLE, "raft-lite.service"));
