@@ -390,6 +390,12 @@ describe.each(RUNTIME_NAMES)("under %s", (name) => {
     expect(lines).toMatch(/^(sqlite-missing .*22\.13.*--experimental-sqlite\n){2}$/);
   });
 
+  test("the command prints a unit that runs the installed package", () => {
+    expect(said("sh", ["-c", "npx raft-lite service --id A 2>/dev/null"])).toMatch(
+      /^ExecStart=.*\/node_modules\/raft-lite\/bin\/raft-lite\.js"? node --id A /m,
+    );
+  });
+
   test("the command's version is the package's", () => {
     const { version } = JSON.parse(readFileSync(join(CHECKOUT, "package.json"), "utf8"));
     expect(said("npx", ["raft-lite", "--version"]).trim()).toBe(version);
