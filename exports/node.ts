@@ -9,6 +9,7 @@ export type {
   Health,
   LogLine,
   Metric,
+  MetricFamily,
   NodeApi,
   NodeStatus,
   PeerStatus,

@@ -46,6 +46,8 @@ export function presented(
     observe: (seen) => node.observe!(seen),
     health: () => node.health(),
     metrics: () => node.metrics(),
+    metricFamilies: () => node.metricFamilies!(),
+    countRefusal: (code) => node.countRefusal!(code),
     addresses() {
       const { leader, peers } = node.addresses();
       return { leader: showOrNull(leader), peers: peers.map(show) };

@@ -6,11 +6,13 @@ import type { NodeStorage } from "./storage.ts";
 export function diskSpace(storage: NodeStorage, quota: number | null): DiskSpace {
   const { size, available } = fileSystemOf(storage.directory);
   const used = storage.sql.databaseSize;
+  const { fileSize } = storage;
   return {
     used,
     quota: Math.min(quota ?? size, size),
     // The file still has to grow by the pages that are in the write-ahead log alone.
-    free: Math.max(0, available + storage.fileSize - used),
+    free: Math.max(0, available + fileSize - used),
+    allocated: Math.max(fileSize, used),
   };
 }
 

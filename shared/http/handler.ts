@@ -51,6 +51,7 @@ export function createHandler(
   const refuse = (request: HttpRequest, error: unknown): Response => {
     const known = error instanceof RaftLiteError ? error : (fromUrl(request) ?? unexpected(error));
     if (known.code === "internal") options.onError?.(known.cause);
+    node.countRefusal?.(known.code);
     return problemReply(host, withPatroniStatus(request, known));
   };
   if (options.pages === false) return answer;

@@ -1,4 +1,4 @@
-import type { LogLine, Metric } from "../node/api.ts";
+import type { LogLine } from "../node/api.ts";
 import type { NodeContext, RouteHandler } from "./context.ts";
 import { httpError } from "./http-error.ts";
 import { jsonArrayBody } from "./json-array.ts";
@@ -63,45 +63,6 @@ export function healthRoute({ node, host }: NodeContext, certificateEndsAt?: () 
     const { reason } = health;
     throw httpError(503, "unhealthy", reason, { node: node.id, reason, ...warning });
   };
-}
-
-const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
-
-/** GET /metrics. */
-export function metricsRoute({ node, host }: NodeContext, certificateEndsAt?: () => number): RouteHandler {
-  return () => {
-    const metrics = [...node.metrics()];
-    if (certificateEndsAt !== undefined) {
-      metrics.push({
-        name: "certificate_expiry_timestamp_seconds",
-        help: "When this node's certificate expires.",
-        type: "gauge",
-        value: certificateEndsAt() / 1000,
-      });
-    }
-    return host.respond(expositionText(metrics), { status: 200, headers: { "content-type": METRICS_TYPE } });
-  };
-}
-
-/**
- * Prometheus' text exposition format 0.0.4: HELP, TYPE, sample; one sample a metric, no labels.
- *
- * @internal
- */
-export function expositionText(metrics: readonly Metric[]): string {
-  return metrics.map(exposition).join("");
-}
-
-function exposition({ name, help, type, value }: Metric): string {
-  const full = `raft_lite_${name}`;
-  const escaped = help.replaceAll("\\", "\\\\").replaceAll("\n", "\\n");
-  return `# HELP ${full} ${escaped}\n# TYPE ${full} ${type}\n${full} ${sample(value)}\n`;
-}
-
-function sample(value: number): string {
-  if (value === Number.POSITIVE_INFINITY) return "+Inf";
-  if (value === Number.NEGATIVE_INFINITY) return "-Inf";
-  return String(value);
 }
 
 /** A path prefix stays: it is what tells the Durable Objects behind one Worker apart. */

@@ -16,7 +16,8 @@ import { kvReadRoute } from "./kv-read-route.ts";
 import { kvBatchRoute, kvDeleteRoute, kvPutRoute } from "./kv-write-routes.ts";
 import { lookRoute } from "./look-route.ts";
 import { membersRoute, removeMemberRoute } from "./member-routes.ts";
-import { healthRoute, leaderRoute, metricsRoute, peersRoute, statusRoute } from "./observe-routes.ts";
+import { metricsRoute } from "./metrics-route.ts";
+import { healthRoute, leaderRoute, peersRoute, statusRoute } from "./observe-routes.ts";
 import { exchangeRoute, singleRoute, snapshotRoute } from "./raft-routes.ts";
 import type { HttpRequest } from "./request.ts";
 
@@ -57,7 +58,7 @@ export function routesOf(
     ...(store === null ? [] : get("/v1/observe/keys", guard.client, keySearchRoute({ ...context, store }))),
     // Load balancers and Prometheus carry no tokens of ours, and neither route shows clients' data.
     ...get("/health", open, healthRoute(context, certificateEndsAt)),
-    ...get("/metrics", open, metricsRoute(context, certificateEndsAt)),
+    ...get("/metrics", open, metricsRoute(context, store, certificateEndsAt)),
     ...raft(exchangeRoute(context), "/raft"),
     ...raft(singleRoute(context, "RequestVote"), "/requestVote", "/request_vote"),
     ...raft(singleRoute(context, "AppendEntries"), "/appendEntries", "/append_entries"),

@@ -1,9 +1,11 @@
 import type { LogIndex, NodeId, RoleName, Term } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
+import type { Metric, MetricFamily } from "./observe/metrics.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { ExchangeBody } from "./ports.ts";
 import type { MemberStatus } from "./wire/messages.ts";
 
+export type { Metric, MetricFamily } from "./observe/metrics.ts";
 export type { MemberStatus } from "./wire/messages.ts";
 
 /**
@@ -123,14 +125,6 @@ export type Health =
   /** `reason` says what is missing, e.g. "no leader heard for 2.1 s". */
   | { readonly healthy: false; readonly reason: string };
 
-/** Counters since the start and gauges, by the name they carry in /metrics without the `raft_lite_` prefix. */
-export interface Metric {
-  readonly name: string;
-  readonly help: string;
-  readonly type: "counter" | "gauge";
-  readonly value: number;
-}
-
 export interface ExchangeReply {
   readonly status: number;
   /** JSON, or packed as the request was. */
@@ -221,6 +215,10 @@ export interface NodeApi {
   observe?(seen: SeenEvents): Observation;
   health(): Health;
   metrics(): readonly Metric[];
+  /** The metrics that have labels. Left out: none. */
+  metricFamilies?(): readonly MetricFamily[];
+  /** A request was answered with an error of this code. The node counts them, because it may have several handlers. */
+  countRefusal?(code: string): void;
   /** Advertised URLs: the leader's (null when unknown), and every member's that has one, this node's included. */
   addresses(): { readonly leader: string | null; readonly peers: readonly string[] };
   /**

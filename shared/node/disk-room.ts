@@ -10,6 +10,15 @@ const LOOK_EVERY_MS = 100;
 /** A command is written twice: to the write-ahead log, and from there to the database. */
 const WRITTEN_TIMES = 2;
 
+function reserveOf(quota: number): number {
+  return Math.min((1 - FOR_VALUES) * quota, LARGEST_RESERVE_BYTES);
+}
+
+/** By how many bytes the data may grow until new values are refused. */
+export function bytesLeft({ used, quota, free }: DiskSpace): number {
+  return Math.max(0, Math.floor(Math.min(FOR_VALUES * quota - used, free - reserveOf(quota))));
+}
+
 /** Whether this node's disk has room for clients' commands. It has to be known before a command is in any log. */
 export class DiskRoom {
   readonly #look: (() => DiskSpace) | undefined;
@@ -32,6 +41,15 @@ export class DiskRoom {
     return this.#space;
   }
 
+  /** As of now, without changing what is refused. As of the last look where the storage is closed or has failed. */
+  presentSpace(): DiskSpace | null {
+    try {
+      return this.#look?.() ?? null;
+    } catch {
+      return this.#space;
+    }
+  }
+
   /** New values are refused. */
   get isFull(): boolean {
     return this.#isFull;
@@ -43,7 +61,7 @@ export class DiskRoom {
     this.#lookedAt = now;
     this.#space = this.#look();
     const { used, quota, free } = this.#space;
-    this.#reserve = Math.min((1 - FOR_VALUES) * quota, LARGEST_RESERVE_BYTES);
+    this.#reserve = reserveOf(quota);
     this.#forValues = Math.min(FOR_VALUES * quota - used, (free - this.#reserve) / WRITTEN_TIMES);
     this.#forDeletions = (free - (1 - FOR_DELETIONS) * this.#reserve) / WRITTEN_TIMES;
     if (this.#forValues <= this.#enough) {

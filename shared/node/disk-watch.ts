@@ -26,7 +26,7 @@ export class DiskWatch {
     const { space, isFull } = room;
     if (space !== null && isFull !== this.#wasFull) {
       this.#wasFull = isFull;
-      reporter.report({ type: "disk", isFull, ...space });
+      reporter.report({ type: "disk", isFull, used: space.used, quota: space.quota, free: space.free });
       this.#handOverAt = isFull ? now + FIRST_HAND_OVER_MS : Number.POSITIVE_INFINITY;
     }
     if (now < this.#handOverAt || raft.role !== "Leader") return;

@@ -8,6 +8,7 @@ import type {
   Health,
   MemberStatus,
   Metric,
+  MetricFamily,
   NodeApi,
   NodeStatus,
   ReadPoint,
@@ -23,12 +24,14 @@ import { unavailableError } from "./clients/refusals.ts";
 import { NodeLoop } from "./node-loop.ts";
 import type { NodeOptions } from "./node-options.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
+import { RefusalCounts } from "./observe/refusal-counts.ts";
 import { problemReply } from "./peers/problem-reply.ts";
 import { answerSingle } from "./peers/single-message.ts";
 import type { ExchangeBody } from "./ports.ts";
 
 /** One running node, for its host, its clients and its peers. What it does is in its loop (node-loop.ts). */
 export class RaftNode implements NodeApi {
+  readonly #refusals = new RefusalCounts();
   readonly #options: NodeOptions;
   #loop!: NodeLoop;
   /** While the node starts again from a snapshot: when that is done, and what it showed before. */
@@ -194,6 +197,14 @@ export class RaftNode implements NodeApi {
 
   metrics(): readonly Metric[] {
     return this.#loop.status.metrics();
+  }
+
+  metricFamilies(): readonly MetricFamily[] {
+    return [...this.#loop.status.metricFamilies(), this.#refusals.family()];
+  }
+
+  countRefusal(code: string): void {
+    this.#refusals.add(code);
   }
 
   /** Id of the leader that this node knows, in a quiet cluster of the last one; null when it knows none. */

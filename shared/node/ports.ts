@@ -67,6 +67,8 @@ export interface DiskSpace {
   readonly quota: number;
   /** What can be written before the disk is full, free pages inside the database included. */
   readonly free: number;
+  /** The size of the database, free pages included. Left out: it has no free pages. */
+  readonly allocated?: number;
 }
 
 /** The host's services, handed to a node when it is made. */

@@ -1,10 +1,14 @@
+import { KNOWN_LEVEL } from "../raft/level.ts";
 import type { NodeId, RaftView } from "../raft/types.ts";
+import { RELEASE } from "../release.ts";
 import type { LogEntry } from "../storage/entry.ts";
-import type { Health, LogLine, Metric, PeerStatus, StatusPicture } from "./api.ts";
+import type { Health, LogLine, Metric, MetricFamily, PeerStatus, StatusPicture } from "./api.ts";
 import type { Clients } from "./clients/clients.ts";
 import { isLogChanged } from "./clients/refusals.ts";
+import { bytesLeft } from "./disk-room.ts";
 import type { NodeContext } from "./node-context.ts";
 import { contradictionText, logProblem, oldProgramText } from "./observe/log-problem.ts";
+import { counter, gauge } from "./observe/metrics.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { Writer } from "./writer.ts";
@@ -133,13 +137,15 @@ export class StatusReader {
 
   metrics(): readonly Metric[] {
     const { applier, log, reporter, view, room } = this.#context;
-    const { space } = room;
+    // A quiet node does not look at its disk, which other programs may fill.
+    const space = view.quiet ? room.presentSpace() : room.space;
     const { commands, reads, waits } = this.#clients;
     const { counters } = reporter;
     return [
       gauge("term", "Current term.", view.term),
       gauge("is_leader", "1 at the leader, 0 elsewhere.", view.role === "Leader" ? 1 : 0),
       gauge("has_leader", "1 when a leader is known.", view.leader === null ? 0 : 1),
+      gauge("healthy", "1 when /health answers 200.", this.health().healthy ? 1 : 0),
       gauge("quiet", "1 while the cluster has gone quiet until it is needed.", view.quiet ? 1 : 0),
       gauge("last_index", "Raft index of the newest entry.", view.lastIndex),
       gauge("durable_index", "Raft index up to which the log is durable here.", view.durableIndex),
@@ -149,11 +155,20 @@ export class StatusReader {
       gauge("waiting_reads", "Linearizable reads that clients wait for here.", reads.count),
       gauge("waiting_for_change", "Clients that wait here for a change.", waits.count),
       gauge("boot", "How often this data directory has been started.", log.boot),
+      gauge("level", "The level that all members understand.", this.#peers.directory.levels.inForce),
+      gauge("known_level", "The highest level that this release understands.", KNOWN_LEVEL),
       ...(space === null
         ? []
         : [
             gauge("disk_used_bytes", "What this node's data takes, without free pages.", space.used),
             gauge("disk_quota_bytes", "What it may take; new values are refused above 90%.", space.quota),
+            gauge(
+              "disk_left_bytes",
+              "By how much it may grow until new values are refused.",
+              bytesLeft(space),
+            ),
+            gauge("disk_full", "1 while this node has no room for new values.", room.isFull ? 1 : 0),
+            gauge("database_size_bytes", "The database with its free pages.", space.allocated ?? space.used),
           ]),
       counter("elections_total", "Elections this node has stood for.", counters.elections),
       counter("commands_total", "Commands accepted from clients here.", counters.commands),
@@ -163,6 +178,38 @@ export class StatusReader {
       counter("messages_total", "Messages taken in from other nodes.", counters.messages),
       counter("truncations_total", "Times a conflicting end of the log was replaced.", counters.truncations),
       counter("write_groups_total", "Transactions written and synced.", this.#writer.groups),
+    ];
+  }
+
+  metricFamilies(): readonly MetricFamily[] {
+    const { id, view, reporter } = this.#context;
+    const timeoutMs = this.#longestElectionTimeoutMs();
+    return [
+      {
+        name: "build_info",
+        help: "Always 1. The labels name this node and its release.",
+        type: "gauge",
+        samples: [{ labels: { node: id, version: RELEASE }, value: 1 }],
+      },
+      {
+        name: "follower_lag_entries",
+        help: "At the leader: entries that a follower has not confirmed.",
+        type: "gauge",
+        samples: view.peers.map(({ id: follower, matchIndex }) => ({
+          labels: { follower },
+          value: view.lastIndex - matchIndex,
+        })),
+      },
+      {
+        name: "follower_up",
+        help: "At a leader that is not quiet: 1 when a follower answered within an election timeout.",
+        type: "gauge",
+        samples: (view.quiet ? [] : view.peers).map(({ id: follower, contactMs }) => ({
+          labels: { follower },
+          value: contactMs !== null && contactMs <= timeoutMs ? 1 : 0,
+        })),
+      },
+      reporter.syncTimes.histogram(),
     ];
   }
 
@@ -197,12 +244,4 @@ function peerStatus(
     contactMs: known?.contactMs ?? null,
     ...(problem !== null && { problem }),
   };
-}
-
-function gauge(name: string, help: string, value: number): Metric {
-  return { name, help, type: "gauge", value };
-}
-
-function counter(name: string, help: string, value: number): Metric {
-  return { name, help, type: "counter", value };
 }

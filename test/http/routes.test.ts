@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "vitest";
 import type { HandlerOptions } from "../../shared/http/handler-options.ts";
-import { expositionText } from "../../shared/http/observe-routes.ts";
+import { expositionText } from "../../shared/http/metrics-route.ts";
 import type { NodeApi } from "../../shared/node/api.ts";
 import type { Face, Reply } from "./support.ts";
 import { FACES, fakeNode, STATUS } from "./support.ts";
@@ -135,7 +135,10 @@ describe.each(FACES)("over %s", (_name, open) => {
       [
         ...["# HELP raft_lite_commands_total Commands applied.", "# TYPE raft_lite_commands_total counter"],
         ...["raft_lite_commands_total 12", "# HELP raft_lite_term Current term."],
-        ...["# TYPE raft_lite_term gauge", "raft_lite_term 3", ""],
+        ...["# TYPE raft_lite_term gauge", "raft_lite_term 3"],
+        ...["# HELP raft_lite_sessions Sessions that have not ended.", "# TYPE raft_lite_sessions gauge"],
+        ...["raft_lite_sessions 0", "# HELP raft_lite_locks Keys that a session holds."],
+        ...["# TYPE raft_lite_locks gauge", "raft_lite_locks 0", ""],
       ].join("\n"),
     );
   });

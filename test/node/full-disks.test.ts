@@ -223,3 +223,17 @@ test("/health, /status and /metrics show it", async () => {
   const metrics = Object.fromEntries(node.metrics().map(({ name, value }) => [name, value]));
   expect(metrics).toMatchObject({ disk_used_bytes: 9.1 * GB, disk_quota_bytes: 10 * GB });
 });
+
+test("/metrics of a quiet node shows the room that is left now", async () => {
+  const world = await cluster({ limits: { quiesceAfterMs: 2000 } });
+  await world.run(10_000);
+  const { leader } = world;
+  const metrics = () => Object.fromEntries(leader.node.metrics().map(({ name, value }) => [name, value]));
+  expect(metrics()).toMatchObject({ quiet: 1, disk_left_bytes: 8 * GB, database_size_bytes: GB });
+  leader.disk = { ...roomy, free: GB, allocated: 2 * GB };
+  expect(metrics()).toMatchObject({
+    quiet: 1,
+    disk_left_bytes: GB - (128 << 20),
+    database_size_bytes: 2 * GB,
+  });
+});

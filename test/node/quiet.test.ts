@@ -36,6 +36,7 @@ test("those who look at it do not wake it; whoever asks for the leader's own ans
     expect(node.health()).toEqual({ healthy: true, quiet: true });
     node.status(10);
     node.metrics();
+    node.metricFamilies();
   }
   expect(await callsIn(world, 10_000)).toBe(0);
   await expect(world.answer(follower.execute("SET x=1", { forward: false }))).rejects.toMatchObject({

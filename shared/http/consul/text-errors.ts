@@ -15,12 +15,13 @@ const CONSUL_WORDS: Readonly<Record<string, string>> = {
  * Answers a route's errors in text, as Consul does: its clients know an error by its status and first words. `code` and
  * `outcome` are in the headers `raft-code` and `raft-outcome`.
  */
-export function withTextErrors({ host }: NodeContext, route: RouteHandler): RouteHandler {
+export function withTextErrors({ node, host }: NodeContext, route: RouteHandler): RouteHandler {
   return async (request) => {
     try {
       return await route(request);
     } catch (error) {
       if (!(error instanceof RaftLiteError) || error.code === "internal") throw error;
+      node.countRefusal?.(error.code);
       const { code, message, status, details } = withPatroniStatus(request, error);
       const headers = {
         ...headersOf(error),

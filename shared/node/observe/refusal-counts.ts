@@ -1,0 +1,36 @@
+import type { MetricFamily } from "./metrics.ts";
+
+/** Shown from the start: Prometheus does not see the first rise of a counter that appears with it. */
+const ALWAYS_SHOWN = [
+  "forbidden",
+  "internal",
+  "no-leader",
+  "overloaded",
+  "storage-full",
+  "timeout",
+  "unauthorized",
+  "other",
+];
+/** A program's own routes may make up any number of codes. */
+const MOST_CODES = 100;
+const CODE = /^[a-z][a-z0-9-]{0,39}$/;
+
+/** Counts refused requests by the code of their error. */
+export class RefusalCounts {
+  readonly #counts = new Map(ALWAYS_SHOWN.map((code) => [code, 0]));
+
+  add(code: string): void {
+    const counts = this.#counts;
+    const label = counts.has(code) || (counts.size < MOST_CODES && CODE.test(code)) ? code : "other";
+    counts.set(label, (counts.get(label) ?? 0) + 1);
+  }
+
+  family(): MetricFamily {
+    return {
+      name: "refused_requests_total",
+      help: "Requests that were answered with an error, by its code.",
+      type: "counter",
+      samples: [...this.#counts].map(([code, value]) => ({ labels: { code }, value })),
+    };
+  }
+}
