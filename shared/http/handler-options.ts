@@ -1,6 +1,7 @@
 import type { HttpHost } from "./host.ts";
 import type { HostFacts } from "./look.ts";
 import type { PageOptions } from "./page-rules.ts";
+import type { HttpRequest } from "./request.ts";
 
 export interface HandlerOptions {
   /** Guards the Raft routes, where set (`authorization: Bearer SECRET`). Two lines: both are good. A function gives the present text. */
@@ -23,6 +24,10 @@ export interface HandlerOptions {
    * has done that.
    */
   readonly pages?: PageOptions | false | undefined;
+  /** Called before each of the Raft routes, and before the secret is checked. Throws a RaftLiteError to refuse the caller. */
+  readonly checkPeer?: ((request: HttpRequest) => void) | undefined;
+  /** When the node's certificate expires, in milliseconds since 1970. /metrics shows it, and /health in the last 14 days. */
+  readonly certificateEndsAt?: (() => number) | undefined;
   /** Called after an exchange with the member that made it: lets a host tie a connection to a peer. */
   readonly onPeerRequest?: ((request: Request, peer: string) => void) | undefined;
   /** Called with every error that no route expected; the client sees only that there was one. */

@@ -38,29 +38,49 @@ export function peersRoute({ node, host }: NodeContext): RouteHandler {
   return () => jsonReply(host, node.addresses().peers.map(withoutScheme));
 }
 
+/** A certificate that expires within this time is worth a warning. */
+export const CERTIFICATE_WARNING_MS = 14 * 24 * 3_600_000;
+
+function certificateWarning(endsAt: number | undefined): { readonly certificateExpires?: string } {
+  const isNear = endsAt !== undefined && endsAt - Date.now() <= CERTIFICATE_WARNING_MS;
+  return isNear ? { certificateExpires: new Date(endsAt).toISOString() } : {};
+}
+
 /** GET /health: for load balancers, and for tools that replace machines. */
-export function healthRoute({ node, host }: NodeContext): RouteHandler {
+export function healthRoute({ node, host }: NodeContext, certificateEndsAt?: () => number): RouteHandler {
   return () => {
     const health = node.health();
+    const warning = certificateWarning(certificateEndsAt?.());
     if (health.healthy) {
       return jsonReply(host, {
         ok: true,
         node: node.id,
         ...(health.quiet && { quiet: true }),
         ...(health.diskFull && { diskFull: true }),
+        ...warning,
       });
     }
     const { reason } = health;
-    throw httpError(503, "unhealthy", reason, { node: node.id, reason });
+    throw httpError(503, "unhealthy", reason, { node: node.id, reason, ...warning });
   };
 }
 
 const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /** GET /metrics. */
-export function metricsRoute({ node, host }: NodeContext): RouteHandler {
-  return () =>
-    host.respond(expositionText(node.metrics()), { status: 200, headers: { "content-type": METRICS_TYPE } });
+export function metricsRoute({ node, host }: NodeContext, certificateEndsAt?: () => number): RouteHandler {
+  return () => {
+    const metrics = [...node.metrics()];
+    if (certificateEndsAt !== undefined) {
+      metrics.push({
+        name: "certificate_expiry_timestamp_seconds",
+        help: "When this node's certificate expires.",
+        type: "gauge",
+        value: certificateEndsAt() / 1000,
+      });
+    }
+    return host.respond(expositionText(metrics), { status: 200, headers: { "content-type": METRICS_TYPE } });
+  };
 }
 
 /**

@@ -35,7 +35,7 @@ export function routesOf(
   context: NodeContext,
   store: StoreReader | null,
   guard: Guards,
-  { acceptText, facts, clientsOnly = false }: HandlerOptions,
+  { acceptText, facts, checkPeer, certificateEndsAt, clientsOnly = false }: HandlerOptions,
 ): readonly Route[] {
   return [
     ...get("/status", guard.client, statusRoute(context)),
@@ -56,8 +56,8 @@ export function routesOf(
     ...get("/v1/observe", guard.client, lookRoute(context, store, facts)),
     ...(store === null ? [] : get("/v1/observe/keys", guard.client, keySearchRoute({ ...context, store }))),
     // Load balancers and Prometheus carry no tokens of ours, and neither route shows clients' data.
-    ...get("/health", open, healthRoute(context)),
-    ...get("/metrics", open, metricsRoute(context)),
+    ...get("/health", open, healthRoute(context, certificateEndsAt)),
+    ...get("/metrics", open, metricsRoute(context, certificateEndsAt)),
     ...raft(exchangeRoute(context), "/raft"),
     ...raft(singleRoute(context, "RequestVote"), "/requestVote", "/request_vote"),
     ...raft(singleRoute(context, "AppendEntries"), "/appendEntries", "/append_entries"),
@@ -121,6 +121,7 @@ export function routesOf(
     if (isMarked(request.headers)) {
       throw httpError(403, "raft-routes-closed", "the nodes' routes are closed to browsers");
     }
+    checkPeer?.(request);
     return guard.raft(request);
   }
 }
