@@ -18,6 +18,8 @@ export interface NodeOptions {
   readonly advertise: string | null;
   /** URL that serves until a peer has told; asked for when the node has been started. */
   readonly fallbackAddress: () => string;
+  /** All members speak TLS alone: an address that says http://, in the list or in the log, stands for https://. */
+  readonly tlsOnly?: boolean | undefined;
   /**
    * Where peers find this node when they do not reach it where they were told: a base URL, or `:PORT` on the machine
    * that its calls come from. Asked for when the node has been started; left out, it does not say.

@@ -1,3 +1,4 @@
+import { httpsAddress } from "../../https-address.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Introduction } from "../wire/messages.ts";
 
@@ -36,10 +37,20 @@ interface Known {
 /** Members are checked by the caller: id and data directory. */
 export class MovedPeers {
   readonly #usualAddress: (id: NodeId) => string | null;
+  readonly #tlsOnly: boolean;
   readonly #known = new Map<NodeId, Known>();
 
-  constructor(usualAddress: (id: NodeId) => string | null) {
+  constructor(usualAddress: (id: NodeId) => string | null, tlsOnly = false) {
     this.#usualAddress = usualAddress;
+    this.#tlsOnly = tlsOnly;
+  }
+
+  #meantBy(id: NodeId, saying: Saying): string | null {
+    const usual = this.#usualAddress(id);
+    if (!this.#tlsOnly) return announcedAddress(saying, usual);
+    // The members speak TLS themselves, so https:// is no sign of a proxy.
+    const address = announcedAddress(saying, usual?.replace("https:", "http:") ?? null);
+    return address && httpsAddress(address);
   }
 
   /** A member has called, from the IP address `from` where that is known. */
@@ -49,7 +60,7 @@ export class MovedPeers {
     if (known.said?.text === text && known.said.from === from) return;
     known.said = { text, from };
     if (known.failures === 0 && known.usual?.text === text) known.usual = known.said;
-    const address = announcedAddress(known.said, this.#usualAddress(id));
+    const address = this.#meantBy(id, known.said);
     if (address === known.address) return;
     known.address = address;
     known.isFound = false;
@@ -103,7 +114,7 @@ export class MovedPeers {
   get announced(): string[] {
     return [...this.#known].flatMap(([id, { said, usual }]) => {
       const saying = said ?? usual;
-      return (saying && announcedAddress(saying, this.#usualAddress(id))) ?? [];
+      return (saying && this.#meantBy(id, saying)) ?? [];
     });
   }
 

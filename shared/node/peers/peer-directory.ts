@@ -1,3 +1,4 @@
+import { httpsAddress } from "../../https-address.ts";
 import { findNode } from "../../raft/configuration.ts";
 import { FIRST_LEVEL } from "../../raft/level.ts";
 import { isMember, members } from "../../raft/quorum.ts";
@@ -38,6 +39,8 @@ export interface DirectoryOptions extends SelfOptions {
   readonly clusterId: string | null;
   /** The node is to come into a cluster that is there, and must not found one. */
   readonly neverFounds?: boolean | undefined;
+  /** See `NodeOptions`. */
+  readonly tlsOnly?: boolean | undefined;
   /** Whether a leader was heard lately. */
   readonly hasLeader?: () => boolean;
 }
@@ -51,7 +54,7 @@ export class PeerDirectory {
   #clusterId: string | null;
   #configuration: Configuration | null = null;
   #discoveries = 0;
-  readonly moved = new MovedPeers((id) => this.#usualAddressOf(id));
+  readonly moved: MovedPeers;
   /** The start in which each member spoke last. The first release does not name its starts. */
   readonly runs = new Map<NodeId, string | undefined>();
   readonly levels: MemberLevels;
@@ -69,7 +72,17 @@ export class PeerDirectory {
     this.#self = new SelfIntroduction(options);
     this.levels = new MemberLevels(options);
     this.#clusterId = options.clusterId;
-    this.#list = new PeerList(options);
+    this.moved = new MovedPeers((id) => this.#usualAddressOf(id), options.tlsOnly);
+    this.#list = new PeerList({
+      id: options.id,
+      advertise: options.advertise && this.#asCalled(options.advertise),
+      peers: options.peers.map(({ id, address }) => ({ id, address: this.#asCalled(address) })),
+    });
+  }
+
+  /** The address with the scheme by which it is called. */
+  #asCalled(address: string): string {
+    return this.#options.tlsOnly ? httpsAddress(address) : address;
   }
 
   /** The cluster this node is bound to; null before. */
@@ -78,7 +91,7 @@ export class PeerDirectory {
   }
 
   get advertisedAddress(): string {
-    return this.#self.advertisedAddress;
+    return this.#asCalled(this.#self.advertisedAddress);
   }
 
   /** The configuration in the log: in force from the moment it is there. */
@@ -135,7 +148,9 @@ export class PeerDirectory {
         addresses.push(listed.address);
     }
     for (const slot of this.#configuration?.slots ?? []) {
-      if (slot.id === null && this.#list.at(slot.address) === undefined) addresses.push(slot.address);
+      if (slot.id !== null) continue;
+      const address = this.#asCalled(slot.address);
+      if (this.#list.at(address) === undefined) addresses.push(address);
     }
     // A learner that was removed hears nothing any more, and asks why.
     if (this.#mustAskAgain() || (this.#isLearner() && this.#options.hasLeader?.() === false))
@@ -344,7 +359,9 @@ export class PeerDirectory {
     const address =
       listed ?? (other.address === undefined ? null : announcedAddress({ text: other.address, from }, null));
     const refusal = joinRefusal(this.#configuration!, this.levels.allowChanges, other, address);
-    return refusal ?? { id: other.id, storeId: other.storeId, address: address!, ...other.joins };
+    return (
+      refusal ?? { id: other.id, storeId: other.storeId, address: this.#asCalled(address!), ...other.joins }
+    );
   }
 
   /** Whether the node is a member or a learner, with this data directory. */
@@ -363,7 +380,7 @@ export class PeerDirectory {
    */
   #isAtHome({ id, storeId }: Introduction, address: string): boolean {
     const member = this.#inLog(id) ?? this.#newcomers.get(id);
-    return member?.storeId === storeId && member.address === address;
+    return member?.storeId === storeId && this.#asCalled(member.address) === address;
   }
 
   /** Whether this node's list leads to that one. */
@@ -375,7 +392,7 @@ export class PeerDirectory {
 
   /** The leader of the cluster that this node asks to be taken into is said to be there. */
   recordLeaderAt(address: string): void {
-    if (this.#isUnfounded() || this.#mustAskAgain()) this.#list.add(address);
+    if (this.#isUnfounded() || this.#mustAskAgain()) this.#list.add(this.#asCalled(address));
   }
 
   /** Whether this node takes messages from the one introduced, which has passed `refusalOf`. */
@@ -442,7 +459,8 @@ export class PeerDirectory {
     if (listed) return listed.address;
     const expected = this.#list.all.find((one) => one.expectedId === id && one.problem === null);
     if (expected) return expected.address;
-    return (this.#inLog(id) ?? this.#newcomers.get(id))?.address ?? null;
+    const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    return member === undefined ? null : this.#asCalled(member.address);
   }
 
   storeIdOf(id: NodeId): string | null {
@@ -465,7 +483,10 @@ export class PeerDirectory {
     }
     return [...this.#configuration.slots, ...(this.#configuration.learners ?? [])]
       .filter(({ id }) => id !== self)
-      .map(({ id, address }) => ({ id, address: (id !== null && this.addressOf(id)) || address }));
+      .map(({ id, address }) => ({
+        id,
+        address: (id !== null && this.addressOf(id)) || this.#asCalled(address),
+      }));
   }
 
   clusterSize(): number {

@@ -80,6 +80,7 @@ function createDirectory(context: NodeContext, history: PeerHistory): PeerDirect
     storeId: log.storeId,
     peers,
     advertise,
+    tlsOnly: options.tlsOnly,
     fallbackAddress,
     announcedAddress,
     candidateClusterId: mintId(host),

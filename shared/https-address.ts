@@ -1,0 +1,6 @@
+/** The base URL of the same host, port and path over TLS. */
+export function httpsAddress(address: string): string {
+  if (!address.startsWith("http://") || !URL.canParse(address)) return address;
+  const { hostname, port, pathname } = new URL(address);
+  return `https://${hostname}${port === "443" ? "" : `:${port || 80}`}${pathname.replace(/\/$/, "")}`;
+}
