@@ -1,5 +1,6 @@
 import type { Socket } from "node:net";
 import { connect } from "node:net";
+import { connect as connectTls } from "node:tls";
 import { answerCalls } from "./child.ts";
 import { quantiles } from "./figures.ts";
 import { HttpReplyReader } from "./http-reply.ts";
@@ -17,6 +18,8 @@ export interface Job {
   /** Ports on this machine; the clients are spread over them. */
   readonly ports: readonly number[];
   readonly clients: number;
+  /** The clients speak TLS, and trust this CA (PEM). */
+  readonly ca?: string | undefined;
   readonly warmUpMs: number;
   readonly measureMs: number;
   /** Ends the measurement early, after so many requests. */
@@ -105,8 +108,9 @@ function begin(job: Job): Promise<void> {
         return true;
       },
     };
-    const socket = connect({ host: "127.0.0.1", port, noDelay: true, onread });
-    socket.on("connect", send);
+    const options = { host: "127.0.0.1", port, onread };
+    const socket: Socket = job.ca === undefined ? connect(options) : connectTls({ ...options, ca: job.ca });
+    socket.setNoDelay(true).on(job.ca === undefined ? "connect" : "secureConnect", send);
     socket.on("error", (error) => fail(error.message));
     socket.on("close", () => {
       if (!ended) fail("a connection was closed");

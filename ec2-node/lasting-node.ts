@@ -8,6 +8,7 @@ import type { HttpServer } from "./http/server.ts";
 import { listen } from "./http/server.ts";
 import type { NodeParts, NodeSettings, RunningNode } from "./run-node.ts";
 import { runNode } from "./run-node.ts";
+import { TlsListener } from "./tls/tls-listener.ts";
 
 /** Time between two looks at a full disk. */
 const LOOK_EVERY_MS = 1_000;
@@ -96,7 +97,7 @@ export class LastingNode {
   }
 
   #answerMeanwhile(): Promise<HttpServer[]> {
-    const { id, host, port, clientPort } = this.#settings;
+    const { id, host, port, clientPort, tls } = this.#settings;
     const reason = "its disk is full; it goes on by itself when there is room";
     const error = new RaftLiteError("storage-full", `node ${id} does not run: ${reason}`, {
       status: 503,
@@ -104,6 +105,8 @@ export class LastingNode {
     });
     const handler = async () => problemReply(nodeHttpHost, error);
     const ports = clientPort === null ? [port] : [port, clientPort];
-    return Promise.all(ports.map((one) => listen({ host, port: one, handler })));
+    return Promise.all(
+      ports.map((one) => listen({ host, port: one, handler, tls: tls && new TlsListener(tls, "clients") })),
+    );
   }
 }

@@ -1,4 +1,5 @@
 import { backupCommand } from "./cli/backup-command.ts";
+import { certsCommand } from "./cli/certs-command.ts";
 import { chaosCommand } from "./cli/chaos-command.ts";
 import { commandCommand } from "./cli/command-command.ts";
 import { ec2Command } from "./cli/ec2/ec2-command.ts";
@@ -19,6 +20,7 @@ await runProgram([
   membersCommand(),
   commandCommand(),
   lockCommand(),
+  certsCommand(),
   chaosCommand(),
   labCommand(),
   backupCommand(),

@@ -2,6 +2,7 @@ import type { CredentialText } from "../shared/http/access/credentials.ts";
 import { createHandler } from "../shared/http/handler.ts";
 import type { OwnRoutes } from "../shared/http/handler-options.ts";
 import type { HostFacts } from "../shared/http/look.ts";
+import type { HttpRequest } from "../shared/http/request.ts";
 import { cuttable } from "../shared/node/cuttable-transport.ts";
 import type { Timings } from "../shared/node/defaults.ts";
 import { RaftNode } from "../shared/node/node.ts";
@@ -17,7 +18,7 @@ import { withDirectory } from "./disk/data-directory.ts";
 import { diskSpace } from "./disk/disk-space.ts";
 import { openNodeStorage } from "./disk/storage.ts";
 import { createHost } from "./host.ts";
-import { nodeHttpHost } from "./http/http-host.ts";
+import { nodeExchange, nodeHttpHost } from "./http/http-host.ts";
 import { PeerConnections } from "./http/peer-connections.ts";
 import { listen } from "./http/server.ts";
 import { withPage } from "./http/with-page.ts";
@@ -29,6 +30,9 @@ import { PeerWatch } from "./peers/peer-watch.ts";
 import { probe } from "./peers/probe.ts";
 import type { FlightRecorder } from "./recording/flight-recorder.ts";
 import { createFlightRecorder } from "./recording/flight-recorder.ts";
+import type { NodeTls } from "./tls/node-tls.ts";
+import { TlsListener } from "./tls/tls-listener.ts";
+import { TlsTransport } from "./tls/tls-transport.ts";
 
 /** How a node is to run, checked: by flags (cli/node-options.ts) or by the program it is a part of (start-node.ts). */
 export interface NodeSettings {
@@ -58,6 +62,8 @@ export interface NodeSettings {
   readonly secret: CredentialText | null;
   /** Guards the clients' routes. */
   readonly token: CredentialText | null;
+  /** Both ports serve HTTPS, and peers are called over it. The caller closes it. */
+  readonly tls?: NodeTls | undefined;
   /** Origins of other sites whose pages may ask this node. */
   readonly allowOrigins: readonly string[];
   /** Names under which browsers may reach it, beside those that members advertise. */
@@ -101,7 +107,10 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
   try {
     const storage = openNodeStorage(settings.dataDirectory);
     undo.push(() => storage.close());
-    const transport = new PeerTransport({ secret: settings.secret ?? undefined });
+    const { tls } = settings;
+    const calling = { secret: settings.secret ?? undefined };
+    const secure = tls && new TlsTransport(tls, calling);
+    const transport = secure ?? new PeerTransport(calling);
     undo.push(() => transport.close());
     const links = cuttable(transport, () => node.isCutOff);
     const host = createHost(links, () => diskSpace(storage, settings.quota));
@@ -115,6 +124,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
       id: settings.id,
       peers: settings.peers,
       advertise: settings.advertise,
+      tlsOnly: tls?.isOptional === false,
       fallbackAddress: () => url,
       announcedAddress: () => announcedAddress,
       joins: settings.joins ?? undefined,
@@ -138,11 +148,13 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
       () => knownLeader(node),
       probe,
       (peer) => node.peerLost(peer),
+      tls !== undefined,
     );
     const connections = new PeerConnections((peer) => void watch.connectionClosed(peer));
     const ownRoutes = parts.fetch?.(node);
     const tellRefusal = (code: string, address: string | null, message: string) =>
       onEvent({ now: host.clock.now(), trace: { type: "refused", peer: null, address, code, message } });
+    const listener = tls && new TlsListener(tls, "nodes");
     const handler = (clientsOnly: boolean) =>
       createHandler(node, stateMachine instanceof KeyValueStore ? stateMachine : null, {
         secret: settings.secret ?? undefined,
@@ -154,7 +166,9 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
           hostNames: settings.hostNames,
           onRefused: ({ site, message }) => tellRefusal("cross-site", site, message),
         },
-        host: nodeHttpHost,
+        host: secure ? { ...nodeHttpHost, askMember: secure.ask.bind(secure) } : nodeHttpHost,
+        checkPeer: listener && ((request) => checkPeer(listener, request)),
+        certificateEndsAt: tls && (() => tls.identity.endsAt),
         acceptText: stateMachine.acceptText && ((text) => stateMachine.acceptText!(text)),
         facts: parts.facts,
         fetch: ownRoutes,
@@ -166,6 +180,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
       host: settings.host,
       port: settings.port,
       handler: withPage(handler(false)),
+      tls: listener,
       hasFastLane,
       streams: new PeerStreamsIn({
         secret: settings.secret ?? undefined,
@@ -182,6 +197,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
             port: settings.clientPort,
             portFlag: "--client-port",
             handler: withPage(handler(true)),
+            tls: tls && new TlsListener(tls, "clients"),
             hasFastLane,
           });
     url = server.url;
@@ -217,6 +233,15 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     for (const step of undo.reverse()) await step();
     throw withDirectory(error, settings.dataDirectory);
   }
+}
+
+function checkPeer(listener: TlsListener, request: HttpRequest): void {
+  const exchange = nodeExchange(request);
+  const refusal = listener.peerRefusal(exchange?.req.socket);
+  if (refusal === null) return;
+  // A certificate is judged once for each connection, and its CA may be trusted by the next one.
+  if (exchange !== undefined) exchange.res.shouldKeepAlive = false;
+  throw refusal;
 }
 
 function createRecorder(

@@ -16,6 +16,7 @@ import type { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { checkPorts, ownAddresses, readHost, readJoinWish, readPeers, readUrl } from "./cli/node-options.ts";
 import { DEFAULT_PORT, LOCAL_HOST, TRACE_DIRECTORY } from "./defaults.ts";
 import type { NodeSettings } from "./run-node.ts";
+import type { TlsSettings } from "./tls/settings.ts";
 
 /** How a node runs that is part of a program. Only `id` and `dataDir` must be given. */
 export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> {
@@ -66,6 +67,8 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly trace?: string | false | undefined;
   /** The cluster's secret: without it the nodes' routes refuse a caller. As `token`, it may be a function (docs/security.md). */
   readonly secret?: string | (() => string) | undefined;
+  /** Both ports serve HTTPS, and peers are called over it (docs/security.md). */
+  readonly tls?: TlsSettings | undefined;
   /** What clients must show on their routes, the program's own included. */
   readonly token?: string | (() => string) | undefined;
   /**
@@ -111,7 +114,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
 export function readStartNodeOptions(
   options: Omit<StartNodeOptions, "stateMachine" | "fetch">,
 ): NodeSettings {
-  const { id, dataDir, secret, token } = options;
+  const { id, dataDir, secret, token, tls } = options;
   const problem = typeof id === "string" ? nodeIdProblem(id) : "is no string";
   if (problem !== null) throw usageError(`id: "${id}" ${problem}`);
   if (typeof dataDir !== "string" || dataDir === "") {
@@ -121,6 +124,7 @@ export function readStartNodeOptions(
   if (trace === "" || (typeof trace !== "string" && trace !== false)) {
     throw usageError("trace must name the directory in which this node records what it does, or be false");
   }
+  if (tls !== undefined) checkTls(tls);
   // Throws for a malformed one, before the data directory is touched.
   guards({ secret, token });
   const port = whole("port", options.port ?? DEFAULT_PORT, 0, 65535);
@@ -129,7 +133,7 @@ export function readStartNodeOptions(
   checkPorts(port, clientPort, "port", "clientPort");
   const host = readHost(options.host ?? LOCAL_HOST, "host");
   const advertise = options.advertise === undefined ? null : readUrl("advertise", options.advertise);
-  const self = { id, host, port, advertise, interfaces: ownAddresses() };
+  const self = { id, host, port, advertise, interfaces: ownAddresses(), hasTls: tls !== undefined };
   const { join: joined, replace, learner } = options;
   const peers = options.peers?.length === 0 ? undefined : options.peers;
   return {
@@ -154,6 +158,14 @@ export function readStartNodeOptions(
     allowOrigins: readOrigins("allowOrigins", options.allowOrigins ?? []),
     hostNames: readHostNames("hostNames", options.hostNames ?? []),
   };
+}
+
+/** An unknown name is refused, because a misspelt `caFile` would leave the nodes' routes open. */
+function checkTls(tls: TlsSettings): void {
+  const { certFile, keyFile, caFile = "", optional = false, ...unknown } = { ...tls };
+  const hasPaths = [certFile, keyFile, caFile].every((path) => typeof path === "string");
+  if (hasPaths && typeof optional === "boolean" && Object.keys(unknown).length === 0) return;
+  throw usageError("tls takes the paths certFile and keyFile, and may have caFile and optional");
 }
 
 function readTimings({

@@ -1,6 +1,8 @@
 // For programs whose own `lib` has no Symbol.asyncDispose yet.
 /// <reference lib="esnext.disposable" preserve="true" />
+
 import { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
+import type { NodeEventSink } from "../shared/node/observe/events.ts";
 import { LogLines } from "../shared/node/observe/log-lines.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
@@ -9,6 +11,7 @@ import type { RunningNode } from "./run-node.ts";
 import { runNode } from "./run-node.ts";
 import type { StartNodeOptions } from "./start-node-options.ts";
 import { readStartNodeOptions } from "./start-node-options.ts";
+import { NodeTls } from "./tls/node-tls.ts";
 
 /** How often a summary of log entries that were too many to show may come due. */
 const POLL_MS = 250;
@@ -60,7 +63,7 @@ export class HostedNode<Machine extends StateMachine> extends EmbeddedNode<Machi
  * Starts a node of a cluster within this process: storage in `dataDir`, HTTP server, timers, and `stateMachine` on top.
  * Resolves once it listens; `execute` and `read` then wait for a leader by themselves.
  *
- * Throws RaftLiteErrors of one line each: `wrong-usage` and `bad-credential` for options, `port-in-use` and its like,
+ * Throws RaftLiteErrors of one line each: `wrong-usage`, `bad-tls-file` and `bad-credential` for options, `port-in-use` and its like,
  * `directory-in-use`, `directory-unusable`, `storage-damaged`, `sqlite-missing` for what is found on this machine.
  *
  * @example
@@ -84,24 +87,33 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
       write: log,
     });
   const poll = lines && setInterval(() => lines.poll(systemClock.now()), POLL_MS).unref();
-  const atStop = () => clearInterval(poll);
+  const report: NodeEventSink = (event) => {
+    lines?.report(event);
+    onEvent?.(event);
+  };
+  let tls: NodeTls | undefined;
+  const atStop = () => {
+    clearInterval(poll);
+    tls?.close();
+  };
   try {
-    const running = await runNode(settings, {
-      stateMachine,
-      fetch:
-        fetch &&
-        ((node) => {
-          const embedded = new EmbeddedNode(node, stateMachine);
-          return (request) => fetch(request, embedded);
-        }),
-      onEvent: (event) => {
-        lines?.report(event);
-        onEvent?.(event);
+    tls = options.tls && new NodeTls(options.tls, (trace) => report({ now: systemClock.now(), trace }));
+    const running = await runNode(
+      { ...settings, tls },
+      {
+        stateMachine,
+        fetch:
+          fetch &&
+          ((node) => {
+            const embedded = new EmbeddedNode(node, stateMachine);
+            return (request) => fetch(request, embedded);
+          }),
+        onEvent: report,
+        countEntries: onEvent ? undefined : (...counted) => lines?.count(...counted) ?? true,
+        onFatal: options.onFatal ?? throwUncaught,
+        onRequestError: options.onRequestError,
       },
-      countEntries: onEvent ? undefined : (...counted) => lines?.count(...counted) ?? true,
-      onFatal: options.onFatal ?? throwUncaught,
-      onRequestError: options.onRequestError,
-    });
+    );
     return new HostedNode(running, stateMachine, atStop);
   } catch (error) {
     atStop();

@@ -77,8 +77,21 @@ const ROOMS: readonly Room[] = [
   // The single files of shared/. A new folder in shared/ needs a line of its own.
   { path: "shared" },
   // A node runs without the AWS SDK: only `ec2` loads what imports it (ec2-node/cli/ec2/load-commands.ts).
-  { path: "ec2-node", arrows: open("shared", "ec2-node/aws"), packages: ["node:*", "commander", "srvx"] },
-  { path: "ec2-node/aws", arrows: open("shared", "ec2-node"), packages: ["node:*", "*"] },
+  {
+    path: "ec2-node",
+    arrows: open("shared", "ec2-node/aws", "ec2-node/tls/issue.ts"),
+    packages: ["node:*", "commander", "srvx"],
+  },
+  {
+    path: "ec2-node/aws",
+    arrows: open("shared", "ec2-node", "ec2-node/tls/issue.ts"),
+    packages: ["node:*", "*"],
+  },
+  {
+    path: "ec2-node/tls/issue.ts",
+    arrows: open("ec2-node"),
+    packages: ["node:*", "@peculiar/x509", "reflect-metadata"],
+  },
   // It runs in browsers, and knows the nodes by the types of their answers.
   { path: "page", arrows: types("shared"), packages: ["preact"] },
   { path: "worker", arrows: open("shared"), packages: ["cloudflare:*", "*"] },

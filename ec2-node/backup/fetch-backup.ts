@@ -4,7 +4,9 @@ import { request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members, parseJson } from "../../shared/json.ts";
-import { readAll, unreachable } from "../cli/http-json.ts";
+import { unreachable } from "../cli/http-json.ts";
+import { trustedCa } from "../cli/trusted-ca.ts";
+import { readAll } from "../http/read-all.ts";
 
 /** A node that sends nothing for so long is given up. It may first have to find its leader. */
 const SILENCE_MS = 60_000;
@@ -13,6 +15,7 @@ const SILENCE_MS = 60_000;
 export async function* fetchBackup(url: string, token: string | null): AsyncGenerator<Uint8Array, void> {
   const request = (url.startsWith("https:") ? requestHttps : requestHttp)(`${url}/v1/backup`, {
     agent: false,
+    ca: trustedCa(),
     timeout: SILENCE_MS,
     headers: token === null ? {} : { authorization: `Bearer ${token}` },
   });

@@ -1,10 +1,10 @@
-import { Command } from "commander";
+import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { printable } from "../../shared/printable.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
-import { readUrl } from "./node-options.ts";
 import { readSecretFile } from "./secrets.ts";
 import { onStopSignals } from "./stop-signals.ts";
+import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
 
 interface BackupFlags {
   readonly url?: string;
@@ -15,10 +15,10 @@ interface BackupFlags {
 
 /** `raft-lite backup`: a consistent copy of a running cluster, or of a stopped node, in one file. */
 export function backupCommand(): Command {
-  return new Command("backup")
+  return callingCommand("backup")
     .description("write a consistent copy of all data to a file, while the cluster goes on")
     .argument("<file>", "the file to write")
-    .option("--url <url>", `any node of the cluster (default: http://${LOCAL_HOST}:${DEFAULT_PORT})`)
+    .option("--url <url>", `any node of the cluster (default: ${LOCAL_HOST}:${DEFAULT_PORT})`)
     .option("--data-dir <dir>", "read the data directory of a stopped node instead")
     .option("--token-file <file>", "the token that the clients' routes ask for")
     .option("--force", "replace the file if it exists")
@@ -27,7 +27,7 @@ export function backupCommand(): Command {
       if (file === "-") throw usageError("- is no file; for a pipe use curl -f http://HOST:PORT/v1/backup");
       if (flags.url !== undefined && flags.dataDir !== undefined)
         throw usageError("--url asks a running node, and --data-dir reads a stopped one: give one of them");
-      const url = readUrl("--url", flags.url ?? `http://${LOCAL_HOST}:${DEFAULT_PORT}`);
+      const url = readNodeUrl("--url", flags.url ?? `${LOCAL_HOST}:${DEFAULT_PORT}`);
       const token = flags.tokenFile === undefined ? null : readSecretFile("--token-file", flags.tokenFile);
       // What is not finished is removed at the exit.
       const stop = () => process.exit(1);

@@ -1,4 +1,5 @@
-import { Argument, Command } from "commander";
+import type { Command } from "commander";
+import { Argument } from "commander";
 import type { ChaosAction } from "../../shared/chaos.ts";
 import { CHAOS_ACTIONS } from "../../shared/chaos.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
@@ -10,17 +11,14 @@ import { DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import { failure } from "./command-command.ts";
 import type { JsonReply, JsonRequest } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
-import { readUrl } from "./node-options.ts";
 import { readStatus } from "./node-report.ts";
 import { readSecretFile } from "./secrets.ts";
+import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
 import { withoutQuotes } from "./typed-words.ts";
 
 const TIMEOUT_MS = 5000;
 /** All nodes of `npm start`, because the first may be the one that was stopped. */
-const DEFAULT_URLS = Array.from(
-  { length: DEFAULT_NODES },
-  (_, at) => `http://${LOCAL_HOST}:${DEFAULT_PORT + at}`,
-);
+const DEFAULT_URLS = Array.from({ length: DEFAULT_NODES }, (_, at) => `${LOCAL_HOST}:${DEFAULT_PORT + at}`);
 
 const DONE: Readonly<Record<ChaosAction, string>> = {
   stop: "has crashed, and stays down",
@@ -40,7 +38,7 @@ interface Target {
 
 /** `raft-lite chaos cut B`: causes a fault in a cluster that allows it, or ends one. */
 export function chaosCommand(): Command {
-  return new Command("chaos")
+  return callingCommand("chaos")
     .description("crash a node or cut it off, under npm start, npm run dev or RAFT_CHAOS=1")
     .addArgument(
       new Argument("<action>", "stop lasts until start, cut until reconnect").choices(CHAOS_ACTIONS),
@@ -61,7 +59,9 @@ export function chaosCommand(): Command {
         const token = flags.tokenFile === undefined ? null : readSecretFile("--token-file", flags.tokenFile);
         const ask: Ask = (url, request) =>
           requestJson(url, { method: "POST", token, timeoutMs: TIMEOUT_MS, ...request });
-        const asked = flags.url === undefined ? DEFAULT_URLS : [readUrl("--url", flags.url)];
+        const asked = (flags.url === undefined ? DEFAULT_URLS : [flags.url]).map((url) =>
+          readNodeUrl("--url", url),
+        );
         const { id, urls } = await firstReached(asked, (url) => findTarget(ask, url, name));
         await firstReached(urls, (url) => cause(ask, url, action));
         say(`${id} ${DONE[action]}`);

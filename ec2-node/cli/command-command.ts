@@ -1,12 +1,12 @@
-import { Command } from "commander";
+import type { Command } from "commander";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
 import { printable } from "../../shared/printable.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import type { JsonReply } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
-import { readUrl } from "./node-options.ts";
 import { readSecretFile } from "./secrets.ts";
+import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
 import { withoutQuotes } from "./typed-words.ts";
 
 /** Longer than the 5 s that a node gives a command, because the node's own answer says more than a timeout here. */
@@ -16,14 +16,14 @@ const PERHAPS_DONE = " (it may have been carried out, or still be)";
 
 /** `raft-lite command "SET x=5"`: sends one command to any node of a cluster. */
 export function commandCommand(): Command {
-  return new Command("command")
+  return callingCommand("command")
     .description('run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
     .argument("<command...>", "the command; best in quotes")
-    .option("--url <url>", "any node of the cluster", `http://${LOCAL_HOST}:${DEFAULT_PORT}`)
+    .option("--url <url>", "any node of the cluster", `${LOCAL_HOST}:${DEFAULT_PORT}`)
     .option("--token-file <file>", "the token that the clients' routes ask for")
     .option("--json", "print the node's reply as it is")
     .action(async (words: string[], flags: { url: string; tokenFile?: string; json?: boolean }) => {
-      const url = readUrl("--url", flags.url);
+      const url = readNodeUrl("--url", flags.url);
       const token = flags.tokenFile === undefined ? null : readSecretFile("--token-file", flags.tokenFile);
       await sendCommand(url, withoutQuotes(words.join(" ")), { token, json: flags.json ?? false });
     });
@@ -50,7 +50,7 @@ async function send(url: string, cmd: string, token: string | null): Promise<Jso
       timeoutMs: TIMEOUT_MS,
     });
   } catch (error) {
-    if (!(error instanceof RaftLiteError)) throw error;
+    if (!(error instanceof RaftLiteError) || error.details.outcome === "none") throw error;
     const then = error.details.refused === true ? "; name another node with --url" : PERHAPS_DONE;
     throw new RaftLiteError(error.code, error.message + then);
   }

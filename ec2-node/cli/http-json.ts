@@ -4,6 +4,9 @@ import { request as requestHttp } from "node:http";
 import { request as requestHttps } from "node:https";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { parseJson } from "../../shared/json.ts";
+import { readAll } from "../http/read-all.ts";
+import { tlsProblem } from "../tls/tls-problem.ts";
+import { trustedCa } from "./trusted-ca.ts";
 
 export interface JsonRequest {
   readonly method: "GET" | "POST" | "DELETE";
@@ -19,9 +22,6 @@ export interface JsonReply {
   readonly body: unknown;
 }
 
-/** The `/status` of a long log is far shorter, so a longer reply does not come from a node. */
-const LONGEST_REPLY = 64 * 2 ** 20;
-
 /**
  * Sends one request for a command. Throws `unreachable` in one line, with `reason` and `refused` as details. Not by
  * fetch, which refuses to call some ports.
@@ -36,6 +36,7 @@ export async function requestJson(
       method,
       // The connection is closed after the reply, so that it does not keep the process alive.
       agent: false,
+      ca: trustedCa(),
       signal: AbortSignal.timeout(timeoutMs),
       headers: {
         accept: "application/json",
@@ -53,20 +54,10 @@ export async function requestJson(
   }
 }
 
-export async function readAll(response: AsyncIterable<Buffer>): Promise<Uint8Array> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of response) {
-    size += chunk.length;
-    if (size > LONGEST_REPLY) throw new Error("the reply is too long");
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
-}
-
 /** The error for a request that got no reply, or only a part of one. */
 export function unreachable(url: string, error: unknown, timeoutMs: number): RaftLiteError {
   const { code, message, name } = error as NodeJS.ErrnoException;
+  const handshake = tlsProblem(error, "--ca or RAFT_CA");
   const reason =
     code === "ECONNREFUSED"
       ? "nobody listens there"
@@ -74,9 +65,9 @@ export function unreachable(url: string, error: unknown, timeoutMs: number): Raf
         ? `no answer within ${timeoutMs} ms`
         : code === "ENOTFOUND" || code === "EAI_AGAIN"
           ? "no such host"
-          : message || code || "the connection failed";
+          : handshake || message || code || "the connection failed";
   return new RaftLiteError("unreachable", `cannot reach ${new URL(url).host}: ${reason}`, {
     cause: error,
-    details: { reason, refused: code === "ECONNREFUSED" },
+    details: { reason, refused: code === "ECONNREFUSED", ...(handshake !== null && { outcome: "none" }) },
   });
 }

@@ -1,15 +1,17 @@
 import { hostname } from "node:os";
-import { Command, Option } from "commander";
+import type { Command } from "commander";
+import { Option } from "commander";
 import { createClient } from "../../shared/client/client.ts";
 import type { Lock } from "../../shared/client/held-lock.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { durationMs } from "../../shared/http/duration.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
+import { fetchTrusting } from "../tls/fetch-trusting.ts";
 import { errorLine } from "./error-line.ts";
 import { exitCodeOf, PASSED_SIGNALS, runLocked } from "./locked-run.ts";
-import { readUrl } from "./node-options.ts";
 import { readSecretFile } from "./secrets.ts";
+import { callingCommand, readNodeUrl, trustedCa } from "./trusted-ca.ts";
 
 interface Flags {
   readonly url: string;
@@ -30,16 +32,12 @@ const EXIT_CODES = new Map([
 
 /** `raft-lite lock NAME -- COMMAND`: runs a command while it holds a lock. */
 export function lockCommand(): Command {
-  return new Command("lock")
+  return callingCommand("lock")
     .description("run a command while holding a lock; its fencing token is in RAFT_LOCK_TOKEN")
     .usage("[options] <name> -- <command...>")
     .argument("<name>", "the lock's key")
     .argument("<command...>", "a program and its arguments; no shell reads them")
-    .option(
-      "--url <urls>",
-      "nodes of the cluster, with commas between",
-      `http://${LOCAL_HOST}:${DEFAULT_PORT}`,
-    )
+    .option("--url <urls>", "nodes of the cluster, with commas between", `${LOCAL_HOST}:${DEFAULT_PORT}`)
     .option("--token-file <file>", "the token that the clients' routes ask for")
     .option("--ttl <duration>", "end the command after this time without a renewal", "10s")
     .option("--timeout <duration>", "wait no longer for the lock, and exit with 75")
@@ -65,8 +63,10 @@ async function run(name: string, words: readonly string[], flags: Flags): Promis
 }
 
 async function acquire(name: string, flags: Flags, signal: AbortSignal): Promise<Lock> {
+  const ca = trustedCa();
   const client = createClient({
-    nodes: flags.url.split(",").map((url) => readUrl("--url", url.trim())),
+    nodes: flags.url.split(",").map((url) => readNodeUrl("--url", url.trim())),
+    ...(ca && { fetch: (request: Request) => fetchTrusting(ca, request) }),
     token: flags.tokenFile === undefined ? undefined : readSecretFile("--token-file", flags.tokenFile),
   });
   const options = {

@@ -1,4 +1,4 @@
-import { Command } from "commander";
+import type { Command } from "commander";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { printable } from "../../shared/printable.ts";
@@ -6,11 +6,11 @@ import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import { failure } from "./command-command.ts";
 import type { JsonRequest } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
-import { readUrl } from "./node-options.ts";
 import { readSecretFile } from "./secrets.ts";
 import { textTable } from "./text-table.ts";
+import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
 
-const DEFAULT_URL = `http://${LOCAL_HOST}:${DEFAULT_PORT}`;
+const DEFAULT_URL = `${LOCAL_HOST}:${DEFAULT_PORT}`;
 /** A leader that is to be removed hands over first. */
 const REMOVE_TIMEOUT_MS = 30_000;
 const LIST_TIMEOUT_MS = 5000;
@@ -18,7 +18,7 @@ const TOKEN_FLAG = ["--token-file <file>", "the token that the clients' routes a
 
 /** `raft-lite members`: lists the members of a cluster, or removes one. */
 export function membersCommand(): Command {
-  return new Command("members")
+  return callingCommand("members")
     .description("list the members of a cluster, as its leader sees them")
     .argument("[url...]", `nodes to ask, until one answers (default: ${DEFAULT_URL})`)
     .option(...TOKEN_FLAG)
@@ -32,7 +32,7 @@ export function membersCommand(): Command {
 }
 
 function removeCommand(): Command {
-  return new Command("remove")
+  return callingCommand("remove")
     .description("remove a member for good; its data directory can never be used again")
     .argument("<id>", "the member")
     .option("--url <url>", "any node of the cluster", DEFAULT_URL)
@@ -41,7 +41,7 @@ function removeCommand(): Command {
     .action(async (id: string, _flags: unknown, command: Command) => {
       // `members` has --token-file and --json too, and takes them wherever they stand.
       const flags = command.optsWithGlobals<{ url: string; tokenFile?: string; json?: boolean }>();
-      const url = readUrl("--url", flags.url);
+      const url = readNodeUrl("--url", flags.url);
       const path = `/v1/members/${encodeURIComponent(id)}?timeout=${REMOVE_TIMEOUT_MS}`;
       const request = { method: "DELETE", token: tokenOf(flags), timeoutMs: 2 * REMOVE_TIMEOUT_MS } as const;
       const members = await ask(url, path, request).catch((error: unknown) => {
@@ -62,7 +62,7 @@ function tokenOf({ tokenFile }: { tokenFile?: string }): string | null {
 async function listFrom(urls: readonly string[], token: string | null): Promise<readonly MemberStatus[]> {
   let problem: unknown;
   for (const text of urls) {
-    const url = readUrl("members", text);
+    const url = readNodeUrl("members", text);
     try {
       return await membersAt(url, token);
     } catch (error) {

@@ -38,6 +38,10 @@ export function nodeCommand(): Command {
       "--token-file <file>",
       "a token for the clients' routes, or lines of NAME SECRET write:PREFIX read:PREFIX",
     )
+    .option("--tls-cert <file>", "serve HTTPS with this certificate, and call peers over it (see certs)")
+    .option("--tls-key <file>", "the certificate's private key")
+    .option("--tls-ca <file>", "nodes must show each other a certificate of this CA")
+    .option("--tls-optional", "while a cluster changes to TLS: also serve and speak plain HTTP")
     .option("--allow-origin <list>", ALLOW_ORIGIN_HELP, append)
     .option("--host-name <list>", HOST_NAME_HELP, append)
     .option(

@@ -12,6 +12,7 @@ import { defaultTimings, labTimings } from "../../shared/node/defaults.ts";
 import type { JoinWish } from "../../shared/node/wire/messages.ts";
 import { DEFAULT_DATA_DIRECTORY, TRACE_DIRECTORY } from "../defaults.ts";
 import type { NodeSettings } from "../run-node.ts";
+import type { TlsSettings } from "../tls/settings.ts";
 import { readCredentials } from "./credential-files.ts";
 import type { PeerAddress } from "./peers.ts";
 import { parsePeers } from "./peers.ts";
@@ -48,6 +49,10 @@ export interface NodeFlags {
   readonly electionPriority?: string | undefined;
   readonly secretFile?: string | undefined;
   readonly tokenFile?: string | undefined;
+  readonly tlsCert?: string | undefined;
+  readonly tlsKey?: string | undefined;
+  readonly tlsCa?: string | undefined;
+  readonly tlsOptional?: boolean | undefined;
   readonly allowOrigin?: readonly string[] | undefined;
   readonly hostName?: readonly string[] | undefined;
   readonly verbose?: boolean | undefined;
@@ -58,6 +63,7 @@ export interface NodeFlags {
 export interface NodeOptions extends NodeSettings, Pick<NodeFlags, "secretFile" | "tokenFile"> {
   readonly secret: string | null;
   readonly token: string | null;
+  readonly tlsSettings?: TlsSettings | undefined;
   /** Log every event, and every entry also when they come fast. */
   readonly verbose: boolean;
   readonly logFormat: "text" | "json";
@@ -78,7 +84,15 @@ export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: 
   }
   if (flags.dataDir === "") throw usageError("--data-dir is empty");
   const dataDirectory = flags.dataDir ?? join(DEFAULT_DATA_DIRECTORY, flags.id);
-  const self = { id: flags.id, host, port, advertise, interfaces: ownAddresses() };
+  const tlsSettings = readTlsFlags(flags);
+  const self = {
+    id: flags.id,
+    host,
+    port,
+    advertise,
+    interfaces: ownAddresses(),
+    hasTls: tlsSettings !== undefined,
+  };
   return {
     id: flags.id,
     port,
@@ -103,6 +117,7 @@ export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: 
     secretFile: flags.secretFile,
     tokenFile: flags.tokenFile,
     token: flags.tokenFile === undefined ? null : readCredentials("--token-file", flags.tokenFile),
+    tlsSettings,
     allowOrigins: readOrigins("--allow-origin", flags.allowOrigin ?? []),
     hostNames: readHostNames("--host-name", flags.hostName ?? []),
     verbose: flags.verbose ?? false,
@@ -145,6 +160,14 @@ export function readJoinWish({
     throw usageError("--replace and --learner: a learner replaces no voter");
   if (replace === id) throw usageError(`--replace: the new node needs a name of its own, not ${id} again`);
   return { ...(replace !== undefined && { replaces: replace }), ...(learner && { stays: true }) };
+}
+
+function readTlsFlags({ tlsCert, tlsKey, tlsCa, tlsOptional }: NodeFlags): TlsSettings | undefined {
+  if (tlsCert !== undefined && tlsKey !== undefined) {
+    return { certFile: tlsCert, keyFile: tlsKey, caFile: tlsCa, optional: tlsOptional };
+  }
+  if ((tlsCert ?? tlsKey ?? tlsCa ?? tlsOptional) === undefined) return undefined;
+  throw usageError("TLS needs both --tls-cert and --tls-key; raft-lite certs makes them");
 }
 
 function readQuota(name: string, text: string): number {

@@ -8,6 +8,7 @@ import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../defaults.ts";
 import { systemClock } from "../host.ts";
 import { LastingNode } from "../lasting-node.ts";
 import { LineOutput } from "../line-output.ts";
+import { NodeTls } from "../tls/node-tls.ts";
 import { followCredentials } from "./credential-files.ts";
 import { errorLine } from "./error-line.ts";
 import type { NodeOptions } from "./node-options.ts";
@@ -64,13 +65,17 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
   // A closed stderr is no reason to end.
   process.stderr.on("error", () => {});
 
-  if (options.token !== null && options.secret === null) process.stderr.write(`${TOKEN_ALONE}\n`);
+  const { tlsSettings } = options;
+  const provesNodes = tlsSettings?.caFile !== undefined && !tlsSettings.optional;
+  if (options.token !== null && options.secret === null && !provesNodes)
+    process.stderr.write(`${TOKEN_ALONE}\n`);
 
   const tell = (message: string) =>
     log.report({ now: systemClock.now(), trace: { type: "notice", message } });
   const { secret, secretFile, token, tokenFile } = options;
   const settings = {
     ...options,
+    tls: tlsSettings && new NodeTls(tlsSettings, (trace) => log.report({ now: systemClock.now(), trace })),
     ...(secret && secretFile && { secret: followCredentials("--secret-file", secretFile, secret, tell) }),
     ...(token && tokenFile && { token: followCredentials("--token-file", tokenFile, token, tell) }),
   };

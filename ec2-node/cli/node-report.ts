@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
+import { TLS_REQUIRED } from "../tls/tls-problem.ts";
 import { requestJson } from "./http-json.ts";
 
 /** The part of a node's /status that the command line uses. */
@@ -37,6 +38,9 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
       requestJson(`${url}/status?log=1`, request),
       requestJson(`${url}/health`, request),
     ]);
+    if (members(reply.body).code === TLS_REQUIRED) {
+      return { url, status: null, reason: "speaks TLS: use https:// and --ca" };
+    }
     if (reply.status === 401) {
       return { url, status: null, reason: "asks for a token: give it by --token-file" };
     }

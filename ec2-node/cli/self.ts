@@ -12,6 +12,7 @@ export interface SelfDescription {
   readonly advertise: string | null;
   /** Addresses of this machine's own interfaces. */
   readonly interfaces: readonly string[];
+  readonly hasTls?: boolean;
 }
 
 /**
@@ -35,9 +36,9 @@ export function withoutSelf(
 }
 
 function isOwnAddress(url: URL, self: SelfDescription): boolean {
-  // A node serves plain HTTP at the root. Any other URL with its port belongs to a proxy in front of it.
-  if (url.protocol !== "http:" || url.pathname !== "/") return false;
-  if (Number(url.port || 80) !== self.port) return false;
+  // A node serves at the root, and HTTPS only with a certificate. Any other URL with its port belongs to a proxy in front of it.
+  if ((url.protocol !== "http:" && !self.hasTls) || url.pathname !== "/") return false;
+  if (Number(url.port || (url.protocol === "http:" ? 80 : 443)) !== self.port) return false;
   return boundTo(self.host, url.hostname.replace(/^\[|\]$/g, ""), self.interfaces);
 }
 

@@ -1,17 +1,17 @@
-import { Command } from "commander";
+import type { Command } from "commander";
 import { printable } from "../../shared/printable.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import { clusterTable, judgeCluster } from "./cluster-view.ts";
-import { readUrl } from "./node-options.ts";
 import type { NodeReport } from "./node-report.ts";
 import { reportOf } from "./node-report.ts";
 import { readSecretFile } from "./secrets.ts";
+import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
 
 const TIMEOUT_MS = 2000;
 
 /** `raft-lite status`: shows the leader, the followers, and nodes that do not answer. Exit code 1 without a quorum. */
 export function statusCommand(): Command {
-  return new Command("status")
+  return callingCommand("status")
     .description("show the nodes of a cluster; exit code 1 when no majority follows a leader")
     .argument("[url...]", `nodes to ask (default: ${LOCAL_HOST}:${DEFAULT_PORT} and the peers it names)`)
     .option("--token-file <file>", "the token that the clients' routes ask for")
@@ -22,7 +22,7 @@ export function statusCommand(): Command {
       const ask = (url: string) => reportOf(url, token, TIMEOUT_MS);
       const reports =
         urls.size > 0
-          ? await Promise.all([...urls].map((text) => ask(readUrl("status", text))))
+          ? await Promise.all([...urls].map((text) => ask(readNodeUrl("status", text))))
           : await discover(ask);
       const view = judgeCluster(reports);
       const lines = flags.json
@@ -38,7 +38,7 @@ export function statusCommand(): Command {
  * so that `status` works also after the first node has failed.
  */
 async function discover(ask: (url: string) => Promise<NodeReport>): Promise<NodeReport[]> {
-  const local = (port: number) => `http://${LOCAL_HOST}:${port}`;
+  const local = (port: number) => readNodeUrl("status", `${LOCAL_HOST}:${port}`);
   const first = await ask(local(DEFAULT_PORT));
   let known = first;
   for (let port = DEFAULT_PORT + 1; known.status === null && port <= DEFAULT_PORT + 2; port++) {

@@ -7,6 +7,8 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import { problemReply } from "../../shared/http/reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import type { PeerStreamsIn } from "../peers/peer-streams-in.ts";
+import type { TlsListener } from "../tls/tls-listener.ts";
+import { TLS_REQUIRED } from "../tls/tls-problem.ts";
 import { ConnectionLimit, defaultMostConnections } from "./connection-limit.ts";
 import { FastLane } from "./fast-lane.ts";
 import { hostProblem } from "./host-header.ts";
@@ -30,6 +32,8 @@ export interface ListenOptions {
   /** So many connections are served at a time. */
   readonly mostConnections?: number;
   readonly unread?: UnreadAnswers;
+  /** Serves HTTPS. It is closed with the server. */
+  readonly tls?: TlsListener | undefined;
 }
 
 export interface HttpServer {
@@ -66,11 +70,13 @@ const LINGER_MS = 2_000;
  * one line that says how to mend it.
  */
 export async function listen(options: ListenOptions): Promise<HttpServer> {
+  const { tls } = options;
   const streams = canChooseUpgrades() ? options.streams : undefined;
   const server = createServer({
     // Node's own refusal has no text, and ends the connection with later requests unread; `serve` refuses it instead.
     requireHostHeader: false,
-    shouldUpgradeCallback: (request) => streams?.accepts(request) ?? false,
+    shouldUpgradeCallback: (request) =>
+      streams?.accepts(request) === true && (tls?.mayBePeer(request.socket) ?? true),
     // A client has 10 s for its headers and 60 s for a whole request (16 MiB on a slow line), so that it cannot hold a
     // connection by sending byte by byte. Waiting for an answer is not limited here.
     headersTimeout: HEADERS_WITHIN_MS,
@@ -89,8 +95,9 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
   const unread = options.unread ?? new UnreadAnswers();
   let closing: Promise<void> | undefined;
   const answer = async (req: IncomingMessage, res: ServerResponse): Promise<Response> => {
-    const refusal = hostProblem(req) ?? limit.refusalOf(req);
-    if (refusal?.code === "too-many-connections") res.shouldKeepAlive = false;
+    const refusal = tls?.refusalOf(req) ?? hostProblem(req) ?? limit.refusalOf(req);
+    if (refusal?.code === "too-many-connections" || refusal?.code === TLS_REQUIRED)
+      res.shouldKeepAlive = false;
     return refusal === null ? options.handler(fetchRequest(req, res)) : problemReply(nodeHttpHost, refusal);
   };
   const serve = (req: IncomingMessage, res: ServerResponse): void => {
@@ -123,8 +130,8 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
     lingerMs: LINGER_MS,
     unread,
   });
-  server.removeAllListeners("connection").on("connection", (socket: Socket) => {
-    const isFast = limit.admit(socket) && options.hasFastLane === true;
+  const take = (socket: Socket): void => {
+    const isFast = limit.admit(socket) && options.hasFastLane === true && (tls?.serves(socket) ?? true);
     unused.add(socket);
     socket.once("close", () => {
       unused.delete(socket);
@@ -132,7 +139,8 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
     });
     if (isFast) lane.take(socket);
     else serveHttp.call(server, socket);
-  });
+  };
+  server.removeAllListeners("connection").on("connection", tls ? (socket) => tls.take(socket, take) : take);
   server.on("request", serve);
   // Without this listener Node asks for the body at once; readBody does, when the request has been let in.
   server.on("checkContinue", serve);
@@ -148,10 +156,10 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
   await start(server, options);
   const { port } = server.address() as AddressInfo;
   return {
-    url: baseUrl(options.host, port),
+    url: baseUrl(tls ? "https" : "http", options.host, port),
     port,
     close: (graceMs = CLOSE_GRACE_MS) => {
-      closing ??= close(server, unused, lane, streams, graceMs);
+      closing ??= close(server, unused, lane, options, graceMs);
       return closing;
     },
   };
@@ -170,12 +178,13 @@ async function close(
   server: Server,
   unused: ReadonlySet<Socket>,
   lane: FastLane,
-  streams: PeerStreamsIn | undefined,
+  { streams, tls }: ListenOptions,
   graceMs: number,
 ): Promise<void> {
   lane.isClosing = true;
   if (graceMs > 0) await sleep(LAST_REQUESTS_MS);
   streams?.close();
+  tls?.close();
   lane.closeIdle();
   await new Promise<void>((resolve) => {
     const force = setTimeout(() => {
@@ -268,7 +277,7 @@ function listenError(
   }
 }
 
-function baseUrl(host: string, port: number): string {
+function baseUrl(scheme: string, host: string, port: number): string {
   const reachable = host === "0.0.0.0" ? "127.0.0.1" : host === "::" ? "::1" : host;
-  return `http://${reachable.includes(":") ? `[${reachable}]` : reachable}:${port}`;
+  return `${scheme}://${reachable.includes(":") ? `[${reachable}]` : reachable}:${port}`;
 }

@@ -1,11 +1,13 @@
-import { request } from "node:http";
+import { request as requestHttp } from "node:http";
+import { request as requestHttps } from "node:https";
 import type { Socket } from "node:net";
+import type { SecureContext } from "node:tls";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
 import { peerNames } from "./name-lookup.ts";
 import { encodeFrame, FrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
 import type { Target } from "./transport.ts";
-import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS } from "./transport.ts";
+import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS, verifiedBy } from "./transport.ts";
 
 export interface StreamHooks {
   /** It can carry the next call. */
@@ -116,16 +118,18 @@ export type NoStream = "plain" | "silent";
  * the error of the connection, or with a TransportError where no connection was made in time.
  */
 export function openStream(
-  { address, host, port, path }: Target,
+  { address, tls, host, port, path }: Target,
   credentials: Readonly<Record<string, string>>,
   timeoutMs: number,
   signal: AbortSignal,
+  secureContext?: SecureContext,
 ): Promise<Socket | NoStream> {
   const openMs = Math.min(timeoutMs, CONNECT_WITHIN_MS);
   return new Promise((resolve, reject) => {
     const headers = { connection: "upgrade", upgrade: PEER_PROTOCOL, ...credentials };
     const { lookup } = peerNames;
-    const call = request({ agent: false, host, port, lookup, path, method: "GET", headers, signal });
+    const options = { agent: false, host, port, lookup, path, method: "GET", headers, signal };
+    const call = tls ? requestHttps({ ...options, ...verifiedBy(secureContext) }) : requestHttp(options);
     const giveUp = () => {
       if (call.socket?.pending === false) {
         resolve("silent");

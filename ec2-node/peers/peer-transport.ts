@@ -1,4 +1,5 @@
 import type { Socket } from "node:net";
+import type { SecureContext } from "node:tls";
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
@@ -24,6 +25,7 @@ interface Peer {
  */
 export class PeerTransport implements Transport {
   readonly #plain: HttpTransport;
+  readonly #secureContext: SecureContext | undefined;
   readonly #peers = new Map<string, Peer>();
   readonly #streams = new Set<PeerStream>();
   readonly #end = new AbortController();
@@ -31,6 +33,7 @@ export class PeerTransport implements Transport {
   /** Throws as HttpTransport does. */
   constructor(options: HttpTransportOptions = {}) {
     this.#plain = new HttpTransport(options);
+    this.#secureContext = options.secureContext;
   }
 
   /** Over a stream, whose protocol knows packed exchanges. */
@@ -46,18 +49,22 @@ export class PeerTransport implements Transport {
   }
 
   async #begin(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
-    const peer = getOrAdd(this.#peers, address, () => newPeer(address));
+    const peer = getOrAdd(this.#peers, address, () => newPeer(address, this.#secureContext !== undefined));
     const startedAt = performance.now();
     if (startedAt < peer.plainUntil || this.#end.signal.aborted) {
       return await this.#plain.post(address, body, timeoutMs);
     }
     const { signal } = this.#end;
-    const socket = await openStream(peer.target, this.#plain.credentials, timeoutMs, signal).catch(
-      (error) => {
-        if (signal.aborted) throw new TransportError("broken", "the transport was closed");
-        throw classify(address, error);
-      },
-    );
+    const socket = await openStream(
+      peer.target,
+      this.#plain.credentials,
+      timeoutMs,
+      signal,
+      this.#secureContext,
+    ).catch((error) => {
+      if (signal.aborted) throw new TransportError("broken", "the transport was closed");
+      throw classify(address, error);
+    });
     const leftMs = startedAt + timeoutMs - performance.now();
     if (typeof socket !== "string") return await this.#streamOn(socket, address, peer).post(body, leftMs);
     peer.plainUntil = performance.now() + (socket === "plain" ? PLAIN_FOR_MS : SILENT_FOR_MS);
@@ -86,9 +93,9 @@ export class PeerTransport implements Transport {
   }
 }
 
-function newPeer(address: string): Peer {
+function newPeer(address: string, hasTls: boolean): Peer {
   const target = parseTarget(address);
-  // Behind TLS or a path prefix there is no node process itself, so no stream is asked for.
-  const isNodeItself = !target.tls && target.path === "/raft";
+  // No stream is asked of a proxy. A path prefix is a proxy's, and so is TLS where the nodes have none.
+  const isNodeItself = (hasTls || !target.tls) && target.path === "/raft";
   return { target, idle: [], plainUntil: isNodeItself ? 0 : Number.POSITIVE_INFINITY };
 }

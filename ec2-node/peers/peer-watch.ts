@@ -19,10 +19,17 @@ export class PeerWatch {
   readonly #leader: () => KnownLeader | null;
   readonly #probe: Probe;
   readonly #onLost: (peer: string) => void;
+  readonly #hasTls: boolean;
   readonly #redialling = new Set<string>();
 
   /** `leader` is asked before and after the redial: news of a leader that was replaced meanwhile is dropped. */
-  constructor(leader: () => KnownLeader | null, probe: Probe, onLost: (peer: string) => void) {
+  constructor(
+    leader: () => KnownLeader | null,
+    probe: Probe,
+    onLost: (peer: string) => void,
+    hasTls = false,
+  ) {
+    this.#hasTls = hasTls;
     this.#leader = leader;
     this.#probe = probe;
     this.#onLost = onLost;
@@ -32,7 +39,7 @@ export class PeerWatch {
   async connectionClosed(peer: string): Promise<void> {
     const before = this.#leader();
     if (before === null || before.id !== peer || before.address === null) return;
-    if (!isDirect(before.address) || this.#redialling.has(peer)) return;
+    if (!isDirect(before.address, this.#hasTls) || this.#redialling.has(peer)) return;
     this.#redialling.add(peer);
     try {
       let outcome = await this.#probe(before.address);
@@ -49,8 +56,8 @@ export class PeerWatch {
   }
 }
 
-/** A path prefix is a Durable Object's or a proxy's, and TLS is ended by a proxy: nodes themselves speak plain HTTP. */
-function isDirect(address: string): boolean {
+/** A path prefix is a Durable Object's or a proxy's, and so is TLS where the nodes have none. */
+function isDirect(address: string, hasTls: boolean): boolean {
   const url = URL.parse(address);
-  return url !== null && url.protocol === "http:" && url.pathname === "/";
+  return url !== null && (hasTls || url.protocol === "http:") && url.pathname === "/";
 }

@@ -1,6 +1,7 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { Agent, request as requestHttp } from "node:http";
 import { request as requestHttps, Agent as TlsAgent } from "node:https";
+import type { SecureContext } from "node:tls";
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { CredentialText } from "../../shared/http/access/credentials.ts";
 import { followed, parseSecrets } from "../../shared/http/access/credentials.ts";
@@ -23,6 +24,8 @@ export const CONNECT_WITHIN_MS = 3_000;
 export interface HttpTransportOptions {
   /** The cluster's secret, sent with every call. */
   readonly secret?: CredentialText | undefined;
+  /** The certificate that this node shows, and the CAs that it trusts. */
+  readonly secureContext?: SecureContext | undefined;
 }
 
 /** Where a peer is called. */
@@ -44,14 +47,19 @@ export interface Target {
  */
 export class HttpTransport implements Transport {
   readonly #agent = new Agent({ keepAlive: true, keepAliveMsecs: TCP_KEEP_ALIVE_MS });
-  readonly #tlsAgent = new TlsAgent({ keepAlive: true, keepAliveMsecs: TCP_KEEP_ALIVE_MS });
+  readonly #tlsAgent: TlsAgent;
   readonly #targets = new Map<string, Target>();
   readonly #open = new Set<ClientRequest>();
   readonly #secret: (() => string) | undefined;
   #closed = false;
 
   /** Throws `bad-credential` for a secret that no header can carry. */
-  constructor({ secret }: HttpTransportOptions = {}) {
+  constructor({ secret, secureContext }: HttpTransportOptions = {}) {
+    this.#tlsAgent = new TlsAgent({
+      keepAlive: true,
+      keepAliveMsecs: TCP_KEEP_ALIVE_MS,
+      ...verifiedBy(secureContext),
+    });
     if (secret !== undefined) this.#secret = followed(secret, (text) => parseSecrets("secret", text)[0]);
   }
 
@@ -113,6 +121,14 @@ export class HttpTransport implements Transport {
     this.#agent.destroy();
     this.#tlsAgent.destroy();
   }
+}
+
+/** Options of node:tls for a node with TLS. NODE_TLS_REJECT_UNAUTHORIZED=0 must not make it talk to strangers. */
+export function verifiedBy(secureContext: SecureContext | undefined): {
+  secureContext?: SecureContext;
+  rejectUnauthorized?: true;
+} {
+  return secureContext === undefined ? {} : { secureContext, rejectUnauthorized: true };
 }
 
 /** Throws a TransportError for what is no base URL of a node. */

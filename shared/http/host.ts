@@ -32,6 +32,8 @@ export interface HttpHost {
   isFromProgram?(request: HttpRequest): boolean;
   /** A reply of this host with further headers; a copy by fetch's own objects unless given. */
   withHeaders?(reply: Response, headers: Readonly<Record<string, string>>): Response;
+  /** Asks the member at a base URL on behalf of a client; by `fetch` unless given. */
+  askMember?(address: string, path: string, init: RequestInit): Promise<Response>;
   /** The IP address that the request came from. */
   callerOf?(request: HttpRequest): string | undefined;
 }

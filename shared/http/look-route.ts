@@ -75,7 +75,7 @@ async function relay({ node, host }: NodeContext, id: string, request: RoutedReq
     signal: AbortSignal.timeout(RELAY_TIMEOUT_MS),
   };
   const ask = async (path: string) => {
-    const reply = await fetch(peer.address + path, init);
+    const reply = await (host.askMember?.(peer.address, path, init) ?? fetch(peer.address + path, init));
     return { status: reply.status, text: await reply.text() };
   };
   const reply = await ask(`/v1/observe?${query}`)

@@ -1,0 +1,38 @@
+import { isIP } from "node:net";
+import { domainToASCII } from "node:url";
+import { Command } from "commander";
+import { wholeNumber } from "../../shared/config/numbers.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { printable } from "../../shared/printable.ts";
+
+/** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
+export function certsCommand(): Command {
+  return new Command("certs")
+    .description("make a CA and a certificate for the nodes; run again, it renews the certificate")
+    .argument("<dir>", "where the files go")
+    .option("--hosts <list...>", "names and IP addresses of the nodes (default: as in the last run)")
+    .option("--days <days>", "how long the certificate is valid", "730")
+    .action(async (directory: string, flags: { hosts?: string[]; days: string }) => {
+      if (directory === "") throw usageError("the name of the directory is empty");
+      const days = wholeNumber("--days", flags.days, 1, 3650);
+      const words = (flags.hosts ?? []).flatMap((word) => word.split(/[\s,]+/)).filter((word) => word !== "");
+      // Loaded now, so that the other commands start without it.
+      const { writeCertificates } = await import("../tls/certificate-directory.ts");
+      const set = await writeCertificates(directory, [...new Set(words.map(readCertifiedHost))], days);
+      const lines = [
+        `Made a certificate for ${set.hosts.join(", ")}, valid for ${days} days, under ${set.isNewCa ? "a new" : "the same"} CA.`,
+        `Nodes:   --tls-cert ${set.certFile} --tls-key ${set.keyFile} --tls-ca ${set.caFile}`,
+        `Clients: --ca ${set.caFile}, or curl --cacert ${set.caFile}`,
+        `Keep ${set.caKeyFile} for renewals. No node needs it.`,
+      ];
+      process.stdout.write(`${lines.map(printable).join("\n")}\n`);
+    });
+}
+
+function readCertifiedHost(text: string): string {
+  const address = text.replace(/^\[(.*)\]$/, "$1");
+  if (isIP(address) && !address.includes("%")) return address;
+  const name = /[/?#\\]/.test(text) ? "" : domainToASCII(text);
+  if (/^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name) && !isIP(name)) return name;
+  throw usageError(`--hosts: "${text}" is not a name or an IP address: write it without scheme and port`);
+}

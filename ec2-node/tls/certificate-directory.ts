@@ -1,0 +1,73 @@
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { usageError } from "../../shared/config/usage-error.ts";
+import type { Issued } from "./issue.ts";
+import { createCa, issueCertificate } from "./issue.ts";
+import { badFile, certificatesOf, endOf, hostsOf, keyText, privateKeyOf, readPem } from "./pem-files.ts";
+
+export interface CertificateSet {
+  readonly certFile: string;
+  readonly keyFile: string;
+  readonly caFile: string;
+  readonly caKeyFile: string;
+  readonly hosts: readonly string[];
+  readonly isNewCa: boolean;
+}
+
+/**
+ * Writes a new certificate and key into `directory`, under the CA that is there or a new one. No `wanted` hosts: those of the
+ * certificate that is there. Throws usage errors and `bad-tls-file`.
+ */
+export async function writeCertificates(
+  directory: string,
+  wanted: readonly string[],
+  days: number,
+): Promise<CertificateSet> {
+  const certFile = join(directory, "node.pem");
+  const keyFile = join(directory, "node-key.pem");
+  const caFile = join(directory, "ca.pem");
+  const caKeyFile = join(directory, "ca-key.pem");
+  const keepsHosts = wanted.length === 0 && existsSync(certFile);
+  const hosts = keepsHosts ? hostsOf(certificatesOf(readPem("the certificate", certFile))[0]!) : wanted;
+  if (hosts.length === 0)
+    throw usageError("--hosts is needed: the nodes' names and IP addresses, such as localhost,127.0.0.1");
+  // Any file of a set may be in use, and a new CA would lock the other nodes out.
+  const isNewCa = ![caFile, caKeyFile, certFile, keyFile].some(existsSync);
+  const ca = isNewCa ? await createCa() : readCa(caFile, caKeyFile);
+  const node = await issueCertificate(ca, hosts, days);
+  try {
+    mkdirSync(directory, { recursive: true });
+    if (isNewCa) {
+      writeFileSync(caKeyFile, ca.key, { mode: 0o600, flag: "wx" });
+      replaceFile(caFile, ca.cert, 0o644);
+    }
+    replaceFile(keyFile, node.key, 0o600);
+    replaceFile(certFile, node.cert, 0o644);
+  } catch (error) {
+    throw badFile(
+      { name: `the directory ${directory}` },
+      `cannot be written (${(error as NodeJS.ErrnoException).code})`,
+    );
+  }
+  return { certFile, keyFile, caFile, caKeyFile, hosts, isNewCa };
+}
+
+function readCa(caFile: string, caKeyFile: string): Issued {
+  const keyPem = readPem("the CA's key", caKeyFile);
+  const caPem = readPem("the CA", caFile);
+  const key = privateKeyOf(keyPem);
+  const cert = certificatesOf(caPem).find((one) => one.ca && one.checkPrivateKey(key));
+  if (cert === undefined) throw badFile(keyPem, `does not match ${caFile}`);
+  if (endOf(cert) < Date.now()) throw badFile(caPem, "has expired: make a new set in another directory");
+  if (key.asymmetricKeyDetails?.namedCurve !== "prime256v1")
+    throw badFile(keyPem, "is no P-256 key: sign with the tool that made it");
+  return { cert: String(cert), key: keyText(key) };
+}
+
+/** A running node never reads half of it. */
+function replaceFile(path: string, text: string, mode: number): void {
+  const incoming = `${path}.new`;
+  rmSync(incoming, { force: true });
+  writeFileSync(incoming, text, { mode, flag: "wx" });
+  renameSync(incoming, path);
+}

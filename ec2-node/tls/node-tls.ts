@@ -1,0 +1,105 @@
+import { CERTIFICATE_WARNING_MS } from "../../shared/http/observe-routes.ts";
+import type { NodeTrace } from "../../shared/node/observe/events.ts";
+import type { Identity } from "./identity.ts";
+import { identityOf, readTlsFiles, withdrawsTrust } from "./identity.ts";
+import type { TlsSettings } from "./settings.ts";
+
+/** The files are read, not watched: a watch misses files that are replaced through a link. */
+const READ_EVERY_MS = 1000;
+const WARN_EVERY_MS = 24 * 3_600_000;
+
+/** A node's newest good certificate, key and CAs. It outlives the starts of a node whose disk is full. */
+export class NodeTls {
+  readonly isOptional: boolean;
+  /** Called after a renewal. `isWithdrawn`: a CA is no longer trusted, so connections that it proved must end. */
+  readonly onRenewed: Set<(isWithdrawn: boolean) => void> = new Set();
+  readonly #settings: TlsSettings;
+  readonly #report: (trace: NodeTrace) => void;
+  readonly #timer: NodeJS.Timeout;
+  #identity: Identity;
+  #inForce: string;
+  #readLast: string;
+  #complaint = "";
+  #warnedAt = 0;
+
+  /** Throws `bad-tls-file`. */
+  constructor(settings: TlsSettings, report: (trace: NodeTrace) => void) {
+    this.#settings = settings;
+    this.#report = report;
+    this.isOptional = settings.optional === true;
+    const files = readTlsFiles(settings);
+    this.#identity = identityOf(files);
+    this.#inForce = JSON.stringify(files);
+    this.#readLast = this.#inForce;
+    this.#warn();
+    this.#timer = setInterval(() => {
+      this.#look();
+      if (Date.now() - this.#warnedAt >= WARN_EVERY_MS) this.#warn();
+    }, READ_EVERY_MS).unref();
+  }
+
+  get identity(): Identity {
+    return this.#identity;
+  }
+
+  /** For what may happen with every connection: the log shows it once a minute for each code and address. */
+  tellRefusal(code: string, address: string, message: string): void {
+    this.#report({ type: "refused", peer: null, address, code, message });
+  }
+
+  tell(message: string): void {
+    this.#report({ type: "notice", message });
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+
+  #look(): void {
+    try {
+      const files = readTlsFiles(this.#settings);
+      const text = JSON.stringify(files);
+      // The files are written one after the other, so they count when they were read twice.
+      const isSteady = text === this.#readLast;
+      this.#readLast = text;
+      if (!isSteady || (text === this.#inForce && this.#complaint === "")) return;
+      const next = identityOf(files);
+      if (next.flaw !== null && this.#identity.flaw === null) this.#complain(next.flaw);
+      else this.#renew(next, text);
+    } catch (error) {
+      this.#complain((error as Error).message);
+    }
+  }
+
+  #complain(problem: string): void {
+    if (problem !== this.#complaint) this.tell(`Goes on with the certificate that it had: ${problem}`);
+    this.#complaint = problem;
+  }
+
+  #renew(next: Identity, text: string): void {
+    const isWithdrawn = withdrawsTrust(this.#identity, next);
+    this.#identity = next;
+    this.#inForce = text;
+    this.#complaint = "";
+    for (const listener of this.onRenewed) listener(isWithdrawn);
+    this.tell(
+      `Read the TLS files again: the certificate is valid until ${new Date(next.endsAt).toISOString()}`,
+    );
+    this.#warn();
+  }
+
+  #warn(): void {
+    const { endsAt, flaw } = this.#identity;
+    const now = Date.now();
+    const warn = (message: string): void => {
+      this.#warnedAt = now;
+      this.tell(message);
+    };
+    if (flaw !== null) warn(`Other nodes will refuse this certificate: ${flaw}`);
+    if (this.isOptional)
+      warn("Lets in plain HTTP without a certificate: remove --tls-optional once all nodes have TLS");
+    if (endsAt - now > CERTIFICATE_WARNING_MS) return;
+    const when = `${endsAt < now ? "expired" : "expires"} on ${new Date(endsAt).toISOString()}`;
+    warn(`The certificate ${this.#settings.certFile}, or its CA, ${when}: renew it`);
+  }
+}

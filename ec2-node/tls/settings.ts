@@ -1,0 +1,10 @@
+/** Paths of PEM files. A node reads them again when they change. */
+export interface TlsSettings {
+  /** The node's certificate, then any intermediate ones. */
+  readonly certFile: string;
+  readonly keyFile: string;
+  /** Nodes must show each other a certificate of one of these CAs. Left out: callers show none, and Node's own CAs count. */
+  readonly caFile?: string | undefined;
+  /** While a cluster changes to TLS: plain HTTP is served too, and spoken to peers that have no TLS yet. */
+  readonly optional?: boolean | undefined;
+}

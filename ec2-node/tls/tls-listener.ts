@@ -1,0 +1,156 @@
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import type { Server } from "node:tls";
+import { createServer, TLSSocket } from "node:tls";
+import type { RaftLiteError } from "../../shared/errors.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import { PEER_PROTOCOL } from "../peers/peer-frames.ts";
+import { withdrawsTrust } from "./identity.ts";
+import type { NodeTls } from "./node-tls.ts";
+import { endOf } from "./pem-files.ts";
+import { certificateProblem, TLS_REQUIRED } from "./tls-problem.ts";
+
+/** RFC 8446, 5.1: the first byte of a handshake. No HTTP request begins with it. */
+const HANDSHAKE = 22;
+const HANDSHAKE_WITHIN_MS = 10_000;
+const NO_CERTIFICATE = "it shows no certificate";
+
+interface Arrival {
+  readonly socket: Socket;
+  readonly admit: (socket: Socket) => void;
+}
+
+/** TLS on one port: makes the handshakes, and knows which callers have proven that they are nodes. */
+export class TlsListener {
+  readonly #tls: NodeTls;
+  readonly #asksForCertificates: boolean;
+  #server: Server;
+  /** Connections before the end of their handshake, by `endsOf`. */
+  readonly #arrivals = new Map<string, Arrival>();
+  readonly #proven = new Set<Socket>();
+  readonly #problems = new WeakMap<Socket, string>();
+
+  constructor(tls: NodeTls, port: "nodes" | "clients") {
+    this.#tls = tls;
+    this.#asksForCertificates = port === "nodes" && tls.identity.pem.ca !== undefined;
+    this.#server = this.#newServer();
+    tls.onRenewed.add(this.#renew);
+  }
+
+  /** Calls `serve` with the decrypted connection, or with this one if it is plain: see `refusalOf`. */
+  take(socket: Socket, serve: (socket: Socket) => void): void {
+    const ends = endsOf(socket);
+    const from = socket.remoteAddress ?? "";
+    const drop = (): void => void socket.destroy();
+    const timer = setTimeout(drop, HANDSHAKE_WITHIN_MS);
+    let hasBegun = false;
+    const forget = (): boolean => {
+      clearTimeout(timer);
+      return this.#arrivals.get(ends)?.socket === socket && this.#arrivals.delete(ends);
+    };
+    const admit = (ready: Socket): void => {
+      forget();
+      serve(ready);
+    };
+    this.#arrivals.set(ends, { socket, admit });
+    socket.on("error", drop).on("end", drop);
+    socket.once("close", () => {
+      if (!forget() || !hasBegun) return;
+      const message = `The TLS handshake with a caller at ${from} failed: it may trust another CA, or expect another name in this node's certificate`;
+      this.#tls.tellRefusal("tls-handshake", from, message);
+    });
+    socket.once("data", (first: Buffer) => {
+      socket.off("end", drop).pause().unshift(first);
+      hasBegun = first[0] === HANDSHAKE;
+      if (hasBegun) this.#server.emit("connection", socket);
+      else admit(socket.resume());
+    });
+  }
+
+  /** Whether requests on this connection are answered at all. */
+  serves(socket: Socket): boolean {
+    return socket instanceof TLSSocket || this.#tls.isOptional;
+  }
+
+  /** Refuses plain HTTP, and a stranger's request for a peer's stream; null for other requests. */
+  refusalOf({ socket, headers }: IncomingMessage): RaftLiteError | null {
+    const asksForStream = this.#asksForCertificates && headers.upgrade?.toLowerCase() === PEER_PROTOCOL;
+    if (this.serves(socket)) return asksForStream ? this.peerRefusal(socket) : null;
+    const from = socket.remoteAddress ?? "";
+    this.#tls.tellRefusal(TLS_REQUIRED, from, `Refused plain HTTP from ${from}: this port speaks TLS`);
+    const message = "this port speaks TLS, and the request came as plain HTTP: use https://";
+    return httpError(400, TLS_REQUIRED, message, { outcome: "none" });
+  }
+
+  /** Why this caller may not use the nodes' routes; null when it may. */
+  peerRefusal(socket: Socket | undefined): RaftLiteError | null {
+    if (socket !== undefined && this.mayBePeer(socket)) return null;
+    const problem = (socket && this.#problems.get(socket)) ?? NO_CERTIFICATE;
+    this.#tellStranger(socket, problem);
+    return httpError(403, "certificate-refused", `the caller is no node of this cluster: ${problem}`);
+  }
+
+  /** Ends the handshakes that are under way. */
+  close(): void {
+    this.#tls.onRenewed.delete(this.#renew);
+    for (const { socket } of this.#arrivals.values()) socket.destroy();
+    this.#arrivals.clear();
+  }
+
+  mayBePeer(socket: Socket): boolean {
+    if (!(socket instanceof TLSSocket)) return this.#tls.isOptional;
+    return this.#tls.identity.pem.ca === undefined || this.#proven.has(socket);
+  }
+
+  #tellStranger(socket: Socket | undefined, problem: string): void {
+    const from = socket?.remoteAddress ?? "";
+    const code = problem === NO_CERTIFICATE ? "certificate-missing" : "certificate-refused";
+    this.#tls.tellRefusal(code, from, `Refused a caller at ${from} as a node: ${problem}`);
+  }
+
+  /** A new server has new ticket keys, so no session is resumed that an earlier CA has proven. */
+  readonly #renew = (isWithdrawn: boolean): void => {
+    this.#server = this.#newServer();
+    if (isWithdrawn) for (const socket of this.#proven) socket.destroy();
+  };
+
+  #newServer(): Server {
+    const { identity } = this.#tls;
+    // Clients need no certificate, so the handshake succeeds without one, and the nodes' routes refuse.
+    const options = { ...identity.pem, requestCert: this.#asksForCertificates, rejectUnauthorized: false };
+    const server = createServer(options, (socket) => {
+      socket.on("error", () => socket.destroy());
+      const arrival = this.#arrivals.get(endsOf(socket));
+      if (arrival === undefined || withdrawsTrust(identity, this.#tls.identity)) {
+        socket.destroy();
+        return;
+      }
+      socket.disableRenegotiation();
+      this.#judge(socket);
+      arrival.admit(socket);
+    });
+    return server.on("tlsClientError", (_error, socket) => socket.destroy());
+  }
+
+  #judge(socket: TLSSocket): void {
+    // `authorized` alone is no proof: it can be true for a resumed session in which no certificate was shown.
+    const shown = socket.getPeerX509Certificate();
+    if (shown === undefined) return;
+    // Nor is a certificate verified again when its session is resumed.
+    const hasExpired = endOf(shown) < Date.now();
+    if (socket.authorized && !hasExpired) {
+      this.#proven.add(socket);
+      socket.once("close", () => this.#proven.delete(socket));
+      return;
+    }
+    const code = hasExpired ? "CERT_HAS_EXPIRED" : String(socket.authorizationError);
+    const problem = certificateProblem(code, "--tls-ca") ?? `its certificate is not valid (${code})`;
+    this.#problems.set(socket, problem);
+    this.#tellStranger(socket, problem);
+  }
+}
+
+/** The same text for a TCP connection and for the TLS connection on it. */
+function endsOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`;
+}

@@ -1,0 +1,102 @@
+import { createSecureContext } from "node:tls";
+import { httpsAddress } from "../../shared/https-address.ts";
+import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
+import { PeerTransport } from "../peers/peer-transport.ts";
+import type { HttpTransportOptions } from "../peers/transport.ts";
+import { fetchTrusting } from "./fetch-trusting.ts";
+import type { NodeTls } from "./node-tls.ts";
+import { speaksNoTls, TLS_REQUIRED, tlsProblem } from "./tls-problem.ts";
+
+/** A peer without TLS is offered it again after this time. */
+const PLAIN_FOR_MS = 2_000;
+/** Calls that are under way at a renewal have this long to end. */
+const RETIRED_FOR_MS = 30_000;
+
+/**
+ * Calls every peer over TLS, also at an address that says http://, as those in the log of an older cluster do. Only with
+ * `--tls-optional`, and only at such an address, a peer that speaks no TLS is called without it. A bad certificate never leads to that.
+ */
+export class TlsTransport implements Transport {
+  readonly #tls: NodeTls;
+  readonly #options: HttpTransportOptions;
+  #current: PeerTransport;
+  readonly #retired = new Set<PeerTransport>();
+  /** Addresses that are called without TLS at present. */
+  readonly #plain = new Set<string>();
+
+  constructor(tls: NodeTls, options: HttpTransportOptions) {
+    this.#tls = tls;
+    this.#options = options;
+    this.#current = this.#newTransport();
+    tls.onRenewed.add(this.#renew);
+  }
+
+  carriesBytes(address: string): boolean {
+    return this.#current.carriesBytes(this.#plain.has(address) ? address : httpsAddress(address));
+  }
+
+  /** A call is repeated the other way only where the peer has certainly not taken it in. */
+  async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+    const deadline = performance.now() + timeoutMs;
+    const postTo = (url: string) =>
+      this.#current.post(url, body, Math.max(1, Math.ceil(deadline - performance.now())));
+    if (this.#plain.has(address)) {
+      const reply = await postTo(address);
+      if (reply.status !== 400 || !String(reply.body).includes(TLS_REQUIRED)) return reply;
+      this.#plain.delete(address);
+    }
+    const secure = httpsAddress(address);
+    try {
+      return await postTo(secure);
+    } catch (error) {
+      if (this.#fallsBack(address, error)) return await postTo(address);
+      const problem = tlsProblem((error as Error).cause, "--tls-ca");
+      if (problem !== null)
+        this.#tls.tellRefusal("tls-peer", secure, `Refused the peer at ${secure}: ${problem}`);
+      throw error;
+    }
+  }
+
+  /** `HttpHost.askMember`. The request is a client's, so it goes without this node's certificate. */
+  async ask(address: string, path: string, init: RequestInit): Promise<Response> {
+    const askAt = (url: string) => fetchTrusting(this.#tls.identity.pem.ca, new Request(url + path, init));
+    try {
+      return await askAt(httpsAddress(address));
+    } catch (error) {
+      if (this.#fallsBack(address, error)) return await askAt(address);
+      throw error;
+    }
+  }
+
+  close(): void {
+    this.#tls.onRenewed.delete(this.#renew);
+    for (const transport of [this.#current, ...this.#retired]) transport.close();
+  }
+
+  #fallsBack(address: string, error: unknown): boolean {
+    if (!this.#tls.isOptional || !address.startsWith("http:") || !speaksNoTls((error as Error).cause))
+      return false;
+    this.#plain.add(address);
+    setTimeout(() => this.#plain.delete(address), PLAIN_FOR_MS).unref();
+    this.#tls.tellRefusal("peer-without-tls", address, `Calls ${address} over plain HTTP: it has no TLS yet`);
+    return true;
+  }
+
+  #newTransport(): PeerTransport {
+    return new PeerTransport({
+      ...this.#options,
+      secureContext: createSecureContext(this.#tls.identity.pem),
+    });
+  }
+
+  readonly #renew = (isWithdrawn: boolean): void => {
+    const old = this.#current;
+    this.#current = this.#newTransport();
+    this.#retired.add(old);
+    if (isWithdrawn) for (const transport of this.#retired) transport.close();
+    setTimeout(() => {
+      this.#retired.delete(old);
+      old.close();
+    }, RETIRED_FOR_MS).unref();
+  };
+}
