@@ -1,6 +1,7 @@
 import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
+import { createCa, issueCertificate } from "../../ec2-node/tls/issue.ts";
 import { CHECKOUT, test } from "../process/support/lab.ts";
 import { until } from "../process/support/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
@@ -20,10 +21,11 @@ const PARTS = [
 /** In a home that only root may enter, and with characters that mean something in a unit. */
 const PLACE = `/root/a b:%h \${X} "c" 'd';`;
 const UNIT = "/etc/systemd/system/raft-lite.service";
-const NODE_URL = "http://127.0.0.1:8000";
+const NODE_URL = "https://127.0.0.1:8000";
+const TLS = "--tls-cert keys/cert --tls-key keys/key --tls-ca keys/ca";
 
 test.skipIf(whyNoHosts() !== null)(
-  "a printed unit runs a checkout, takes a new token, outlives kill -9, and ends with its node's removal",
+  "a printed unit runs a checkout with TLS, takes a new token, outlives kill -9, and ends with its node's removal",
   async ({ lab }) => {
     const cloud = new Cloud(lab, "unused");
     for (const part of PARTS)
@@ -44,16 +46,19 @@ test.skipIf(whyNoHosts() !== null)(
     const ask = (token: string, path: string, flags = "") =>
       until(path, () =>
         shell(
-          `curl -sS --fail-with-body -H 'authorization: Bearer ${token}' ${flags} '${NODE_URL}/v1/${path}'`,
+          `curl -sS --cacert keys/ca --fail-with-body -H 'authorization: Bearer ${token}' ${flags} '${NODE_URL}/v1/${path}'`,
         ),
       );
+    const ca = await createCa();
+    const files = { ...(await issueCertificate(ca, ["127.0.0.1"], 30)), ca: ca.cert };
+    for (const [name, text] of Object.entries(files)) host.write(`${PLACE}/keys/${name}`, text, 0o600);
     host.write(`${PLACE}/keys/token`, "first\n", 0o600);
     host.write(`${PLACE}/private`, "");
     await shell("chmod 700 /root; cp -r /srv/cloud/checkout .");
 
     const program = "/srv/node checkout/bin/raft-lite.js";
     const said = await shell(
-      `${program} service --id A --lab-timing --token-file keys/token --trace '/var/lib/a \\n%h' > ${UNIT}`,
+      `${program} service --id A ${TLS} --token-file keys/token --trace '/var/lib/a \\n%h' > ${UNIT}`,
     );
     const [heading, ...commands] = said.split("\n");
     expect(heading).toBe("Before the first start, run:");
@@ -79,7 +84,7 @@ test.skipIf(whyNoHosts() !== null)(
       "B",
       "sh",
       "-c",
-      `cd "$0"; exec ${program} node --id B --port 8001 --join ${NODE_URL} --replace A`,
+      `cd "$0"; exec ${program} node --id B ${TLS} --port 8001 --join ${NODE_URL} --replace A`,
       PLACE,
     );
     await until("A has ended", hasEnded);

@@ -5,8 +5,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, vi } from "vitest";
 import { realSyncs } from "../../ec2-node/disk/write-ahead-log.ts";
 import type { StartNodeOptions } from "../../ec2-node/start-node-options.ts";
-import { createHandler } from "../../shared/http/handler.ts";
+import { createCa } from "../../ec2-node/tls/issue.ts";
+import type { TlsSettings } from "../../ec2-node/tls/settings.ts";
 import { has, runTool } from "../aws/support/tool.ts";
+import { writeSet } from "../tls/support.ts";
 import type { Lab } from "./support/lab.ts";
 import { CHECKOUT, test } from "./support/lab.ts";
 import { put, ScrapedCluster, samplesOf } from "./support/scraped-cluster.ts";
@@ -24,6 +26,7 @@ const timings = { heartbeatMs: 20, electionTimeoutMinMs: 100, electionTimeoutMax
 interface Case {
   readonly ids: string;
   readonly options?: Partial<StartNodeOptions>;
+  readonly certificateDays?: number;
   /** No other rule may fire, but for those of `mayFire`. */
   readonly fires: readonly string[];
   readonly mayFire?: readonly string[];
@@ -128,13 +131,15 @@ const CASES: Record<string, Case> = {
     ids: "A",
     options: { timings },
     fires: ["CertificateExpiring"],
-    run: (cluster) => withCertificate(cluster, 13),
+    certificateDays: 13,
+    run: (cluster) => cluster.scrape(1),
   },
   "a certificate with 15 days left": {
     ids: "A",
     options: { timings },
     fires: [],
-    run: (cluster) => withCertificate(cluster, 15),
+    certificateDays: 15,
+    run: (cluster) => cluster.scrape(1),
   },
 };
 
@@ -145,13 +150,8 @@ async function restartLeader(cluster: ScrapedCluster): Promise<void> {
   await cluster.leader();
 }
 
-function withCertificate(cluster: ScrapedCluster, days: number): Promise<void> {
-  const endsAt = Date.now() + days * 86_400_000;
-  cluster.metricsText = async ({ node, url }) => {
-    const handler = createHandler(node, null, { certificateEndsAt: () => endsAt });
-    return (await handler(new Request(`${url}/metrics`))).text();
-  };
-  return cluster.scrape(1);
+async function certificate(lab: Lab, days: number): Promise<TlsSettings> {
+  return (await writeSet(lab.folder("tls"), await createCa(), days)).files;
 }
 
 /** The input of `promtool test rules`, which asks for all rules that fired at any time. */
@@ -184,7 +184,8 @@ test("every rule has a case in which it fires", () => {
 describe.skipIf(!has("promtool"))("promtool", () => {
   for (const [name, one] of Object.entries(CASES)) {
     test(`${name}: ${one.fires.join(", ") || "no alert"}`, async ({ lab }) => {
-      const cluster = await ScrapedCluster.start(lab, one.ids, one.options);
+      const tls = one.certificateDays ? await certificate(lab, one.certificateDays) : undefined;
+      const cluster = await ScrapedCluster.start(lab, one.ids, { ...one.options, tls });
       await one.run(cluster, lab);
       const file = join(lab.directory, "test.yml");
       writeFileSync(join(lab.directory, "rules.yml"), RULES);
@@ -200,22 +201,16 @@ describe.skipIf(!has("promtool"))("promtool", () => {
     const file = join(lab.directory, "rules.yml");
     writeFileSync(file, RULES);
     expect(runTool("promtool", ["check", "rules", "--lint-fatal", file]).status).toBe(0);
-    const cluster = await ScrapedCluster.start(lab, "AB");
-    const texts = [await cluster.metricsText(await cluster.leader())];
-    await withCertificate(cluster, 90);
-    texts.push(await cluster.metricsText(await cluster.leader()));
-    for (const input of texts) {
-      expect(spawnSync("promtool", ["check", "metrics"], { input, encoding: "utf8" })).toMatchObject({
-        status: 0,
-        stderr: "",
-      });
-    }
+    const cluster = await ScrapedCluster.start(lab, "AB", { tls: await certificate(lab, 90) });
+    const input = await cluster.metricsText(await cluster.leader());
+    const { status, stderr } = spawnSync("promtool", ["check", "metrics"], { input, encoding: "utf8" });
+    expect([status, stderr]).toEqual([0, ""]);
     const firstColumn = /### Metrics.*?###/s
       .exec(MANUAL)![0]
       .match(/^\|[^|]*/gm)!
       .join("");
     expect(new Set(firstColumn.match(/(?<= `)\w+/g))).toEqual(
-      new Set(texts.join("").match(/(?<=TYPE raft_lite_)\w+/g)),
+      new Set(input.match(/(?<=TYPE raft_lite_)\w+/g)),
     );
   });
 });

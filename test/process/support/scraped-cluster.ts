@@ -3,7 +3,9 @@ import type { RunningNode } from "../../../ec2-node/run-node.ts";
 import { runNode } from "../../../ec2-node/run-node.ts";
 import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
 import { readStartNodeOptions } from "../../../ec2-node/start-node-options.ts";
+import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
+import { ask } from "../../tls/support.ts";
 import type { Lab } from "./lab-room.ts";
 import { until } from "./until.ts";
 
@@ -22,7 +24,12 @@ export class ScrapedCluster {
   /** One for each scrape of all nodes. */
   readonly history: Samples[] = [];
   readonly #options = new Map<string, StartNodeOptions>();
-  metricsText = async ({ url }: RunningNode): Promise<string> => (await fetch(`${url}/metrics`)).text();
+  #tls: NodeTls | undefined;
+
+  readonly metricsText = async ({ url }: RunningNode): Promise<string> =>
+    this.#tls
+      ? (await ask(`${url}/metrics`, { ca: this.#tls.identity.pem.ca })).body
+      : (await fetch(`${url}/metrics`)).text();
 
   static async start(
     lab: Lab,
@@ -30,6 +37,8 @@ export class ScrapedCluster {
     options: Partial<StartNodeOptions> = {},
   ): Promise<ScrapedCluster> {
     const cluster = new ScrapedCluster();
+    cluster.#tls = options.tls && new NodeTls(options.tls, () => undefined);
+    lab.atEnd(() => cluster.#tls?.close());
     const ports = await lab.ports(ids.length);
     const peers = [...ids].map((id, at) => `${id}=127.0.0.1:${ports[at]}`);
     lab.atEnd(() => Promise.all([...ids].map((id) => cluster.stop(id))));
@@ -52,7 +61,8 @@ export class ScrapedCluster {
   }
 
   async start(id: string): Promise<void> {
-    const node = await runNode(readStartNodeOptions(this.#options.get(id)!), {
+    const settings = { ...readStartNodeOptions(this.#options.get(id)!), tls: this.#tls };
+    const node = await runNode(settings, {
       stateMachine: new KeyValueStore(),
       onEvent: () => undefined,
       onFatal: (error) => {
