@@ -1,4 +1,4 @@
-import type { LogLine, Metric } from "../node/api.ts";
+import type { LogLine } from "../node/api.ts";
 import type { NodeContext, RouteHandler } from "./context.ts";
 import { httpError } from "./http-error.ts";
 import { jsonArrayBody } from "./json-array.ts";
@@ -38,50 +38,31 @@ export function peersRoute({ node, host }: NodeContext): RouteHandler {
   return () => jsonReply(host, node.addresses().peers.map(withoutScheme));
 }
 
+/** A certificate that expires within this time is worth a warning. */
+export const CERTIFICATE_WARNING_MS = 14 * 24 * 3_600_000;
+
+function certificateWarning(endsAt: number | undefined): { readonly certificateExpires?: string } {
+  const isNear = endsAt !== undefined && endsAt - Date.now() <= CERTIFICATE_WARNING_MS;
+  return isNear ? { certificateExpires: new Date(endsAt).toISOString() } : {};
+}
+
 /** GET /health: for load balancers, and for tools that replace machines. */
-export function healthRoute({ node, host }: NodeContext): RouteHandler {
+export function healthRoute({ node, host }: NodeContext, certificateEndsAt?: () => number): RouteHandler {
   return () => {
     const health = node.health();
+    const warning = certificateWarning(certificateEndsAt?.());
     if (health.healthy) {
       return jsonReply(host, {
         ok: true,
         node: node.id,
         ...(health.quiet && { quiet: true }),
         ...(health.diskFull && { diskFull: true }),
+        ...warning,
       });
     }
     const { reason } = health;
-    throw httpError(503, "unhealthy", reason, { node: node.id, reason });
+    throw httpError(503, "unhealthy", reason, { node: node.id, reason, ...warning });
   };
-}
-
-const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
-
-/** GET /metrics. */
-export function metricsRoute({ node, host }: NodeContext): RouteHandler {
-  return () =>
-    host.respond(expositionText(node.metrics()), { status: 200, headers: { "content-type": METRICS_TYPE } });
-}
-
-/**
- * Prometheus' text exposition format 0.0.4: HELP, TYPE, sample; one sample a metric, no labels.
- *
- * @internal
- */
-export function expositionText(metrics: readonly Metric[]): string {
-  return metrics.map(exposition).join("");
-}
-
-function exposition({ name, help, type, value }: Metric): string {
-  const full = `raft_lite_${name}`;
-  const escaped = help.replaceAll("\\", "\\\\").replaceAll("\n", "\\n");
-  return `# HELP ${full} ${escaped}\n# TYPE ${full} ${type}\n${full} ${sample(value)}\n`;
-}
-
-function sample(value: number): string {
-  if (value === Number.POSITIVE_INFINITY) return "+Inf";
-  if (value === Number.NEGATIVE_INFINITY) return "-Inf";
-  return String(value);
 }
 
 /** A path prefix stays: it is what tells the Durable Objects behind one Worker apart. */
