@@ -8,6 +8,7 @@ import type {
   Volume,
 } from "@aws-sdk/client-ec2";
 import type { Account } from "./account.ts";
+import { findTls } from "./certificates.ts";
 import { awsCode, httpStatus } from "./explain.ts";
 import type {
   ClusterRecord,
@@ -55,6 +56,8 @@ export async function discover(account: Account): Promise<Found> {
   return {
     record,
     hasSecret: secret !== undefined,
+    // The IAM policy of an earlier version does not allow these parameters.
+    ...((record === null || record.hasTls) && { tls: await findTls(account) }),
     bucket,
     role: role.own,
     profile: profile.own,

@@ -34,7 +34,9 @@ export function urlOf(cluster: Cluster, id: NodeId): string | null {
   const address = cluster.record.isPrivate
     ? interfaceOf(cluster, id)?.privateAddress
     : addressesOf(cluster, id).address?.address;
-  return address === undefined ? null : `http://${address}:${CLIENT_PORT}`;
+  return address === undefined
+    ? null
+    : `${cluster.record.hasTls ? "https" : "http"}://${address}:${CLIENT_PORT}`;
 }
 
 /** As `askCluster`, shown as a task of its own. */
@@ -66,7 +68,7 @@ async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId
   const instance = instanceOf(cluster, id);
   // A private address cannot be reached from another network, but Systems Manager can ask on the instance.
   if (report.status !== null || !cluster.record.isPrivate || instance?.state !== "running") return report;
-  return reportThroughInstance(account, instance.id, url);
+  return reportThroughInstance(account, cluster.record, instance.id, url);
 }
 
 /** The node answers, takes part, and has nearly all entries of the leader. */

@@ -34,7 +34,7 @@ async function askNode(
   return tools.members(url).catch((error: unknown) => {
     // As for its status: a private address may be out of reach from here.
     if (!cluster.record.isPrivate || instance?.state !== "running") throw error;
-    return membersThroughInstance(account, instance.id);
+    return membersThroughInstance(account, cluster.record, instance.id);
   });
 }
 

@@ -39,6 +39,8 @@ export interface ClusterRecord {
   readonly dataGb: number;
   /** No public addresses: clients come from within the network, or through a tunnel. */
   readonly isPrivate: boolean;
+  /** Both ports speak TLS. Missing in clusters that an earlier version made. */
+  readonly hasTls?: boolean;
   /** What all nodes are to run. */
   readonly bundle: BundleName;
   /** What the nodes ran before the last update. */
@@ -100,10 +102,19 @@ export interface FoundInstance {
   readonly launchedAt: string | null;
 }
 
+export interface FoundTls {
+  /** The CA's certificate, as PEM. */
+  readonly ca: string | null;
+  /** What the nodes' certificate is valid for under that CA; null: there is no certificate. */
+  readonly hosts: readonly string[] | null;
+}
+
 /** The resources of a cluster, as AWS shows them, without terminated instances, which AWS shows for an hour. */
 export interface Found {
   readonly record: ClusterRecord | null;
   readonly hasSecret: boolean;
+  /** Not looked for where the record is of a cluster without TLS. */
+  readonly tls?: FoundTls;
   readonly bucket: { readonly bundles: readonly string[]; readonly isTagged: boolean } | null;
   readonly role: { readonly policy: string | null } | null;
   readonly profile: { readonly hasRole: boolean } | null;

@@ -51,6 +51,10 @@ export const CLIENT_PORT = 8000;
 /** The nodes' own routes, open within the security group. */
 export const PEER_PORT = 7000;
 
+/** Where bundle/fetch-secret puts the nodes' key and certificate, and the CA's certificate. */
+export const CERTIFICATE_FILE = "/run/raft-lite/certificate";
+export const CA_FILE = "/run/raft-lite/ca.pem";
+
 /** A bucket's name has at most 63 characters: `raft-lite-`, this name, 12 of the account, up to 14 of the region. */
 const LONGEST_NAME = 24;
 
@@ -64,6 +68,10 @@ export interface ResourceNames {
   /** SSM parameters. */
   readonly record: string;
   readonly secret: string;
+  /** The CA's key and certificate. Instances cannot read it. */
+  readonly ca: string;
+  /** The nodes' key and certificate, and the CA's certificate. */
+  readonly certificate: string;
 }
 
 /** Checks a cluster's name. Throws a usage error. */
@@ -85,6 +93,8 @@ export function resourceNames(cluster: string, account: string, region: string):
     bucket: `${own}-${account}-${region}`,
     record: `/raft-lite/${cluster}/cluster`,
     secret: `/raft-lite/${cluster}/secret`,
+    ca: `/raft-lite/${cluster}/ca`,
+    certificate: `/raft-lite/${cluster}/certificate`,
   };
 }
 

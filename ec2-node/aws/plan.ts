@@ -32,11 +32,16 @@ export function planUp(wanted: Wanted, found: Found): Plan {
   const nodes = record.nodes.filter(({ id }) => !lost.includes(id));
   // A node that joins needs the others to run.
   const joiningLast = nodes.toSorted((a, b) => Number(isNewcomer(a, found)) - Number(isNewcomer(b, found)));
+  const places = nodes.flatMap((node) => planPlace(record, node, found));
+  const needsCertificate =
+    places.some(({ kind }) => kind === "create-interface" || kind === "allocate-address") ||
+    nodes.some(({ id }) => !isCertified(found, id));
   const steps: Step[] = [
     ...planIdentity(wanted, found),
     ...planGroup(wanted, found),
     ...planFormerNodes(record, found),
-    ...nodes.flatMap((node) => planPlace(record, node, found)),
+    ...places,
+    ...(record.hasTls && needsCertificate ? [{ kind: "write-certificate" as const }] : []),
     ...joiningLast.flatMap((node) => planInstance(node, found)),
   ];
   // Lost data is refused only when no step is left, because the other nodes may be needed for a majority.
@@ -243,9 +248,22 @@ export function planDestroy(found: Found, deleteData: boolean): Step[] {
   if (found.profile !== null) steps.push({ kind: "delete-profile" });
   if (found.role !== null) steps.push({ kind: "delete-role" });
   if (found.bucket !== null) steps.push({ kind: "delete-bucket" });
+  if (found.tls?.hosts) steps.push({ kind: "delete-certificate" });
+  if (found.tls?.ca) steps.push({ kind: "delete-ca" });
   if (found.hasSecret) steps.push({ kind: "delete-secret" });
   if (found.record !== null) steps.push({ kind: "delete-record" });
   return steps;
+}
+
+/** The IP addresses that the node has so far. */
+export function hostsOfNode(found: Found, node: NodeId): string[] {
+  return [interfaceOf(found, node)?.privateAddress, addressesOf(found, node).address?.address].filter(
+    (host) => host !== undefined,
+  );
+}
+
+export function isCertified(found: Found, node: NodeId): boolean {
+  return hostsOfNode(found, node).every((host) => found.tls?.hosts?.includes(host));
 }
 
 export function interfaceOf(found: Found, node: NodeId): FoundInterface | null {

@@ -27,7 +27,7 @@ export const RUN_SHELL_DOCUMENT = "AWS-RunShellScript";
  * too.
  */
 export function instancePolicy(place: Place): string {
-  const { bucket, secret } = resourceNames(place.cluster, place.id, place.region);
+  const { bucket, secret, certificate } = resourceNames(place.cluster, place.id, place.region);
   return policyText([
     // What the SSM agent needs to receive commands and to report results. None of these actions supports resources.
     allow("Agent", [
@@ -43,7 +43,7 @@ export function instancePolicy(place: Place): string {
       "ssmmessages:OpenControlChannel",
       "ssmmessages:OpenDataChannel",
     ]),
-    allow("Secret", ["ssm:GetParameter"], [parameterArn(place, secret)]),
+    allow("Secret", ["ssm:GetParameter"], [parameterArn(place, secret), parameterArn(place, certificate)]),
     allow("Bundles", ["s3:GetObject"], [`arn:${place.partition}:s3:::${bucket}/${BUNDLES}`]),
   ]);
 }
@@ -122,7 +122,8 @@ export function operatorStatements(place: Place): Statement[] {
     ),
     allow("Bucket", BUCKET, [bucket]),
     allow("Bundles", BUNDLE, [`${bucket}/${BUNDLES}`]),
-    allow("Record", PARAMETER, [parameterArn(place, names.record), parameterArn(place, names.secret)]),
+    // All of the cluster's parameters: named one by one, they would make the policy too long.
+    allow("Record", PARAMETER, [parameterArn(place, names.record.replace(/[^/]+$/, "*"))]),
     allow(
       "NewestImage",
       ["ssm:GetParameter"],

@@ -16,6 +16,7 @@ const isRecord = object({
   instanceType: text,
   dataGb: (value) => typeof value === "number",
   isPrivate: flag,
+  hasTls: optional(flag),
   isRolledBack: flag,
   bundle,
   previousBundle: orNull(bundle),

@@ -4,7 +4,8 @@ import type { MemberStatus } from "../../shared/node/api.ts";
 import type { NodeReport } from "../cli/node-report.ts";
 import { readStatus } from "../cli/node-report.ts";
 import type { Account } from "./account.ts";
-import { CLIENT_PORT } from "./names.ts";
+import type { ClusterRecord } from "./model.ts";
+import { CA_FILE, CLIENT_PORT } from "./names.ts";
 import { poll } from "./pace.ts";
 import { RUN_SHELL_DOCUMENT } from "./policies.ts";
 
@@ -20,8 +21,11 @@ const PENDING = /^(Pending|InProgress|Delayed|Cancelling)$/;
 /** The shortest time that Systems Manager accepts for reaching an instance. */
 const DELIVERY_SECONDS = 60;
 const STATUS_WITHIN_SECONDS = 10;
-/** The node as its own instance reaches it. */
-const LOCAL_NODE = `http://127.0.0.1:${CLIENT_PORT}`;
+
+/** curl's words for the node on its own instance. A path may follow. */
+function localNode({ hasTls }: ClusterRecord): string {
+  return `${hasTls ? `--cacert ${CA_FILE} https` : "http"}://127.0.0.1:${CLIENT_PORT}`;
+}
 
 /**
  * Runs a script as root on an instance, through Systems Manager. Throws `instance-not-managed` where the instance has
@@ -65,10 +69,11 @@ export async function runRemotely(
 /** Asks the node on an instance for the members of its cluster, through Systems Manager. Throws RaftLiteErrors. */
 export async function membersThroughInstance(
   account: Account,
+  record: ClusterRecord,
   instanceId: string,
 ): Promise<readonly MemberStatus[]> {
   const { stdout } = await runRemotely(account, instanceId, {
-    lines: [`curl --silent --max-time 5 ${LOCAL_NODE}/v1/members`],
+    lines: [`curl --silent --max-time 5 ${localNode(record)}/v1/members`],
     comment: "raft-lite members",
     withinSeconds: STATUS_WITHIN_SECONDS,
   });
@@ -80,14 +85,15 @@ export async function membersThroughInstance(
 /** Asks the node on an instance for its status, through Systems Manager, as if at `url`. Never rejects. */
 export async function reportThroughInstance(
   account: Account,
+  record: ClusterRecord,
   instanceId: string,
   url: string,
 ): Promise<NodeReport> {
   try {
     const result = await runRemotely(account, instanceId, {
       lines: [
-        `curl --silent --max-time 5 '${LOCAL_NODE}/status?log=0'; echo`,
-        `curl --silent --max-time 5 --output /dev/null --write-out '%{http_code}' ${LOCAL_NODE}/health`,
+        `curl --silent --max-time 5 ${localNode(record)}'/status?log=0'; echo`,
+        `curl --silent --max-time 5 --output /dev/null --write-out '%{http_code}' ${localNode(record)}/health`,
       ],
       comment: "raft-lite status",
       withinSeconds: STATUS_WITHIN_SECONDS,

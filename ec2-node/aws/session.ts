@@ -81,8 +81,13 @@ export class Session {
     });
   }
 
-  look(): Promise<Found> {
-    return this.progress.task("look at what is there", () => discover(this.account));
+  async look(): Promise<Found> {
+    return this.#trusting(await this.progress.task("look at what is there", () => discover(this.account)));
+  }
+
+  #trusting(found: Found): Found {
+    if (found.tls?.ca) this.tools.trustCa(found.tls.ca);
+    return found;
   }
 
   /** The cluster, which must exist. Throws `no-such-cluster`. */
@@ -112,7 +117,7 @@ export class Session {
         throw error;
       }
     }
-    return work.found;
+    return this.#trusting(work.found);
   }
 
   show(steps: readonly Step[]): void {

@@ -8,6 +8,8 @@ const TEXTS: { readonly [Kind in Step["kind"]]: (step: StepOf<Kind>, names: Reso
   "write-record": ({ isNew }, { record }) =>
     `${isNew ? "+" : "~"} record of the cluster (SSM parameter ${record})`,
   "create-secret": (_, { secret }) => `+ secret of the cluster (SSM parameter ${secret}, encrypted)`,
+  "write-certificate": (_, { certificate, ca }) =>
+    `+ certificate of the nodes (SSM parameters ${certificate} and ${ca}, encrypted)`,
   "create-bucket": (_, { bucket }) => `+ bucket ${bucket}, private`,
   "tag-bucket": (_, { bucket }) => `~ tags of the bucket ${bucket}`,
   "upload-bundle": ({ bundle }) => `+ bundle ${bundleText(bundle)} in the bucket`,
@@ -41,6 +43,8 @@ const TEXTS: { readonly [Kind in Step["kind"]]: (step: StepOf<Kind>, names: Reso
   "delete-profile": (_, { profile }) => `- instance profile ${profile}`,
   "delete-role": (_, { role }) => `- role ${role}`,
   "delete-bucket": (_, { bucket }) => `- bucket ${bucket} with its bundles`,
+  "delete-certificate": (_, { certificate }) => `- certificate of the nodes (SSM parameter ${certificate})`,
+  "delete-ca": (_, { ca }) => `- CA of the cluster (SSM parameter ${ca})`,
   "delete-secret": (_, { secret }) => `- secret of the cluster (SSM parameter ${secret})`,
   "delete-record": (_, { record }) => `- record of the cluster (SSM parameter ${record})`,
 };

@@ -8,6 +8,7 @@ export type OwnRule = Exclude<IngressRule, { kind: "other" }>;
 export type Step =
   | { readonly kind: "write-record"; readonly record: ClusterRecord; readonly isNew: boolean }
   | { readonly kind: "create-secret" | "create-bucket" | "tag-bucket" }
+  | { readonly kind: "write-certificate" | "delete-certificate" | "delete-ca" }
   | { readonly kind: "upload-bundle"; readonly bundle: BundleName }
   | { readonly kind: "create-role" | "write-role-policy" | "create-profile" | "add-role-to-profile" }
   | { readonly kind: "create-group"; readonly vpcId: string }

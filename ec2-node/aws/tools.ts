@@ -4,6 +4,7 @@ import { sendCommand } from "../cli/command-command.ts";
 import { membersAt } from "../cli/members-command.ts";
 import type { NodeReport } from "../cli/node-report.ts";
 import { reportOf } from "../cli/node-report.ts";
+import { trustCa } from "../cli/trusted-ca.ts";
 import { loadBundle } from "./bundle/load-bundle.ts";
 import { operatorCidr } from "./client-cidr.ts";
 import { openClients } from "./clients.ts";
@@ -22,6 +23,8 @@ export interface Tools {
   readonly confirm: (question: string) => Promise<boolean>;
   readonly operatorCidr: () => Promise<string>;
   readonly loadBundle: typeof loadBundle;
+  /** From now on, nodes must have a certificate of this CA. */
+  readonly trustCa: (pem: string) => void;
   /** Asks a node for its status; never rejects. */
   readonly report: (url: string) => Promise<NodeReport>;
   /** Asks a node for the members of its cluster. Throws RaftLiteErrors. */
@@ -45,6 +48,7 @@ export function realTools(stop: AbortSignal): Tools {
     confirm,
     operatorCidr,
     loadBundle,
+    trustCa,
     report: (url) => reportOf(url, null, REPORT_WITHIN_MS),
     members: (url) => membersAt(url, null),
     sendCommand,

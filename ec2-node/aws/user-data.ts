@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { PlacedNode } from "./model.ts";
 import type { NodeId } from "./names.ts";
-import { bundleKey, CLIENT_PORT, PEER_PORT } from "./names.ts";
+import { bundleKey, CA_FILE, CERTIFICATE_FILE, CLIENT_PORT, PEER_PORT } from "./names.ts";
 
 /**
  * EC2's limit for user data, before it is encoded.
@@ -35,6 +35,8 @@ export interface NodeLaunch {
   readonly bundle: BundleSource;
   /** Name of the SSM parameter that holds the cluster's secret. */
   readonly secretParameter: string;
+  /** Name of the one that holds the nodes' key and certificate. Left out: plain HTTP. */
+  readonly certificateParameter?: string | undefined;
 }
 
 /**
@@ -63,6 +65,9 @@ export function userData(launch: NodeLaunch): string {
   );
 }
 
+/** The shell line that gives a running node the secret and the certificate that are in SSM now, as root. */
+export const FETCH_SECRET_LINE = "set -a && . /etc/raft-lite/node.env && /opt/raft-lite/current/fetch-secret";
+
 /** The shell line that installs and starts `bundle`, as root. Throws `bad-user-data`. */
 export function installLine(bundle: BundleSource, region: string): string {
   return ["/opt/raft-lite/fetch", ...installArguments(bundle, region)].join(" ");
@@ -74,12 +79,13 @@ function installArguments({ bucket, sha256 }: BundleSource, region: string): str
 
 /** Variables in the one form that systemd and shells both read. */
 function environmentFile(launch: NodeLaunch): string {
-  const { joins, isFounded = joins !== undefined } = launch;
+  const { joins, isFounded = joins !== undefined, certificateParameter } = launch;
+  const scheme = certificateParameter ? "https" : "http";
   // Those that founded the cluster do not list a node that was added. They reach it where it says that it is.
   const url = joins
-    ? `http://${launch.privateAddress}:${PEER_PORT}`
-    : `http://${launch.publicAddress ?? launch.privateAddress}:${CLIENT_PORT}`;
-  const peers = launch.peers.map((peer) => `${peer.id}=http://${peer.address}:${PEER_PORT}`);
+    ? `${scheme}://${launch.privateAddress}:${PEER_PORT}`
+    : `${scheme}://${launch.publicAddress ?? launch.privateAddress}:${CLIENT_PORT}`;
+  const peers = launch.peers.map((peer) => `${peer.id}=${scheme}://${peer.address}:${PEER_PORT}`);
   const variables = Object.entries({
     RAFT_CLUSTER: launch.cluster,
     RAFT_ID: launch.id,
@@ -91,9 +97,16 @@ function environmentFile(launch: NodeLaunch): string {
     RAFT_ADVERTISE: url,
     RAFT_VOLUME: launch.volumeId,
     RAFT_SECRET_PARAMETER: launch.secretParameter,
+    ...(certificateParameter && { RAFT_CERTIFICATE_PARAMETER: certificateParameter }),
     AWS_REGION: launch.region,
   });
-  return variables.map(([name, value]) => `${name}=${plain(name, value)}\n`).join("");
+  const lines = variables.map(([name, value]) => `${name}=${plain(name, value)}\n`);
+  if (certificateParameter) {
+    lines.push(
+      `RAFT_TLS_FLAGS="--tls-cert ${CERTIFICATE_FILE} --tls-key ${CERTIFICATE_FILE} --tls-ca ${CA_FILE}"\n`,
+    );
+  }
+  return lines.join("");
 }
 
 /** Checks that a value needs no quotes, so that YAML, shells and systemd read the same. */

@@ -103,6 +103,10 @@ export async function recordOfNew(
     instanceType,
     dataGb: kept.size > 0 ? keptGb : (wishes.dataGb ?? DEFAULT_DATA_GB),
     isPrivate: wishes.private ?? false,
+    // Instances whose record was deleted go on as they were started.
+    hasTls:
+      found.instances.every(({ state }) => state === "shutting-down") ||
+      (found.tls?.ca ?? found.tls?.hosts) != null,
     bundle,
     previousBundle: null,
     isRolledBack: false,

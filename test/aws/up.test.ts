@@ -21,7 +21,7 @@ describe("up", () => {
     const d = onCloud();
     const first = await d.up();
     expect(first).toMatchObject({ code: 0, error: null });
-    expect(first.stdout).toMatch(/^curl -X POST http:\/\/203\.0\.113\.\d+:8000\/command /m);
+    expect(first.stdout).toMatch(/^curl -X POST https:\/\/203\.0\.113\.\d+:8000\/command /m);
     expect(new Set([...d.cloud.ec2.instances.all.values()].map(({ zone }) => zone)).size).toBe(3);
     expect(d.nodes.nodes().map(({ problem }) => problem)).toEqual([null, null, null]);
     expect(untagged(d.cloud, "raft-cluster", "raft-lite")).toEqual([]);

@@ -234,7 +234,7 @@ describe("status", () => {
     expect(stdout).toMatch(
       /^node +zone +instance +state +address +role +term +commit +lag +version +uptime +cost$/m,
     );
-    expect(stdout).toMatch(/^A +us-east-1a +i-\w+ +running +http:\/\/203\.0\.113\.1:8000 +Leader +1 /m);
+    expect(stdout).toMatch(/^A +us-east-1a +i-\w+ +running +https:\/\/203\.0\.113\.1:8000 +Leader +1 /m);
     d.nodes.broken.add("A").add("B");
     expect(await d.status()).toMatchObject({ code: 1, stdout: expect.stringContaining("no quorum") });
   });
@@ -249,7 +249,7 @@ describe("status", () => {
 describe("command", () => {
   const urlOf = (d: Deployment, id: string) => {
     const { interfaceId } = instanceOf(d, id);
-    return `http://${d.cloud.ec2.interfaces.publicOf(interfaceId)?.address}:8000`;
+    return `https://${d.cloud.ec2.interfaces.publicOf(interfaceId)?.address}:8000`;
   };
 
   test("goes to the leader, and another node where that one is away, and says nothing itself", async () => {

@@ -1,4 +1,5 @@
 import type { Step, StepOf } from "../steps.ts";
+import { writeCertificate } from "./certificate.ts";
 import * as deletion from "./deletion.ts";
 import * as identity from "./identity.ts";
 import * as instances from "./instances.ts";
@@ -12,6 +13,7 @@ const ACTIONS: {
 } = {
   "write-record": identity.writeRecord,
   "create-secret": identity.createSecret,
+  "write-certificate": writeCertificate,
   "create-bucket": identity.createBucket,
   "tag-bucket": identity.tagBucket,
   "upload-bundle": identity.uploadBundle,
@@ -41,6 +43,8 @@ const ACTIONS: {
   "delete-profile": deletion.deleteProfile,
   "delete-role": deletion.deleteRole,
   "delete-bucket": deletion.deleteBucket,
+  "delete-certificate": (work) => deletion.deleteParameter(work, "certificate"),
+  "delete-ca": (work) => deletion.deleteParameter(work, "ca"),
   "delete-secret": (work) => deletion.deleteParameter(work, "secret"),
   "delete-record": (work) => deletion.deleteParameter(work, "record"),
 };

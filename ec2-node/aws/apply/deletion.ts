@@ -85,6 +85,9 @@ export async function deleteBucket({ account }: Work): Promise<void> {
   });
 }
 
-export async function deleteParameter({ account }: Work, which: "secret" | "record"): Promise<void> {
+export async function deleteParameter(
+  { account }: Work,
+  which: "secret" | "record" | "ca" | "certificate",
+): Promise<void> {
   await account.ask(/^ParameterNotFound$/, () => account.ssm.deleteParameter({ Name: account.names[which] }));
 }

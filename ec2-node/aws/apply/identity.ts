@@ -43,7 +43,7 @@ async function requireUnchanged({ account, found }: Work): Promise<void> {
   }
 }
 
-function changedMeanwhile({ cluster }: Account): RaftLiteError {
+export function changedMeanwhile({ cluster }: Account): RaftLiteError {
   return new RaftLiteError(
     CHANGED_MEANWHILE,
     `somebody else has changed the cluster ${cluster} meanwhile: run the same line again`,

@@ -102,6 +102,7 @@ async function launchInput(
     volumeId: volumeOf(found, node)?.id ?? "",
     bundle: { bucket: account.names.bucket, sha256: record.bundle.sha256 },
     secretParameter: account.names.secret,
+    certificateParameter: record.hasTls ? account.names.certificate : undefined,
   });
   return {
     ClientToken: account.token(record.uid, "instance", node, generation),

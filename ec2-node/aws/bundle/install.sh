@@ -78,7 +78,9 @@ start_release() {
 # Any answer will do, because only the other nodes decide whether there is a leader.
 answers() {
   local until=$((SECONDS + patience))
-  until curl --silent --output /dev/null --max-time 2 "http://127.0.0.1:$RAFT_CLIENT_PORT/health"; do
+  local target=("http://127.0.0.1:$RAFT_CLIENT_PORT/health")
+  [ -z "${RAFT_CERTIFICATE_PARAMETER:-}" ] || target=(--cacert /run/raft-lite/ca.pem "${target[0]/http/https}")
+  until curl --silent --output /dev/null --max-time 2 "${target[@]}"; do
     [ "$SECONDS" -lt "$until" ] || return 1
     sleep 1
   done

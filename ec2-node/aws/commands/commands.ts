@@ -1,6 +1,7 @@
 /** The commands of `raft-lite ec2`. This file loads the AWS SDK. */
 export { realTools } from "../tools.ts";
 export { authorize } from "./authorize.ts";
+export { ca } from "./ca.ts";
 export { command } from "./command.ts";
 export { destroy } from "./destroy.ts";
 export { doctor } from "./doctor.ts";

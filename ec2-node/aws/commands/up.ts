@@ -161,7 +161,10 @@ async function finish(session: Session, options: UpOptions, plan: Plan, found: F
   const ready = await awaitHealth(session, cluster, ids, options.wait);
   const nodes = describeNodes(cluster);
   session.say("");
-  session.say(`curl -X POST ${nodes[0]?.url}/command -d '{"cmd":"SET x=5"}'`);
+  if (record.hasTls) session.say(`${session.commandLine("ca")} > ca.pem`);
+  session.say(
+    `curl -X POST ${nodes[0]?.url}/command -d '{"cmd":"SET x=5"}'${record.hasTls ? " --cacert ca.pem" : ""}`,
+  );
   session.say(
     ready === null
       ? `Not waited for: \`${session.commandLine("status")}\` says when the nodes have found a leader.`

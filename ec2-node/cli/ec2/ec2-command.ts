@@ -21,7 +21,7 @@ export function ec2Command(): Command {
   const parent = new Command("ec2").description(
     "a cluster on EC2: three instances in three zones (docs/ec2.md)",
   );
-  for (const make of [up, status, logs, command, update, replace, authorize, destroy, doctor]) {
+  for (const make of [up, status, logs, command, ca, update, replace, authorize, destroy, doctor]) {
     parent.addCommand(make());
   }
   return parent;
@@ -62,6 +62,12 @@ function up(): Command {
 function status(): Command {
   return subcommand("status", "show instances and nodes; exit code 1 without a quorum").action(
     (flags: Options<"status">) => run("status", flags),
+  );
+}
+
+function ca(): Command {
+  return subcommand("ca", "print the certificate of the cluster's CA, for --ca and curl --cacert").action(
+    (flags: Options<"ca">) => run("ca", flags),
   );
 }
 

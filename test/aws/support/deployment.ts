@@ -7,6 +7,7 @@ import { SSM } from "@aws-sdk/client-ssm";
 import { STS } from "@aws-sdk/client-sts";
 import type { AuthorizeOptions } from "../../../ec2-node/aws/commands/authorize.ts";
 import { authorize } from "../../../ec2-node/aws/commands/authorize.ts";
+import { ca } from "../../../ec2-node/aws/commands/ca.ts";
 import { command } from "../../../ec2-node/aws/commands/command.ts";
 import type { DestroyOptions } from "../../../ec2-node/aws/commands/destroy.ts";
 import { destroy } from "../../../ec2-node/aws/commands/destroy.ts";
@@ -88,6 +89,10 @@ export class Deployment {
     return this.#run((tools) => command({ ...COMMON, words }, tools));
   }
 
+  ca(): Promise<Run> {
+    return this.#run((tools) => ca(COMMON, tools));
+  }
+
   status(options: Partial<CommonOptions> = {}): Promise<Run> {
     return this.#run((tools) => status({ ...COMMON, ...options }, tools));
   }
@@ -99,6 +104,7 @@ export class Deployment {
   }
 
   async #run(command: (tools: Tools) => Promise<number>): Promise<Run> {
+    this.nodes.trustedCa = null;
     const out: string[] = [];
     const err: string[] = [];
     const tools: Tools = {
@@ -114,6 +120,9 @@ export class Deployment {
       },
       operatorCidr: () => Promise.resolve(`${this.nodes.operator}/32`),
       loadBundle: () => Promise.resolve(this.bundle),
+      trustCa: (pem) => {
+        this.nodes.trustedCa = pem;
+      },
       report: (url) => this.nodes.report(url),
       members: (url) => this.nodes.members(url),
       sendCommand: (url, cmd) => {

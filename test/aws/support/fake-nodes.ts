@@ -1,4 +1,4 @@
-import { createHash } from "node:crypto";
+import { createHash, X509Certificate } from "node:crypto";
 import type { NodeReport, ReportedStatus } from "../../../ec2-node/cli/node-report.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { MemberStatus } from "../../../shared/node/api.ts";
@@ -23,6 +23,8 @@ interface Told {
   readonly advertise: string;
   readonly volumeId: string;
   readonly secretParameter: string;
+  readonly certificateParameter: string;
+  readonly scheme: "http" | "https";
   readonly bundle: { readonly bucket: string; readonly key: string; readonly sha256: string };
 }
 
@@ -54,6 +56,10 @@ export class FakeNodes {
   readonly installed = new Map<string, { sha256: string; since: number }>();
   /** Nodes in the order in which they were given other bundles. */
   readonly installs: string[] = [];
+  /** The CA that the operator's command trusts. */
+  trustedCa: string | null = null;
+  /** By instance: the certificate that it has fetched, and the CA's that came with it. */
+  readonly #fetched = new Map<string, { own: X509Certificate; ca: string }>();
 
   readonly #cloud: FakeCloud;
   /** By the names of the clusters' secrets. */
@@ -76,6 +82,10 @@ export class FakeNodes {
     if (isOutside && asked.hostname === this.#privateOf(node.instance)) return silent("does not answer");
     if (!this.#lets(node.instance, this.operator, node.told.clientPort)) return silent("does not answer");
     if (node.problem !== null) return silent(node.problem);
+    if (asked.protocol !== `${node.told.scheme}:`) return silent("speaks another protocol");
+    const fetched = this.#fetched.get(node.instance.id);
+    if (fetched && (fetched.ca !== this.trustedCa || !fetched.own.checkIP(asked.hostname)))
+      return silent("its certificate is refused");
     const { status, healthy } = this.#statusOf(node, nodes);
     return Promise.resolve({ url, status, healthy });
   }
@@ -123,7 +133,8 @@ export class FakeNodes {
   #answers(instance: Instance, line: string): CommandOutcome {
     const nodes = this.nodes();
     const node = nodes.find((one) => one.instance === instance);
-    if (node === undefined || node.problem !== null) return { exitCode: 0, stdout: "\n000", stderr: "" };
+    if (node === undefined || node.problem !== null || !line.includes(` ${node.told.scheme}://`))
+      return { exitCode: 0, stdout: "\n000", stderr: "" };
     if (line.endsWith("/v1/members")) {
       return { exitCode: 0, stdout: JSON.stringify(this.#membersAt(node)), stderr: "" };
     }
@@ -157,12 +168,26 @@ export class FakeNodes {
     const secret = this.#cloud.ssm.parameters.get(told.secretParameter);
     if (secret?.type !== "SecureString" || !this.#mayRead(instance, told.secretParameter))
       return "has no secret";
+    if (told.scheme === "https" && !this.#fetched.has(instance.id) && !this.#fetchCertificate(instance, told))
+      return "has no certificate";
     const running = this.installed.get(instance.id) ?? this.#install(instance, told.bundle);
     if (running === null) return "has no bundle";
     if (running.sha256 === this.brokenBundle) return "crashes";
     if (now < running.since + RESTART_MS) return "starts again";
     this.disks.set(volume.id, told.id);
     return null;
+  }
+
+  #fetchCertificate(instance: Instance, { certificateParameter: name }: Told): boolean {
+    const parameter = this.#cloud.ssm.parameters.get(name);
+    if (parameter?.type !== "SecureString" || !this.#mayRead(instance, name)) return false;
+    const own = new X509Certificate(parameter.value);
+    if (!own.checkIP(this.#privateOf(instance))) return false;
+    this.#fetched.set(instance.id, {
+      own,
+      ca: parameter.value.slice(parameter.value.lastIndexOf("-----BEGIN")),
+    });
+    return true;
   }
 
   #install(
@@ -209,7 +234,8 @@ export class FakeNodes {
       const { id, joins, replaces, volumeId } = node.told;
       if (!joins && members.get(id) === null) members.set(id, volumeId);
       const isComplete = ![...members.values()].includes(null);
-      const isReached = node.told.advertise === `http://${this.#privateOf(node.instance)}:${node.told.port}`;
+      const isReached =
+        node.told.advertise === `${node.told.scheme}://${this.#privateOf(node.instance)}:${node.told.port}`;
       if (!joins || members.has(id) || this.#removed.has(id) || !isComplete || !isReached) continue;
       if (replaces !== null && !members.delete(replaces)) continue;
       if (replaces !== null) this.#removed.add(replaces);
@@ -240,7 +266,7 @@ export class FakeNodes {
 
   /** By its list, or because the other one has joined and said where it is. */
   #isKnownTo({ told }: Node, other: Node): boolean {
-    const url = `http://${this.#privateOf(other.instance)}:${other.told.port}`;
+    const url = `${other.told.scheme}://${this.#privateOf(other.instance)}:${other.told.port}`;
     return told.peers.includes(`${other.told.id}=${url}`) || other.told.advertise === url;
   }
 
@@ -279,6 +305,10 @@ export class FakeNodes {
       const said = isLater ? "a later line" : "a line";
       return { exitCode: 0, stdout: `${said} of ${instance.id}\n-- cursor: s=1;i=2\n`, stderr: "" };
     }
+    if (line.endsWith("/fetch-secret")) {
+      const isFetched = this.#fetchCertificate(instance, readUserData(instance.userData));
+      return { exitCode: isFetched ? 0 : 1, stdout: "", stderr: "" };
+    }
     if (program === "curl") return this.#answers(instance, line);
     if (program !== "/opt/raft-lite/fetch")
       return { exitCode: 127, stdout: "", stderr: `${program}: not found` };
@@ -303,6 +333,8 @@ function readUserData(text: string): Told {
     advertise: variable("RAFT_ADVERTISE"),
     volumeId: variable("RAFT_VOLUME"),
     secretParameter: variable("RAFT_SECRET_PARAMETER"),
+    certificateParameter: variable("RAFT_CERTIFICATE_PARAMETER"),
+    scheme: variable("RAFT_TLS_FLAGS") === "" ? "http" : "https",
     bundle: { bucket, key, sha256 },
   };
 }

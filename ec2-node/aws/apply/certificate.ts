@@ -1,0 +1,67 @@
+import { RaftLiteError } from "../../../shared/errors.ts";
+import type { Issued } from "../../tls/issue.ts";
+import { createCa, issueCertificate } from "../../tls/issue.ts";
+import type { Account } from "../account.ts";
+import { findIssued } from "../certificates.ts";
+import { hostsOfNode, instanceOf, isCertified } from "../plan.ts";
+import { runRemotely } from "../remote.ts";
+import { FETCH_SECRET_LINE } from "../user-data.ts";
+import { changedMeanwhile } from "./identity.ts";
+import type { Work } from "./work.ts";
+import { tags } from "./work.ts";
+
+/** Long, because nothing in the account renews it. */
+const VALID_DAYS = 3650;
+/** For scripts on the instance, and for tunnels. */
+const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
+
+/**
+ * Makes one certificate for all nodes: they share a role, so each could read the keys of the others anyway. A running node is
+ * told to fetch it only where the one before did not cover it.
+ */
+export async function writeCertificate(work: Work): Promise<string> {
+  const { account, found } = work;
+  const ids = found.record?.nodes.map(({ id }) => id) ?? [];
+  const outdated = ids.filter((id) => instanceOf(found, id)?.state === "running" && !isCertified(found, id));
+  const ca = (await findIssued(account, "ca")) ?? (await writeCa(account));
+  const hosts = [...LOCAL_HOSTS, ...ids.flatMap((id) => hostsOfNode(found, id))];
+  const { key, cert } = await issueCertificate(ca, hosts, VALID_DAYS);
+  // bundle/fetch-secret takes the last certificate for the CA's.
+  const parameter = { Name: account.names.certificate, Value: key + cert + ca.cert };
+  if (!(await create(account, parameter))) {
+    await account.ssm.putParameter({ ...parameter, Type: "SecureString", Overwrite: true });
+  }
+  found.tls = { ca: ca.cert, hosts };
+  const missed: string[] = [];
+  for (const id of outdated) if (!(await fetchOn(account, instanceOf(found, id)!.id))) missed.push(id);
+  return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one after the other`;
+}
+
+async function writeCa(account: Account): Promise<Issued> {
+  const made = await createCa();
+  if (await create(account, { Name: account.names.ca, Value: made.key + made.cert })) return made;
+  const other = await findIssued(account, "ca");
+  if (other === null) throw changedMeanwhile(account);
+  return other;
+}
+
+/** False where the parameter exists. */
+async function create(account: Account, parameter: { Name: string; Value: string }): Promise<boolean> {
+  const put = () => account.ssm.putParameter({ ...parameter, Type: "SecureString", Tags: tags(account) });
+  return (await account.ask(/^ParameterAlreadyExists$/, put)) !== undefined;
+}
+
+async function fetchOn(account: Account, instanceId: string): Promise<boolean> {
+  const lines = [FETCH_SECRET_LINE];
+  try {
+    const { status, stderr } = await runRemotely(account, instanceId, {
+      lines,
+      comment: "raft-lite certificate",
+      withinSeconds: 120,
+    });
+    return status === "Success" && stderr === "";
+  } catch (error) {
+    if (error instanceof RaftLiteError) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,52 @@
+import { X509Certificate } from "node:crypto";
+import { expect, test } from "vitest";
+import type { Deployment } from "./support/deployment.ts";
+import { instanceOf, onCloud, running } from "./support/on-cloud.ts";
+
+const PARAMETERS = "/raft-lite/raft-lite";
+const schemes = (d: Deployment) => [...new Set(d.nodes.nodes().map(({ told }) => told.scheme))];
+
+test("keys are in encrypted parameters alone, and no instance may read the CA's", async () => {
+  const d = onCloud();
+  const shown = (await d.up()).stdout + (await d.ca()).stdout;
+  const { userData, profile } = instanceOf(d, "A");
+  const [ca, node] = ["ca", "certificate"].map(
+    (name) => d.cloud.ssm.parameters.get(`${PARAMETERS}/${name}`)!,
+  );
+  expect([ca!.type, node!.type]).toEqual(["SecureString", "SecureString"]);
+  expect(shown + userData).not.toContain("PRIVATE KEY");
+  expect(node!.value).not.toContain(ca!.value.split("\n")[2]);
+  expect(d.cloud.iam.policiesOf(profile!).join()).not.toContain(`${PARAMETERS}/ca`);
+  const printed = new X509Certificate((await d.ca()).stdout);
+  expect(new X509Certificate(node!.value).verify(printed.publicKey)).toBe(true);
+});
+
+test("new nodes come under the same CA", async () => {
+  const d = await running();
+  const { stdout } = await d.ca();
+  expect(await d.replace("B", { newNode: true })).toMatchObject({ code: 0 });
+  expect(await d.up({ wishes: { nodes: 5 } })).toMatchObject({ code: 0 });
+  expect([schemes(d), (await d.ca()).stdout]).toEqual([["https"], stdout]);
+});
+
+test.each(["certificate", "ca"])(
+  "a deleted %s is made again, and reaches the running nodes",
+  async (name) => {
+    const d = await running();
+    d.cloud.ssm.parameters.delete(`${PARAMETERS}/${name}`);
+    expect(await d.up()).toMatchObject({ code: 0 });
+    expect(d.cloud.calls.filter(({ operation }) => operation === "SendCommand")).toHaveLength(3);
+    expect((await d.up()).stdout).toContain("nothing to do");
+  },
+);
+
+test("a cluster whose record is of an earlier version stays without TLS", async () => {
+  const made = (await running()).cloud.ssm.parameters.get(`${PARAMETERS}/cluster`)!;
+  const d = onCloud();
+  d.cloud.ssm.parameters.set(made.name, { ...made, value: made.value.replace('"hasTls":true,', "") });
+  expect(await d.up()).toMatchObject({ code: 0 });
+  expect(await d.replace("B")).toMatchObject({ code: 0 });
+  expect(await d.up({ wishes: { nodes: 5 } })).toMatchObject({ code: 0 });
+  expect([schemes(d), d.cloud.ssm.parameters.size]).toEqual([["http"], 2]);
+  expect((await d.ca()).error?.message).toContain("made without TLS");
+});
