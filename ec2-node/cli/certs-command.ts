@@ -31,7 +31,10 @@ export function certsCommand(): Command {
 
 function readCertifiedHost(text: string): string {
   const address = text.replace(/^\[(.*)\]$/, "$1");
-  if (isIP(address) && !address.includes("%")) return address;
+  if (isIP(address) === 4) return address;
+  // In hexadecimal throughout: the library misreads ::ffff:1.2.3.4.
+  const ipv6 = isIP(address) === 6 ? URL.parse(`http://[${address}]`) : null;
+  if (ipv6 !== null) return ipv6.hostname.slice(1, -1);
   const name = /[/?#\\]/.test(text) ? "" : domainToASCII(text);
   if (/^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name) && !isIP(name)) return name;
   throw usageError(`--hosts: "${text}" is not a name or an IP address: write it without scheme and port`);

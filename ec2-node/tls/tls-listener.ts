@@ -50,17 +50,20 @@ export class TlsListener {
     };
     const admit = (ready: Socket): void => {
       forget();
+      ready.allowHalfOpen = true;
       serve(ready);
     };
     this.#arrivals.set(ends, { socket, admit });
-    socket.on("error", drop).on("end", drop);
+    // Until it is served, a connection ends as soon as its caller has ended it.
+    socket.allowHalfOpen = false;
+    socket.on("error", drop);
     socket.once("close", () => {
       if (!forget() || !hasBegun) return;
       const message = `The TLS handshake with a caller at ${from} failed: it may trust another CA, or expect another name in this node's certificate`;
       this.#tls.tellRefusal("tls-handshake", from, message);
     });
     socket.once("data", (first: Buffer) => {
-      socket.off("end", drop).pause().unshift(first);
+      socket.pause().unshift(first);
       hasBegun = first[0] === HANDSHAKE;
       if (hasBegun) this.#server.emit("connection", socket);
       else admit(socket.resume());

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { expect, vi } from "vitest";
+import { readNodeOptions } from "../../ec2-node/cli/node-options.ts";
 import { LastingNode } from "../../ec2-node/lasting-node.ts";
 import { PEER_PROTOCOL } from "../../ec2-node/peers/peer-frames.ts";
 import { startNode } from "../../ec2-node/start-node.ts";
@@ -135,6 +136,14 @@ test("no call goes in the clear without being allowed, or after a bad certificat
     await expect(transport.ask(address, "/health", {})).rejects.toThrow();
     expect(JSON.stringify(said)).toContain(cause);
   }
+});
+
+test("a misspelt or incomplete setting starts no node", async ({ lab }) => {
+  const { caFile, ...rest } = (await writeSet(lab.directory, own)).files;
+  const misspelt = { ...rest, ca: caFile };
+  await expect(start(lab, "A", { tls: misspelt })).rejects.toMatchObject({ code: "wrong-usage" });
+  const flags = { id: "A", port: "0", host: "127.0.0.1", log: "text", tlsCa: caFile };
+  expect(() => readNodeOptions(flags, {})).toThrow("both --tls-cert and --tls-key");
 });
 
 test("a node that waits for room says so over TLS", async ({ lab }) => {
