@@ -210,7 +210,7 @@ export function readVolume(found: Volume): FoundVolume {
   };
 }
 
-async function findAddresses(account: Account): Promise<FoundAddress[]> {
+export async function findAddresses(account: Account): Promise<FoundAddress[]> {
   const found = await account.ec2.describeAddresses({ Filters: ownFilter(account) });
   return (found.Addresses ?? []).map((one) => ({
     allocationId: one.AllocationId ?? "",

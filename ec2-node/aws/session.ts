@@ -107,7 +107,8 @@ export class Session {
    * first error, after a line that says how many steps are done, and `advice`.
    */
   async apply(found: Found, steps: readonly Step[], advice: string): Promise<Found> {
-    const work: Work = { account: this.account, found: { ...found }, loadBundle: this.tools.loadBundle };
+    const { loadBundle, issuer } = this.tools;
+    const work: Work = { account: this.account, found: { ...found }, loadBundle, issuer };
     for (const [done, step] of steps.entries()) {
       const title = stepText(step, this.account.names);
       try {

@@ -5,6 +5,8 @@ import { membersAt } from "../cli/members-command.ts";
 import type { NodeReport } from "../cli/node-report.ts";
 import { reportOf } from "../cli/node-report.ts";
 import { trustCa } from "../cli/trusted-ca.ts";
+import type { Issuer } from "../tls/issue.ts";
+import { createCa, issueCertificate } from "../tls/issue.ts";
 import { loadBundle } from "./bundle/load-bundle.ts";
 import { operatorCidr } from "./client-cidr.ts";
 import { openClients } from "./clients.ts";
@@ -23,6 +25,7 @@ export interface Tools {
   readonly confirm: (question: string) => Promise<boolean>;
   readonly operatorCidr: () => Promise<string>;
   readonly loadBundle: typeof loadBundle;
+  readonly issuer: Issuer;
   /** From now on, nodes must have a certificate of this CA. */
   readonly trustCa: (pem: string) => void;
   /** Asks a node for its status; never rejects. */
@@ -48,6 +51,7 @@ export function realTools(stop: AbortSignal): Tools {
     confirm,
     operatorCidr,
     loadBundle,
+    issuer: { createCa, issueCertificate },
     trustCa,
     report: (url) => reportOf(url, null, REPORT_WITHIN_MS),
     members: (url) => membersAt(url, null),

@@ -10,6 +10,11 @@ export interface Issued {
   readonly key: string;
 }
 
+export interface Issuer {
+  readonly createCa: typeof createCa;
+  readonly issueCertificate: typeof issueCertificate;
+}
+
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const DAY_MS = 24 * 3_600_000;
 const CA_DAYS = 7300;

@@ -155,6 +155,8 @@ const WHOLE = [
   `bucket ${OWN}-123456789012-us-east-1: closed`,
   `group: ${OWN}`,
   `object ${OWN}-123456789012-us-east-1/bundles/da43af24c37eae760a89dd66f1553f3ac54b6a7d20046be4a28bd79fcc5798a9.tar.gz`,
+  "parameter /raft-lite/raft-lite/ca: SecureString",
+  "parameter /raft-lite/raft-lite/certificate: SecureString",
   "parameter /raft-lite/raft-lite/cluster: String",
   "parameter /raft-lite/raft-lite/secret: SecureString",
   `profile ${OWN}-us-east-1: ${OWN}-us-east-1`,

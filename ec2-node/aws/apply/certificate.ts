@@ -1,8 +1,8 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { Issued } from "../../tls/issue.ts";
-import { createCa, issueCertificate } from "../../tls/issue.ts";
 import type { Account } from "../account.ts";
 import { findIssued } from "../certificates.ts";
+import { findAddresses, findInstances } from "../discover.ts";
 import { hostsOfNode, instanceOf, isCertified } from "../plan.ts";
 import { runRemotely } from "../remote.ts";
 import { FETCH_SECRET_LINE } from "../user-data.ts";
@@ -22,10 +22,16 @@ const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
 export async function writeCertificate(work: Work): Promise<string> {
   const { account, found } = work;
   const ids = found.record?.nodes.map(({ id }) => id) ?? [];
-  const outdated = ids.filter((id) => instanceOf(found, id)?.state === "running" && !isCertified(found, id));
-  const ca = (await findIssued(account, "ca")) ?? (await writeCa(account));
-  const hosts = [...LOCAL_HOSTS, ...ids.flatMap((id) => hostsOfNode(found, id))];
-  const { key, cert } = await issueCertificate(ca, hosts, VALID_DAYS);
+  // Another run at the same time may have given the nodes other addresses, or started them.
+  const [addresses, instances] = await Promise.all([findAddresses(account), findInstances(account)]);
+  const now = { ...found, instances };
+  const outdated = ids.filter((id) => instanceOf(now, id)?.state === "running" && !isCertified(now, id));
+  const ca = (await findIssued(account, "ca")) ?? (await writeCa(work));
+  const allocated = addresses
+    .filter(({ node }) => node !== null && ids.includes(node))
+    .map(({ address }) => address);
+  const hosts = [...new Set([...LOCAL_HOSTS, ...ids.flatMap((id) => hostsOfNode(found, id)), ...allocated])];
+  const { key, cert } = await work.issuer.issueCertificate(ca, hosts, VALID_DAYS);
   // bundle/fetch-secret takes the last certificate for the CA's.
   const parameter = { Name: account.names.certificate, Value: key + cert + ca.cert };
   if (!(await create(account, parameter))) {
@@ -33,12 +39,12 @@ export async function writeCertificate(work: Work): Promise<string> {
   }
   found.tls = { ca: ca.cert, hosts };
   const missed: string[] = [];
-  for (const id of outdated) if (!(await fetchOn(account, instanceOf(found, id)!.id))) missed.push(id);
+  for (const id of outdated) if (!(await fetchOn(account, instanceOf(now, id)!.id))) missed.push(id);
   return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one after the other`;
 }
 
-async function writeCa(account: Account): Promise<Issued> {
-  const made = await createCa();
+async function writeCa({ account, issuer }: Work): Promise<Issued> {
+  const made = await issuer.createCa();
   if (await create(account, { Name: account.names.ca, Value: made.key + made.cert })) return made;
   const other = await findIssued(account, "ca");
   if (other === null) throw changedMeanwhile(account);

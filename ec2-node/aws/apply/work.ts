@@ -1,5 +1,6 @@
 import type { ResourceType, TagSpecification } from "@aws-sdk/client-ec2";
 import type { Tag } from "@aws-sdk/client-iam";
+import type { Issuer } from "../../tls/issue.ts";
 import type { Account } from "../account.ts";
 import type { Bundle } from "../bundle/load-bundle.ts";
 import type { Found } from "../model.ts";
@@ -13,6 +14,7 @@ export interface Work {
   found: { -readonly [Part in keyof Found]: Found[Part] };
   /** Called only where a bundle must be uploaded. */
   readonly loadBundle: () => Promise<Bundle>;
+  readonly issuer: Issuer;
 }
 
 /** The resources, with a change to the one of this id. */

@@ -25,6 +25,7 @@ import type { Tools } from "../../../ec2-node/aws/tools.ts";
 import type { CloudOptions } from "./fake-cloud.ts";
 import { FakeCloud } from "./fake-cloud.ts";
 import { FakeNodes } from "./fake-nodes.ts";
+import { sharedIssuer } from "./issuer.ts";
 
 /** One run of a command: what it ended with and what it said. */
 export interface Run {
@@ -49,10 +50,12 @@ export class Deployment {
   /** What was sent to nodes, by their addresses. */
   readonly sent: (readonly [url: string, cmd: string])[] = [];
   readonly questions: string[] = [];
+  readonly #issuer: Tools["issuer"];
 
   constructor(options: CloudOptions = {}) {
     this.cloud = new FakeCloud(options);
     this.nodes = new FakeNodes(this.cloud);
+    this.#issuer = sharedIssuer(this.cloud.world.clock);
   }
 
   up(options: Partial<UpOptions> = {}): Promise<Run> {
@@ -104,7 +107,7 @@ export class Deployment {
   }
 
   async #run(command: (tools: Tools) => Promise<number>): Promise<Run> {
-    this.nodes.trustedCa = null;
+    let trusted: string | null = null;
     const out: string[] = [];
     const err: string[] = [];
     const tools: Tools = {
@@ -121,10 +124,11 @@ export class Deployment {
       operatorCidr: () => Promise.resolve(`${this.nodes.operator}/32`),
       loadBundle: () => Promise.resolve(this.bundle),
       trustCa: (pem) => {
-        this.nodes.trustedCa = pem;
+        trusted = pem;
       },
-      report: (url) => this.nodes.report(url),
-      members: (url) => this.nodes.members(url),
+      issuer: this.#issuer,
+      report: (url) => this.nodes.report(url, trusted),
+      members: (url) => this.nodes.members(url, trusted),
       sendCommand: (url, cmd) => {
         this.sent.push([url, cmd]);
         return Promise.resolve();

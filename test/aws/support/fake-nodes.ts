@@ -56,8 +56,6 @@ export class FakeNodes {
   readonly installed = new Map<string, { sha256: string; since: number }>();
   /** Nodes in the order in which they were given other bundles. */
   readonly installs: string[] = [];
-  /** The CA that the operator's command trusts. */
-  trustedCa: string | null = null;
   /** By instance: the certificate that it has fetched, and the CA's that came with it. */
   readonly #fetched = new Map<string, { own: X509Certificate; ca: string }>();
 
@@ -72,7 +70,7 @@ export class FakeNodes {
   }
 
   /** As the node at `url` answers the operator. */
-  report(url: string): Promise<NodeReport> {
+  report(url: string, trustedCa: string | null): Promise<NodeReport> {
     const asked = new URL(url);
     const nodes = this.nodes();
     const node = nodes.find(({ instance }) => this.#addressesOf(instance).includes(asked.hostname));
@@ -84,15 +82,15 @@ export class FakeNodes {
     if (node.problem !== null) return silent(node.problem);
     if (asked.protocol !== `${node.told.scheme}:`) return silent("speaks another protocol");
     const fetched = this.#fetched.get(node.instance.id);
-    if (fetched && (fetched.ca !== this.trustedCa || !fetched.own.checkIP(asked.hostname)))
+    if (fetched && (fetched.ca !== trustedCa || !fetched.own.checkIP(asked.hostname)))
       return silent("its certificate is refused");
     const { status, healthy } = this.#statusOf(node, nodes);
     return Promise.resolve({ url, status, healthy });
   }
 
   /** As the node at `url` tells the members to the operator. */
-  async members(url: string): Promise<readonly MemberStatus[]> {
-    const report = await this.report(url);
+  async members(url: string, trustedCa: string | null): Promise<readonly MemberStatus[]> {
+    const report = await this.report(url, trustedCa);
     if (report.status === null) throw new RaftLiteError("unreachable", report.reason);
     return this.#membersAt(this.nodes().find(({ told }) => told.id === report.status.node)!);
   }

@@ -72,6 +72,8 @@ export const WHOLE = [
   ]),
   `bucket ${OWN}-123456789012-us-east-1`,
   `group ${OWN}`,
+  "parameter /raft-lite/raft-lite/ca: SecureString",
+  "parameter /raft-lite/raft-lite/certificate: SecureString",
   "parameter /raft-lite/raft-lite/cluster: String",
   "parameter /raft-lite/raft-lite/secret: SecureString",
   `profile ${OWN}-us-east-1: ${OWN}-us-east-1`,

@@ -16,6 +16,7 @@ export class VirtualClock {
   #now: number;
   #sleepers: Sleeper[] = [];
   #isPumping = false;
+  #holds = 0;
 
   constructor(start = Date.parse("2026-11-20T12:00:00Z")) {
     this.#start = start;
@@ -33,6 +34,15 @@ export class VirtualClock {
     });
   };
 
+  /** No time passes until this work of another thread is done. */
+  holdFor<T>(work: Promise<T>): Promise<T> {
+    this.#holds++;
+    return work.finally(() => {
+      this.#holds--;
+      this.#pump();
+    });
+  }
+
   /** Lets time pass while nobody sleeps. */
   pass(ms: number): void {
     this.#now += ms;
@@ -49,6 +59,7 @@ export class VirtualClock {
     // After all promises that are ready, so that whoever can go on without time does.
     setImmediate(() => {
       this.#isPumping = false;
+      if (this.#holds > 0) return;
       const next = Math.min(...this.#sleepers.map(({ at }) => at));
       if (next === Number.POSITIVE_INFINITY) return;
       this.#now = Math.max(this.#now, next);
