@@ -81,8 +81,13 @@ export class Session {
     });
   }
 
-  look(): Promise<Found> {
-    return this.progress.task("look at what is there", () => discover(this.account));
+  async look(): Promise<Found> {
+    return this.#trusting(await this.progress.task("look at what is there", () => discover(this.account)));
+  }
+
+  #trusting(found: Found): Found {
+    if (found.tls?.ca) this.tools.trustCa(found.tls.ca);
+    return found;
   }
 
   /** The cluster, which must exist. Throws `no-such-cluster`. */
@@ -102,7 +107,8 @@ export class Session {
    * first error, after a line that says how many steps are done, and `advice`.
    */
   async apply(found: Found, steps: readonly Step[], advice: string): Promise<Found> {
-    const work: Work = { account: this.account, found: { ...found }, loadBundle: this.tools.loadBundle };
+    const { loadBundle, issuer } = this.tools;
+    const work: Work = { account: this.account, found: { ...found }, loadBundle, issuer };
     for (const [done, step] of steps.entries()) {
       const title = stepText(step, this.account.names);
       try {
@@ -112,7 +118,7 @@ export class Session {
         throw error;
       }
     }
-    return work.found;
+    return this.#trusting(work.found);
   }
 
   show(steps: readonly Step[]): void {

@@ -7,6 +7,7 @@ import { SSM } from "@aws-sdk/client-ssm";
 import { STS } from "@aws-sdk/client-sts";
 import type { AuthorizeOptions } from "../../../ec2-node/aws/commands/authorize.ts";
 import { authorize } from "../../../ec2-node/aws/commands/authorize.ts";
+import { ca } from "../../../ec2-node/aws/commands/ca.ts";
 import { command } from "../../../ec2-node/aws/commands/command.ts";
 import type { DestroyOptions } from "../../../ec2-node/aws/commands/destroy.ts";
 import { destroy } from "../../../ec2-node/aws/commands/destroy.ts";
@@ -24,6 +25,7 @@ import type { Tools } from "../../../ec2-node/aws/tools.ts";
 import type { CloudOptions } from "./fake-cloud.ts";
 import { FakeCloud } from "./fake-cloud.ts";
 import { FakeNodes } from "./fake-nodes.ts";
+import { sharedIssuer } from "./issuer.ts";
 
 /** One run of a command: what it ended with and what it said. */
 export interface Run {
@@ -48,10 +50,12 @@ export class Deployment {
   /** What was sent to nodes, by their addresses. */
   readonly sent: (readonly [url: string, cmd: string])[] = [];
   readonly questions: string[] = [];
+  readonly #issuer: Tools["issuer"];
 
   constructor(options: CloudOptions = {}) {
     this.cloud = new FakeCloud(options);
     this.nodes = new FakeNodes(this.cloud);
+    this.#issuer = sharedIssuer(this.cloud.world.clock);
   }
 
   up(options: Partial<UpOptions> = {}): Promise<Run> {
@@ -88,6 +92,10 @@ export class Deployment {
     return this.#run((tools) => command({ ...COMMON, words }, tools));
   }
 
+  ca(): Promise<Run> {
+    return this.#run((tools) => ca(COMMON, tools));
+  }
+
   status(options: Partial<CommonOptions> = {}): Promise<Run> {
     return this.#run((tools) => status({ ...COMMON, ...options }, tools));
   }
@@ -99,6 +107,7 @@ export class Deployment {
   }
 
   async #run(command: (tools: Tools) => Promise<number>): Promise<Run> {
+    let trusted: string | null = null;
     const out: string[] = [];
     const err: string[] = [];
     const tools: Tools = {
@@ -114,8 +123,12 @@ export class Deployment {
       },
       operatorCidr: () => Promise.resolve(`${this.nodes.operator}/32`),
       loadBundle: () => Promise.resolve(this.bundle),
-      report: (url) => this.nodes.report(url),
-      members: (url) => this.nodes.members(url),
+      trustCa: (pem) => {
+        trusted = pem;
+      },
+      issuer: this.#issuer,
+      report: (url) => this.nodes.report(url, trusted),
+      members: (url) => this.nodes.members(url, trusted),
       sendCommand: (url, cmd) => {
         this.sent.push([url, cmd]);
         return Promise.resolve();
