@@ -8,8 +8,6 @@ export type {
   ExchangeReply,
   Health,
   LogLine,
-  Metric,
-  MetricFamily,
   NodeApi,
   NodeStatus,
   PeerStatus,
@@ -29,6 +27,7 @@ export type { NodeOptions } from "../shared/node/node-options.ts";
 export type { NodeEvent, NodeEventSink, NodeTrace } from "../shared/node/observe/events.ts";
 export type { LogLinesOptions } from "../shared/node/observe/log-lines.ts";
 export { LogLines } from "../shared/node/observe/log-lines.ts";
+export type { Metric, MetricFamily } from "../shared/node/observe/metrics.ts";
 export type { NodeRecorder } from "../shared/node/observe/recorder.ts";
 export type { ListedPeer } from "../shared/node/peers/peer-list.ts";
 export type {

@@ -24,8 +24,8 @@ export function observeStateMachine(
     },
     levelOf: (schema, bytes) => inner.levelOf?.(schema, bytes) ?? 1,
     followLevel: (level) => inner.followLevel?.(level),
-    get timers() {
-      return inner.timers;
+    get leaderTimers() {
+      return inner.leaderTimers;
     },
     prepare: (entry) => inner.prepare?.(entry) ?? true,
     apply(entry) {

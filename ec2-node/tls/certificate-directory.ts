@@ -1,4 +1,13 @@
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { Issued } from "./issue.ts";
@@ -69,5 +78,11 @@ function replaceFile(path: string, text: string, mode: number): void {
   const incoming = `${path}.new`;
   rmSync(incoming, { force: true });
   writeFileSync(incoming, text, { mode, flag: "wx" });
+  // A node that runs as another user must be able to read the new file too.
+  const before = statSync(path, { throwIfNoEntry: false });
+  if (before !== undefined) {
+    chownSync(incoming, before.uid, before.gid);
+    chmodSync(incoming, before.mode);
+  }
   renameSync(incoming, path);
 }

@@ -100,7 +100,7 @@ export class KeyValueStore implements StateMachine {
     throw startingError();
   }
 
-  get timers(): Timers | undefined {
+  get leaderTimers(): Timers | undefined {
     return this.#openedLocks?.timers;
   }
 

@@ -79,7 +79,7 @@ export class LockClients implements Clients<KeyValueStore, LockOperation> {
 
   dump(store: KeyValueStore): string {
     const { sessions, taken } = listLocks(store);
-    const timers = [...(store.timers?.running ?? [])].sort();
+    const timers = [...(store.leaderTimers?.running ?? [])].sort();
     const locks = [sessions.map((id) => store.sessions.get(id)), taken, timers, store.lastSessionChange];
     return `${JSON.stringify(locks)} ${dumpKeys(store)}`;
   }

@@ -85,7 +85,7 @@ test("a snapshot brings sessions, locks, lock-delays, released values and the co
     store.list(""),
     store.sessions,
     [...store.takenKeys()],
-    store.timers?.running,
+    store.leaderTimers?.running,
   ];
   expect(stateOf(away)).toEqual(stateOf(world.leader));
   expect(away.store.get(ONE)?.value).toEqual(utf8("v"));

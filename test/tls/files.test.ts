@@ -1,5 +1,5 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { afterAll, afterEach, expect, test, vi } from "vitest";
 import { writeCertificates } from "../../ec2-node/tls/certificate-directory.ts";
 import { identityOf, readTlsFiles } from "../../ec2-node/tls/identity.ts";
@@ -89,6 +89,9 @@ test("certs renews under the same CA, and never replaces one", async () => {
   expect(after.endsAt).toBeGreaterThan(before.endsAt);
   expect(new X509Certificate(after.pem.cert).checkIP("::1")).toBe("::1");
   for (const key of [set.keyFile, set.caKeyFile]) expect(statSync(key).mode & 0o077).toBe(0);
+  chmodSync(set.keyFile, 0o640);
+  await writeCertificates(directory, [], 30);
+  expect(statSync(set.keyFile).mode & 0o777).toBe(0o640);
   rmSync(set.caKeyFile);
   await expect(writeCertificates(directory, [], 30)).rejects.toThrow("ca-key.pem cannot be read");
   expect([readFileSync(set.caFile, "utf8")]).toEqual(before.pem.ca);

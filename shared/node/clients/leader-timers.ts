@@ -46,9 +46,7 @@ export class LeaderTimers {
   }
 
   get #timers(): Timers | undefined {
-    const { stateMachine } = this.#context.options;
-    // In a program for the first release, a member of this name is something else.
-    return stateMachine.levelOf === undefined ? undefined : stateMachine.timers;
+    return this.#context.options.stateMachine.leaderTimers;
   }
 
   /** While there is any timer the cluster must not become quiet, because a quiet leader may lose its memory. */

@@ -55,8 +55,8 @@ export interface StateMachine {
   levelOf?(schema: number, bytes: Uint8Array): number;
   /** Tells the cluster's level for the entries that follow: before `open`, and at each configuration in the log. */
   followLevel?(level: number): void;
-  /** Read after `open`, and only beside `levelOf`: timers need level 3. Left out: nothing in its state ends with time. */
-  readonly timers?: Timers | undefined;
+  /** Read after `open`. Commands that start timers need level 3. Left out: nothing in its state ends with time. */
+  readonly leaderTimers?: Timers | undefined;
   /** The state comes from a backup, and a new cluster begins with entry `index`. Writes in the caller's transaction. */
   beginAnew?(index: number): void;
   /**

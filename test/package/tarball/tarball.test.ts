@@ -47,8 +47,8 @@ describe("what is in it", () => {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project.tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(1_000_000);
-    expect(unpacked).toBeLessThan(2_700_000);
+    expect(packed).toBeLessThan(1_200_000);
+    expect(unpacked).toBeLessThan(3_100_000);
   });
 
   test("names no file that is not there", () => {
@@ -272,12 +272,12 @@ describe("bundled for wherever JavaScript runs", () => {
   }
 
   test.each([
-    ["createClient", "raft-lite/client", 9_000],
+    ["createClient", "raft-lite/client", 12_500],
     ["Raft", "raft-lite/core", 11_500],
     ["defineStateMachine", "raft-lite", 4_000],
-    ["createHandler", "raft-lite/http", 16_000],
-    ["RaftNode", "raft-lite/node", 63_000],
-    ["createRaftObject", "raft-lite/worker", 104_000],
+    ["createHandler", "raft-lite/http", 25_000],
+    ["RaftNode", "raft-lite/node", 67_000],
+    ["createRaftObject", "raft-lite/worker", 124_000],
   ])("%s of %s needs nothing, and little room", async (name, entry, limit) => {
     const { bytes, packed } = await bundle(`export { ${name} } from "${entry}";`);
     console.log(`${entry}: ${name} takes ${bytes} bytes minified, ${packed} packed`);

@@ -95,7 +95,7 @@ function expectSame({ store }: Bench, model: LockModel): void {
   const taken = [...store.takenKeys()].flatMap((one) => (one ? [[one.key, one.session.id]] : []));
   expect(taken.sort()).toEqual([...held, ...model.delayed].sort());
   const timers = new Set([...model.sessions.keys(), ...[...model.delayed.values()].map(delayTimer)]);
-  expect(new Set(store.timers?.running.keys())).toEqual(timers);
+  expect(new Set(store.leaderTimers?.running.keys())).toEqual(timers);
 }
 
 test.for(Array.from({ length: SEEDS }, (_, seed) => seed))("seed %i", (seed) => {
