@@ -1,32 +1,24 @@
-import { backupCommand } from "./cli/backup-command.ts";
-import { certsCommand } from "./cli/certs-command.ts";
-import { chaosCommand } from "./cli/chaos-command.ts";
-import { commandCommand } from "./cli/command-command.ts";
-import { ec2Command } from "./cli/ec2/ec2-command.ts";
-import { labCommand } from "./cli/lab-command.ts";
-import { lockCommand } from "./cli/lock-command.ts";
-import { membersCommand } from "./cli/members-command.ts";
-import { nodeCommand } from "./cli/node-command.ts";
+import type { Command } from "commander";
 import { runProgram } from "./cli/program.ts";
-import { restoreCommand } from "./cli/restore-command.ts";
-import { serviceCommand } from "./cli/service-command.ts";
-import { startCommand } from "./cli/start-command.ts";
-import { statusCommand } from "./cli/status-command.ts";
-import { verifyCommand } from "./cli/verify-command.ts";
 
-await runProgram([
-  startCommand(),
-  nodeCommand(),
-  statusCommand(),
-  membersCommand(),
-  commandCommand(),
-  lockCommand(),
-  certsCommand(),
-  chaosCommand(),
-  labCommand(),
-  backupCommand(),
-  restoreCommand(),
-  serviceCommand(),
-  verifyCommand(),
-  ec2Command(),
+/** In the order of the help. */
+const COMMANDS = new Map<string, () => Promise<Command>>([
+  ["start", async () => (await import("./cli/start-command.ts")).startCommand()],
+  ["node", async () => (await import("./cli/node-command.ts")).nodeCommand()],
+  ["status", async () => (await import("./cli/status-command.ts")).statusCommand()],
+  ["members", async () => (await import("./cli/members-command.ts")).membersCommand()],
+  ["command", async () => (await import("./cli/command-command.ts")).commandCommand()],
+  ["lock", async () => (await import("./cli/lock-command.ts")).lockCommand()],
+  ["certs", async () => (await import("./cli/certs-command.ts")).certsCommand()],
+  ["chaos", async () => (await import("./cli/chaos-command.ts")).chaosCommand()],
+  ["lab", async () => (await import("./cli/lab-command.ts")).labCommand()],
+  ["backup", async () => (await import("./cli/backup-command.ts")).backupCommand()],
+  ["restore", async () => (await import("./cli/restore-command.ts")).restoreCommand()],
+  ["service", async () => (await import("./cli/service-command.ts")).serviceCommand()],
+  ["verify", async () => (await import("./cli/verify-command.ts")).verifyCommand()],
+  ["ec2", async () => (await import("./cli/ec2/ec2-command.ts")).ec2Command()],
 ]);
+
+// Loading modules is most of a start, so the other commands are loaded only for the help.
+const named = COMMANDS.get(process.argv[2] ?? "");
+await runProgram(await Promise.all(named ? [named()] : [...COMMANDS.values()].map((load) => load())));
