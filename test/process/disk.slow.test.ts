@@ -110,7 +110,7 @@ describe.runIf(canMount())("a full disk", () => {
     rmSync(filler);
     await writers.more(50);
     await writers.stop();
-    await writers.expectNothingLost();
+    await writers.expectAllStored();
     expect(cluster.running).toHaveLength(3);
   });
 });

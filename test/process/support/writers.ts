@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
+import { createClient } from "../../../shared/client/client.ts";
 import type { Cluster } from "./cluster.ts";
 import { post } from "./http.ts";
 import type { TestNode } from "./test-node.ts";
@@ -38,6 +39,18 @@ export class Writers {
   async stop(): Promise<void> {
     this.#stopping = true;
     await Promise.all(this.#loops);
+  }
+
+  /** In the state of every node. For nodes that may have shortened their logs, as they do on a full disk. */
+  async expectAllStored(): Promise<void> {
+    for (const { id, url } of this.#cluster.running) {
+      const entries = await createClient({ nodes: [url], timeoutMs: 60_000 }).list("w");
+      const stored = new Set(entries.map((entry) => `SET ${entry.key}=${entry.text()}`));
+      expect(
+        this.acknowledged.filter((cmd) => !stored.has(cmd)),
+        `lost at ${id}`,
+      ).toEqual([]);
+    }
   }
 
   /** Once all have caught up: in every log, once each, and in the state. */
