@@ -197,7 +197,9 @@ function hasLeader(recovery: Recovery): boolean {
     status?.leader === leader?.node &&
     status?.term === leader?.term &&
     (status?.raft.problem === null || mayHaveProblem || namesGivenUp(recovery, status?.raft.problem ?? ""));
-  return leader != null && all.every(isFollower);
+  // A clean stop that began before the faults ended is still to be followed by a start.
+  const isAnyStopping = members(recovery).some(({ process }) => process?.stopping);
+  return leader != null && !isAnyStopping && all.every(isFollower);
 }
 
 /** A join at a lost voter's address was given up. That voter stays, and the refusal is the last that is known of its address. */
