@@ -6,6 +6,7 @@ import type { HttpHost } from "./host.ts";
 import { httpError } from "./http-error.ts";
 import { keyIn } from "./kv-key.ts";
 import { badParameter, badValue, flag, parameter } from "./parameters.ts";
+import { percentDecoded } from "./percent-decoded.ts";
 
 /** What can be asked of /v1/kv/KEY, read from a request's path and query; Consul's words for it. */
 
@@ -132,9 +133,7 @@ function checkQueryEncoding(request: RoutedRequest): void {
   const { url } = request;
   const start = url.indexOf("?");
   if (start < 0 || url.indexOf("%", start) < 0) return;
-  try {
-    decodeURIComponent(url.slice(start));
-  } catch {
+  if (percentDecoded(url.slice(start)) === null) {
     throw httpError(400, "bad-query", "the query's percent-encoding is malformed, or not UTF-8");
   }
 }

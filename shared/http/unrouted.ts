@@ -1,5 +1,6 @@
 import type { HttpHost } from "./host.ts";
 import { httpError } from "./http-error.ts";
+import { percentDecoded } from "./percent-decoded.ts";
 import type { HttpRequest } from "./request.ts";
 
 export interface ListedRoute {
@@ -18,7 +19,8 @@ const NOT_OF_CONSUL =
  */
 export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request: HttpRequest): Response {
   const path = new URL(request.url).pathname;
-  checkEncoding(path);
+  if (percentDecoded(path) === null)
+    throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
   const allow = [...new Set(routes.filter(({ pattern }) => pattern.test(path)).map(({ method }) => method))];
   if (allow.length === 0) {
     // HEAD goes with every GET and would only double the list.
@@ -31,12 +33,4 @@ export function unrouted(host: HttpHost, routes: readonly ListedRoute[], request
   if (request.method === "OPTIONS")
     return host.respond(null, { status: 204, headers: { allow: allow.join(", ") } });
   throw httpError(405, "method-not-allowed", `this route takes ${allow.join(", ")}`, { allow });
-}
-
-function checkEncoding(path: string): void {
-  try {
-    decodeURIComponent(path);
-  } catch {
-    throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
-  }
 }
