@@ -62,7 +62,7 @@ export interface NodeSettings {
   readonly secret: CredentialText | null;
   /** Guards the clients' routes. */
   readonly token: CredentialText | null;
-  /** Both ports serve HTTPS, and peers are called over it. The caller closes it. */
+  /** @internal The package's types must do without those of Node. */
   readonly tls?: NodeTls | undefined;
   /** Origins of other sites whose pages may ask this node. */
   readonly allowOrigins: readonly string[];

@@ -24,7 +24,10 @@ test.concurrent.for(["stays", "crashes"])(
     await quietCounts(edge);
     expect(performance.now() - startedAt).toBeGreaterThan(10_000);
     for (const { id } of edge.cluster.nodes)
-      expect(await edge.rows(id, "SELECT name FROM locks"), id).toEqual([{ name: "index" }, { name: "sum" }]);
+      expect(await edge.rows(id, "SELECT name FROM key_locks"), id).toEqual([
+        { name: "index" },
+        { name: "sum" },
+      ]);
     expect(await session.list()).toEqual([]);
     expect(await kv.get("job")).toBeUndefined();
     const next = await session.create();

@@ -39,7 +39,17 @@ describe("what is in it", () => {
     const places = new Set(files().map((file) => file.replace(/\/.*/, "/")));
     expect([...places].sort()).toEqual(["LICENSE", "README.md", "bin/", "dist/", "docs/", "package.json"]);
     const kinds = new Set(files().map((file) => /(\.d\.ts|\.[a-z]+|[A-Z]+|[a-z]+)$/.exec(file)?.[0]));
-    expect([...kinds].sort()).toEqual([".d.ts", ".gz", ".js", ".json", ".md", "LICENSE", "boot", "fetch"]);
+    expect([...kinds].sort()).toEqual([
+      ".d.ts",
+      ".gz",
+      ".js",
+      ".json",
+      ".md",
+      ".service",
+      "LICENSE",
+      "boot",
+      "fetch",
+    ]);
     expect(files().filter((file) => /(^|\/)(test|bench|scripts|examples)\//.test(file))).toEqual([]);
   });
 
