@@ -58,6 +58,8 @@ export class HttpTransport implements Transport {
     this.#tlsAgent = new TlsAgent({
       keepAlive: true,
       keepAliveMsecs: TCP_KEEP_ALIVE_MS,
+      // A resumed session keeps the result of its first check, also that a certificate was not valid yet.
+      maxCachedSessions: 0,
       ...verifiedBy(secureContext),
     });
     if (secret !== undefined) this.#secret = followed(secret, (text) => parseSecrets("secret", text)[0]);

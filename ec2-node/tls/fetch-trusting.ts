@@ -11,7 +11,14 @@ import { readAll } from "../http/read-all.ts";
 export async function fetchTrusting(ca: string[] | undefined, request: Request): Promise<Response> {
   const { url, method, signal } = request;
   const body = Buffer.from(await request.arrayBuffer());
-  const options = { method, signal, ca, headers: Object.fromEntries(request.headers) };
+  // Without `rejectUnauthorized` a variable of the environment could turn the check off.
+  const options = {
+    method,
+    signal,
+    ca,
+    rejectUnauthorized: true,
+    headers: Object.fromEntries(request.headers),
+  };
   try {
     const call = (url.startsWith("https:") ? requestHttps : requestHttp)(url, options);
     // An error after the response has begun is caught where the response is read.
