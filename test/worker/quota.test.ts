@@ -20,10 +20,16 @@ it("an object above nine tenths of its quota refuses new values, and serves read
   expect(puts).toBeGreaterThan(10);
   expect(puts).toBeLessThan(19);
   // Under another URL the object has another handler.
-  const metrics = await (await testEnv.FAULTY.getByName("quota").fetch("http://other.test/metrics")).text();
+  const scrape = async () =>
+    (await testEnv.FAULTY.getByName("quota").fetch("http://other.test/metrics")).text();
+  const metrics = await scrape();
   expect(metrics).toContain('raft_lite_refused_requests_total{code="storage-full"} 1\n');
   expect(metrics).toContain("raft_lite_disk_full 1\n");
-  expect(metrics).toMatch(/^raft_lite_database_size_bytes 1\d{6}$/m);
+  // The node looks at its disk only every 100 ms.
+  await until(
+    "the size has all values",
+    async () => /^raft_lite_database_size_bytes 1\d{6}$/m.exec(await scrape())?.[0],
+  );
   expect(metrics).toMatch(/^raft_lite_sync_duration_seconds_count \d\d+$/m);
   expect(metrics).toMatch(/^raft_lite_build_info.*version="\d/m);
   expect(await (await kv("first?raw")).text()).toBe(value);
