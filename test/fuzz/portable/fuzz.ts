@@ -106,7 +106,8 @@ function report(
   const again = `again: FUZZ_SEED=${seed} FUZZ_PATH=${counterexamplePath}`;
   const guards = `secret ${secret ?? "none"}, token ${token ?? "none"}`;
   const lines = list.map((step, at) => `  ${at}: ${describeStep(step)}`);
-  return [again, `nodes ${ids.join(" ")}, ${guards}`, ...lines, textOf(error)].join("\n");
+  // The error comes first, because logs cut long messages.
+  return [textOf(error), again, `nodes ${ids.join(" ")}, ${guards}`, ...lines].join("\n");
 }
 
 function textOf(error: unknown): string {

@@ -50,6 +50,7 @@ export class Readers {
 
   /** Judges those that have answered, and demands an answer of those that must. */
   async settle(): Promise<void> {
+    const stepEndedAt = this.#target.now();
     for (const reader of this.#readers) {
       const { pending } = reader;
       if (this.#isDue(reader)) {
@@ -59,7 +60,7 @@ export class Readers {
           () => `${describe(reader)} is not answered: ${pending.failure ?? "no reply"}`,
         );
       }
-      if (pending.reply !== null) this.#judge(reader);
+      if (pending.reply !== null) this.#judge(reader, stepEndedAt);
       demand(pending.failure === undefined, () => `${describe(reader)}: ${pending.failure}`);
     }
     this.#readers = this.#readers.filter(({ pending }) => pending.reply === null);
@@ -81,7 +82,7 @@ export class Readers {
     return this.#ledger.hasChanged(key, form === "rows" || form === "keys", blocking.index);
   }
 
-  #judge(reader: Reader): void {
+  #judge(reader: Reader, stepEndedAt: number): void {
     const { read, pending, isHead } = reader;
     if (isTimeout(read, pending.reply!, isHead)) return;
     // A node that lags answers what is stale at once: the index is above its own.
@@ -90,8 +91,9 @@ export class Readers {
       () => `${describe(reader)} was answered for no reason`,
     );
     const index = judgeRead(read, pending.reply!, isHead, this.#ledger);
-    const isTouched = this.#isTouched(reader);
-    const tells = isTouched && !read.isStale && reader.released === "no";
+    // A wait that ran out during the step may have ended before the step's write.
+    const hasRunOut = stepEndedAt >= reader.startedAt + read.blocking.waitMs;
+    const tells = this.#isTouched(reader) && !hasRunOut && !read.isStale && reader.released === "no";
     demand(
       !tells || index > read.blocking.index,
       () => `${describe(reader)} was answered at ${index}, before the change`,
