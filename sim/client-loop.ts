@@ -90,13 +90,14 @@ export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machi
     const { cluster, history, clients } = this.#ground;
     const { scheduler, monitor, counts } = cluster;
     const record = history.invoke(this.#number, machine.id, operation, monitor.logs.committedIndex);
-    monitor.clientAsks(record);
+    monitor.does(machine.id, `client ${this.#number} asks`, operation.name);
     let open = true;
     const end = (outcome: Outcome) => {
       if (!open) return;
       open = false;
       history.end(record, outcome, monitor.logs.committedIndex);
-      monitor.clientHears(record);
+      monitor.hasServed ||= outcome.type === "ok";
+      monitor.does(machine.id, `client ${this.#number} hears`, { name: operation.name, ...outcome });
       counts.add(`${operation.type}s ${outcome.type}`);
       clients.answered?.(record);
       heard(record);

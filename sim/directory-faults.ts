@@ -1,5 +1,6 @@
 import type { Faults } from "./faults.ts";
 import type { Cluster } from "./machine.ts";
+import { pickMachine } from "./machine.ts";
 import { Random } from "./random.ts";
 import { refuseDirectory, refusedKinds } from "./refused-directory.ts";
 
@@ -53,8 +54,7 @@ function loseDisks(random: Random, cluster: Cluster): void {
   function lose(when: string): void {
     const candidates = machines.filter(({ process }) => process !== null);
     if (cluster.faultsHaveEnded || candidates.length === 0) return;
-    const leader = candidates.find(({ isLeader }) => isLeader);
-    const machine = leader !== undefined && random.chance(0.4) ? leader : random.pick(candidates);
+    const machine = pickMachine(candidates, random, 0.4);
     monitor.does(machine.id, "loses its disk");
     counts.add(`lost disks, ${when}`);
     machine.loseDisk();

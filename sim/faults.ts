@@ -1,8 +1,10 @@
 import type { NodeId } from "../shared/raft/types.ts";
 import type { Cluster, SimulatedMachine } from "./machine.ts";
+import { pickMachine } from "./machine.ts";
 import type { Cut, NetworkProfile } from "./network.ts";
 import { bridged, isolated, oneWay, split } from "./partitions.ts";
 import type { Random } from "./random.ts";
+import { duringFaults } from "./world.ts";
 
 /** Causes a fault at `machine`, or at others with it. Returns false when it was not possible. */
 type Cause = (faults: Faults, machine: SimulatedMachine, random: Random) => unknown;
@@ -14,7 +16,7 @@ export class Faults {
     crash: (faults, machine) => faults.#crash(machine, false),
     "power loss": (faults, machine) => faults.#crash(machine, true),
     "crash at sync": (faults, machine, random) => {
-      machine.crashAtSync(() => faults.#crash(machine, random.chance(0.5)));
+      machine.crashAtSync = () => faults.#crash(machine, random.chance(0.5));
     },
     "crash of new leaders": (faults, _, random) => faults.#crashNext("onLeader", random.int(1, 4)),
     "crash of voters": (faults, _, random) => faults.#crashNext("onVote", random.int(1, 5)),
@@ -98,10 +100,8 @@ export class Faults {
   }
 
   start(): void {
-    this.#cluster.scheduler.after(this.#random.exponential(this.#gapMs), () => {
-      if (this.#cluster.faultsHaveEnded) return;
+    duringFaults(this.#cluster, this.#random, this.#gapMs, () => {
       if (!this.#held) this.#cause(this.#random.pick(this.#enabled));
-      this.start();
     });
   }
 
@@ -123,10 +123,7 @@ export class Faults {
     monitor.onVote = null;
     // At once: recovery.ts does not wait for a machine that is down.
     for (const remedy of [...this.#remedies]) remedy();
-    for (const machine of machines.filter(({ failureIsDue }) => failureIsDue)) {
-      machine.crash(false);
-      machine.start();
-    }
+    for (const machine of machines.filter(({ failureIsDue }) => failureIsDue)) machine.restart();
     network.profile = { ...this.#calm, lossRate: 0, duplicateRate: 0, longDelayRate: 0 };
     network.repeatsBroken = false;
     network.onRequest = null;
@@ -134,11 +131,9 @@ export class Faults {
 
   #cause(name: string): void {
     const running = this.#cluster.machines.filter(({ process }) => process !== null);
-    // The leader as often as not, where faults do most harm.
-    const leader = running.find(({ isLeader }) => isLeader);
-    const isOfLeader = leader !== undefined && this.#random.chance(0.5);
     if (running.length === 0) return;
-    const target = isOfLeader ? leader : this.#random.pick(running);
+    // The leader as often as not, where faults do most harm.
+    const target = pickMachine(running, this.#random, 0.5);
     this.#cluster.monitor.does(target.id, `fault: ${name}`);
     if (Faults.kinds[name]?.(this, target, this.#random) !== false)
       this.#cluster.counts.add(`fault: ${name}`);
@@ -170,11 +165,8 @@ export class Faults {
   }
 
   #restartLater(machine: SimulatedMachine, downMs = this.#drawDownMs()): void {
-    if (this.#cluster.faultsHaveEnded) {
-      machine.start();
-      return;
-    }
-    this.#untilLater(downMs, () => machine.start());
+    if (this.#cluster.faultsHaveEnded) machine.start();
+    else this.#untilLater(downMs, () => machine.start());
   }
 
   #drawDownMs(): number {

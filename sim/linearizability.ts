@@ -307,23 +307,12 @@ class Frontier {
       if (a.done[at] === call) at++;
       else if (this.#calls[call]?.output !== undefined) return false;
     }
-    return at === a.done.length && holdsAll(a.read, b.read);
+    return at === a.done.length && b.read.every((call) => a.read.includes(call));
   }
 }
 
 function isNew(known: Set<string>, text: string): boolean {
   return known.size < known.add(text).size;
-}
-
-/** Both ascending. */
-function holdsAll(numbers: readonly number[], wanted: readonly number[]): boolean {
-  if (wanted.length > numbers.length) return false;
-  let at = 0;
-  for (const number of wanted) {
-    while (at < numbers.length && (numbers[at] as number) < number) at++;
-    if (numbers[at] !== number) return false;
-  }
-  return true;
 }
 
 function without({ state, done, read }: Configuration, at: number): Configuration {

@@ -3,7 +3,7 @@ import type { Cluster, SimulatedMachine } from "./machine.ts";
 import type { Cut } from "./network.ts";
 import { isolated } from "./partitions.ts";
 import { Random } from "./random.ts";
-import type { World } from "./world.ts";
+import { duringFaults } from "./world.ts";
 
 /** Milliseconds. How often there is a lull, and how long it lasts. */
 const meanGapMs = 2500;
@@ -19,20 +19,20 @@ const cutOffMs = { low: 300, high: 4000 };
  */
 export class Lulls {
   readonly #random: Random;
-  readonly #world: World;
+  readonly #cluster: Cluster;
   readonly #mayBeQuiet: boolean;
   readonly #afterMs: number;
   readonly #awayAfterMs: number;
   readonly #cuts = new Set<Cut>();
   #until = 0;
 
-  constructor(seed: number, world: World) {
+  constructor(seed: number, cluster: Cluster) {
     this.#random = new Random(seed, "lulls");
-    this.#world = world;
+    this.#cluster = cluster;
     this.#mayBeQuiet = this.#random.chance(0.5);
     this.#afterMs = this.#random.between(20, 600);
     this.#awayAfterMs = this.#random.between(300, 5000);
-    if (this.#mayBeQuiet) world.counts.add("clusters that may fall silent");
+    if (this.#mayBeQuiet) cluster.counts.add("clusters that may fall silent");
   }
 
   /** Limits of the next machine. Some machines of a cluster do not become quiet as leaders. */
@@ -44,40 +44,38 @@ export class Lulls {
 
   /** For so long clients send no requests; 0 when there is no lull. */
   get remainingMs(): number {
-    return Math.max(0, this.#until - this.#world.scheduler.now);
+    return Math.max(0, this.#until - this.#cluster.scheduler.now);
   }
 
-  start(cluster: Cluster): void {
+  start(): void {
     if (!this.#mayBeQuiet) return;
-    const { scheduler, counts } = cluster;
-    scheduler.after(this.#random.exponential(meanGapMs), () => {
-      if (cluster.faultsHaveEnded) return;
+    const { scheduler, counts } = this.#cluster;
+    duringFaults(this.#cluster, this.#random, meanGapMs, () => {
       counts.add("lulls");
       this.#until = scheduler.now + this.#random.between(lengthMs.low, lengthMs.high);
-      this.#mishapLater(cluster);
-      this.start(cluster);
+      this.#mishapLater();
     });
   }
 
-  #mishapLater(cluster: Cluster): void {
-    cluster.scheduler.after(this.#random.exponential(mishapGapMs), () => {
+  #mishapLater(): void {
+    this.#cluster.scheduler.after(this.#random.exponential(mishapGapMs), () => {
       if (this.remainingMs === 0) return;
-      const machine = this.#random.pick(cluster.machines);
+      const machine = this.#random.pick(this.#cluster.machines);
       if (this.#random.chance(0.5)) this.#evict(machine);
       else this.#cutOff(machine);
-      this.#mishapLater(cluster);
+      this.#mishapLater();
     });
   }
 
   #evict(machine: SimulatedMachine): void {
-    const { counts, monitor } = this.#world;
+    const { counts, monitor } = this.#cluster;
     if (!machine.evict()) return;
     monitor.does(machine.id, "is evicted");
     counts.add("evictions");
   }
 
   #cutOff({ id, node }: SimulatedMachine): void {
-    const { counts, monitor, network, scheduler } = this.#world;
+    const { counts, monitor, network, scheduler } = this.#cluster;
     if (node?.isQuiet !== true) return;
     monitor.does(id, "is cut off");
     counts.add("quiet nodes cut off");
@@ -90,6 +88,6 @@ export class Lulls {
 
   end(): void {
     this.#until = 0;
-    for (const cut of this.#cuts) this.#world.network.cuts.delete(cut);
+    for (const cut of this.#cuts) this.#cluster.network.cuts.delete(cut);
   }
 }

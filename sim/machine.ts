@@ -3,7 +3,7 @@ import type { Timings } from "../shared/node/defaults.ts";
 import { RaftNode } from "../shared/node/node.ts";
 import type { ListedPeer } from "../shared/node/peers/peer-list.ts";
 import { REMOVED } from "../shared/node/peers/peer-refusals.ts";
-import type { ExchangeBody } from "../shared/node/ports.ts";
+import type { ExchangeBody, TransportReply } from "../shared/node/ports.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import type { JoinWish } from "../shared/node/wire/messages.ts";
 import type { ElectionPriority, RaftLimits } from "../shared/raft/core.ts";
@@ -11,7 +11,7 @@ import type { NodeId } from "../shared/raft/types.ts";
 import { CrashingStorage } from "./crashing-storage.ts";
 import type { MachineClock } from "./machine-clock.ts";
 import type { Witness } from "./monitor.ts";
-import type { Endpoint, Reply } from "./network.ts";
+import type { Endpoint } from "./network.ts";
 import { ObservedDisk } from "./observed-disk.ts";
 import { observeStateMachine } from "./observed-state-machine.ts";
 import type { Random } from "./random.ts";
@@ -42,8 +42,6 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
 export interface Cluster<Machine extends StateMachine = StateMachine> extends World {
   /** Machines that join are added; none is taken out. */
   readonly machines: SimulatedMachine<Machine>[];
-  /** No new faults: the nodes recover and are compared. */
-  faultsHaveEnded: boolean;
 }
 
 /** A host ends a process whose clean stop takes longer than this. */
@@ -81,13 +79,14 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** As `--join`, for the next starts; null: it is one of the founders. */
   joins: { readonly via: SimulatedMachine; readonly wish: JoinWish } | null = null;
   /** Called when a process has ended by itself. */
-  onExit: (why: "failed" | "stopped") => void = () => {};
+  onExit: () => void = () => {};
+  /** Called during the next sync: entries are written then, and not durable. */
+  crashAtSync: (() => void) | null = null;
   readonly #world: World;
   readonly #witness: Witness;
   readonly #random: Random;
   #storage: CrashingStorage;
   #power = true;
-  #crashAtSync: (() => void) | null = null;
 
   /** `copied`: what its disk holds at first. */
   constructor(
@@ -143,7 +142,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const process = new SimulatedProcess<Machine>(parts, scheduler, this.#random);
     this.process = process;
     counts.add("starts");
-    witness.started(id, disk.durable);
+    // What a restarted machine finds was on the disk.
+    witness.started(id, disk.written);
     this.#checkValues();
     // To read and check the stored data takes a while. The port is open in the meantime, and says that the node starts.
     process.later(this.#random.between(1, 30), () => this.#open(process, quiet));
@@ -204,6 +204,11 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     if (!power) this.#world.network.processEnded(this);
   }
 
+  restart(quiet = false): void {
+    this.crash(false);
+    this.start(quiet);
+  }
+
   copyDisk(): CrashingStorage {
     return this.#storage.copy({});
   }
@@ -217,8 +222,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** Takes the memory of a quiet node, which starts again quiet. Returns false when it is not quiet. */
   evict(): boolean {
     if (this.node?.isQuiet !== true || this.process?.isPaused === true) return false;
-    this.crash(false);
-    this.start(true);
+    this.restart(true);
     return true;
   }
 
@@ -227,11 +231,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const process = this.process;
     if (process === null || process.node === null || process.stopping || process.isPaused) return false;
     process.stopping = true;
-    const exit = () => {
-      if (!process.isAlive) return;
-      this.crash(false);
-      this.onExit("stopped");
-    };
+    const exit = () => this.#exit(process);
     process.node.stop().then(exit, (error: unknown) => this.#onFatal(process, error));
     process.later(this.options.clock.trueMs(stopWithinMs), exit);
     return true;
@@ -256,11 +256,6 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     else this.#storage.failNextSync();
   }
 
-  /** Calls `crash` during the next sync: entries are written then, and not durable. */
-  crashAtSync(crash: () => void): void {
-    this.#crashAtSync = crash;
-  }
-
   /** For a node that has ended: its applied index, and the rows of all tables that depend on the log alone. */
   stored(): { readonly applied: number; readonly tables: string } {
     const { sql } = this.#storage;
@@ -280,7 +275,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
 
   // ---- for the network ----
 
-  receive(body: ExchangeBody, reply: (reply: Reply) => void): void {
+  receive(body: ExchangeBody, reply: (reply: TransportReply) => void): void {
     const process = this.process;
     process?.deliver(() => {
       if (process.node === null) {
@@ -319,9 +314,9 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   // ---- events of the process ----
 
   #onSync(): void {
-    const crash = this.#crashAtSync;
+    const crash = this.crashAtSync;
     if (crash === null) return;
-    this.#crashAtSync = null;
+    this.crashAtSync = null;
     this.#world.scheduler.after(this.#random.between(0, 0.1), crash);
   }
 
@@ -343,18 +338,20 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       this.#world.counts.add("failed nodes");
     }
     // The host ends the process: exit 1.
-    this.#world.scheduler.after(0, () => {
-      if (!process.isAlive) return;
-      this.crash(false);
-      this.onExit("failed");
-    });
+    this.#world.scheduler.after(0, () => this.#exit(process));
+  }
+
+  #exit(process: SimulatedProcess<Machine>): void {
+    if (!process.isAlive) return;
+    this.crash(false);
+    this.onExit();
   }
 
   #end(): void {
     const process = this.process;
     if (process === null) return;
     this.process = null;
-    this.#crashAtSync = null;
+    this.crashAtSync = null;
     this.isStalled = false;
     this.failureIsDue = false;
     if (this.#storage.unsynced > 0) this.#world.counts.add("crashes with unsynced writes");
@@ -363,6 +360,16 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     this.#world.recordings?.ended(this.id);
     process.end();
   }
+}
+
+/** The leader with the chance `ofLeader`, and otherwise any of them. */
+export function pickMachine(
+  machines: SimulatedMachine[],
+  random: Random,
+  ofLeader: number,
+): SimulatedMachine {
+  const leader = machines.find(({ isLeader }) => isLeader);
+  return leader !== undefined && random.chance(ofLeader) ? leader : random.pick(machines);
 }
 
 function blobAsText(_key: string, value: unknown): unknown {

@@ -1,19 +1,20 @@
 import { RaftLiteError } from "../shared/errors.ts";
-import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import type { JoinWish } from "../shared/node/wire/messages.ts";
 import type { NodeId } from "../shared/raft/types.ts";
 import type { Faults } from "./faults.ts";
 import { roleIn } from "./invariants/members.ts";
 import type { Cluster } from "./machine.ts";
-import { SimulatedMachine } from "./machine.ts";
+import { pickMachine, SimulatedMachine } from "./machine.ts";
 import { MachineClock } from "./machine-clock.ts";
 import { Random } from "./random.ts";
+import { duringFaults } from "./world.ts";
 
 const newNames: readonly NodeId[] = ["F", "G", "H", "I", "J", "K"];
 /** No node is added to so many, unless it replaces one. */
 const mostNodes = 6;
 const meanGapsMs = [500, 2000, 4000];
 const longestRemovalMs = 2000;
+const leaderChance = 0.3;
 const lookEveryMs = 500;
 /** A fault may follow a leader's change of the configuration so soon that the entry is not committed yet. */
 const meanUntilFaultMs = [0.2, 3, 30];
@@ -26,22 +27,20 @@ const meanUntilFaultMs = [0.2, 3, 30];
  * operator only starts a node again whose command line names a member that has gone meanwhile. Removed nodes keep
  * running until they are told.
  */
-export class MemberChanges<Machine extends StateMachine> {
-  readonly #cluster: Cluster<Machine>;
+export class MemberChanges {
+  readonly #cluster: Cluster;
   readonly #faults: Faults;
   readonly #random: Random;
-  readonly #gapMs: number;
-  readonly #added: SimulatedMachine<Machine>[] = [];
+  readonly #added: SimulatedMachine[] = [];
   /** Members whose removal was asked for, and may still begin. */
   readonly #leaving: NodeId[] = [];
   /** The name under which each new node is counted, once its change has ended. */
   readonly #kinds = new Map<NodeId, string>();
 
-  constructor(seed: number, cluster: Cluster<Machine>, faults: Faults) {
+  constructor(seed: number, cluster: Cluster, faults: Faults) {
     this.#cluster = cluster;
     this.#faults = faults;
     this.#random = new Random(seed, "member changes");
-    this.#gapMs = this.#random.pick(meanGapsMs);
   }
 
   /** No change is asked for while `mayChange` says false. */
@@ -53,7 +52,9 @@ export class MemberChanges<Machine extends StateMachine> {
       if (!random.chance(0.25)) return;
       scheduler.after(random.exponential(random.pick(meanUntilFaultMs)), () => this.#faults.strike(leader));
     };
-    this.#changeLater(mayChange);
+    duringFaults(this.#cluster, random, random.pick(meanGapsMs), () => {
+      if (mayChange() && this.#livingVoters().length > 0) this.#change();
+    });
     this.#lookLater();
   }
 
@@ -78,20 +79,12 @@ export class MemberChanges<Machine extends StateMachine> {
     return roleIn(this.#cluster.monitor.logs.committedConfiguration, id);
   }
 
-  #those(...roles: ReturnType<typeof roleIn>[]): SimulatedMachine<Machine>[] {
+  #those(...roles: ReturnType<typeof roleIn>[]): SimulatedMachine[] {
     return this.#cluster.machines.filter(({ id }) => roles.includes(this.#roleOf(id)));
   }
 
-  #livingVoters(): SimulatedMachine<Machine>[] {
+  #livingVoters(): SimulatedMachine[] {
     return this.#those("voter").filter(({ hasLostDisk }) => !hasLostDisk);
-  }
-
-  #changeLater(mayChange: () => boolean): void {
-    this.#cluster.scheduler.after(this.#random.exponential(this.#gapMs), () => {
-      if (this.#cluster.faultsHaveEnded) return;
-      if (mayChange() && this.#livingVoters().length > 0) this.#change();
-      this.#changeLater(mayChange);
-    });
   }
 
   #change(): void {
@@ -104,16 +97,10 @@ export class MemberChanges<Machine extends StateMachine> {
     else this.#add("joined as a learner", { stays: true });
   }
 
-  /** The leader more often than the others. */
-  #pick(machines: readonly SimulatedMachine<Machine>[]): SimulatedMachine<Machine> {
-    const leader = machines.find(({ isLeader }) => isLeader);
-    return leader !== undefined && this.#random.chance(0.3) ? leader : this.#random.pick(machines);
-  }
-
   #remove(): void {
     const { monitor, counts, scheduler } = this.#cluster;
     const members = this.#those("voter", "learner");
-    const { id, isLeader } = this.#pick(members);
+    const { id, isLeader } = pickMachine(members, this.#random, leaderChance);
     const kind = isLeader ? "the leader" : `a ${this.#roleOf(id)}`;
     const asked = this.#random.pick(members);
     asked.process?.deliver(() => {
@@ -142,7 +129,7 @@ export class MemberChanges<Machine extends StateMachine> {
     const { monitor, network } = this.#cluster;
     const random = this.#random;
     const voters = this.#those("voter");
-    const old = voters.find(({ hasLostDisk }) => hasLostDisk) ?? this.#pick(voters);
+    const old = voters.find(({ hasLostDisk }) => hasLostDisk) ?? pickMachine(voters, random, leaderChance);
     const wish = { replaces: old.id };
     const canBeSpared = !old.hasLostDisk && voters.length >= 3;
     if (canBeSpared && random.chance(0.25)) {
@@ -216,8 +203,7 @@ export class MemberChanges<Machine extends StateMachine> {
     for (const machine of founders) {
       if (via === undefined || machine.node === null || machine.joins?.via === via) continue;
       machine.joins = { via, wish: {} };
-      machine.crash(false);
-      machine.start();
+      machine.restart();
     }
   }
 
@@ -248,7 +234,6 @@ export class MemberChanges<Machine extends StateMachine> {
     if (isTooLate) this.#kinds.set(id, "joined as a voter");
     machine.joins = { via: this.#random.pick(voters), wish: isTooLate ? {} : wish };
     monitor.does(id, "joins", { via: machine.joins.via.id, ...machine.joins.wish });
-    machine.crash(false);
-    machine.start();
+    machine.restart();
   }
 }

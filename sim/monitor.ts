@@ -3,11 +3,10 @@ import type { NodeStatus } from "../shared/node/api.ts";
 import type { NodeEvent } from "../shared/node/observe/events.ts";
 import type { ExchangeBody } from "../shared/node/ports.ts";
 import { FIRST_LEVEL } from "../shared/raft/level.ts";
-import type { LogIndex, NodeId, Term } from "../shared/raft/types.ts";
+import type { LogIndex, NodeId } from "../shared/raft/types.ts";
 import type { LogEntry } from "../shared/storage/entry.ts";
 import { CommittedLog } from "./committed-log.ts";
 import type { Counts } from "./counts.ts";
-import type { HistoryRecord } from "./history.ts";
 import { EffectInvariants } from "./invariants/effects.ts";
 import { ElectionInvariants } from "./invariants/elections.ts";
 import { LogInvariants } from "./invariants/logs.ts";
@@ -16,15 +15,22 @@ import { statusCheck } from "./invariants/status.ts";
 import type { InvariantName, Report } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
 import type { DiskContent } from "./observed-disk.ts";
-import { noContent } from "./observed-disk.ts";
 import type { WireMessage } from "./wire-exchange.ts";
 import { readExchange } from "./wire-exchange.ts";
-
-type ClientRecord = HistoryRecord<{ readonly name: string }>;
 
 /** Refusals that are right while members come and go. A node that is refused wrongly is missed by recovery.ts. */
 const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
 const refusalsAtReusedAddress = ["wrong-store", "wrong-id", "two-ids-at-one-address"];
+
+/** The names under which events are counted. */
+const countedAs: Partial<Record<NodeEvent["trace"]["type"], string>> = {
+  candidate: "elections",
+  leader: "leaders",
+  truncated: "truncations",
+  "snapshot-taken": "snapshots taken in",
+  "transfer-started": "transfers",
+  "late-wake": "late wakes",
+};
 
 interface MonitorOptions {
   readonly now: () => number;
@@ -63,11 +69,11 @@ export class Monitor {
   readonly #checkStatus: ReturnType<typeof statusCheck>;
   readonly #options: MonitorOptions;
   readonly #counts: Counts;
-  readonly #durable = new Map<NodeId, DiskContent>();
   /** Where each state machine started last. */
   readonly #opened = new Map<NodeId, LogIndex>();
   #clusterId: string | null = null;
-  #hasServed = false;
+  /** A client was answered. */
+  hasServed = false;
   violation: Violation | null = null;
   /** How many leaders there were after a client was first answered. */
   leaderChanges = 0;
@@ -100,14 +106,13 @@ export class Monitor {
   };
 
   shown(status: NodeStatus): void {
-    const durable = this.#durable.get(status.node);
-    if (durable !== undefined) this.#checkStatus(status, durable, this.logs.of(status.node).commit);
+    const { durable, commit } = this.logs.of(status.node);
+    this.#checkStatus(status, durable, commit);
   }
 
   started(id: NodeId, content: DiskContent): void {
     const { term, log, applied, start } = content;
     this.does(id, "starts", { term, lastIndex: log.length, applied, start });
-    this.#durable.set(id, content);
     this.logs.started(id, content);
     this.elections.started(id, content);
     this.effects.started(id, applied);
@@ -159,14 +164,13 @@ export class Monitor {
   }
 
   synced(id: NodeId, content: DiskContent): void {
-    const { term, applied } = this.#durable.get(id) ?? noContent;
+    const { term, applied } = this.logs.of(id).durable;
     if (content.applied < applied) {
       this.report("monotonic-applied", `${id} stores ${content.applied} as applied after ${applied}`);
     }
     if (content.term < term) {
       this.report("monotonic-term", `${id} stores term ${content.term} after ${term}`);
     }
-    this.#durable.set(id, content);
     this.logs.synced(id, content);
   }
 
@@ -183,17 +187,15 @@ export class Monitor {
 
   traced(id: NodeId, { trace: event }: NodeEvent): void {
     this.does(id, event.type, event);
+    const counted = countedAs[event.type];
+    if (counted !== undefined) this.#counts.add(counted);
     switch (event.type) {
       case "term":
         this.elections.reaches(id, event.term);
         this.logs.leadsNoMore(id);
         break;
-      case "candidate":
-        this.#counts.add("elections");
-        break;
       case "leader":
-        this.#counts.add("leaders");
-        if (this.#hasServed) this.leaderChanges++;
+        if (this.hasServed) this.leaderChanges++;
         this.elections.leads(id, event.term);
         this.logs.leads(id, event.term);
         callOnce(this, "onLeader", id);
@@ -212,15 +214,13 @@ export class Monitor {
         if (event.index > 1) this.onChange?.(id);
         break;
       case "truncated":
-        this.#counts.add("truncations");
         this.logs.truncated(id, event.from);
         break;
       case "snapshot-taken":
-        this.#counts.add("snapshots taken in");
         if (roleIn(this.logs.committedConfiguration, id) === "learner")
           this.#counts.add("snapshots taken in by learners");
         // The node has started again from its storage.
-        this.started(id, this.#durable.get(id) ?? noContent);
+        this.started(id, this.logs.of(id).durable);
         this.effects.started(id, this.#opened.get(id) ?? 0);
         break;
       case "committed":
@@ -231,41 +231,19 @@ export class Monitor {
           this.#noteRefusal(id, event.code, event.message);
         }
         break;
-      case "transfer-started":
-        this.#counts.add("transfers");
-        break;
-      case "late-wake":
-        this.#counts.add("late wakes");
-        break;
       case "quiet":
         this.#counts.add(event.leader === id ? "silent clusters" : "silences");
-        this.#checkSilence(id, event.term, event.leader);
+        this.elections.becomesQuiet(id, event.term, event.leader);
         break;
-      default:
-        break;
-    }
-  }
-
-  /** A node becomes quiet under the leader of its term, with no entry left to commit: it would not hear of the commitment. */
-  #checkSilence(id: NodeId, term: Term, leader: NodeId): void {
-    const is = { term: this.elections.termOf(id), leader: this.elections.leaderOf(term) };
-    const { matched: last, commit } = this.logs.of(id);
-    if (term !== is.term) this.report("silence", `${id} is quiet in term ${term}, and is in ${is.term}`);
-    if (leader !== is.leader) {
-      this.report("silence", `${id} is quiet in term ${term} under ${leader}, which ${is.leader} leads`);
-    }
-    if (commit < last) {
-      this.report("silence", `${id} is quiet with entries up to ${last} and a commit index of ${commit}`);
     }
   }
 
   /** The body of an exchange leaves `id`, as a call or as a reply. */
   leaves(id: NodeId, to: NodeId, body: ExchangeBody): void {
-    const durable = this.#durable.get(id);
-    if (durable === undefined) return;
+    const { durable } = this.logs.of(id);
     const { clusterId, messages, toStoreId } = readExchange(body, to);
     // It is meant for the node that had this address before.
-    if (this.hasReusedAddress && toStoreId && toStoreId !== this.#durable.get(to)?.storeId) return;
+    if (this.hasReusedAddress && toStoreId && toStoreId !== this.logs.of(to).durable.storeId) return;
     if (clusterId) this.#noteCluster(id, clusterId);
     for (const message of messages ?? []) {
       this.does(id, `→ ${to}`, message);
@@ -295,18 +273,7 @@ export class Monitor {
           this.report("boot-is-fresh", problem);
         }
         break;
-      default:
-        break;
     }
-  }
-
-  clientAsks({ client, node, operation }: ClientRecord): void {
-    this.does(node, `client ${client} asks`, operation.name);
-  }
-
-  clientHears({ client, node, operation, outcome }: ClientRecord): void {
-    if (outcome.type === "ok") this.#hasServed = true;
-    this.does(node, `client ${client} hears`, { name: operation.name, ...outcome });
   }
 
   /** For the trace: what a node does, or what is done to it. */

@@ -1,4 +1,4 @@
-import type { ExchangeBody } from "../shared/node/ports.ts";
+import type { ExchangeBody, TransportReply } from "../shared/node/ports.ts";
 import type { NodeId } from "../shared/raft/types.ts";
 import type { Counts } from "./counts.ts";
 import type { Random } from "./random.ts";
@@ -10,19 +10,14 @@ export interface Endpoint {
   /** `closed`: the machine refuses connections. `silent`: it does not answer at all. */
   readonly port: "open" | "closed" | "silent";
   /** A request arrives. `reply` may be called late, or never. */
-  receive(body: ExchangeBody, reply: (reply: Reply) => void): void;
+  receive(body: ExchangeBody, reply: (reply: TransportReply) => void): void;
   /** The connections with the process of `peer` have closed. */
   connectionClosed(peer: NodeId): void;
 }
 
-export interface Reply {
-  readonly status: number;
-  readonly body: ExchangeBody;
-}
-
 /** How a call ends. At most one of these is called; none when no answer comes. */
 interface CallEnd {
-  replied(reply: Reply): void;
+  replied(reply: TransportReply): void;
   /** `refused`: the call did not arrive, and never will. */
   failed(failure: "refused" | "broken"): void;
 }
@@ -57,7 +52,6 @@ interface Call {
   arrived: boolean;
   /** How often its connection broke, and it was repeated. */
   breaks: number;
-  ended: boolean;
 }
 
 /** Carries requests and replies between machines. Each may be delayed, lost or repeated. */
@@ -66,6 +60,7 @@ export class Network {
   readonly #random: Random;
   readonly #counts: Counts;
   readonly #endpoints = new Map<string, Endpoint>();
+  /** Those that have not ended. */
   readonly #calls = new Set<Call>();
   /** By sender and receiver: when the newest message that has arrived was sent. */
   readonly #newest = new Map<string, number>();
@@ -116,7 +111,6 @@ export class Network {
       duplicated,
       arrived: false,
       breaks: 0,
-      ended: false,
     };
     this.#calls.add(call);
     if (duplicated) {
@@ -135,7 +129,7 @@ export class Network {
   processEnded(endpoint: Endpoint): void {
     for (const call of [...this.#calls]) {
       if (call.to === endpoint && call.arrived) this.#break(call);
-      if (call.from === endpoint) this.#close(call);
+      if (call.from === endpoint) this.#calls.delete(call);
     }
     for (const other of new Set(this.#endpoints.values())) {
       if (other === endpoint || this.isCut(endpoint.id, other.id)) continue;
@@ -166,11 +160,7 @@ export class Network {
 
   #request(call: Call): void {
     const { from, to } = call;
-    if (this.#isLost(from, to)) {
-      this.#counts.add("lost requests");
-      if (this.#random.chance(0.2)) this.#fail(call, "broken");
-      return;
-    }
+    if (this.#loses(call, from, to, "requests")) return;
     this.#scheduler.after(this.#delay(from, to), () => {
       if (this.isCut(from.id, to.id) || to.port === "silent") return;
       if (to.port === "closed") {
@@ -188,19 +178,14 @@ export class Network {
     });
   }
 
-  #reply(call: Call, reply: Reply): void {
+  #reply(call: Call, reply: TransportReply): void {
     const { from, to, breaks } = call;
-    if (call.ended) return;
-    if (this.#isLost(to, from)) {
-      this.#counts.add("lost replies");
-      if (this.#random.chance(0.2)) this.#fail(call, "broken");
-      return;
-    }
+    if (!this.#calls.has(call)) return;
+    if (this.#loses(call, to, from, "replies")) return;
     this.#scheduler.after(this.#delay(to, from), () => {
       // A reply that is under way when its connection breaks is lost.
-      if (this.isCut(to.id, from.id) || call.ended || call.breaks > breaks) return;
-      this.#close(call);
-      call.end.replied(reply);
+      if (this.isCut(to.id, from.id) || call.breaks > breaks) return;
+      if (this.#calls.delete(call)) call.end.replied(reply);
     });
   }
 
@@ -208,15 +193,8 @@ export class Network {
     const { from, to } = call;
     if (this.isCut(to.id, from.id)) return;
     this.#scheduler.after(this.#delay(to, from), () => {
-      if (call.ended) return;
-      this.#close(call);
-      call.end.failed(failure);
+      if (this.#calls.delete(call)) call.end.failed(failure);
     });
-  }
-
-  #close(call: Call): void {
-    call.ended = true;
-    this.#calls.delete(call);
   }
 
   #noteArrival({ from, to, sentAt }: Call): void {
@@ -226,8 +204,11 @@ export class Network {
     this.#newest.set(way, Math.max(newest, sentAt));
   }
 
-  #isLost(from: Endpoint, to: Endpoint): boolean {
-    return this.isCut(from.id, to.id) || this.#draws(from, to, this.profile.lossRate);
+  #loses(call: Call, from: Endpoint, to: Endpoint, what: "requests" | "replies"): boolean {
+    if (!this.isCut(from.id, to.id) && !this.#draws(from, to, this.profile.lossRate)) return false;
+    this.#counts.add(`lost ${what}`);
+    if (this.#random.chance(0.2)) this.#fail(call, "broken");
+    return true;
   }
 
   #draws(from: Endpoint, to: Endpoint, rate: number): boolean {

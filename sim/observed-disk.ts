@@ -73,15 +73,12 @@ export class ObservedDisk implements DurableStorage {
   #syncsBegun = 0;
   #newestSynced = 0;
   written: DiskContent = noContent;
-  durable: DiskContent;
 
   constructor(storage: CrashingStorage, observer: DiskObserver) {
     this.sql = storage.sql;
     this.#storage = storage;
     this.#observer = observer;
     this.written = this.#read();
-    // What a restarted machine finds was on the disk.
-    this.durable = this.written;
   }
 
   transactionSync<Result>(work: () => Result): Result {
@@ -92,9 +89,13 @@ export class ObservedDisk implements DurableStorage {
       this.#noteFailure(error);
       throw error;
     }
-    const before = this.written;
+    const before = this.written.log;
     this.written = this.#read();
-    this.#observer.written(this.written, firstChange(before.log, this.written.log));
+    const { log } = this.written;
+    // Mostly entries were only added: then the last entry of the shorter log is in both.
+    const end = Math.min(before.length, log.length);
+    const from = isEqual(before[end - 1], log[end - 1]) ? end + 1 : firstDifference(before, log);
+    this.#observer.written(this.written, from);
     return result;
   }
 
@@ -107,7 +108,6 @@ export class ObservedDisk implements DurableStorage {
         // A later sync has overtaken this one, and more is durable already.
         if (number < this.#newestSynced) return;
         this.#newestSynced = number;
-        this.durable = content;
         this.#observer.synced(content);
       },
       (error: unknown) => {
@@ -137,11 +137,9 @@ export class ObservedDisk implements DurableStorage {
   #read(): DiskContent {
     const findTable = "SELECT 1 AS found FROM sqlite_schema WHERE name = 'entries'";
     if (this.written === noContent && this.sql.exec(findTable).toArray().length === 0) return noContent;
-    const { term, votedFor, storeId, boot, applied, clusterId, logStart } = this.sql
-      .exec<StateRow>(STATE)
-      .one();
-    const start = startOf(logStart);
-    return { log: this.#readLog(start), start, term, votedFor, storeId, boot, applied, clusterId };
+    const { logStart, ...state } = this.sql.exec<StateRow>(STATE).one();
+    const start = logStart === null ? 0 : (JSON.parse(logStart) as { index: LogIndex }).index;
+    return { log: this.#readLog(start), start, ...state };
   }
 
   /** Reads from the end back to the first known entry. Up to `start` the log has been shortened. */
@@ -167,10 +165,6 @@ function extended(log: StoredEntry[], rows: readonly EntryRow[]): StoredEntry[] 
   return log;
 }
 
-function startOf(stored: string | null): LogIndex {
-  return stored === null ? 0 : (JSON.parse(stored) as { index: LogIndex }).index;
-}
-
 export function isEqual(
   a: StoredEntry | undefined,
   b: Pick<StoredEntry, "term" | "checksum"> | undefined,
@@ -179,14 +173,8 @@ export function isEqual(
 }
 
 /** The first index at which two logs differ; the one after their end when they do not. */
-function firstChange(before: readonly StoredEntry[], after: readonly StoredEntry[]): LogIndex {
-  if (before === after) return after.length + 1;
-  // Mostly entries were only added: then the last entry of the shorter log is in both.
-  let low = Math.min(before.length, after.length);
-  if (low > 0 && !isEqual(before[low - 1], after[low - 1])) {
-    const high = low;
-    low = 0;
-    while (low < high && isEqual(before[low], after[low])) low++;
-  }
-  return low + 1;
+export function firstDifference(a: readonly StoredEntry[], b: readonly StoredEntry[]): LogIndex {
+  let index = 1;
+  while (isEqual(a[index - 1], b[index - 1])) index++;
+  return index;
 }

@@ -46,11 +46,7 @@ export async function awaitMembers(
 ): Promise<boolean> {
   if (await recovery.runUntil(() => unfinished().length === 0, catchUpMs)) return true;
   if (lacksMajority(recovery)) return false;
-  throw fail(
-    recovery,
-    "liveness",
-    `the change of ${unfinished()} has not ended after ${catchUpMs} ms: ${describe(recovery)}`,
-  );
+  throw stuck(recovery, "liveness", `the change of ${unfinished()} has not ended after ${catchUpMs} ms`);
 }
 
 /**
@@ -60,7 +56,7 @@ export async function awaitMembers(
 export async function awaitLeader(recovery: Recovery): Promise<boolean> {
   if (await recovery.runUntil(() => hasLeader(recovery), recoveryMs)) return true;
   if (lacksMajority(recovery)) return false;
-  throw fail(recovery, "liveness", `no leader of all after ${recoveryMs} ms: ${describe(recovery)}`);
+  throw stuck(recovery, "liveness", `no leader of all after ${recoveryMs} ms`);
 }
 
 /** All nodes catch up with what is committed now, while clients go on writing. */
@@ -69,13 +65,13 @@ export async function catchUp(recovery: Recovery): Promise<void> {
   const isThere = (status: NodeStatus | null) => (status?.raft.appliedIndex ?? 0) >= committedIndex;
   if (await recovery.runUntil(() => statuses(recovery).every(isThere), catchUpMs)) return;
   const what = `not all nodes reach entry ${committedIndex} within ${catchUpMs} ms while clients write`;
-  throw fail(recovery, "liveness", `${what}: ${describe(recovery)}`);
+  throw stuck(recovery, "liveness", what);
 }
 
 /** What the clients have left behind ends by itself. */
 export async function awaitTimers(recovery: Recovery, unfinished: () => readonly string[]): Promise<void> {
   if (await recovery.runUntil(() => unfinished().length === 0, timersMs)) return;
-  throw fail(recovery, "timers-end", `${unfinished()} not ended after ${timersMs} ms: ${describe(recovery)}`);
+  throw stuck(recovery, "timers-end", `${unfinished()} not ended after ${timersMs} ms`);
 }
 
 /** The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. */
@@ -101,7 +97,7 @@ async function agree(recovery: Recovery): Promise<void> {
     behind = last;
   }
   const what = `the nodes differ, and the one furthest behind stood still for ${agreementMs} ms`;
-  throw fail(recovery, "liveness", `${what}: ${describe(recovery)}`);
+  throw stuck(recovery, "liveness", what);
 }
 
 async function serve(recovery: Recovery, machine: SimulatedMachine): Promise<void> {
@@ -225,14 +221,15 @@ function isSettled(recovery: Recovery): boolean {
   return all.every(isLevel) && hasLeader(recovery);
 }
 
-function describe(recovery: Recovery): string {
+/** A violation that tells the state of every node. */
+function stuck(recovery: Recovery, invariant: InvariantName, what: string): Violation {
   const texts = statuses(recovery).map((status) => {
     if (status === null) return "one is starting";
     const { node, state, term, leader, raft } = status;
     const indexes = `${raft.lastIndex}/${raft.durableIndex}/${raft.commitIndex}/${raft.appliedIndex}`;
     return `${node} ${state} term ${term} leader ${leader} log ${indexes}${raft.problem ? ` (${raft.problem})` : ""}`;
   });
-  return texts.join("; ");
+  return fail(recovery, invariant, `${what}: ${texts.join("; ")}`);
 }
 
 function fail({ cluster }: Recovery, invariant: InvariantName, detail: string): Violation {

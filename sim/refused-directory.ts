@@ -4,6 +4,7 @@ import type { Cluster } from "./machine.ts";
 import { SimulatedMachine } from "./machine.ts";
 import type { Random } from "./random.ts";
 import { RefusedWitness } from "./refused-witness.ts";
+import { duringFaults } from "./world.ts";
 
 export const refusedKinds = ["wiped disk", "restored copy", "clone"] as const;
 type RefusedKind = (typeof refusedKinds)[number];
@@ -40,19 +41,16 @@ export function refuseDirectory(
   const { machines, scheduler, network, monitor, counts } = cluster;
   const original = random.pick(machines);
   let isTold = false;
+  const begin = kind === "wiped disk" ? () => replaceWhenCalm(0, () => new CrashingStorage()) : copy;
   if (kind === "wiped disk" && random.chance(0.5)) {
     faults.hold();
     const afterMs = random.exponential(random.pick(meanAfterFoundingMs));
     const wipe = () => replace(new CrashingStorage(), "while founding");
     monitor.onFounding.push(() => when(hasJoined, joinedPollMs, () => scheduler.after(afterMs, wipe)));
-  } else scheduler.at(random.between(copiedAtMs.low, copiedAtMs.high), copy);
+  } else scheduler.at(random.between(copiedAtMs.low, copiedAtMs.high), begin);
   return () => isTold;
 
   function copy(): void {
-    if (kind === "wiped disk") {
-      replaceWhenCalm(0, () => new CrashingStorage());
-      return;
-    }
     original.crash(false);
     const copied = original.copyDisk();
     const lastIndex = monitor.logs.of(original.id).durable.log.length;
@@ -128,19 +126,13 @@ export function refuseDirectory(
     if (witness.isTold) {
       isTold = true;
       faults.release();
-      crashLater(machine);
+      duringFaults(cluster, random, meanLifeMs, () => {
+        if (machine.process !== null) machine.crash(random.chance(0.5));
+        else machine.start();
+      });
     } else if (scheduler.now > until) {
       monitor.report("refused-directory-stays-out", `${machine.id} was not told that it is refused`);
     } else scheduler.after(pollMs, () => awaitTold(machine, witness, until));
-  }
-
-  function crashLater(machine: SimulatedMachine): void {
-    scheduler.after(random.exponential(meanLifeMs), () => {
-      if (cluster.faultsHaveEnded) return;
-      if (machine.process !== null) machine.crash(random.chance(0.5));
-      else machine.start();
-      crashLater(machine);
-    });
   }
 
   function readLater(machine: SimulatedMachine): void {

@@ -1,6 +1,7 @@
 import type { NodeId } from "../shared/raft/types.ts";
 import type { Cluster } from "./machine.ts";
 import { Random } from "./random.ts";
+import { duringFaults } from "./world.ts";
 
 /** Share of the runs. */
 const share = 0.15;
@@ -18,15 +19,9 @@ export function repeatCalls(seed: number, cluster: Cluster): void {
   const random = new Random(seed, "repeated calls");
   if (machines.length === 1 || !random.chance(share)) return;
   network.repeatsBroken = true;
-  crashLater();
-
-  function crashLater(): void {
-    scheduler.after(random.exponential(meanGapMs), () => {
-      if (cluster.faultsHaveEnded) return;
-      network.onRequest = crashLeader;
-      crashLater();
-    });
-  }
+  duringFaults(cluster, random, meanGapMs, () => {
+    network.onRequest = crashLeader;
+  });
 
   function crashLeader(id: NodeId): void {
     const machine = machines.find((one) => one.id === id);

@@ -23,7 +23,6 @@ import type { Recovery } from "./recovery.ts";
 import { awaitLeader, awaitMembers, awaitTimers, catchUp, finish } from "./recovery.ts";
 import { repeatCalls } from "./repeated-calls.ts";
 import { Scheduler } from "./scheduler.ts";
-import type { World } from "./world.ts";
 
 export interface SimulationOptions {
   /** 0 to 2^31 - 1: the same seed is the same run, to the byte. */
@@ -87,11 +86,12 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     plan.machines.map((machine) => machine.options.id),
     { now: () => scheduler.now, counts, trace: trace ? traceEvent : null, watched: watched ?? null },
   );
-  const world: World = { scheduler, network, monitor, counts, recordings: recordings ?? null };
-  const lulls = new Lulls(seed, world);
+  const world = { scheduler, network, monitor, counts, recordings: recordings ?? null };
+  const cluster: Cluster<Machine> = { ...world, machines: [], faultsHaveEnded: false };
+  const lulls = new Lulls(seed, cluster);
   /** Machines that are first started after the faults have ended. */
   const latecomers: SimulatedMachine<Machine>[] = [];
-  const cluster: Cluster<Machine> = { ...world, machines: createMachines(), faultsHaveEnded: false };
+  cluster.machines.push(...createMachines());
   const lookRandom = random.fork("looks");
   const faults = new Faults(cluster, random.fork("faults"), options.faultRate);
   const history = new History<Op>();
@@ -135,7 +135,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
       if (electionPriority === "low") counts.add("machines of low priority");
       const machine = new SimulatedMachine(
         { ...planned, limits, electionPriority, announces: memberChanges },
-        world,
+        cluster,
       );
       network.add(machine, addresses);
       if (startsAt !== null) scheduler.at(startsAt, () => machine.start());
@@ -148,7 +148,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
 
   async function play(): Promise<void> {
     faults.start();
-    lulls.start(cluster);
+    lulls.start();
     const mayChange = startDirectoryFaults(seed, cluster, faults);
     const changes = memberChanges ? new MemberChanges(seed, cluster, faults) : null;
     changes?.start(mayChange);

@@ -1,34 +1,22 @@
-import type { Clock, ExchangeBody, Host } from "../shared/node/ports.ts";
+import type { Host } from "../shared/node/ports.ts";
 import { TransportError } from "../shared/node/ports.ts";
-import type { NodeId } from "../shared/raft/types.ts";
 import { PaceInvariant } from "./invariants/pace.ts";
-import type { Report } from "./invariants/violation.ts";
 import type { MachineClock } from "./machine-clock.ts";
+import type { Witness } from "./monitor.ts";
 import type { Endpoint } from "./network.ts";
 import type { Random } from "./random.ts";
+import type { SimulatedProcess } from "./simulated-process.ts";
 import type { World } from "./world.ts";
 
-/** The process that a node runs in. */
-export interface HostProcess {
-  readonly clock: Clock;
-  /** Runs something in the process: now, when a paused process goes on, or never when the process has ended. */
-  deliver(run: () => void): void;
-  later(delayMs: number, run: () => void): void;
-}
-
 interface Surroundings extends Pick<World, "scheduler" | "network"> {
-  readonly witness: {
-    readonly report: Report;
-    /** `body` is sent to another node. */
-    leaves(id: NodeId, to: NodeId, body: ExchangeBody): void;
-  };
+  readonly witness: Pick<Witness, "report" | "leaves">;
 }
 
 /** The ports of a node, on virtual time and a simulated network. */
 export function createSimulatedHost(
   machine: Endpoint,
   clock: MachineClock,
-  process: HostProcess,
+  process: Pick<SimulatedProcess, "clock" | "deliver" | "later">,
   { scheduler, network, witness }: Surroundings,
   random: Random,
 ): Host {

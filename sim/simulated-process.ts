@@ -4,12 +4,9 @@ import type { StateMachine } from "../shared/node/state-machine/state-machine.ts
 import type { ObservedDisk } from "./observed-disk.ts";
 import type { Random } from "./random.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { HostProcess } from "./simulated-host.ts";
 
 /** One run of a node on a machine, from its start to its end. */
-export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk = ObservedDisk>
-  implements HostProcess
-{
+export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk = ObservedDisk> {
   readonly clock: Clock;
   readonly stateMachine: Machine;
   readonly disk: Disk;
@@ -43,6 +40,7 @@ export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk 
     return this.#backlog !== null;
   }
 
+  /** Runs something in the process: now, when a paused process goes on, or never when the process has ended. */
   deliver(run: () => void): void {
     if (!this.isAlive) return;
     if (this.#backlog !== null) this.#backlog.push(() => this.deliver(run));

@@ -1,6 +1,7 @@
 import type { Counts } from "./counts.ts";
 import type { Monitor } from "./monitor.ts";
 import type { Network } from "./network.ts";
+import type { Random } from "./random.ts";
 import type { Recordings } from "./recordings.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -12,4 +13,15 @@ export interface World {
   readonly counts: Counts;
   /** null: nothing is recorded. */
   readonly recordings: Recordings | null;
+  /** No new faults: the nodes recover and are compared. */
+  faultsHaveEnded: boolean;
+}
+
+/** Calls `cause` again and again, at random times, until the faults end. */
+export function duringFaults(world: World, random: Random, meanGapMs: number, cause: () => void): void {
+  world.scheduler.after(random.exponential(meanGapMs), () => {
+    if (world.faultsHaveEnded) return;
+    cause();
+    duringFaults(world, random, meanGapMs, cause);
+  });
 }

@@ -20,14 +20,6 @@ export class ElectionInvariants {
     this.#report = report;
   }
 
-  leaderOf(term: Term): NodeId | undefined {
-    return this.#leaders.get(term);
-  }
-
-  termOf(id: NodeId): Term {
-    return this.#terms.get(id) ?? 0;
-  }
-
   started(id: NodeId, { term }: DiskContent): void {
     this.#terms.set(id, term);
   }
@@ -43,6 +35,19 @@ export class ElectionInvariants {
     if (!this.#leaders.has(term)) this.#checkVotes(id, term);
     const known = getOrAdd(this.#leaders, term, () => id);
     if (known !== id) this.#report("election-safety", `${known} and ${id} both lead term ${term}`);
+  }
+
+  /** A node becomes quiet under the leader of its term, with no entry left to commit: it would not hear of the commitment. */
+  becomesQuiet(id: NodeId, term: Term, leader: NodeId): void {
+    const is = { term: this.#terms.get(id) ?? 0, leader: this.#leaders.get(term) };
+    const { matched: last, commit } = this.#logs.of(id);
+    if (term !== is.term) this.#report("silence", `${id} is quiet in term ${term}, and is in ${is.term}`);
+    if (leader !== is.leader) {
+      this.#report("silence", `${id} is quiet in term ${term} under ${leader}, which ${is.leader} leads`);
+    }
+    if (commit < last) {
+      this.#report("silence", `${id} is quiet with entries up to ${last} and a commit index of ${commit}`);
+    }
   }
 
   /** A data directory that must be refused votes for `candidate`: no election may depend on this vote. */

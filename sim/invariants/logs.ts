@@ -1,7 +1,7 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { Configuration, LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
 import type { DiskContent, StoredEntry } from "../observed-disk.ts";
-import { isEqual, noContent } from "../observed-disk.ts";
+import { firstDifference, isEqual, noContent } from "../observed-disk.ts";
 import type { Electorate } from "./members.ts";
 import { electorateOf, electorateOfSlots, hasMajority, majoritiesOverlap, roleIn } from "./members.ts";
 import type { Report } from "./violation.ts";
@@ -298,10 +298,4 @@ export function isUpToDate(log: readonly StoredEntry[], other: readonly StoredEn
   const term = log.at(-1)?.term ?? 0;
   const otherTerm = other.at(-1)?.term ?? 0;
   return term > otherTerm || (term === otherTerm && log.length >= other.length);
-}
-
-function firstDifference(a: readonly StoredEntry[], b: readonly StoredEntry[]): LogIndex {
-  let index = 1;
-  while (isEqual(a[index - 1], b[index - 1])) index++;
-  return index;
 }

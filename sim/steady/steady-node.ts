@@ -2,12 +2,12 @@ import { DatabaseSync } from "node:sqlite";
 import { defaultTimings } from "../../shared/node/defaults.ts";
 import { RaftNode } from "../../shared/node/node.ts";
 import type { NodeEventSink } from "../../shared/node/observe/events.ts";
-import type { ExchangeBody, Host } from "../../shared/node/ports.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import { SqliteStorage } from "../../shared/storage/sqlite.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { MachineClock } from "../machine-clock.ts";
-import type { Endpoint, Network, Reply } from "../network.ts";
+import type { Endpoint, Network } from "../network.ts";
 import type { Random } from "../random.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { createSimulatedHost } from "../simulated-host.ts";
@@ -72,9 +72,23 @@ export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> impl
   }
 
   async open(): Promise<void> {
-    const { addresses, onEvent, conditions } = this.#ground;
+    const { addresses, onEvent, conditions, scheduler } = this.#ground;
     const own = addresses.get(this.id) as string;
     const peers = [...addresses.values()].filter((address) => address !== own);
+    const witness = {
+      report: () => {},
+      leaves: () => {
+        this.exchanges++;
+        this.lastExchangeMs = scheduler.now;
+      },
+    };
+    const host = createSimulatedHost(
+      this,
+      this.#machineClock,
+      this,
+      { ...this.#ground, witness },
+      this.#random,
+    );
     this.node = await RaftNode.open({
       id: this.id,
       peers: peers.map((address) => ({ address, id: null })),
@@ -84,7 +98,7 @@ export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> impl
       limits: { quiesceAfterMs: conditions.quiesceAfterMs },
       storage: this.disk,
       stateMachine: this.stateMachine,
-      host: this.#host(),
+      host: { ...host, transport: { ...host.transport, carriesBytes: () => true } },
       onEvent,
       onFatal: (error) => {
         throw error;
@@ -97,7 +111,7 @@ export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> impl
     this.#pauseLater();
   }
 
-  receive(body: ExchangeBody, reply: (reply: Reply) => void): void {
+  receive(body: ExchangeBody, reply: (reply: TransportReply) => void): void {
     this.deliver(() => void this.node?.exchange(body).then(reply));
   }
 
@@ -113,19 +127,5 @@ export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> impl
         this.#pauseLater();
       });
     });
-  }
-
-  #host(): Host {
-    const { scheduler, network } = this.#ground;
-    const witness = {
-      report: () => {},
-      leaves: () => {
-        this.exchanges++;
-        this.lastExchangeMs = scheduler.now;
-      },
-    };
-    const world = { scheduler, network, witness };
-    const host = createSimulatedHost(this, this.#machineClock, this, world, this.#random);
-    return { ...host, transport: { ...host.transport, carriesBytes: () => true } };
   }
 }

@@ -1,15 +1,13 @@
 import type { Model } from "../linearizability.ts";
-import type { StoreObject } from "./objects.ts";
 import type { StepResult, StoreAnswer, StoreCall, WriteAnswer } from "./operation.ts";
 import type {
-  PreparedCall,
   PreparedCondition,
   PreparedInput,
   PreparedObject,
   PreparedStep,
   PreparedWrite,
 } from "./prepared.ts";
-import { ABSENT, foundBy, prepareObject } from "./prepared.ts";
+import { ABSENT, foundBy } from "./prepared.ts";
 import type { Revisions } from "./revisions.ts";
 
 /** The state while a command takes effect, step by step. */
@@ -30,16 +28,11 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
   /** The number of keys, and the position of the number of changes in a state. */
   readonly #size: number;
 
-  constructor(object: StoreObject, revisions: Revisions) {
-    this.#object = prepareObject(object, revisions);
+  constructor(object: PreparedObject, revisions: Revisions) {
+    this.#object = object;
     this.#revisions = revisions;
     this.#size = object.keys.length;
     this.initial = String.fromCharCode(...object.keys.map(() => ABSENT), 0);
-  }
-
-  /** In the order of the object's calls. */
-  get calls(): readonly PreparedCall[] {
-    return this.#object.calls;
   }
 
   isRead({ type }: PreparedInput, output: StoreAnswer): boolean {

@@ -37,10 +37,7 @@ export function figuresOf(calls: readonly StoreCall[], leaderChanges: number): H
   };
 }
 
-interface Interval {
-  readonly invokedAt: number;
-  readonly endedAt: number;
-}
+type Interval = Pick<StoreCall, "invokedAt" | "endedAt">;
 
 export function countOverlapping(intervals: readonly Interval[]): number {
   const overlapping = new Set<Interval>();
@@ -60,10 +57,10 @@ export function describeFigures({ operations, unknown, overlapping, leaderChange
 
 /** The kinds of the operations and their outcomes, by the names under which they are counted. */
 export function kindsOf(calls: readonly StoreCall[]): string[] {
-  const newest = newestIndexes(calls);
+  const reads = calls.filter(isAnsweredRead);
   return calls.flatMap((call) => {
     if (isWrite(call)) return kindsOfWrite(call);
-    return isAnsweredRead(call) ? kindsOfRead(call, newest) : [];
+    return isAnsweredRead(call) ? kindsOfRead(call, reads) : [];
   });
 }
 
@@ -82,32 +79,20 @@ function kindsOfWrite({ operation, answer }: WriteCall): string[] {
   return [...kinds, `${name} ${refused === 0 ? "done" : atomic ? "rolled back" : "done in part"}`];
 }
 
-function kindsOfRead({ operation, answer, invokedAt }: ReadCall, newest: NewestIndex): string[] {
+function kindsOfRead({ operation, answer, invokedAt }: ReadCall, reads: readonly ReadCall[]): string[] {
   const { target, mode } = operation;
   const what = "prefix" in target ? "recurse read" : "read of a key";
   switch (mode.type) {
     case "linearizable":
       return [what];
-    case "local":
-      return [
-        (answer.index ?? 0) < newest(invokedAt) ? `stale ${what}, behind` : `stale ${what}, up to date`,
-      ];
+    case "local": {
+      const isNewer = (other: ReadCall) => (other.answer.index ?? 0) > (answer.index ?? 0);
+      const isBehind = reads.some((other) => other.endedAt < invokedAt && isNewer(other));
+      return [`stale ${what}, ${isBehind ? "behind" : "up to date"}`];
+    }
     case "blocking": {
       const changed = answer.items.some(({ modifyIndex }) => (modifyIndex ?? 0) > mode.after);
       return [`blocking ${what}, ${changed ? "changed" : "unchanged"}`];
     }
   }
-}
-
-/** The highest index in the answers before a position of the history. */
-type NewestIndex = (position: number) => number;
-
-function newestIndexes(calls: readonly StoreCall[]): NewestIndex {
-  const ended = calls.filter(isAnsweredRead).sort((a, b) => a.endedAt - b.endedAt);
-  const steps: { readonly at: number; readonly index: number }[] = [];
-  for (const { endedAt, answer } of ended) {
-    const before = steps.at(-1)?.index ?? 0;
-    if ((answer.index ?? 0) > before) steps.push({ at: endedAt, index: answer.index ?? 0 });
-  }
-  return (position) => steps.findLast(({ at }) => at < position)?.index ?? 0;
 }

@@ -7,6 +7,7 @@ import type { StoreAnswer, StoreCall } from "./operation.ts";
 import { describeCall, isAnsweredRead } from "./operation.ts";
 import { refuteOrder } from "./order.ts";
 import type { PreparedInput } from "./prepared.ts";
+import { prepareObject } from "./prepared.ts";
 import { Revisions } from "./revisions.ts";
 
 /**
@@ -18,8 +19,7 @@ export function judgeStore(calls: readonly StoreCall[]): string | null {
   const bare = refuteAnswers(calls);
   if (bare !== null) return bare;
   const revisions = new Revisions(calls);
-  if (revisions.refutation !== null) return revisions.refutation;
-  return refuteOrder(calls, revisions) ?? refuteObjects(calls, revisions);
+  return revisions.refutation ?? refuteOrder(calls, revisions) ?? refuteObjects(calls, revisions);
 }
 
 function refuteObjects(calls: readonly StoreCall[], revisions: Revisions): string | null {
@@ -27,11 +27,12 @@ function refuteObjects(calls: readonly StoreCall[], revisions: Revisions): strin
     const judged = object.calls.filter(
       ({ operation, answer }) => answer !== null || operation.type === "write",
     );
-    const directory = new Directory({ ...object, calls: judged }, revisions);
-    const refutation = refute(directory, directory.calls);
+    const prepared = prepareObject({ ...object, calls: judged }, revisions);
+    const directory = new Directory(prepared, revisions);
+    const refutation = refute(directory, prepared.calls);
     if (refutation === null) continue;
     const { states, isExhaustive } = refutation;
-    const call = judged[directory.calls.indexOf(refutation.call)] as StoreCall;
+    const call = judged[prepared.calls.indexOf(refutation.call)] as StoreCall;
     const held = states.map((state) => directory.describe(state)).join(" or ");
     const witness = isAnsweredRead(call) ? undefined : witnessAgainst(call, refutation, judged, directory);
     const but = witness === undefined ? "" : `; but ${describeCall(witness)}`;

@@ -63,10 +63,8 @@ export class StoreLoad {
       const { target, mode } = operation;
       for (const { key, value, modifyIndex } of answer.items)
         this.#seen.set(key, { value, index: modifyIndex });
-      if (mode.type !== "local" && answer.index !== null) {
-        this.#watched.set(watchName(client, target), answer.index);
-      }
       if (mode.type === "local") return;
+      if (answer.index !== null) this.#watched.set(watchName(client, target), answer.index);
       const present = new Set(answer.items.map(({ key }) => key));
       const gone = this.#keys.filter((key) => isUnder(target, key) && !present.has(key));
       for (const key of gone) this.#seen.set(key, { value: null, index: 0 });

@@ -113,16 +113,7 @@ function readShown({ form }: ReadOperation, { index, items }: Shown): StoreAnswe
 }
 
 function readText(result: unknown): StepResult {
-  switch (result) {
-    case "OK":
-    case true:
-    case 1:
-      return { ok: true, changed: true, index: null };
-    case 0:
-      return { ok: true, changed: false, index: null };
-    case false:
-      return { ok: false, changed: false, index: null };
-    default:
-      throw new Error(`no text command is answered with ${JSON.stringify(result)}`);
-  }
+  const changed = result === "OK" || result === true || result === 1;
+  if (changed || result === 0 || result === false) return { ok: result !== false, changed, index: null };
+  throw new Error(`no text command is answered with ${JSON.stringify(result)}`);
 }

@@ -1,4 +1,3 @@
-import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { StoreCall, StoreOperation, Target } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
@@ -17,27 +16,16 @@ export function objectsOf(calls: readonly StoreCall[]): StoreObject[] {
   const keys = new Set(named.flatMap((target) => ("key" in target ? target.key : [])));
   for (const { answer } of calls)
     if (answer?.type === "read") for (const { key } of answer.items) keys.add(key);
-  const parents = new Map<string, string>([...keys].map((key) => [key, key]));
-  const rootOf = (key: string): string => {
-    let root = key;
-    for (let above = parents.get(root); above !== undefined && above !== root; above = parents.get(root))
-      root = above;
-    parents.set(key, root);
-    return root;
-  };
-  const touched = calls.map(({ operation }) => keysOf(operation, keys));
-  for (const [first, ...others] of touched) {
-    for (const key of others) if (first !== undefined) parents.set(rootOf(key), rootOf(first));
+  const touched = new Map(calls.map((call) => [call, keysOf(call.operation, keys)]));
+  /** For each key, the one that names its object. */
+  const roots = new Map([...keys].map((key) => [key, key]));
+  for (const tied of touched.values()) {
+    const joined = tied.map((key) => roots.get(key));
+    for (const [key, root] of roots) if (joined.includes(root)) roots.set(key, joined[0]!);
   }
-  const objects = new Map<string, { keys: string[]; calls: StoreCall[] }>();
-  for (const key of keys) {
-    getOrAdd(objects, rootOf(key), () => ({ keys: [], calls: [] })).keys.push(key);
-  }
-  calls.forEach((call, at) => {
-    const [first] = touched[at] as string[];
-    if (first !== undefined) objects.get(rootOf(first))?.calls.push(call);
-  });
-  return [...objects.values()];
+  const callsByRoot = Map.groupBy(calls, (call) => roots.get(touched.get(call)![0]!));
+  const keysByRoot = Map.groupBy(keys, (key) => roots.get(key));
+  return [...keysByRoot].map(([root, own]) => ({ keys: own, calls: callsByRoot.get(root) ?? [] }));
 }
 
 function keysOf(operation: StoreOperation, keys: ReadonlySet<string>): string[] {
@@ -47,6 +35,5 @@ function keysOf(operation: StoreOperation, keys: ReadonlySet<string>): string[] 
 }
 
 function targetsOf(operation: StoreOperation): readonly Target[] {
-  if (operation.type === "read") return [operation.target];
-  return operation.steps.map((step) => (step.type === "delete-under" ? step : { key: step.key }));
+  return operation.type === "read" ? [operation.target] : operation.steps;
 }

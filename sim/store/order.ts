@@ -1,4 +1,3 @@
-import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { StoreCall } from "./operation.ts";
 import { describeCall, isAnsweredRead, isLocal, isWrite } from "./operation.ts";
 import type { Revisions } from "./revisions.ts";
@@ -14,16 +13,13 @@ interface Placed {
  * of a node, the node's own state does not go back either. Returns why the history breaks this rule; null when it does not.
  */
 export function refuteOrder(calls: readonly StoreCall[], revisions: Revisions): string | null {
-  const placed: Placed[] = [];
-  const byRun = new Map<string, Placed[]>();
-  for (const call of calls) {
+  const placed = calls.flatMap((call) => {
     const index = isWrite(call) ? revisions.of(call) : isAnsweredRead(call) ? call.answer.index : null;
-    if (index === null) continue;
-    if (!isLocal(call)) placed.push({ call, index });
-    if (isWrite(call)) continue;
-    getOrAdd(byRun, `${call.node} ${call.run}`, () => []).push({ call, index });
-  }
-  for (const group of [placed, ...byRun.values()]) {
+    return index === null ? [] : { call, index };
+  });
+  const reads = placed.filter(({ call }) => !isWrite(call));
+  const byRun = Map.groupBy(reads, ({ call }) => `${call.node} ${call.run}`);
+  for (const group of [placed.filter(({ call }) => !isLocal(call)), ...byRun.values()]) {
     const refutation = refuteRealTime(group);
     if (refutation !== null) return refutation;
   }

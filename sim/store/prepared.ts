@@ -66,7 +66,8 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
   const numbers = new Map<string, number>();
   addValue("nothing", null);
   addValue("a value that no answer shows", null);
-  const ofRank = callsBefore();
+  /** For each known change, by its rank, the calls that cannot have taken effect after it. */
+  const ofRank = Map.groupBy(calls.keys(), (at) => mustPrecede(calls[at]!));
   const prepared = calls.map(prepare);
   for (const call of calls) noteNeeds(call);
   return { keys, calls: prepared, values };
@@ -136,19 +137,7 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
   // ---- order of the calls, from indexes ----
 
   function knownUpTo(index: number): number {
-    let count = 0;
-    while ((known[count]?.[0] ?? Number.POSITIVE_INFINITY) <= index) count++;
-    return count;
-  }
-
-  /** For each known change, by its rank, the calls that cannot have taken effect after it. */
-  function callsBefore(): Map<number, readonly number[]> {
-    const before = new Map<number, number[]>();
-    for (const [at, call] of calls.entries()) {
-      const rank = mustPrecede(call);
-      if (rank !== null) getOrAdd(before, rank, () => []).push(at);
-    }
-    return before;
+    return known.findLastIndex(([revision]) => revision <= index) + 1;
   }
 
   function mustPrecede(call: StoreCall): number | null {

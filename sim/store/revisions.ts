@@ -11,11 +11,12 @@ export class Revisions {
   /** By key and value; null where several writes have written it. */
   readonly #byValue = new Map<string, WriteCall | null>();
   /** The first contradiction; null when there is none. */
-  readonly refutation: string | null;
+  readonly refutation: string | null = null;
 
   constructor(calls: readonly StoreCall[]) {
     for (const call of calls) if (isWrite(call)) this.#noteValues(call);
-    this.refutation = this.#learn(calls);
+    for (const call of calls)
+      this.refutation ??= isWrite(call) ? this.#learnFromWrite(call) : this.#learnFromRead(call);
   }
 
   of(call: WriteCall): number | null {
@@ -49,14 +50,6 @@ export class Revisions {
       const other = this.#byValue.get(name);
       this.#byValue.set(name, other === undefined || other === call ? call : null);
     }
-  }
-
-  #learn(calls: readonly StoreCall[]): string | null {
-    for (const call of calls) {
-      const refutation = isWrite(call) ? this.#learnFromWrite(call) : this.#learnFromRead(call);
-      if (refutation !== null) return refutation;
-    }
-    return null;
   }
 
   #learnFromWrite(call: WriteCall): string | null {
