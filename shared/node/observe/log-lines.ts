@@ -2,7 +2,7 @@ import { printable } from "../../printable.ts";
 import type { EntryCounts } from "./entry-rate.ts";
 import { EntryRate } from "./entry-rate.ts";
 import type { EntryStep, NodeEvent } from "./events.ts";
-import { isFrequentDetail, logText, shorten } from "./log-text.ts";
+import { isDetail, logText, shorten } from "./log-text.ts";
 import { RefusalFilter } from "./refusal-filter.ts";
 
 export interface LogLinesOptions {
@@ -40,15 +40,15 @@ export class LogLines {
   report(event: NodeEvent): void {
     const { now, trace } = event;
     this.poll(now);
-    if ("ordinal" in trace) {
-      this.#note(STEPS[trace.type], trace.ordinal, "leader" in trace && trace.leader);
-      if (!this.#options.verbose && !this.#rate.admit(STEPS[trace.type], now)) return;
-    } else if (!this.#options.verbose && isFrequentDetail(trace)) return;
-    if (trace.type === "stopped") this.#summarize(now, true);
-    if (trace.type === "refused" && !this.#options.verbose && !this.#refusals.admit(trace, now)) return;
-    const { text, verbose } = logText(this.#options.id, trace);
-    if (verbose && !this.#options.verbose) return;
-    this.#write(text, () => fieldsOf(trace));
+    if ("ordinal" in trace) this.#note(STEPS[trace.type], trace.ordinal, "leader" in trace && trace.leader);
+    if (trace.type === "stopped") this.poll(now, true);
+    if (this.#options.verbose || this.#admit(event))
+      this.#write(logText(this.#options.id, trace), () => fieldsOf(trace));
+  }
+
+  #admit({ now, trace }: NodeEvent): boolean {
+    if ("ordinal" in trace && !this.#rate.admit(STEPS[trace.type], now)) return false;
+    return trace.type === "refused" ? this.#refusals.admit(trace, now) : !isDetail(trace);
   }
 
   /** An `EntryCounter`: takes commands in that are too many to be shown. */
@@ -59,12 +59,8 @@ export class LogLines {
     return true;
   }
 
-  /** Writes the summary of entries that were too many to show, when it is due. To be called now and then. */
-  poll(now: number): void {
-    this.#summarize(now, false);
-  }
-
-  #summarize(now: number, force: boolean): void {
+  /** Writes the summary of entries that were too many to show, when it is due or with `force`. To be called now and then. */
+  poll(now: number, force = false): void {
     const counts = this.#rate.summary(now, force);
     if (counts === null) return;
     this.#write(this.#summaryText(counts), () => ({

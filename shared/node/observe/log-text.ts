@@ -4,19 +4,24 @@ import { sizeText } from "../../size-text.ts";
 import type { AwaitedPeer, NodeEvent } from "./events.ts";
 import { contradictionText, lostEntriesText, oldProgramText } from "./log-problem.ts";
 
-/** An event as a person reads it. */
-export interface LogText {
-  readonly text: string;
-  /** Shown with `--verbose` only. */
-  readonly verbose: boolean;
-}
+type Trace = NodeEvent["trace"];
 
-/**
- * The two events that come with every group of entries. They are always details, so their text is made only when it is
- * shown.
- */
-export function isFrequentDetail({ type }: NodeEvent["trace"]): boolean {
-  return type === "appended" || type === "committed";
+const DETAILS: ReadonlySet<Trace["type"]> = new Set([
+  "appended",
+  "committed",
+  "configuration",
+  "pre-candidate",
+  "stopping",
+  "term",
+  "vote-granted",
+  "vote-refused",
+]);
+
+/** Whether an event is shown with `--verbose` only. */
+export function isDetail(trace: Trace): boolean {
+  // The lab's followers say nothing here: their line is the one that follows at once, "Apply".
+  if (trace.type === "entry-committed") return !trace.leader;
+  return trace.type === "vote-received" ? trace.preVote : DETAILS.has(trace.type);
 }
 
 /** A command may be a megabyte long; a line of log may not. */
@@ -33,113 +38,104 @@ const STEP_DOWN_CAUSES: Readonly<Record<StepDownCause, string>> = {
  * The line for one event at node `id`. The lab's words to the letter where the lab has a line for it; what a pre-vote
  * does never reads like an election.
  */
-export function logText(id: string, trace: NodeEvent["trace"]): LogText {
+export function logText(id: string, trace: Trace): string {
+  return printable(rawText(id, trace));
+}
+
+function rawText(id: string, trace: Trace): string {
   const node = `[Node ${id}]`;
   const leader = `[Leader ${id}]`;
   switch (trace.type) {
     case "started":
-      return shown(`${node} Started${portsText(trace)}`);
+      return `${node} Started${portsText(trace)}`;
     case "stopping":
-      return detail(`${node} Stopping`);
+      return `${node} Stopping`;
     case "stopped":
-      return shown(`${node} Stopped`);
+      return `${node} Stopped`;
     case "links":
-      return shown(`${node} ${trace.isCutOff ? "Cut off from" : "Reconnected to"} the other nodes`);
+      return `${node} ${trace.isCutOff ? "Cut off from" : "Reconnected to"} the other nodes`;
     case "candidate":
-      return shown(`${node} Timeout → Candidate (term ${trace.term})`);
+      return `${node} Timeout → Candidate (term ${trace.term})`;
     case "candidacy-cause":
-      return shown(`${node} ${candidacyCause(trace)}`);
+      return `${node} ${candidacyCause(trace)}`;
     case "pre-candidate":
-      return detail(`${node} Asks whether an election would succeed (term ${trace.term}, ${trace.cause})`);
+      return `${node} Asks whether an election would succeed (term ${trace.term}, ${trace.cause})`;
     case "vote-received":
-      if (trace.preVote) return detail(`${node} ${trace.from} would vote for it (term ${trace.term})`);
-      return shown(`${node} Vote received from ${trace.from}`);
+      if (trace.preVote) return `${node} ${trace.from} would vote for it (term ${trace.term})`;
+      return `${node} Vote received from ${trace.from}`;
     case "vote-granted":
-      return detail(`${node} ${trace.preVote ? "Would vote" : "Votes"} for ${trace.to} (term ${trace.term})`);
+      return `${node} ${trace.preVote ? "Would vote" : "Votes"} for ${trace.to} (term ${trace.term})`;
     case "vote-refused":
-      return detail(
-        `${node} ${trace.preVote ? "Would not vote" : "Does not vote"} for ${trace.to} (term ${trace.term}, ${trace.reason})`,
-      );
+      return `${node} ${trace.preVote ? "Would not vote" : "Does not vote"} for ${trace.to} (term ${trace.term}, ${trace.reason})`;
     case "leader":
-      return shown(`${node} Became Leader (term ${trace.term})`);
+      return `${node} Became Leader (term ${trace.term})`;
     case "follows":
-      return shown(`${node} Follows ${trace.leader} (term ${trace.term})`);
+      return `${node} Follows ${trace.leader} (term ${trace.term})`;
     case "term":
-      return detail(`${node} Term ${trace.term}`);
+      return `${node} Term ${trace.term}`;
     case "stepped-down":
-      return shown(`${node} Stepped down: ${STEP_DOWN_CAUSES[trace.cause]} (term ${trace.term})`);
+      return `${node} Stepped down: ${STEP_DOWN_CAUSES[trace.cause]} (term ${trace.term})`;
     case "follower-lost-entries":
-      return shown(`${leader} ${lostEntriesText(trace.peer)} (Raft index ${trace.index})`);
+      return `${leader} ${lostEntriesText(trace.peer)} (Raft index ${trace.index})`;
     case "committed-contradicted":
-      return shown(`${node} ${contradictionText(trace.leader)} (term ${trace.term})`);
+      return `${node} ${contradictionText(trace.leader)} (term ${trace.term})`;
     case "transfer-started":
-      return shown(`${leader} Hands over to ${trace.to}`);
+      return `${leader} Hands over to ${trace.to}`;
     case "transfer-aborted":
-      return shown(`${leader} Gave up handing over to ${trace.to}`);
+      return `${leader} Gave up handing over to ${trace.to}`;
     case "peer-lost":
-      return shown(`${node} Lost its leader ${trace.peer}`);
+      return `${node} Lost its leader ${trace.peer}`;
     case "late-wake":
-      return shown(`${node} Woke up ${Math.round(trace.lateMs)} ms late`);
+      return `${node} Woke up ${Math.round(trace.lateMs)} ms late`;
     case "quiet":
-      return shown(`${node} Quiet until it is needed (term ${trace.term})`);
+      return `${node} Quiet until it is needed (term ${trace.term})`;
     case "awake":
-      return shown(`${node} Awake (term ${trace.term})`);
+      return `${node} Awake (term ${trace.term})`;
     case "truncated":
-      return shown(
-        `${node} Dropped uncommitted entries that conflict (Raft index ${trace.from} to ${trace.last})`,
-      );
+      return `${node} Dropped uncommitted entries that conflict (Raft index ${trace.from} to ${trace.last})`;
     case "configuration": {
       const names = trace.configuration.slots.map((slot) => slot.id ?? `(${slot.address})`);
-      return detail(`${node} Members ${names.join(" ")} (Raft index ${trace.index})`);
+      return `${node} Members ${names.join(" ")} (Raft index ${trace.index})`;
     }
     case "appended":
-      return detail(`${node} Log has Raft index ${trace.first} to ${trace.last} (term ${trace.term})`);
+      return `${node} Log has Raft index ${trace.first} to ${trace.last} (term ${trace.term})`;
     case "committed":
-      return detail(`${node} Commit reaches Raft index ${trace.index}`);
+      return `${node} Commit reaches Raft index ${trace.index}`;
     case "entry-appended": {
       const cmd = shorten(trace.cmd);
-      if (trace.leader) return shown(`${leader} Append log entry ${cmd}`);
-      return shown(`${node} Append log ${JSON.stringify({ term: trace.term, cmd })}`);
+      if (trace.leader) return `${leader} Append log entry ${cmd}`;
+      return `${node} Append log ${JSON.stringify({ term: trace.term, cmd })}`;
     }
-    case "entry-committed": {
-      // The lab's followers say nothing here: their line is the one that follows at once, "Apply".
-      const line = `${trace.leader ? leader : node} Entry committed (index=${trace.ordinal})`;
-      return trace.leader ? shown(line) : detail(line);
-    }
+    case "entry-committed":
+      return `${trace.leader ? leader : node} Entry committed (index=${trace.ordinal})`;
     case "entry-applied":
-      return shown(`${node} Apply → ${shorten(trace.cmd)}`);
+      return `${node} Apply → ${shorten(trace.cmd)}`;
     case "state-not-stored":
-      return shown(
-        `${node} The state cannot be stored, so the log is kept and applied again at every start: ${trace.reason}`,
-      );
+      return `${node} The state cannot be stored, so the log is kept and applied again at every start: ${trace.reason}`;
     case "program-too-old":
-      return shown(`${node} ${oldProgramText(trace.problem)}`);
+      return `${node} ${oldProgramText(trace.problem)}`;
     case "joining":
-      return shown(
-        `${node} Joins the cluster${trace.lag === null ? "" : `: ${trace.lag} entries are missing`}`,
-      );
+      return `${node} Joins the cluster${trace.lag === null ? "" : `: ${trace.lag} entries are missing`}`;
     case "joined":
-      return shown(`${node} Has joined the cluster as a ${trace.role}`);
+      return `${node} Has joined the cluster as a ${trace.role}`;
     case "snapshot-begun":
-      return shown(
-        `${node} Reads a snapshot from ${trace.from}, which no longer has entry ${trace.after + 1}`,
-      );
+      return `${node} Reads a snapshot from ${trace.from}, which no longer has entry ${trace.after + 1}`;
     case "snapshot-failed":
-      return shown(`${node} Begins the snapshot anew: ${trace.problem}`);
+      return `${node} Begins the snapshot anew: ${trace.problem}`;
     case "snapshot-taken":
-      return shown(`${node} Took in the snapshot, up to entry ${trace.index}`);
+      return `${node} Took in the snapshot, up to entry ${trace.index}`;
     case "peer-unreached":
-      return shown(`${node} Cannot reach ${trace.peer ?? "a peer"}: ${trace.address} ${trace.problem}`);
+      return `${node} Cannot reach ${trace.peer ?? "a peer"}: ${trace.address} ${trace.problem}`;
     case "peer-reached":
-      return shown(`${node} Reached ${trace.peer ?? "a peer"} again at ${trace.address}`);
+      return `${node} Reached ${trace.peer ?? "a peer"} again at ${trace.address}`;
     case "no-majority":
-      return shown(`${node} Waiting for a majority: ${awaitedText(trace.peers)}`);
+      return `${node} Waiting for a majority: ${awaitedText(trace.peers)}`;
     case "disk":
-      return shown(`${node} ${diskText(trace)}`);
+      return `${node} ${diskText(trace)}`;
     case "notice":
     case "recording":
     case "refused":
-      return shown(`${node} ${trace.message}`);
+      return `${node} ${trace.message}`;
   }
 }
 
@@ -148,7 +144,7 @@ export function shorten(cmd: string): string {
   return cmd.length <= LONGEST_COMMAND ? cmd : `${cmd.slice(0, LONGEST_COMMAND)}… (${cmd.length} characters)`;
 }
 
-function candidacyCause({ cause, leader }: Extract<NodeEvent["trace"], { type: "candidacy-cause" }>): string {
+function candidacyCause({ cause, leader }: Extract<Trace, { type: "candidacy-cause" }>): string {
   const name = leader === null ? "The leader" : `Leader ${leader}`;
   switch (cause) {
     case "peer-lost":
@@ -160,22 +156,14 @@ function candidacyCause({ cause, leader }: Extract<NodeEvent["trace"], { type: "
   }
 }
 
-function diskText({ isFull, used, quota, free }: Extract<NodeEvent["trace"], { type: "disk" }>): string {
+function diskText({ isFull, used, quota, free }: Extract<Trace, { type: "disk" }>): string {
   const sizes = `${sizeText(used)} of ${sizeText(quota)} used, ${sizeText(free)} free`;
   return isFull
     ? `The disk is nearly full (${sizes}): new values are refused`
     : `The disk has room for new values again (${sizes})`;
 }
 
-function shown(text: string): LogText {
-  return { text: printable(text), verbose: false };
-}
-
-function detail(text: string): LogText {
-  return { text: printable(text), verbose: true };
-}
-
-function portsText({ port, clientPort }: Extract<NodeEvent["trace"], { readonly type: "started" }>): string {
+function portsText({ port, clientPort }: Extract<Trace, { readonly type: "started" }>): string {
   if (port === null) return "";
   return ` on port ${port}${clientPort === undefined ? "" : `, for clients on port ${clientPort}`}`;
 }

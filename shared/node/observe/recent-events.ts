@@ -53,7 +53,7 @@ export class RecentEvents {
       ...trace,
       number: this.#count - wanted.length + at + 1,
       time: Math.round(now + offset),
-      text: logText(id, trace).text,
+      text: logText(id, trace),
     }));
   }
 }

@@ -9,7 +9,7 @@ import { cluster, World } from "../support/world.ts";
 function said(machine: Machine): string[] {
   return machine.events
     .filter(({ type }) => type === "peer-unreached" || type === "peer-reached")
-    .map((trace) => logText(machine.id, trace).text);
+    .map((trace) => logText(machine.id, trace));
 }
 
 describe("a peer that is not reached", () => {
