@@ -67,6 +67,11 @@ export function badInput(code: string, message: string, status: 400 | 413 = 400)
   return new ClientError(code, message, "none", { status });
 }
 
+/** An error of a call whose time is over, and that has changed nothing. */
+export function timedOut(message: string): ClientError {
+  return new ClientError("timeout", message, "none", { status: 503 });
+}
+
 /** Whether the same call may succeed later. */
 export function isTemporary({ code, status }: ClientError): boolean {
   return status === 408 || status === 429 || (status >= 500 && code !== "no-node");

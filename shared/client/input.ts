@@ -1,5 +1,6 @@
 import { isCount } from "../json.ts";
 import { badInput } from "./errors.ts";
+import type { Message } from "./exchange.ts";
 import { LONGEST_TIMER_MS } from "./limit.ts";
 
 /** Checks of input before a request is sent. All functions throw ClientError with outcome `none`. */
@@ -48,11 +49,12 @@ export function bytesOf(value: unknown): Uint8Array<ArrayBuffer> {
   return new Uint8Array(typeof value === "string" ? encoder.encode(value) : value);
 }
 
-export function checkBody(body: string): void {
+export function jsonMessage(method: Message["method"], target: string, body: string): Message {
   const size = encoder.encode(body).length;
   if (size > LARGEST_BODY_BYTES) {
     throw badInput("body-too-large", `the request is ${size} bytes, more than ${LARGEST_BODY_BYTES}`, 413);
   }
+  return { method, target, headers: { "content-type": "application/json" }, body };
 }
 
 /** For `cas`, `index` and `from`: a whole number from 0 to 2^53-1, or undefined. */

@@ -58,3 +58,8 @@ export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return;
   await new Promise((resolve) => new Limit(ms, signal).signal.addEventListener("abort", resolve));
 }
+
+/** The pause after `round` earlier ones. Partly random, so that clients that lost the same node do not all return at once. */
+export function backoffMs(round: number, firstMs = 25, longestMs = 1_000): number {
+  return Math.min(longestMs, firstMs * 2 ** round) * (0.5 + Math.random() / 2);
+}

@@ -1,10 +1,10 @@
-import { badInput, ClientError, isTemporary } from "./errors.ts";
+import { badInput, ClientError, isTemporary, timedOut } from "./errors.ts";
 import type { Lease, Lock } from "./held-lock.ts";
 import { giveUp, holdLock, keysOfLock, renewalPeriodMs, stopwatch } from "./held-lock.ts";
 import { checkKey, checkMs, checkPath } from "./input.ts";
-import { Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
+import { backoffMs, Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
 import { getCall } from "./reads.ts";
-import type { Caller } from "./session.ts";
+import type { Caller, SessionTerms } from "./session.ts";
 import {
   ask,
   createSession,
@@ -38,8 +38,6 @@ export interface LockOptions {
 export const STOP_WITHIN_MS = 3_000;
 const LONGEST_LOCK_DELAY_MS = 60_000;
 const LONGEST_HOLDER = 256;
-const FIRST_PAUSE_MS = 25;
-const LONGEST_PAUSE_MS = 1_000;
 
 /** One call's attempts to get a lock. */
 export class Acquisition {
@@ -48,7 +46,7 @@ export class Acquisition {
   readonly #caller: Caller;
   readonly #name: string;
   readonly #options: LockOptions;
-  readonly #terms: { readonly name: string; readonly ttlMs: number; readonly lockDelayMs: number };
+  readonly #terms: SessionTerms;
   readonly #limit: Limit;
   #lease: Lease | null = null;
   /** The key that the last answered attempt could not get. */
@@ -94,8 +92,7 @@ export class Acquisition {
       if (error !== this.#limit.signal.reason) throw error;
       const what = `the lock ${JSON.stringify(this.#name)}`;
       const within = `within ${this.#options.timeoutMs} ms`;
-      if (this.#taken === null)
-        throw new ClientError("timeout", `no answer about ${what} ${within}`, "none", { status: 503 });
+      if (this.#taken === null) throw timedOut(`no answer about ${what} ${within}`);
       throw new ClientError("lock-taken", `${what} did not become free ${within}`, "none", { status: 409 });
     } finally {
       this.#limit.dispose();
@@ -120,8 +117,7 @@ export class Acquisition {
         askedMs = Math.min(this.#terms.ttlMs, error.retryAfterMs);
       }
       // The end of a lock-delay wakes no reader, so it is found by trying.
-      const pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** pauses);
-      await sleep(askedMs + pauseMs * (0.5 + Math.random() / 2), signal);
+      await sleep(askedMs + backoffMs(pauses), signal);
     }
   }
 

@@ -1,7 +1,7 @@
 import { members, parseJson } from "../json.ts";
 import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
-import { checkBody } from "./input.ts";
+import { jsonMessage } from "./input.ts";
 import type { KnownNode } from "./nodes.ts";
 import type { Answer, Call } from "./perform.ts";
 
@@ -110,21 +110,15 @@ export function membersCall(): Call<readonly string[]> {
   });
 }
 
-function observeCall<Value>(
-  target: string,
-  ask: KnownNode | null,
-  read: (reply: Reply) => Answer<Value> | null,
-): Call<Value> {
+function observeCall<Value>(target: string, ask: KnownNode | null, read: Call<Value>["read"]): Call<Value> {
   return { message: { method: "GET", target }, safety: "read", ask: ask ?? "anyone", read };
 }
 
 /** A text command. Only GET may be repeated freely. A CAS may not, because it compares values, which can come back. */
 export function commandCall(cmd: string): Call<CommandResult> {
   if (typeof cmd !== "string") throw badInput("bad-command", "a command is a string, e.g. SET x=5");
-  const body = JSON.stringify({ cmd });
-  checkBody(body);
   return {
-    message: { method: "POST", target: "/command", headers: { "content-type": "application/json" }, body },
+    message: jsonMessage("POST", "/command", JSON.stringify({ cmd })),
     safety: /^\s*get\s/i.test(cmd) ? "read" : "write",
     ask: "leader",
     read: ({ status, body }) => {

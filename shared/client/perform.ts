@@ -2,7 +2,7 @@ import type { Attempt } from "./errors.ts";
 import { ClientError, UnknownOutcomeError } from "./errors.ts";
 import type { Connection, Message, Reply } from "./exchange.ts";
 import { exchange } from "./exchange.ts";
-import { Limit, sleep } from "./limit.ts";
+import { backoffMs, Limit, sleep } from "./limit.ts";
 import type { KnownNode, Preference } from "./nodes.ts";
 import { searchLeader } from "./search.ts";
 import type { Safety, Verdict } from "./verdict.ts";
@@ -44,8 +44,6 @@ const LONGEST_NODE_WAIT_MS = 60_000;
 const READ_PATIENCE_MS = 2_000;
 /** Time for the answer to arrive after the node's own timeout, because only that answer tells a write's outcome. */
 const ON_THE_WAY_MS = 500;
-const FIRST_PAUSE_MS = 25;
-const LONGEST_PAUSE_MS = 1_000;
 const KEPT_ATTEMPTS = 20;
 
 /**
@@ -95,9 +93,7 @@ export async function perform<Value>(
     if (last !== null && last.pauseMs > 0) await sleep(last.pauseMs, limit.signal);
     let node = pick(ask);
     if (node === null) {
-      const pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** rounds++);
-      // Partly random, so that clients that lost the same node do not all return at the same moment.
-      await sleep(pauseMs * (0.5 + Math.random() / 2), limit.signal);
+      await sleep(backoffMs(rounds++), limit.signal);
       tried.clear();
       node = pick(ask);
     }

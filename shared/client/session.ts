@@ -1,6 +1,5 @@
 import { members, parseJson } from "../json.ts";
 import type { Connection } from "./exchange.ts";
-import { Limit } from "./limit.ts";
 import type { Call } from "./perform.ts";
 import { perform } from "./perform.ts";
 
@@ -18,7 +17,7 @@ export interface Caller {
   readonly timeoutMs: number;
 }
 
-interface SessionTerms {
+export interface SessionTerms {
   readonly name: string;
   readonly ttlMs: number;
   readonly lockDelayMs: number;
@@ -58,17 +57,16 @@ export async function createSession(
   });
   signal.throwIfAborted();
   const late = new AbortController();
-  let grace: Limit | undefined;
+  let grace: ReturnType<typeof setTimeout> | undefined;
   const onAbort = (): void => {
-    grace = new Limit(TIDY_MS);
-    grace.signal.addEventListener("abort", () => late.abort(signal.reason));
+    grace = setTimeout(() => late.abort(signal.reason), TIDY_MS);
   };
   signal.addEventListener("abort", onAbort);
   try {
     return await ask(caller, call, late.signal);
   } finally {
     signal.removeEventListener("abort", onAbort);
-    grace?.dispose();
+    clearTimeout(grace);
   }
 }
 

@@ -5,7 +5,7 @@ import { readEntries } from "./entry.ts";
 import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { flagDigits, parseRows } from "./flags.ts";
-import { bytesOf, checkBody, checkCount, checkKey, checkPrefix } from "./input.ts";
+import { bytesOf, checkCount, checkKey, checkPrefix, jsonMessage } from "./input.ts";
 import type { Answer, Call } from "./perform.ts";
 
 /** PUT /v1/txn as a call. */
@@ -41,10 +41,8 @@ const MOST_OPERATIONS = 128;
 export function txnCall(operations: readonly TxnOperation[]): Call<TxnResult> {
   if (!Array.isArray(operations) || operations.length === 0 || operations.length > MOST_OPERATIONS)
     throw badInput("bad-txn", `a transaction is an array of 1 to ${MOST_OPERATIONS} operations`);
-  const body = JSON.stringify(operations.map(encode));
-  checkBody(body);
   return {
-    message: { method: "PUT", target: "/v1/txn", headers: { "content-type": "application/json" }, body },
+    message: jsonMessage("PUT", "/v1/txn", JSON.stringify(operations.map(encode))),
     // A `cas` is no guard here: a put of an unchanged value keeps its index, so a second copy would pass too.
     safety: operations.every(({ verb }) => /^(get|check)/.test(verb)) ? "read" : "write",
     ask: "leader",

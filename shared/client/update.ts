@@ -1,6 +1,6 @@
 import { RECEIPT_KEYS } from "../own-keys.ts";
 import { Entry, isSameBytes } from "./entry.ts";
-import { badInput, ClientError, UnknownOutcomeError } from "./errors.ts";
+import { badInput, ClientError, timedOut, UnknownOutcomeError } from "./errors.ts";
 import { bytesOf, checkKey } from "./input.ts";
 import { Limit, sleep } from "./limit.ts";
 import { getCall } from "./reads.ts";
@@ -162,11 +162,6 @@ export class Update {
     this.#signal?.throwIfAborted();
     const timeoutMs = Math.ceil(this.#limit.remainingMs);
     if (timeoutMs > 0) return { ...this.#caller, timeoutMs };
-    throw new ClientError(
-      "timeout",
-      `the update did not finish within ${this.#caller.timeoutMs} ms`,
-      "none",
-      { status: 503 },
-    );
+    throw timedOut(`the update did not finish within ${this.#caller.timeoutMs} ms`);
   }
 }

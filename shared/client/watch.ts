@@ -1,12 +1,12 @@
 import type { Entry } from "./entry.ts";
 import { isSameEntry } from "./entry.ts";
 import { ClientError, isTemporary } from "./errors.ts";
-import type { Connection } from "./exchange.ts";
-import { sleep } from "./limit.ts";
+import { backoffMs, sleep } from "./limit.ts";
 import type { KnownNode } from "./nodes.ts";
 import { perform } from "./perform.ts";
 import type { Found } from "./reads.ts";
 import { getCall, listCall } from "./reads.ts";
+import type { Caller } from "./session.ts";
 
 export interface WatchOptions {
   /** Begin with the changes after this index, and not with the present state. */
@@ -45,9 +45,7 @@ export interface WatchedPrefix {
   readonly index: number;
 }
 
-interface WatchTerms {
-  readonly connection: Connection;
-  readonly timeoutMs: number;
+interface WatchTerms extends Caller {
   readonly options: WatchOptions;
 }
 
@@ -193,10 +191,8 @@ function watch<Shown>(
     return entries.every(({ modifyIndex }) => modifyIndex <= from);
   }
 
-  /** Longer each time, and partly random, so that watches do not all return at the same moment. */
   function pause(askedMs: number): Promise<void> {
-    const ms = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** pauses++);
-    return sleep(askedMs + ms * (0.5 + Math.random() / 2), stop.signal);
+    return sleep(askedMs + backoffMs(pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS), stop.signal);
   }
 }
 

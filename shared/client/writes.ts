@@ -3,7 +3,7 @@ import { isCount, members, parseJson } from "../json.ts";
 import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { flagDigits, withNumericFlags } from "./flags.ts";
-import { checkBody, checkCount, checkKey, checkPrefix, checkValue } from "./input.ts";
+import { checkCount, checkKey, checkPrefix, checkValue, jsonMessage } from "./input.ts";
 import type { Answer, Call } from "./perform.ts";
 import type { Safety } from "./verdict.ts";
 
@@ -70,10 +70,8 @@ export function batchCall(operations: readonly Operation[], atomic = false): Cal
     throw badInput("bad-batch", `a batch is an array of 1 to ${MOST_OPERATIONS} operations`);
   }
   const body = withNumericFlags(JSON.stringify({ atomic, ops: operations.map(encode) }));
-  checkBody(body);
-  const headers = { "content-type": "application/json" };
   return {
-    message: { method: "POST", target: "/v1/kv", headers, body },
+    message: jsonMessage("POST", "/v1/kv", body),
     safety: safetyOf(operations, atomic),
     ask: "leader",
     read: (reply) => readResults(reply, operations.length),
