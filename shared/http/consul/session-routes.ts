@@ -13,6 +13,7 @@ import { firstIndex } from "../kv-index.ts";
 import { blocking, isStaleRead } from "../kv-parameters.ts";
 import { kvReply, readHeaders } from "../kv-reply.ts";
 import { requestOptions } from "../parameters.ts";
+import { percentDecoded } from "../percent-decoded.ts";
 import { jsonReply, jsonText } from "../reply.ts";
 import { NS_PER_MS, parseSessionTerms } from "./session-terms.ts";
 
@@ -105,11 +106,9 @@ function sessionIn(request: RoutedRequest): string {
 
 function lastSegment({ params: { name = "" } }: RoutedRequest, what: string): string {
   if (name === "") throw httpError(400, "bad-path", `Missing ${what}`);
-  try {
-    return decodeURIComponent(name);
-  } catch {
-    throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
-  }
+  const text = percentDecoded(name);
+  if (text === null) throw httpError(400, "bad-path", "the path's percent-encoding is malformed");
+  return text;
 }
 
 function sessionText({ id, name, node, lockDelayMs, behavior, ttl, createIndex }: Session): string {
