@@ -1,36 +1,23 @@
-import { once } from "node:events";
-import type { IncomingMessage } from "node:http";
-import { request as requestHttp } from "node:http";
-import { request as requestHttps } from "node:https";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members, parseJson } from "../../shared/json.ts";
 import { unreachable } from "../cli/http-json.ts";
 import { trustedCa } from "../cli/trusted-ca.ts";
 import { readAll } from "../http/read-all.ts";
+import { sendRequest } from "../tls/send-request.ts";
 
 /** A node that sends nothing for so long is given up. It may first have to find its leader. */
 const SILENCE_MS = 60_000;
 
 /** The backup of the node at `url`, part by part. Throws errors of one line. */
 export async function* fetchBackup(url: string, token: string | null): AsyncGenerator<Uint8Array, void> {
-  const request = (url.startsWith("https:") ? requestHttps : requestHttp)(`${url}/v1/backup`, {
-    agent: false,
-    ca: trustedCa(),
-    timeout: SILENCE_MS,
-    headers: token === null ? {} : { authorization: `Bearer ${token}` },
-  });
-  request.on("timeout", () => request.destroy(Object.assign(new Error(), { name: "TimeoutError" })));
-  // An error after the response has begun is caught where the response is read.
-  request.on("error", () => {});
-  request.end();
+  const headers = token === null ? {} : { authorization: `Bearer ${token}` };
+  const options = { agent: false, ca: trustedCa(), timeout: SILENCE_MS, headers };
   try {
-    const [response] = (await once(request, "response")) as [IncomingMessage];
+    const response = await sendRequest(`${url}/v1/backup`, options);
     if (response.statusCode !== 200) throw refused(url, response.statusCode ?? 0, await readAll(response));
     yield* response as AsyncIterable<Buffer>;
   } catch (error) {
     throw error instanceof RaftLiteError ? error : unreachable(url, error, SILENCE_MS);
-  } finally {
-    request.destroy();
   }
 }
 

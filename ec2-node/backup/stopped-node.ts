@@ -10,25 +10,23 @@ import { withDirectory } from "../disk/data-directory.ts";
 import type { NodeStorage } from "../disk/storage.ts";
 import { DATABASE_FILE, openNodeStorage } from "../disk/storage.ts";
 import { programState } from "./program-state.ts";
+import type { BackupSummary, WriteOptions } from "./write-backup.ts";
+import { writeBackup } from "./write-backup.ts";
 
 /** The tables of any node, whatever its state machine. */
 const NODE_TABLES =
   /^(meta|hard_state|entries|sessions|sessions_sum|host_alarm|raft_\w+|incoming_\w+|sqlite_\w+)$/;
 
-/** The data of a node that does not run. */
-export interface StoppedNode {
-  /** All of it as a backup, with the entries at the end that may not have been committed. */
-  read(): Iterable<Uint8Array>;
-  /** The last entry, and its term: of several survivors the one with the later term, then the higher index, has the most. */
-  readonly index: number;
-  readonly term: number;
-  /** null: it is the state of a program, which has no keys. */
-  readonly keys: number | null;
-  close(): Promise<void>;
-}
-
-/** Opens the directory of a stopped node and verifies it. The node can go on from it afterwards. Throws errors of one line. */
-export async function openStoppedNode(directory: string): Promise<StoppedNode> {
+/**
+ * Verifies the directory of a stopped node and backs all of it up, with the entries at the end that may not have been committed.
+ * Of several survivors the one with the later term, then the higher index, has the most. The node can go on from its directory
+ * afterwards. Throws errors of one line.
+ */
+export async function backUpDirectory(
+  file: string,
+  directory: string,
+  options: WriteOptions,
+): Promise<BackupSummary> {
   if (!isNodes(directory)) throw noNodeError(directory);
   const storage = openStorage(directory);
   try {
@@ -51,13 +49,11 @@ export async function openStoppedNode(directory: string): Promise<StoppedNode> {
       keys = 0;
       for (const _ of store.scanKeys("")) keys++;
     }
-    return {
-      read: () => readSnapshot({ storage, log, copy, withTail: true }, 0),
-      index: log.lastIndex,
-      term: log.termAt(log.lastIndex),
-      keys,
-      close: () => storage.close(),
-    };
+    const read = () => readSnapshot({ storage, log, copy, withTail: true }, 0);
+    const { bytes } = await writeBackup(file, read, options);
+    const summary = { keys, bytes, index: log.lastIndex, term: log.termAt(log.lastIndex) };
+    await storage.close();
+    return summary;
   } catch (error) {
     await storage.close().catch(() => undefined);
     throw withDirectory(error, directory);

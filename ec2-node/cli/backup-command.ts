@@ -1,10 +1,10 @@
 import type { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { printable } from "../../shared/printable.ts";
-import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
-import { readSecretFile } from "./secrets.ts";
+import { fetchBackup } from "../backup/fetch-backup.ts";
+import { print } from "./output.ts";
+import { readToken, TOKEN_FLAG } from "./secrets.ts";
 import { onStopSignals } from "./stop-signals.ts";
-import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
+import { callingCommand, DEFAULT_URL, readNodeUrl } from "./trusted-ca.ts";
 
 interface BackupFlags {
   readonly url?: string;
@@ -18,29 +18,28 @@ export function backupCommand(): Command {
   return callingCommand("backup")
     .description("write a consistent copy of all data to a file, while the cluster goes on")
     .argument("<file>", "the file to write")
-    .option("--url <url>", `any node of the cluster (default: ${LOCAL_HOST}:${DEFAULT_PORT})`)
+    .option("--url <url>", `any node of the cluster (default: ${DEFAULT_URL})`)
     .option("--data-dir <dir>", "read the data directory of a stopped node instead")
-    .option("--token-file <file>", "the token that the clients' routes ask for")
+    .option(...TOKEN_FLAG)
     .option("--force", "replace the file if it exists")
     .action(async (file: string, flags: BackupFlags) => {
       if (file === "") throw usageError("the name of the file is empty");
       if (file === "-") throw usageError("- is no file; for a pipe use curl -f http://HOST:PORT/v1/backup");
       if (flags.url !== undefined && flags.dataDir !== undefined)
         throw usageError("--url asks a running node, and --data-dir reads a stopped one: give one of them");
-      const url = readNodeUrl("--url", flags.url ?? `${LOCAL_HOST}:${DEFAULT_PORT}`);
-      const token = flags.tokenFile === undefined ? null : readSecretFile("--token-file", flags.tokenFile);
+      const url = readNodeUrl("--url", flags.url ?? DEFAULT_URL);
+      const token = readToken(flags.tokenFile);
       // What is not finished is removed at the exit.
-      const stop = () => process.exit(1);
-      onStopSignals(stop, stop);
+      onStopSignals(() => process.exit(1));
       // Loaded now, so that the other commands start without it.
-      const { backUpNode, backUpDirectory } = await import("../backup/back-up.ts");
+      const { backUpDirectory } = await import("../backup/stopped-node.ts");
+      const { writeBackup } = await import("../backup/write-backup.ts");
       const options = { replace: flags.force === true };
       const { keys, bytes, index, term } =
         flags.dataDir === undefined
-          ? await backUpNode(file, url, token, options)
+          ? await writeBackup(file, () => fetchBackup(url, token), options)
           : await backUpDirectory(file, flags.dataDir, options);
       const counted = keys === null ? "" : `${keys} keys, `;
-      process.stdout.write(printable(`${file}: ${counted}${bytes} bytes, index ${index}, term ${term}`));
-      process.stdout.write("\n");
+      print([`${file}: ${counted}${bytes} bytes, index ${index}, term ${term}`]);
     });
 }

@@ -1,9 +1,10 @@
 import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
 import { Command } from "commander";
+import { listItems } from "../../shared/config/lists.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { printable } from "../../shared/printable.ts";
+import { print } from "./output.ts";
 
 /** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
 export function certsCommand(): Command {
@@ -15,17 +16,16 @@ export function certsCommand(): Command {
     .action(async (directory: string, flags: { hosts?: string[]; days: string }) => {
       if (directory === "") throw usageError("the name of the directory is empty");
       const days = wholeNumber("--days", flags.days, 1, 3650);
-      const words = (flags.hosts ?? []).flatMap((word) => word.split(/[\s,]+/)).filter((word) => word !== "");
+      const words = listItems(flags.hosts ?? []);
       // Loaded now, so that the other commands start without it.
       const { writeCertificates } = await import("../tls/certificate-directory.ts");
       const set = await writeCertificates(directory, [...new Set(words.map(readCertifiedHost))], days);
-      const lines = [
+      print([
         `Made a certificate for ${set.hosts.join(", ")}, valid for ${days} days, under ${set.isNewCa ? "a new" : "the same"} CA.`,
         `Nodes:   --tls-cert ${set.certFile} --tls-key ${set.keyFile} --tls-ca ${set.caFile}`,
         `Clients: --ca ${set.caFile}, or curl --cacert ${set.caFile}`,
         `Keep ${set.caKeyFile} for renewals. No node needs it.`,
-      ];
-      process.stdout.write(`${lines.map(printable).join("\n")}\n`);
+      ]);
     });
 }
 

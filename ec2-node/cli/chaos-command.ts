@@ -6,13 +6,13 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { nodeIdProblem } from "../../shared/ids.ts";
 import { members } from "../../shared/json.ts";
-import { printable } from "../../shared/printable.ts";
 import { DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import { failure } from "./command-command.ts";
 import type { JsonReply, JsonRequest } from "./http-json.ts";
-import { requestJson } from "./http-json.ts";
+import { firstReached, requestJson } from "./http-json.ts";
 import { readStatus } from "./node-report.ts";
-import { readSecretFile } from "./secrets.ts";
+import { print } from "./output.ts";
+import { readToken, TOKEN_FLAG } from "./secrets.ts";
 import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
 import { withoutQuotes } from "./typed-words.ts";
 
@@ -28,6 +28,7 @@ const DONE: Readonly<Record<ChaosAction, string>> = {
   reconnect: "is connected again",
 };
 
+type Flags = Partial<Record<"command" | "url" | "tokenFile", string>>;
 type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonReply>;
 
 interface Target {
@@ -46,48 +47,28 @@ export function chaosCommand(): Command {
     .argument("<id>", 'the node, or "leader"')
     .option("--command <command>", 'with cut: send it to that node right afterwards, e.g. "SET x=7"')
     .option("--url <url>", "any node of the cluster, or the Worker (default: those of npm start)")
-    .option("--token-file <file>", "the token that the clients' routes ask for")
-    .action(
-      async (
-        action: ChaosAction,
-        name: string,
-        flags: { command?: string; url?: string; tokenFile?: string },
-      ) => {
-        if (flags.command !== undefined && action !== "cut") throw usageError("--command goes with cut");
-        const problem = nodeIdProblem(name);
-        if (problem !== null) throw usageError(`${JSON.stringify(name)} ${problem}`);
-        const token = flags.tokenFile === undefined ? null : readSecretFile("--token-file", flags.tokenFile);
-        const ask: Ask = (url, request) =>
-          requestJson(url, { method: "POST", token, timeoutMs: TIMEOUT_MS, ...request });
-        const asked = (flags.url === undefined ? DEFAULT_URLS : [flags.url]).map((url) =>
-          readNodeUrl("--url", url),
-        );
-        const { id, urls } = await firstReached(asked, (url) => findTarget(ask, url, name));
-        await firstReached(urls, (url) => cause(ask, url, action));
-        say(`${id} ${DONE[action]}`);
-        if (flags.command !== undefined) await sendAlone(ask, urls[0]!, withoutQuotes(flags.command));
-        if (action === "stop" || action === "cut") {
-          const undo = action === "stop" ? "start" : "reconnect";
-          say(`To end it: npx raft-lite chaos ${undo} ${id}${flags.url === undefined ? "" : " --url URL"}`);
-        }
-      },
-    );
+    .option(...TOKEN_FLAG)
+    .action(run);
 }
 
-async function firstReached<Result>(
-  urls: readonly string[],
-  use: (url: string) => Promise<Result>,
-): Promise<Result> {
-  let first: unknown;
-  for (const url of urls) {
-    try {
-      return await use(url);
-    } catch (error) {
-      if (!(error instanceof RaftLiteError) || error.code !== "unreachable") throw error;
-      first ??= error;
-    }
+async function run(action: ChaosAction, name: string, flags: Flags): Promise<void> {
+  if (flags.command !== undefined && action !== "cut") throw usageError("--command goes with cut");
+  const problem = nodeIdProblem(name);
+  if (problem !== null) throw usageError(`${JSON.stringify(name)} ${problem}`);
+  const token = readToken(flags.tokenFile);
+  const ask: Ask = (url, request) =>
+    requestJson(url, { method: "POST", token, timeoutMs: TIMEOUT_MS, ...request });
+  const asked = (flags.url === undefined ? DEFAULT_URLS : [flags.url]).map((url) =>
+    readNodeUrl("--url", url),
+  );
+  const { id, urls } = await firstReached(asked, (url) => findTarget(ask, url, name));
+  await firstReached(urls, (url) => cause(ask, url, action));
+  print([`${id} ${DONE[action]}`]);
+  if (flags.command !== undefined) await sendAlone(ask, urls[0]!, withoutQuotes(flags.command));
+  if (action === "stop" || action === "cut") {
+    const undo = action === "stop" ? "start" : "reconnect";
+    print([`To end it: npx raft-lite chaos ${undo} ${id}${flags.url === undefined ? "" : " --url URL"}`]);
   }
-  throw first;
 }
 
 async function findTarget(ask: Ask, url: string, name: string): Promise<Target> {
@@ -122,9 +103,5 @@ async function cause(ask: Ask, url: string, action: ChaosAction): Promise<void> 
 async function sendAlone(ask: Ask, url: string, cmd: string): Promise<void> {
   const reply = await ask(`${url}/command?timeout=1s`, { body: { cmd } });
   if (reply.status !== 200 && reply.status !== 503) throw failure(url, reply);
-  say(`${cmd}: ${reply.status === 200 ? "carried out" : failure(url, reply).message}`);
-}
-
-function say(line: string): void {
-  process.stdout.write(`${printable(line)}\n`);
+  print([`${cmd}: ${reply.status === 200 ? "carried out" : failure(url, reply).message}`]);
 }

@@ -15,7 +15,13 @@ export function claimClusterDirectory(directory: string, count: number): void {
     writeFileSync(file, `${JSON.stringify({ nodes: count })}\n`, { flag: "wx" });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw unusable(directory, error);
-    checkCount(directory, readCount(directory, file), count);
+    const found = readCount(directory, file);
+    if (found === count) return;
+    throw new RaftLiteError(
+      "other-cluster-size",
+      `${directory} holds a cluster of ${found}, not ${count}: start it with --nodes ${found}, ` +
+        `take another --data-dir, or start afresh with rm -r ${quoted(directory)}`,
+    );
   }
 }
 
@@ -29,15 +35,6 @@ function readCount(directory: string, file: string): number {
   throw new RaftLiteError(
     "data-directory-unusable",
     `${file} does not say how many nodes there are: write {"nodes":3} into it, or start afresh with rm -r ${quoted(directory)}`,
-  );
-}
-
-function checkCount(directory: string, found: number, wanted: number): void {
-  if (found === wanted) return;
-  throw new RaftLiteError(
-    "other-cluster-size",
-    `${directory} holds a cluster of ${found}, not ${wanted}: start it with --nodes ${found}, ` +
-      `take another --data-dir, or start afresh with rm -r ${quoted(directory)}`,
   );
 }
 

@@ -2,11 +2,11 @@ import type { Command } from "commander";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
 import { printable } from "../../shared/printable.ts";
-import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import type { JsonReply } from "./http-json.ts";
 import { requestJson } from "./http-json.ts";
-import { readSecretFile } from "./secrets.ts";
-import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
+import { print } from "./output.ts";
+import { readToken, TOKEN_FLAG } from "./secrets.ts";
+import { callingCommand, DEFAULT_URL, readNodeUrl } from "./trusted-ca.ts";
 import { withoutQuotes } from "./typed-words.ts";
 
 /** Longer than the 5 s that a node gives a command, because the node's own answer says more than a timeout here. */
@@ -19,12 +19,12 @@ export function commandCommand(): Command {
   return callingCommand("command")
     .description('run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
     .argument("<command...>", "the command; best in quotes")
-    .option("--url <url>", "any node of the cluster", `${LOCAL_HOST}:${DEFAULT_PORT}`)
-    .option("--token-file <file>", "the token that the clients' routes ask for")
+    .option("--url <url>", "any node of the cluster", DEFAULT_URL)
+    .option(...TOKEN_FLAG)
     .option("--json", "print the node's reply as it is")
     .action(async (words: string[], flags: { url: string; tokenFile?: string; json?: boolean }) => {
       const url = readNodeUrl("--url", flags.url);
-      const token = flags.tokenFile === undefined ? null : readSecretFile("--token-file", flags.tokenFile);
+      const token = readToken(flags.tokenFile);
       await sendCommand(url, withoutQuotes(words.join(" ")), { token, json: flags.json ?? false });
     });
 }
@@ -35,25 +35,17 @@ export async function sendCommand(
   cmd: string,
   { token, json }: { token: string | null; json: boolean },
 ): Promise<void> {
-  const reply = await send(url, cmd, token);
-  if (json) process.stdout.write(`${printable(JSON.stringify(reply.body))}\n`);
+  const request = { body: { cmd }, token, timeoutMs: TIMEOUT_MS };
+  const reply = await requestJson(`${url}/command`, request).catch(explainSilence);
+  if (json) print([JSON.stringify(reply.body)]);
   else if (reply.status === 200) process.stdout.write(`${resultText(reply.body)}\n`);
   if (reply.status !== 200) throw failure(url, reply);
 }
 
-async function send(url: string, cmd: string, token: string | null): Promise<JsonReply> {
-  try {
-    return await requestJson(`${url}/command`, {
-      method: "POST",
-      body: { cmd },
-      token,
-      timeoutMs: TIMEOUT_MS,
-    });
-  } catch (error) {
-    if (!(error instanceof RaftLiteError) || error.details.outcome === "none") throw error;
-    const then = error.details.refused === true ? "; name another node with --url" : PERHAPS_DONE;
-    throw new RaftLiteError(error.code, error.message + then);
-  }
+function explainSilence(error: unknown): never {
+  if (!(error instanceof RaftLiteError) || error.details.outcome === "none") throw error;
+  const then = error.details.refused === true ? "; name another node with --url" : PERHAPS_DONE;
+  throw new RaftLiteError(error.code, error.message + then);
 }
 
 /**

@@ -1,5 +1,5 @@
 import { checkSuccessor, parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
-import { errorLine } from "./error-line.ts";
+import { errorLine } from "./output.ts";
 import { readCredentialFile } from "./secrets.ts";
 
 /** The file is read, not watched: a watch misses files that are replaced through a link, as Kubernetes does it. */

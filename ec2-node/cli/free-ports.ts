@@ -11,7 +11,8 @@ const RETRY_MS = 100;
 export async function awaitFreePorts(host: string, ports: readonly number[]): Promise<void> {
   const deadline = performance.now() + WAIT_MS;
   for (const port of ports) {
-    while (!(await isFree(host, port))) {
+    // After any other failure than a taken port, the node itself reports the failure.
+    while ((await listenError(host, port))?.code === "EADDRINUSE") {
       if (performance.now() > deadline) {
         throw new RaftLiteError(
           "port-in-use",
@@ -23,16 +24,14 @@ export async function awaitFreePorts(host: string, ports: readonly number[]): Pr
   }
 }
 
-/** After any other failure than a taken port the port counts as free, and the node itself reports the failure. */
-async function isFree(host: string, port: number): Promise<boolean> {
+/** Listens at a port for a moment. Resolves with null when that is possible. */
+export async function listenError(host: string, port: number): Promise<NodeJS.ErrnoException | null> {
   const server = createServer();
   try {
-    server.listen({ host, port, exclusive: true });
-    await once(server, "listening");
-    server.close();
-    await once(server, "close");
-    return true;
+    await once(server.listen({ host, port, exclusive: true }), "listening");
+    await once(server.close(), "close");
+    return null;
   } catch (error) {
-    return (error as NodeJS.ErrnoException).code !== "EADDRINUSE";
+    return error as NodeJS.ErrnoException;
   }
 }

@@ -1,18 +1,16 @@
-import { once } from "node:events";
-import type { IncomingMessage } from "node:http";
-import { request as requestHttp } from "node:http";
-import { request as requestHttps } from "node:https";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { parseJson } from "../../shared/json.ts";
 import { readAll } from "../http/read-all.ts";
+import { sendRequest } from "../tls/send-request.ts";
 import { tlsProblem } from "../tls/tls-problem.ts";
 import { trustedCa } from "./trusted-ca.ts";
 
 export interface JsonRequest {
-  readonly method: "GET" | "POST" | "DELETE";
+  /** Left out: POST with a body, and GET without. */
+  readonly method?: "GET" | "POST" | "DELETE";
   /** Sent as JSON. */
   readonly body?: unknown;
-  readonly token: string | null;
+  readonly token?: string | null;
   readonly timeoutMs: number;
 }
 
@@ -28,11 +26,11 @@ export interface JsonReply {
  */
 export async function requestJson(
   url: string,
-  { method, body, token, timeoutMs }: JsonRequest,
+  { body, method = body === undefined ? "GET" : "POST", token = null, timeoutMs }: JsonRequest,
 ): Promise<JsonReply> {
   const text = body === undefined ? "" : JSON.stringify(body);
   try {
-    const request = (url.startsWith("https:") ? requestHttps : requestHttp)(url, {
+    const options = {
       method,
       // The connection is closed after the reply, so that it does not keep the process alive.
       agent: false,
@@ -43,11 +41,8 @@ export async function requestJson(
         ...(text !== "" && { "content-type": "application/json", "content-length": Buffer.byteLength(text) }),
         ...(token !== null && { authorization: `Bearer ${token}` }),
       },
-    });
-    // An error after the response has begun is caught where the response is read.
-    request.on("error", () => {});
-    request.end(text);
-    const [response] = (await once(request, "response")) as [IncomingMessage];
+    };
+    const response = await sendRequest(url, options, text);
     return { status: response.statusCode ?? 0, body: parseJson(await readAll(response)) };
   } catch (error) {
     throw unreachable(url, error, timeoutMs);
@@ -70,4 +65,22 @@ export function unreachable(url: string, error: unknown, timeoutMs: number): Raf
     cause: error,
     details: { reason, refused: code === "ECONNREFUSED", ...(handshake !== null && { outcome: "none" }) },
   });
+}
+
+/** Asks one node after the other while `goesOn` says so of the error. Throws the first error when none is left. */
+export async function firstReached<Result>(
+  urls: readonly string[],
+  ask: (url: string) => Promise<Result>,
+  goesOn = (error: RaftLiteError): boolean => error.code === "unreachable",
+): Promise<Result> {
+  let first: unknown;
+  for (const url of urls) {
+    try {
+      return await ask(url);
+    } catch (error) {
+      if (!(error instanceof RaftLiteError) || !goesOn(error)) throw error;
+      first ??= error;
+    }
+  }
+  throw first;
 }

@@ -2,15 +2,12 @@ import { join } from "node:path";
 import { Command, Option } from "commander";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { printable } from "../../shared/printable.ts";
+import type { LabOptions } from "../lab/run-lab.ts";
 import { EXAMPLE_TEMPLATE } from "../lab/stage/template.ts";
+import { print } from "./output.ts";
 
-interface LabFlags {
-  readonly cmd?: string;
-  readonly edge?: boolean;
-  readonly inMemory?: boolean;
+interface LabFlags extends Omit<LabOptions, "patienceMs"> {
   readonly patience: string;
-  readonly out: string;
   readonly json?: boolean;
 }
 
@@ -32,14 +29,8 @@ export function labCommand(): Command {
     .action(runFlags);
 }
 
-async function runFlags({
-  cmd,
-  edge = false,
-  inMemory = false,
-  patience,
-  out,
-  json,
-}: LabFlags): Promise<void> {
+async function runFlags({ patience, json, ...flags }: LabFlags): Promise<void> {
+  const { out } = flags;
   if (out === "") throw usageError("--out is empty");
   const patienceMs = 1000 * wholeNumber("--patience", patience, 1, 600);
   // Loaded now, so that the other commands start without it.
@@ -47,19 +38,12 @@ async function runFlags({
   const { failureParts } = await import("../lab/report/blocks.ts");
   // The report is written also when the output is no longer read, as by `head`.
   process.stdout.on("error", () => undefined);
-  const result = await runLab(
-    { template: cmd, isEdge: edge, isInMemory: inMemory, patienceMs, out },
-    (scenario, number) => {
-      if (json || scenario.result === "not run") return;
-      const lines = [...scenario.sentences, ...failureParts(scenario.failure).map((part) => part.join(": "))];
-      print([`${number}. ${scenario.title}: ${scenario.result}`, ...lines.map((line) => `   ${line}`), ""]);
-    },
-  );
+  const result = await runLab({ ...flags, patienceMs }, (scenario, number) => {
+    if (json || scenario.result === "not run") return;
+    const lines = [...scenario.sentences, ...failureParts(scenario.failure).map((part) => part.join(": "))];
+    print([`${number}. ${scenario.title}: ${scenario.result}`, ...lines.map((line) => `   ${line}`), ""]);
+  });
   const report = `The report: ${join(out, "report.html")} and ${join(out, "report.md")}`;
   print(json ? [JSON.stringify(result)] : [...result.notes, result.summary, report]);
   process.exitCode = result.ok ? 0 : 1;
-}
-
-function print(lines: readonly string[]): void {
-  process.stdout.write(`${lines.map(printable).join("\n")}\n`);
 }

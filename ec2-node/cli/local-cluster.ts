@@ -26,6 +26,8 @@ export class LocalCluster {
   readonly #screen: StartScreen;
   readonly #members: readonly Member[];
   readonly #end = Promise.withResolvers<number>();
+  /** Resolves with the exit code. */
+  readonly ended: Promise<number> = this.#end.promise;
   #heldPorts: HttpServer[] = [];
   /** Processes are killed and started one after the other. */
   #steps: Promise<void> = Promise.resolve();
@@ -36,11 +38,6 @@ export class LocalCluster {
     this.#screen = screen;
     this.#members = options.nodes.map((node) => ({ node, child: null, stopped: false, cut: false }));
     for (const member of this.#members) this.#spawn(member);
-  }
-
-  /** Resolves with the exit code. */
-  get ended(): Promise<number> {
-    return this.#end.promise;
   }
 
   /** Asks all nodes for a clean stop. */

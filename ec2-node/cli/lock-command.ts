@@ -6,12 +6,11 @@ import type { Lock } from "../../shared/client/held-lock.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { durationMs } from "../../shared/http/duration.ts";
-import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import { fetchTrusting } from "../tls/fetch-trusting.ts";
-import { errorLine } from "./error-line.ts";
 import { exitCodeOf, PASSED_SIGNALS, runLocked } from "./locked-run.ts";
-import { readSecretFile } from "./secrets.ts";
-import { callingCommand, readNodeUrl, trustedCa } from "./trusted-ca.ts";
+import { printError } from "./output.ts";
+import { readToken, TOKEN_FLAG } from "./secrets.ts";
+import { callingCommand, DEFAULT_URL, readNodeUrl, trustedCa } from "./trusted-ca.ts";
 
 interface Flags {
   readonly url: string;
@@ -37,8 +36,8 @@ export function lockCommand(): Command {
     .usage("[options] <name> -- <command...>")
     .argument("<name>", "the lock's key")
     .argument("<command...>", "a program and its arguments; no shell reads them")
-    .option("--url <urls>", "nodes of the cluster, with commas between", `${LOCAL_HOST}:${DEFAULT_PORT}`)
-    .option("--token-file <file>", "the token that the clients' routes ask for")
+    .option("--url <urls>", "nodes of the cluster, with commas between", DEFAULT_URL)
+    .option(...TOKEN_FLAG)
     .option("--ttl <duration>", "end the command after this time without a renewal", "10s")
     .option("--timeout <duration>", "wait no longer for the lock, and exit with 75")
     .addOption(new Option("--try", "do not wait: exit with 75 if the lock is taken").conflicts("timeout"))
@@ -57,7 +56,7 @@ async function run(name: string, words: readonly string[], flags: Flags): Promis
     if (error === stop.signal.reason) return exitCodeOf(error as NodeJS.Signals);
     const code = error instanceof RaftLiteError ? EXIT_CODES.get(error.code) : undefined;
     if (code === undefined) throw error;
-    say(error);
+    printError(error);
     return code;
   }
 }
@@ -67,7 +66,7 @@ async function acquire(name: string, flags: Flags, signal: AbortSignal): Promise
   const client = createClient({
     nodes: flags.url.split(",").map((url) => readNodeUrl("--url", url.trim())),
     ...(ca && { fetch: (request: Request) => fetchTrusting(ca, request) }),
-    token: flags.tokenFile === undefined ? undefined : readSecretFile("--token-file", flags.tokenFile),
+    token: readToken(flags.tokenFile) ?? undefined,
   });
   const options = {
     ttlMs: readDuration("--ttl", flags.ttl, "10s", "24h"),
@@ -75,7 +74,7 @@ async function acquire(name: string, flags: Flags, signal: AbortSignal): Promise
       flags.timeout === undefined ? undefined : readDuration("--timeout", flags.timeout, "1ms", "500h"),
     holder: flags.holder ?? `${hostname()}, process ${process.pid}`,
     signal,
-    onRetry: say,
+    onRetry: printError,
   };
   const lock = await (flags.try ? client.tryLock(name, options) : client.lock(name, options));
   if (lock !== null) return lock;
@@ -87,8 +86,4 @@ function readDuration(flag: string, text: string, least: string, most: string): 
   const ms = /\d$/.test(text) ? null : durationMs(text);
   if (ms !== null && ms >= durationMs(least)! && ms <= durationMs(most)!) return ms;
   throw usageError(`${flag}: "${text}" is not a duration from ${least} to ${most}; write e.g. 30s`);
-}
-
-function say(error: unknown): void {
-  process.stderr.write(`${errorLine(error)}\n`);
 }

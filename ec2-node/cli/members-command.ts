@@ -1,20 +1,19 @@
 import type { Command } from "commander";
+import { listItems } from "../../shared/config/lists.ts";
+import { isUsageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
-import { printable } from "../../shared/printable.ts";
-import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import { failure } from "./command-command.ts";
 import type { JsonRequest } from "./http-json.ts";
-import { requestJson } from "./http-json.ts";
-import { readSecretFile } from "./secrets.ts";
+import { firstReached, requestJson } from "./http-json.ts";
+import { print } from "./output.ts";
+import { readToken, TOKEN_FLAG } from "./secrets.ts";
 import { textTable } from "./text-table.ts";
-import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
+import { callingCommand, DEFAULT_URL, readNodeUrl } from "./trusted-ca.ts";
 
-const DEFAULT_URL = `${LOCAL_HOST}:${DEFAULT_PORT}`;
 /** A leader that is to be removed hands over first. */
 const REMOVE_TIMEOUT_MS = 30_000;
 const LIST_TIMEOUT_MS = 5000;
-const TOKEN_FLAG = ["--token-file <file>", "the token that the clients' routes ask for"] as const;
 
 /** `raft-lite members`: lists the members of a cluster, or removes one. */
 export function membersCommand(): Command {
@@ -24,9 +23,9 @@ export function membersCommand(): Command {
     .option(...TOKEN_FLAG)
     .option("--json", "print JSON")
     .action(async (words: string[], flags: { tokenFile?: string; json?: boolean }) => {
-      const urls = words.flatMap((word) => word.split(/[\s,]+/)).filter((word) => word !== "");
-      const members = await listFrom(urls.length > 0 ? urls : [DEFAULT_URL], tokenOf(flags));
-      print(members, flags.json ?? false);
+      const urls = listItems(words);
+      const members = await listFrom(urls.length > 0 ? urls : [DEFAULT_URL], readToken(flags.tokenFile));
+      printMembers(members, flags.json ?? false);
     })
     .addCommand(removeCommand());
 }
@@ -43,39 +42,30 @@ function removeCommand(): Command {
       const flags = command.optsWithGlobals<{ url: string; tokenFile?: string; json?: boolean }>();
       const url = readNodeUrl("--url", flags.url);
       const path = `/v1/members/${encodeURIComponent(id)}?timeout=${REMOVE_TIMEOUT_MS}`;
-      const request = { method: "DELETE", token: tokenOf(flags), timeoutMs: 2 * REMOVE_TIMEOUT_MS } as const;
+      const request = {
+        method: "DELETE",
+        token: readToken(flags.tokenFile),
+        timeoutMs: 2 * REMOVE_TIMEOUT_MS,
+      } as const;
       const members = await ask(url, path, request).catch((error: unknown) => {
         // A Worker may have given the request to the very object that it ends. A removal may be asked for twice.
         if (error instanceof RaftLiteError && error.code === "node-unreachable")
           return ask(url, path, request);
         throw error;
       });
-      if (!flags.json) process.stdout.write(`${printable(id)} is removed\n`);
-      print(members, flags.json ?? false);
+      if (!flags.json) print([`${id} is removed`]);
+      printMembers(members, flags.json ?? false);
     });
 }
 
-function tokenOf({ tokenFile }: { tokenFile?: string }): string | null {
-  return tokenFile === undefined ? null : readSecretFile("--token-file", tokenFile);
-}
-
 async function listFrom(urls: readonly string[], token: string | null): Promise<readonly MemberStatus[]> {
-  let problem: unknown;
-  for (const text of urls) {
-    const url = readNodeUrl("members", text);
-    try {
-      return await membersAt(url, token);
-    } catch (error) {
-      if (!(error instanceof RaftLiteError)) throw error;
-      problem ??= error;
-    }
-  }
-  throw problem;
+  const listAt = (text: string) => membersAt(readNodeUrl("members", text), token);
+  return await firstReached(urls, listAt, (error) => !isUsageError(error));
 }
 
 /** The members as the node at `url` tells them. Throws RaftLiteErrors. */
 export function membersAt(url: string, token: string | null): Promise<readonly MemberStatus[]> {
-  return ask(url, "/v1/members", { method: "GET", token, timeoutMs: 2 * LIST_TIMEOUT_MS });
+  return ask(url, "/v1/members", { token, timeoutMs: 2 * LIST_TIMEOUT_MS });
 }
 
 async function ask(url: string, path: string, request: JsonRequest): Promise<readonly MemberStatus[]> {
@@ -84,9 +74,8 @@ async function ask(url: string, path: string, request: JsonRequest): Promise<rea
   throw failure(url, reply);
 }
 
-function print(members: readonly MemberStatus[], asJson: boolean): void {
-  const lines = asJson ? [printable(JSON.stringify(members))] : textTable([HEAD, ...members.map(rowOf)]);
-  process.stdout.write(`${lines.join("\n")}\n`);
+function printMembers(members: readonly MemberStatus[], asJson: boolean): void {
+  print(asJson ? [JSON.stringify(members)] : textTable([HEAD, ...members.map(rowOf)]));
 }
 
 const HEAD = ["id", "role", "state", "address", "lag", "last heard"];

@@ -3,6 +3,7 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
 import type { ChaosRequest, SupervisorMessage } from "../chaos/messages.ts";
+import { endOf } from "./process-tree.ts";
 import type { LocalNode } from "./start-options.ts";
 import { supervisedEnvironment } from "./supervision.ts";
 
@@ -29,10 +30,7 @@ export class NodeChild {
     ]);
     this.#process.on("message", (request) => hooks.onRequest(request as ChaosRequest));
     // The last lines may not have arrived yet. The event `close` would tell, but it does not come after `disconnect`.
-    this.ended = new Promise<string>((resolve) => {
-      this.#process.on("exit", (code, signal) => resolve(signal ?? `exit code ${code}`));
-      this.#process.on("error", (error) => resolve(error.message));
-    }).finally(() => read);
+    this.ended = endOf(this.#process).finally(() => read);
   }
 
   /** A message to a process that has ended is dropped. */
@@ -55,9 +53,5 @@ export class NodeChild {
 
 /** Calls `onLine` for every line of a stream, also for an unfinished last one. Resolves at the end of the stream. */
 function onLines(input: Readable, onLine: (line: string) => void): Promise<void> {
-  const lines = createInterface({ input });
-  lines.on("line", onLine);
-  return new Promise((resolve) => {
-    lines.on("close", resolve);
-  });
+  return new Promise((resolve) => createInterface({ input }).on("line", onLine).on("close", resolve));
 }

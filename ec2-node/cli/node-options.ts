@@ -71,8 +71,7 @@ export interface NodeOptions extends NodeSettings, Pick<NodeFlags, "secretFile" 
 
 /** Checks the flags of `node`. Throws usage errors, and errors of the secret files, each of one line. */
 export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: string }): NodeOptions {
-  const problem = nodeIdProblem(flags.id);
-  if (problem !== null) throw usageError(`--id: "${flags.id}" ${problem}`);
+  checkId(flags.id);
   const port = wholeNumber("--port", flags.port, 0, 65535);
   const clientPort =
     flags.clientPort === undefined ? null : wholeNumber("--client-port", flags.clientPort, 0, 65535);
@@ -101,7 +100,7 @@ export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: 
     peers: readPeers(flags, self),
     joins: readJoinWish(flags),
     dataDirectory,
-    quota: flags.quota === undefined ? null : readQuota("--quota", flags.quota),
+    quota: flags.quota === undefined ? null : readSize("--quota", flags.quota, LEAST_QUOTA_BYTES),
     traceDirectory: readTrace(flags.trace, join(dataDirectory, TRACE_DIRECTORY)),
     advertise,
     timings: parseTimings(flags, flags.labTiming ? labTimings : defaultTimings, {
@@ -170,8 +169,9 @@ function readTlsFlags({ tlsCert, tlsKey, tlsCa, tlsOptional }: NodeFlags): TlsSe
   throw usageError("TLS needs both --tls-cert and --tls-key; raft-lite certs makes them");
 }
 
-function readQuota(name: string, text: string): number {
-  return readSize(name, text, LEAST_QUOTA_BYTES, Number.MAX_SAFE_INTEGER);
+export function checkId(id: string): void {
+  const problem = nodeIdProblem(id);
+  if (problem !== null) throw usageError(`--id: "${id}" ${problem}`);
 }
 
 /** The directory to record in: `own` unless given; null for the word `off`. (A directory of that name is `./off`.) */

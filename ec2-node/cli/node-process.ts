@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
+import type { NodeTrace } from "../../shared/node/observe/events.ts";
 import { LogLines } from "../../shared/node/observe/log-lines.ts";
 import { REMOVED } from "../../shared/node/peers/peer-refusals.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
@@ -10,8 +11,8 @@ import { LastingNode } from "../lasting-node.ts";
 import { LineOutput } from "../line-output.ts";
 import { NodeTls } from "../tls/node-tls.ts";
 import { followCredentials } from "./credential-files.ts";
-import { errorLine } from "./error-line.ts";
 import type { NodeOptions } from "./node-options.ts";
+import { printError } from "./output.ts";
 import { onStopSignals } from "./stop-signals.ts";
 import { isSupervised, onSupervisorGone } from "./supervision.ts";
 import { packageVersion } from "./version.ts";
@@ -47,7 +48,7 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
   const { promise: ended, resolve: end } = Promise.withResolvers<number>();
 
   const complain = (error: unknown) => {
-    process.stderr.write(`${errorLine(error)}\n`);
+    printError(error);
     if (options.verbose && error instanceof Error) process.stderr.write(`${error.stack}\n`);
   };
   const fail = (error: unknown) => {
@@ -70,12 +71,12 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
   if (options.token !== null && options.secret === null && !provesNodes)
     process.stderr.write(`${TOKEN_ALONE}\n`);
 
-  const tell = (message: string) =>
-    log.report({ now: systemClock.now(), trace: { type: "notice", message } });
+  const report = (trace: NodeTrace) => log.report({ now: systemClock.now(), trace });
+  const tell = (message: string) => report({ type: "notice", message });
   const { secret, secretFile, token, tokenFile } = options;
   const settings = {
     ...options,
-    tls: tlsSettings && new NodeTls(tlsSettings, (trace) => log.report({ now: systemClock.now(), trace })),
+    tls: tlsSettings && new NodeTls(tlsSettings, report),
     ...(secret && secretFile && { secret: followCredentials("--secret-file", secretFile, secret, tell) }),
     ...(token && tokenFile && { token: followCredentials("--token-file", tokenFile, token, tell) }),
   };

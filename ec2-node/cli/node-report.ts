@@ -32,7 +32,7 @@ export type NodeReport =
 
 /** Asks the node at `url` for its status. Never rejects. */
 export async function reportOf(url: string, token: string | null, timeoutMs: number): Promise<NodeReport> {
-  const request = { method: "GET", token, timeoutMs } as const;
+  const request = { token, timeoutMs };
   try {
     const [reply, health] = await Promise.all([
       requestJson(`${url}/status?log=1`, request),

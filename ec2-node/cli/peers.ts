@@ -1,7 +1,7 @@
 import { baseUrl } from "../../shared/config/base-url.ts";
+import { listItems, wrongItem } from "../../shared/config/lists.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { nodeIdProblem } from "../../shared/ids.ts";
-import { printable } from "../../shared/printable.ts";
 
 /** One entry of a peer list. The id is null where the list gives none: the peer tells it when it is connected. */
 export interface PeerAddress {
@@ -28,7 +28,7 @@ const ID_COLON_HOST = /^([^:/[\]]*):([^:/[\]]*:[^:/[\]]*(?:\/.*)?)$/;
  * once. Throws a usage error that names the bad piece.
  */
 export function parsePeers(words: readonly string[], name = "--peers"): PeerAddress[] {
-  const pieces = words.flatMap((word) => word.split(/[\s,]+/)).filter((piece) => piece !== "");
+  const pieces = listItems(words);
   if (pieces.length === 0) {
     throw usageError(`${name} names no peer. ${DIALECTS}; leave ${name} out for a single node`);
   }
@@ -55,12 +55,13 @@ export function parsePeers(words: readonly string[], name = "--peers"): PeerAddr
 
 function parsePeer(piece: string, name: string): PeerAddress {
   const { id, address } = split(piece);
+  const bad = (problem: string) => wrongItem(name, piece, `is not a peer: ${problem}. ${DIALECTS}`);
   if (id !== null) {
     const problem = nodeIdProblem(id);
-    if (problem !== null) throw bad(name, piece, `"${id}" ${problem}, so it is no id`);
+    if (problem !== null) throw bad(`"${id}" ${problem}, so it is no id`);
   }
   const parsed = baseUrl(address, { portRequired: true });
-  if ("problem" in parsed) throw bad(name, piece, parsed.problem);
+  if ("problem" in parsed) throw bad(parsed.problem);
   return { id, address: parsed.url };
 }
 
@@ -72,9 +73,4 @@ function split(piece: string): { id: string | null; address: string } {
     return { id: match[1] ?? "", address: match[2] ?? "" };
   }
   return { id: null, address: piece };
-}
-
-function bad(name: string, piece: string, problem: string): Error {
-  const shown = piece.length > 100 ? `${piece.slice(0, 100)}…` : piece;
-  return usageError(printable(`${name}: "${shown}" is not a peer: ${problem}. ${DIALECTS}`));
 }

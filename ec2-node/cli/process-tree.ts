@@ -1,3 +1,4 @@
+import type { ChildProcess } from "node:child_process";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -5,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 interface Listed {
   readonly pid: number;
   readonly parent: number;
+  readonly group: number;
   readonly session: number;
 }
 
@@ -18,6 +20,7 @@ const KILLED_WITHIN_MS = 5000;
 export class ProcessTree {
   readonly #root: number;
   readonly #sessions: Set<number>;
+  #groups: Set<number> | undefined;
 
   constructor(root: number) {
     this.#root = root;
@@ -27,6 +30,18 @@ export class ProcessTree {
   /** To the child's process group, as a terminal does. On Windows the child shares this process's console, and its signals. */
   pass(signal: NodeJS.Signals): void {
     if (process.platform !== "win32") send(-this.#root, signal);
+  }
+
+  /**
+   * To the process groups of all descendants, as the first call finds them. Launchers such as `timeout` make groups of their own.
+   * On Windows every signal kills.
+   */
+  signalGroups(signal: NodeJS.Signals): void {
+    if (process.platform === "win32") this.#signal(signal);
+    else {
+      this.#groups ??= new Set([this.#root, ...this.#members().map(({ group }) => group)]);
+      for (const group of this.#groups) send(-group, signal);
+    }
   }
 
   /** SIGTERM, and SIGKILL after `graceMs`. Resolves with whether all processes have ended. */
@@ -42,20 +57,21 @@ export class ProcessTree {
 
   /** Returns whether there was any process. */
   #signal(signal: NodeJS.Signals | 0): boolean {
-    if (process.platform === "linux") return this.#members().filter((pid) => send(pid, signal)).length > 0;
+    if (process.platform === "linux")
+      return this.#members().filter(({ pid }) => send(pid, signal)).length > 0;
     if (process.platform !== "win32") return send(-this.#root, signal);
     if (!send(this.#root, 0)) return false;
     if (signal !== 0) spawnSync("taskkill", ["/pid", String(this.#root), "/t", "/f"]);
     return true;
   }
 
-  #members(): number[] {
-    const all = readdirSync("/proc").flatMap(listed);
+  #members(): Listed[] {
+    const all = process.platform === "linux" ? readdirSync("/proc").flatMap(listed) : listedByPs();
     for (;;) {
       const known = this.#sessions.size;
       const pids = new Set(all.filter(({ session }) => this.#sessions.has(session)).map(({ pid }) => pid));
       for (const { parent, session } of all) if (pids.has(parent)) this.#sessions.add(session);
-      if (this.#sessions.size === known) return [...pids];
+      if (this.#sessions.size === known) return all.filter(({ pid }) => pids.has(pid));
     }
   }
 }
@@ -65,13 +81,24 @@ function listed(name: string): Listed[] {
   if (!/^\d+$/.test(name)) return [];
   try {
     const stat = readFileSync(`/proc/${name}/stat`, "latin1");
-    const [state, parent, , session] = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+    const [state, parent, group, session] = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     // A process that is just ending shows no session.
     if (state === "Z" || !(Number(session) > 0)) return [];
-    return [{ pid: Number(name), parent: Number(parent), session: Number(session) }];
+    return [{ pid: Number(name), parent: Number(parent), group: Number(group), session: Number(session) }];
   } catch {
     return [];
   }
+}
+
+/** POSIX `ps` tells no sessions, so groups stand for them. */
+function listedByPs(): Listed[] {
+  const { stdout } = spawnSync("ps", ["-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid="]);
+  return String(stdout)
+    .split("\n")
+    .flatMap((row) => {
+      const [pid, parent, group] = row.trim().split(/\s+/).map(Number);
+      return pid && parent && group ? { pid, parent, group, session: group } : [];
+    });
 }
 
 /** Returns whether the process is there. */
@@ -81,4 +108,12 @@ function send(pid: number, signal: NodeJS.Signals | 0): boolean {
   } catch (error) {
     return (error as NodeJS.ErrnoException).code !== "ESRCH";
   }
+}
+
+/** Resolves with the exit code or signal of a child, for people. */
+export function endOf(child: ChildProcess): Promise<string> {
+  return new Promise((resolve) => {
+    child.on("exit", (code, signal) => resolve(signal ?? `exit code ${code}`));
+    child.on("error", (error) => resolve(error.message));
+  });
 }

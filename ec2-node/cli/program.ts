@@ -1,7 +1,7 @@
 import { Command, CommanderError } from "commander";
 import { isUsageError } from "../../shared/config/usage-error.ts";
 import { printable } from "../../shared/printable.ts";
-import { errorLine } from "./error-line.ts";
+import { printError } from "./output.ts";
 import { joinPeerWords, withHyphens } from "./typed-words.ts";
 import { packageVersion } from "./version.ts";
 
@@ -51,7 +51,7 @@ async function runCommandLine(argv: readonly string[], commands: readonly Comman
     return Number(process.exitCode ?? 0);
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : WRONG_USAGE;
-    process.stderr.write(`${errorLine(error)}\n`);
+    printError(error);
     if (!isUsageError(error)) return 1;
     process.stderr.write(`${usage(running)}\n`);
     return WRONG_USAGE;

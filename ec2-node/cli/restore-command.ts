@@ -1,9 +1,9 @@
 import { Command } from "commander";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { nodeIdProblem } from "../../shared/ids.ts";
-import { printable } from "../../shared/printable.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
+import { checkId } from "./node-options.ts";
+import { print } from "./output.ts";
 import { commandLine, quoted } from "./shell-text.ts";
 import { onStopSignals } from "./stop-signals.ts";
 
@@ -22,14 +22,12 @@ export function restoreCommand(): Command {
     .requiredOption("--id <id>", "name of the new member")
     .option("--port <port>", `port that the new member will listen on (default: ${DEFAULT_PORT})`)
     .action(async (file: string, { dataDir, id, port }: RestoreFlags) => {
-      const problem = nodeIdProblem(id);
-      if (problem !== null) throw usageError(`--id: "${id}" ${problem}`);
+      checkId(id);
       if (dataDir === "") throw usageError("--data-dir is empty");
       const portNumber = port === undefined ? DEFAULT_PORT : wholeNumber("--port", port, 1, 65535);
       const address = `http://${LOCAL_HOST}:${portNumber}`;
       // What is not finished is removed at the exit.
-      const stop = () => process.exit(1);
-      onStopSignals(stop, stop);
+      onStopSignals(() => process.exit(1));
       // Loaded now, so that the other commands start without it.
       const { restoreDirectory } = await import("../backup/restore-directory.ts");
       const { keys } = await restoreDirectory(file, { directory: dataDir, id, address });
@@ -39,7 +37,6 @@ export function restoreCommand(): Command {
         keys === null
           ? `Restored the state of a program: start that program as node ${id} with data directory ${quoted(dataDir)}`
           : `Restored ${keys} keys. Start the new cluster with: ${start}`;
-      process.stdout.write(printable(line));
-      process.stdout.write("\n");
+      print([line]);
     });
 }

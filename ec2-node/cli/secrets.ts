@@ -11,12 +11,15 @@ export function secretOf(environment: string | undefined): string | null {
   return text;
 }
 
-/** Reads a client's token: a file of one line. `flag` is named in errors, which never show the token. */
-export function readSecretFile(flag: string, file: string): string {
-  const secret = readCredentialFile(flag, file);
+export const TOKEN_FLAG = ["--token-file <file>", "the token that the clients' routes ask for"] as const;
+
+/** Reads a client's token from a file of one line; null without a file. Errors never show the token. */
+export function readToken(file: string | undefined): string | null {
+  if (file === undefined) return null;
+  const secret = readCredentialFile("--token-file", file);
   // It is sent in an HTTP header.
   if (/^[\x21-\x7e]{1,4096}$/.test(secret)) return secret;
-  const message = `${flag} ${file} must be one line of at most 4096 visible ASCII characters without spaces: the token alone`;
+  const message = `--token-file ${file} must be one line of at most 4096 visible ASCII characters without spaces: the token alone`;
   throw new RaftLiteError("secret-malformed", message);
 }
 

@@ -8,10 +8,7 @@ export function commandLine(args: readonly string[]): string {
 
 /** One word of a command line, for this system's shell. */
 export function quoted(word: string): string {
-  return process.platform === "win32" ? quotedForWindows(word) : quotedForUnix(word);
-}
-
-function quotedForUnix(word: string): string {
+  if (process.platform === "win32") return quotedForWindows(word);
   return /^[A-Za-z0-9_./:=,@%+-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 

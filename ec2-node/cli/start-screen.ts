@@ -1,4 +1,3 @@
-import type { WriteStream } from "node:tty";
 import { printable } from "../../shared/printable.ts";
 import { terminalLine } from "../../shared/terminal-line.ts";
 import type { LineOutput } from "../line-output.ts";
@@ -26,7 +25,7 @@ export function startScreen(
   output: LineOutput,
   nodes: readonly LocalNode[],
 ): StartScreen {
-  if (stdout.isTTY && process.env.TERM !== "dumb") return liveScreen(stdout as WriteStream, nodes);
+  if (stdout.isTTY && process.env.TERM !== "dumb") return liveScreen(stdout, nodes);
   const note = (text: string) => output.write(printable(text));
   return {
     line: (text) => note(terminalLine(stdout, text, performance.now())),
@@ -35,7 +34,7 @@ export function startScreen(
   };
 }
 
-function liveScreen(terminal: WriteStream, nodes: readonly LocalNode[]): StartScreen {
+function liveScreen(terminal: NodeJS.WriteStream, nodes: readonly LocalNode[]): StartScreen {
   const view = new LiveView(terminal);
   let dirty = true;
   let asking = false;

@@ -1,11 +1,12 @@
 import type { Command } from "commander";
-import { printable } from "../../shared/printable.ts";
+import { listItems } from "../../shared/config/lists.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import { clusterTable, judgeCluster } from "./cluster-view.ts";
 import type { NodeReport } from "./node-report.ts";
 import { reportOf } from "./node-report.ts";
-import { readSecretFile } from "./secrets.ts";
-import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
+import { print } from "./output.ts";
+import { readToken, TOKEN_FLAG } from "./secrets.ts";
+import { callingCommand, DEFAULT_URL, readNodeUrl } from "./trusted-ca.ts";
 
 const TIMEOUT_MS = 2000;
 
@@ -13,12 +14,12 @@ const TIMEOUT_MS = 2000;
 export function statusCommand(): Command {
   return callingCommand("status")
     .description("show the nodes of a cluster; exit code 1 when no majority follows a leader")
-    .argument("[url...]", `nodes to ask (default: ${LOCAL_HOST}:${DEFAULT_PORT} and the peers it names)`)
-    .option("--token-file <file>", "the token that the clients' routes ask for")
+    .argument("[url...]", `nodes to ask (default: ${DEFAULT_URL} and the peers it names)`)
+    .option(...TOKEN_FLAG)
     .option("--json", "print JSON")
     .action(async (words: string[], flags: { tokenFile?: string; json?: boolean }) => {
-      const token = flags.tokenFile === undefined ? null : readSecretFile("--token-file", flags.tokenFile);
-      const urls = new Set(words.flatMap((word) => word.split(/[\s,]+/)).filter((word) => word !== ""));
+      const token = readToken(flags.tokenFile);
+      const urls = new Set(listItems(words));
       const ask = (url: string) => reportOf(url, token, TIMEOUT_MS);
       const reports =
         urls.size > 0
@@ -28,7 +29,7 @@ export function statusCommand(): Command {
       const lines = flags.json
         ? [JSON.stringify({ quorum: view.quorum, leader: view.leader?.node ?? null, nodes: reports })]
         : [...clusterTable(reports), view.summary];
-      process.stdout.write(`${lines.map(printable).join("\n")}\n`);
+      print(lines);
       if (!view.quorum) process.exitCode = 1;
     });
 }
@@ -46,7 +47,6 @@ async function discover(ask: (url: string) => Promise<NodeReport>): Promise<Node
   }
   if (known.status === null) return [first];
   const found = known === first ? [first] : [first, known];
-  const asked = new Set(found.map(({ url }) => url));
-  const others = known.status.peers.filter(({ address }) => !asked.has(address));
+  const others = known.status.peers.filter(({ address }) => !found.some(({ url }) => url === address));
   return [...found, ...(await Promise.all(others.map(({ address }) => ask(address))))];
 }

@@ -2,7 +2,7 @@
 const SAME_KEY_PRESS_MS = 200;
 
 /** Calls `stop` at the first signal to stop, and `stopAtOnce` at each further one. */
-export function onStopSignals(stop: () => void, stopAtOnce: () => void): void {
+export function onStopSignals(stop: () => void, stopAtOnce: () => void = () => process.exit(1)): void {
   let stoppedAt: number | null = null;
   const onSignal = (): void => {
     const now = performance.now();

@@ -1,6 +1,10 @@
 import { Command, Option } from "commander";
+import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
 import { certificatesOf, readPem } from "../tls/pem-files.ts";
 import { readUrl } from "./node-options.ts";
+
+/** The first node of `start`. */
+export const DEFAULT_URL: string = `${LOCAL_HOST}:${DEFAULT_PORT}`;
 
 /** A process runs one command, which calls one cluster. */
 let trusted: string[] | undefined;

@@ -50,9 +50,8 @@ function timeText(wall: number): string {
 }
 
 function clusterText({ clusterId, leaders, commit }: ClusterSummary): string[] {
-  const terms = new Map<string, number[]>();
-  for (const { node, term } of leaders) terms.set(node, [...(terms.get(node) ?? []), term]);
-  const led = [...terms].map(([node, list]) => `${node} ${rangesText(list)}`).join("; ");
+  const byNode = [...Map.groupBy(leaders, ({ node }) => node)];
+  const led = byNode.map(([node, own]) => `${node} ${rangesText(own.map(({ term }) => term))}`).join("; ");
   return [
     "",
     `Cluster ${clusterId}: ${count(leaders.length, "leader")}, committed up to entry ${commit}`,

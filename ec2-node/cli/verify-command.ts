@@ -1,8 +1,8 @@
 import { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { printable } from "../../shared/printable.ts";
 import { judgeRecordings } from "../recording/judge-recordings.ts";
+import { print } from "./output.ts";
 import { verdictText } from "./verdict-text.ts";
 
 /** `raft-lite verify`: judges the recordings of nodes. Exit code 1 when they are refused, 2 when none can be judged. */
@@ -20,8 +20,7 @@ export function verifyCommand(): Command {
         const isInput = error instanceof RaftLiteError && error.code.startsWith("recording-");
         throw isInput ? usageError(error.message) : error;
       });
-      const lines = flags.json ? [printable(JSON.stringify(verdict))] : verdictText(verdict);
-      process.stdout.write(`${lines.join("\n")}\n`);
+      print(flags.json ? [JSON.stringify(verdict)] : verdictText(verdict));
       if (!verdict.accepted) process.exitCode = 1;
     });
 }

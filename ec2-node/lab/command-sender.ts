@@ -39,12 +39,7 @@ export class CommandSender {
       const body = Object.fromEntries(dialect.fields.map((field) => [field, command]));
       let reply: JsonReply;
       try {
-        reply = await requestJson(url + dialect.path + query, {
-          method: "POST",
-          body,
-          token: null,
-          timeoutMs,
-        });
+        reply = await requestJson(url + dialect.path + query, { body, timeoutMs });
       } catch (error) {
         return {
           outcome: "failed",

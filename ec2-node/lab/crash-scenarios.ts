@@ -12,7 +12,7 @@ import { duration, inTerm, logText } from "./words.ts";
 /** A node may show an entry that is still on its way to the disk. */
 const SAVED_WITHIN_MS = 500;
 
-export const election: Scenario = {
+const election: Scenario = {
   title: "Normal election",
   question: "Three nodes start as followers. Which one wins, in which term, and why?",
   async *run(cluster) {
@@ -42,7 +42,7 @@ function noteGaps(cluster: LabCluster, samples: readonly Sample[]): void {
   );
 }
 
-export const replication: Scenario = {
+const replication: Scenario = {
   title: "Replication",
   question: "A client sends a write to the leader. When is it committed, and who has it?",
   async *run(cluster) {
@@ -53,7 +53,7 @@ export const replication: Scenario = {
   },
 };
 
-export const leaderFailure: Scenario = {
+const leaderFailure: Scenario = {
   title: "Leader failure",
   question: "The leader crashes. How long is there none, and who leads then?",
   async *run(cluster) {
@@ -70,7 +70,7 @@ export const leaderFailure: Scenario = {
   },
 };
 
-export const followerFailure: Scenario = {
+const followerFailure: Scenario = {
   title: "Follower failure",
   question: "A follower crashes and misses a write. Does the cluster go on, and does the follower catch up?",
   async *run(cluster, program) {
@@ -100,7 +100,7 @@ async function comeBack(cluster: LabCluster, { isInMemory }: Program, id: string
   });
 }
 
-export const reads: Scenario = {
+const reads: Scenario = {
   title: "Reads",
   question: "Do all nodes hold the same after these crashes?",
   async *run(cluster, { isOwn }) {
@@ -119,6 +119,8 @@ export const reads: Scenario = {
     yield "GET z gave 20 at every node. Before a read, the leader asks a majority whether it still leads.";
   },
 };
+
+export const firstScenarios: Scenario[] = [election, replication, leaderFailure, followerFailure, reads];
 
 export const powerFailure: Scenario = {
   title: "Restart of all nodes",

@@ -143,11 +143,7 @@ export class Observer implements StageEvents {
 /** The status, or why there is none. */
 async function askStatus(url: string): Promise<Status | string> {
   try {
-    const { status, body } = await requestJson(url, {
-      method: "GET",
-      token: null,
-      timeoutMs: ASK_TIMEOUT_MS,
-    });
+    const { status, body } = await requestJson(url, { timeoutMs: ASK_TIMEOUT_MS });
     if (status !== 200) return `HTTP ${status}`;
     if (body === undefined) return "the answer is not JSON";
     return (

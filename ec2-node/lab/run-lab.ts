@@ -21,9 +21,9 @@ import { readTemplate, templateNotes } from "./stage/template.ts";
 
 export interface LabOptions {
   /** The command line of a node of another program; undefined: Raft Lite's own. */
-  readonly template: string | undefined;
-  readonly isEdge: boolean;
-  readonly isInMemory: boolean;
+  readonly cmd?: string;
+  readonly edge?: boolean;
+  readonly inMemory?: boolean;
   readonly patienceMs: number;
   /** Where the report goes. */
   readonly out: string;
@@ -37,23 +37,20 @@ export async function runLab(
   options: LabOptions,
   onScenario: (result: ScenarioResult, number: number) => void,
 ): Promise<LabResult> {
-  const { template, isEdge, isInMemory, out } = options;
-  const commandOf = template === undefined ? ownCommand(out) : readTemplate(template);
+  const { cmd, edge, inMemory: isInMemory = false, out } = options;
+  const commandOf = cmd === undefined ? ownCommand(out) : readTemplate(cmd);
   clearReport(out);
   const observer = new Observer(options.patienceMs);
-  onStopSignals(
-    () => observer.fail(new RaftLiteError("interrupted", "the lab was interrupted, so there is no report")),
-    () => process.exit(1),
+  onStopSignals(() =>
+    observer.fail(new RaftLiteError("interrupted", "the lab was interrupted, so there is no report")),
   );
   const scratch = mkdtempSync(join(tmpdir(), "raft-lite-lab-"));
   let stage: Stage | undefined;
   try {
-    stage = await (isEdge
-      ? openEdgeStage(scratch, observer)
-      : openProcessStage(commandOf, scratch, observer));
+    stage = await (edge ? openEdgeStage(scratch, observer) : openProcessStage(commandOf, scratch, observer));
     const cluster = new LabCluster(stage, observer);
     const scenarios: ScenarioResult[] = [];
-    for await (const scenario of runScenarios(cluster, { isOwn: template === undefined, isInMemory })) {
+    for await (const scenario of runScenarios(cluster, { isOwn: cmd === undefined, isInMemory })) {
       onScenario(scenario, scenarios.push(scenario));
     }
     const result = resultOf(options, cluster, scenarios);
@@ -104,7 +101,7 @@ function inReportDirectory(out: string, write: () => void): void {
 }
 
 function resultOf(
-  { template, isEdge }: LabOptions,
+  { cmd, edge }: LabOptions,
   { observer, notes }: LabCluster,
   scenarios: readonly ScenarioResult[],
 ): LabResult {
@@ -113,10 +110,10 @@ function resultOf(
   const held = `${count("held")} of ${scenarios.length} scenarios held${count("left out") > 0 ? `, ${count("left out")} left out` : ""}.`;
   return {
     ok: failed === undefined,
-    program: template ?? `Raft Lite, three ${isEdge ? "Durable Objects" : "processes"}`,
+    program: cmd ?? `Raft Lite, three ${edge ? "Durable Objects" : "processes"}`,
     date: new Date().toISOString(),
     summary: failed === undefined ? held : `${held} "${failed.title}" failed: ${failed.failure?.evidence}`,
-    notes: [...(template === undefined ? [] : templateNotes(template)), ...notes],
+    notes: [...(cmd === undefined ? [] : templateNotes(cmd)), ...notes],
     leaders: [...observer.safety.leaders].map(([term, { id, atMs }]) => ({ term, node: id, atMs })),
     scenarios,
     timeline: [...observer.journal.phases],

@@ -1,12 +1,5 @@
 import type { LabCluster } from "./cluster.ts";
-import {
-  election,
-  followerFailure,
-  leaderFailure,
-  powerFailure,
-  reads,
-  replication,
-} from "./crash-scenarios.ts";
+import { firstScenarios, powerFailure } from "./crash-scenarios.ts";
 import { Bypassed, partitionedFollower, partitionedLeader } from "./partition-scenarios.ts";
 import type { NodeResult, ScenarioResult } from "./report/result.ts";
 import { LeftOut, RULES, Violation } from "./rules.ts";
@@ -33,15 +26,7 @@ export async function* runScenarios(
   ];
   let bypassed: Bypassed | null = null;
   let hasFailed = false;
-  for (const scenario of [
-    election,
-    replication,
-    leaderFailure,
-    followerFailure,
-    reads,
-    ...partitions,
-    powerFailure,
-  ]) {
+  for (const scenario of [...firstScenarios, ...partitions, powerFailure]) {
     const fromMs = cluster.now;
     const sentences: string[] = [];
     const resultOf = (result: ScenarioResult["result"]) => ({

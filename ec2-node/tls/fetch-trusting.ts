@@ -1,8 +1,5 @@
-import { once } from "node:events";
-import type { IncomingMessage } from "node:http";
-import { request as requestHttp } from "node:http";
-import { request as requestHttps } from "node:https";
 import { readAll } from "../http/read-all.ts";
+import { sendRequest } from "./send-request.ts";
 
 /**
  * As `fetch`, which cannot be given CAs; undefined stands for Node's own. For short replies: it reads the whole body, and
@@ -20,10 +17,7 @@ export async function fetchTrusting(ca: string[] | undefined, request: Request):
     headers: Object.fromEntries(request.headers),
   };
   try {
-    const call = (url.startsWith("https:") ? requestHttps : requestHttp)(url, options);
-    // An error after the response has begun is caught where the response is read.
-    call.on("error", () => {}).end(body);
-    const [reply] = (await once(call, "response")) as [IncomingMessage];
+    const reply = await sendRequest(url, options, body);
     const bytes = await readAll(reply);
     return new Response(bytes.length === 0 ? null : Buffer.from(bytes), {
       status: reply.statusCode ?? 0,

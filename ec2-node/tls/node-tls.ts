@@ -16,7 +16,7 @@ export class NodeTls {
   readonly #settings: TlsSettings;
   readonly #report: (trace: NodeTrace) => void;
   readonly #timer: NodeJS.Timeout;
-  #identity: Identity;
+  identity: Identity;
   #inForce: string;
   #readLast: string;
   #complaint = "";
@@ -28,7 +28,7 @@ export class NodeTls {
     this.#report = report;
     this.isOptional = settings.optional === true;
     const files = readTlsFiles(settings);
-    this.#identity = identityOf(files);
+    this.identity = identityOf(files);
     this.#inForce = JSON.stringify(files);
     this.#readLast = this.#inForce;
     this.#warn();
@@ -36,10 +36,6 @@ export class NodeTls {
       this.#look();
       if (Date.now() - this.#warnedAt >= WARN_EVERY_MS) this.#warn();
     }, READ_EVERY_MS).unref();
-  }
-
-  get identity(): Identity {
-    return this.#identity;
   }
 
   /** For what may happen with every connection: the log shows it once a minute for each code and address. */
@@ -64,7 +60,7 @@ export class NodeTls {
       this.#readLast = text;
       if (!isSteady || (text === this.#inForce && this.#complaint === "")) return;
       const next = identityOf(files);
-      if (next.flaw !== null && this.#identity.flaw === null) this.#complain(next.flaw);
+      if (next.flaw !== null && this.identity.flaw === null) this.#complain(next.flaw);
       else this.#renew(next, text);
     } catch (error) {
       this.#complain((error as Error).message);
@@ -77,8 +73,8 @@ export class NodeTls {
   }
 
   #renew(next: Identity, text: string): void {
-    const isWithdrawn = withdrawsTrust(this.#identity, next);
-    this.#identity = next;
+    const isWithdrawn = withdrawsTrust(this.identity, next);
+    this.identity = next;
     this.#inForce = text;
     this.#complaint = "";
     for (const listener of this.onRenewed) listener(isWithdrawn);
@@ -89,7 +85,7 @@ export class NodeTls {
   }
 
   #warn(): void {
-    const { endsAt, flaw } = this.#identity;
+    const { endsAt, flaw } = this.identity;
     const now = Date.now();
     const warn = (message: string): void => {
       this.#warnedAt = now;

@@ -1,4 +1,4 @@
-import { printable } from "../printable.ts";
+import { listItems, wrongItem } from "./lists.ts";
 import { usageError } from "./usage-error.ts";
 
 /** The settings for web pages: which ones may send requests to a node, and which names of the node browsers may use. */
@@ -20,7 +20,7 @@ export function readOrigins(name: string, texts: readonly string[]): string[] {
     const why = /^(\*|null)$/i.test(piece)
       ? "would allow pages of every site"
       : "is not the origin of a page";
-    throw wrong(name, piece, `${why}: write scheme, host and port, as in http://localhost:3000`);
+    throw wrongItem(name, piece, `${why}: write scheme, host and port, as in http://localhost:3000`);
   });
 }
 
@@ -28,17 +28,12 @@ export function readOrigins(name: string, texts: readonly string[]): string[] {
 export function readHostNames(name: string, texts: readonly string[]): string[] {
   return pieces(name, texts, "raft.example").map((piece) => {
     if (NAME.test(piece) && URL.canParse(`http://${piece}`)) return new URL(`http://${piece}`).hostname;
-    throw wrong(name, piece, "is not a host name: write it without scheme and port, as in raft.example");
+    throw wrongItem(name, piece, "is not a host name: write it without scheme and port, as in raft.example");
   });
 }
 
 function pieces(name: string, texts: readonly string[], example: string): string[] {
-  const found = texts.flatMap((text) => text.split(/[\s,]+/)).filter((piece) => piece !== "");
+  const found = listItems(texts);
   if (texts.length > 0 && found.length === 0) throw usageError(`${name} is empty: write e.g. ${example}`);
   return [...new Set(found)];
-}
-
-function wrong(name: string, piece: string, why: string): Error {
-  const shown = piece.length > 100 ? `${piece.slice(0, 100)}…` : piece;
-  return usageError(printable(`${name}: "${shown}" ${why}`));
 }

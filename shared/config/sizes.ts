@@ -10,7 +10,7 @@ const PREFIXES = ["", "k", "m", "g", "t"];
  * Reads a number of bytes as people write it: 10GB, 512MiB, 1.5 GB or 2000000. Throws a usage error for any other text, and
  * for a size out of range.
  */
-export function readSize(name: string, text: string, min: number, max: number): number {
+export function readSize(name: string, text: string, min: number, max = Number.MAX_SAFE_INTEGER): number {
   const [, number, prefix = "", binary] = /^(\d{1,15}(?:\.\d{1,3})?) ?(?:([kmgt])(i?))?b?$/i.exec(text) ?? [];
   if (number === undefined)
     throw usageError(`${name}: "${text}" is no size: write e.g. 10GB, 512MiB, or bytes alone`);

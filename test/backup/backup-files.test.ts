@@ -12,8 +12,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { backUpDirectory } from "../../ec2-node/backup/back-up.ts";
 import { restoreDirectory } from "../../ec2-node/backup/restore-directory.ts";
+import { backUpDirectory } from "../../ec2-node/backup/stopped-node.ts";
 import { writeBackup } from "../../ec2-node/backup/write-backup.ts";
 import { startNode } from "../../ec2-node/start-node.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "../../shared/node/snapshots/frames.ts";

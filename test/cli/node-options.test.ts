@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
-import { errorLine } from "../../ec2-node/cli/error-line.ts";
 import type { NodeFlags } from "../../ec2-node/cli/node-options.ts";
 import { readNodeOptions } from "../../ec2-node/cli/node-options.ts";
+import { errorLine } from "../../ec2-node/cli/output.ts";
 import { isUsageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 

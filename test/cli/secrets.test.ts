@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { readSecretFile } from "../../ec2-node/cli/secrets.ts";
+import { readToken } from "../../ec2-node/cli/secrets.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-secrets-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -10,7 +10,7 @@ afterAll(() => rmSync(directory, { recursive: true }));
 const read = (bytes: Uint8Array) => {
   const file = join(directory, "secret");
   writeFileSync(file, bytes);
-  return readSecretFile("--secret-file", file);
+  return readToken(file);
 };
 
 test.each([
@@ -26,5 +26,5 @@ test.each([
   ["no text", Buffer.from([0x73, 0xff, 0x00])],
   ["UTF-16 without a mark", Buffer.from("swordfish", "utf16le")],
 ])("%s: refused, and not shown", (_name, bytes) => {
-  expect(() => read(bytes)).toThrow(/^--secret-file \S+ must be one line of at most 4096 visible ASCII/);
+  expect(() => read(bytes)).toThrow(/^--token-file \S+ must be one line of at most 4096 visible ASCII/);
 });

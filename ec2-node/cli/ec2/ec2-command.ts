@@ -1,16 +1,13 @@
 import { Command } from "commander";
-import { wholeNumber } from "../../../shared/config/numbers.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { DEFAULT_CLUSTER_NAME, readClusterName } from "../../aws/names.ts";
 import type { Tools } from "../../aws/tools.ts";
 import type { Wishes } from "../../aws/wanted.ts";
 import { onStopSignals } from "../stop-signals.ts";
-import { readDataGb, readInstanceType, readNodes, readSubnets, readWait } from "./flags.ts";
+import { readDataGb, readInstanceType, readLines, readNodes, readSubnets, readWait } from "./flags.ts";
 import { loadCommands } from "./load-commands.ts";
 
-const FAILED = 1;
 const DEFAULT_WAIT_SECONDS = 300;
-const MOST_LINES = 10_000;
 
 type Commands = Awaited<ReturnType<typeof loadCommands>>;
 type Name = Exclude<keyof Commands, "realTools">;
@@ -21,23 +18,17 @@ export function ec2Command(): Command {
   const parent = new Command("ec2").description(
     "a cluster on EC2: three instances in three zones (docs/ec2.md)",
   );
-  for (const make of [up, status, logs, command, ca, update, replace, authorize, destroy, doctor]) {
-    parent.addCommand(make());
-  }
-  return parent;
-}
+  /** The flags, once read, are the options of the command in ec2-node/aws/commands. A later `action` replaces this one. */
+  const subcommand = (name: Name, description: string): Command =>
+    parent
+      .command(name)
+      .description(description)
+      .option("--name <name>", "name of the cluster", readClusterName, DEFAULT_CLUSTER_NAME)
+      .option("--region <region>", "region of AWS (default: as AWS's own tools are set)")
+      .option("--json", "print one JSON document; what goes on goes to stderr")
+      .action((flags: Options<Name>) => run(name, flags));
 
-/** The flags, once read, are the options of the command in ec2-node/aws/commands. */
-function subcommand(name: Name, description: string): Command {
-  return new Command(name)
-    .description(description)
-    .option("--name <name>", "name of the cluster", readClusterName, DEFAULT_CLUSTER_NAME)
-    .option("--region <region>", "region of AWS (default: as AWS's own tools are set)")
-    .option("--json", "print one JSON document; what goes on goes to stderr");
-}
-
-function up(): Command {
-  return subcommand("up", "make the cluster, or what is missing of it, and wait until it can be used")
+  subcommand("up", "make the cluster, or what is missing of it, and wait until it can be used")
     .option("--nodes <3|5>", "3 or 5 nodes (default: 3)", readNodes)
     .option("--instance-type <type>", "instance type of the nodes (default: t3.small)", readInstanceType)
     .option("--client-cidr <cidr>", "who may reach the clients' port: auto is this machine (default: auto)")
@@ -57,40 +48,21 @@ function up(): Command {
     .option("--dry-run", "show the plan and what it costs, and change nothing")
     .option("--yes", "do not ask")
     .action((flags: Options<"up"> & Wishes) => run("up", { ...flags, wishes: flags }));
-}
 
-function status(): Command {
-  return subcommand("status", "show instances and nodes; exit code 1 without a quorum").action(
-    (flags: Options<"status">) => run("status", flags),
-  );
-}
+  subcommand("status", "show instances and nodes; exit code 1 without a quorum");
 
-function ca(): Command {
-  return subcommand("ca", "print the certificate of the cluster's CA, for --ca and curl --cacert").action(
-    (flags: Options<"ca">) => run("ca", flags),
-  );
-}
-
-function logs(): Command {
-  return subcommand("logs", "print what the nodes say, through Systems Manager")
+  subcommand("logs", "print what the nodes say, through Systems Manager")
     .option("-f, --follow", "go on until CTRL+C")
     .option("--node <id>", "of one node (default: all)")
-    .option("--lines <count>", "of each node, to begin with", readLines, 200)
-    .action((flags: Options<"logs">) => run("logs", flags));
-}
+    .option("--lines <count>", "of each node, to begin with", readLines, 200);
 
-function readLines(text: string): number {
-  return wholeNumber("--lines", text, 1, MOST_LINES);
-}
-
-function command(): Command {
-  return subcommand("command", 'run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
+  subcommand("command", 'run one command: "SET x=5", "GET x", "DEL x" or "CAS x 5 6"')
     .argument("<command...>", "the command; best in quotes")
     .action((words: string[], flags: Options<"command">) => run("command", { ...flags, words }));
-}
 
-function update(): Command {
-  return subcommand("update", "bring this version to the nodes, one after the other, the leader last")
+  subcommand("ca", "print the certificate of the cluster's CA, for --ca and curl --cacert");
+
+  subcommand("update", "bring this version to the nodes, one after the other, the leader last")
     .option("--rollback", "go back to the version before the last update")
     .option(
       "--wait <seconds>",
@@ -98,15 +70,9 @@ function update(): Command {
       readWait,
       DEFAULT_WAIT_SECONDS,
     )
-    .option("--yes", "do not ask")
-    .action((flags: Options<"update">) => run("update", flags));
-}
+    .option("--yes", "do not ask");
 
-function replace(): Command {
-  return subcommand(
-    "replace",
-    "give a node a new instance with its data; where that is lost, start a new node",
-  )
+  subcommand("replace", "give a node a new instance with its data; where that is lost, start a new node")
     .argument("<node>", "id of the node, such as A")
     .option("--instance-type <type>", "the cluster's instance type from now on", readInstanceType)
     .option(
@@ -118,24 +84,16 @@ function replace(): Command {
     .option("--force", "also where the others have no majority without it")
     .option("--yes", "do not ask")
     .action((node: string, flags: Options<"replace">) => run("replace", { ...flags, node }));
-}
 
-function authorize(): Command {
-  return subcommand("authorize", "say who may reach the clients' port from now on")
+  subcommand("authorize", "say who may reach the clients' port from now on")
     .option("--client-cidr <cidr>", "auto is this machine", "auto")
-    .option("--add", "beside those who may now")
-    .action((flags: Options<"authorize">) => run("authorize", flags));
-}
+    .option("--add", "beside those who may now");
 
-function destroy(): Command {
-  return subcommand("destroy", "take the cluster away; its data volumes stay unless told otherwise")
+  subcommand("destroy", "take the cluster away; its data volumes stay unless told otherwise")
     .option("--delete-data", "the data volumes, too")
-    .option("--yes", "do not ask")
-    .action((flags: Options<"destroy">) => run("destroy", flags));
-}
+    .option("--yes", "do not ask");
 
-function doctor(): Command {
-  return subcommand(
+  subcommand(
     "doctor",
     "check credentials, region, quotas and permissions, and print the policy that is needed",
   )
@@ -149,6 +107,8 @@ function doctor(): Command {
     )
     .option("--private", "without public addresses")
     .action((flags: Options<"doctor"> & Wishes) => run("doctor", { ...flags, wishes: flags }));
+
+  return parent;
 }
 
 /** Runs a command until it ends or the user stops it. All flags are checked before the SDK is loaded. */
@@ -157,15 +117,12 @@ async function run<Chosen extends Name>(name: Chosen, options: Options<Chosen>):
   const command = commands[name] as (options: object, tools: Tools) => Promise<number>;
   const stop = new AbortController();
   const { promise: stopped, resolve, reject } = Promise.withResolvers<number>();
-  onStopSignals(
-    () => {
-      stop.abort();
-      // `logs --follow` has no other end. Of the others every step can be repeated, so none is waited for.
-      if (name === "logs") return resolve(0);
-      const message = "stopped; what was done is kept, and the same line goes on from there";
-      reject(new RaftLiteError("interrupted", message));
-    },
-    () => process.exit(FAILED),
-  );
+  onStopSignals(() => {
+    stop.abort();
+    // `logs --follow` has no other end. Of the others every step can be repeated, so none is waited for.
+    if (name === "logs") return resolve(0);
+    const message = "stopped; what was done is kept, and the same line goes on from there";
+    reject(new RaftLiteError("interrupted", message));
+  });
   process.exitCode = await Promise.race([command(options, commands.realTools(stop.signal)), stopped]);
 }

@@ -7,6 +7,7 @@ import { usageError } from "../../../shared/config/usage-error.ts";
 const LARGEST_VOLUME_GB = 16_384;
 /** A day. */
 const LONGEST_WAIT_SECONDS = 86_400;
+const MOST_LINES = 10_000;
 
 /** Three nodes survive one failure, five two. An even number survives no more than the odd one below it. */
 export function readNodes(text: string): 3 | 5 {
@@ -34,4 +35,8 @@ export function readSubnets(text: string): string[] {
 
 export function readWait(text: string): number {
   return wholeNumber("--wait", text, 0, LONGEST_WAIT_SECONDS);
+}
+
+export function readLines(text: string): number {
+  return wholeNumber("--lines", text, 1, MOST_LINES);
 }

@@ -12,6 +12,8 @@ export type Block =
   | { readonly type: "lines"; readonly lines: readonly string[]; readonly isOpen: boolean };
 
 const text = (sentence: string): Block => ({ type: "text", text: sentence });
+const labelled = ([label, part]: [string, string]): Block => ({ type: "text", label, text: part });
+const table = (head: string[], rows: string[][]): Block => ({ type: "table", rows: [head, ...rows] });
 
 export function reportBlocks({
   program,
@@ -24,30 +26,22 @@ export function reportBlocks({
 }: LabResult): Block[] {
   return [
     { type: "heading", level: 1, text: "Raft lab report" },
-    { type: "text", label: "Result", text: summary },
-    ...scenarios
-      .flatMap(({ failure }) => failureParts(failure).slice(1))
-      .map(([label, part]): Block => ({ type: "text", label, text: part })),
+    labelled(["Result", summary]),
+    ...scenarios.flatMap(({ failure }) => failureParts(failure).slice(1)).map(labelled),
     text(`Program: ${program}. Run on ${date}.`),
-    {
-      type: "table",
-      rows: [
-        ["Scenario", "Result"],
-        ...scenarios.map(({ title, result }, at) => [`${at + 1}. ${title}`, result]),
-      ],
-    },
+    table(
+      ["Scenario", "Result"],
+      scenarios.map(({ title, result }, at) => [`${at + 1}. ${title}`, result]),
+    ),
     ...notes.map(text),
     ...scenarios.flatMap((scenario, at) =>
       scenario.result === "not run" ? [] : scenarioBlocks(scenario, at + 1, timeline),
     ),
     { type: "heading", level: 2, text: "Leaders" },
-    {
-      type: "table",
-      rows: [
-        ["Term", "Leader", "First seen at"],
-        ...leaders.map(({ term, node, atMs }) => [String(term), node, seconds(atMs)]),
-      ],
-    },
+    table(
+      ["Term", "Leader", "First seen at"],
+      leaders.map(({ term, node, atMs }) => [String(term), node, seconds(atMs)]),
+    ),
     text(
       `The lab asked every node for GET /status again ${ASK_EVERY_MS} ms after each answer. So times may be late by that much, and shorter states may be missing.`,
     ),
@@ -71,9 +65,9 @@ function scenarioBlocks(scenario: ScenarioResult, number: number, timeline: LabR
   ];
   return [
     ...told,
-    ...failureParts(failure).map(([label, part]): Block => ({ type: "text", label, text: part })),
+    ...failureParts(failure).map(labelled),
     ...pictures.map((svg): Block => ({ type: "picture", svg })),
-    { type: "table", rows: [["Node", "State", "Term", "commitIndex", "Log"], ...rows] },
+    table(["Node", "State", "Term", "commitIndex", "Log"], rows),
     {
       type: "lines",
       isOpen: failure !== null,

@@ -9,7 +9,8 @@ import { requestJson } from "../../cli/http-json.ts";
 import { quoted } from "../../cli/shell-text.ts";
 import { LOCAL_HOST } from "../../defaults.ts";
 import { reservePorts } from "./ports.ts";
-import { ProcessTree } from "./process-tree.ts";
+import type { ShellRun } from "./shell-run.ts";
+import { runInShell } from "./shell-run.ts";
 import type { Stage, StageEvents } from "./stage.ts";
 import { IDS } from "./stage.ts";
 
@@ -56,7 +57,6 @@ export async function openEdgeStage(scratch: string, events: StageEvents): Promi
   const cause = async (id: string, action: ChaosAction) => {
     const reply = await requestJson(`${urlOf(id)}/chaos/${action}`, {
       method: "POST",
-      token: null,
       timeoutMs: CHAOS_TIMEOUT_MS,
     });
     if (reply.status !== 200) throw failure(urlOf(id), reply);
@@ -89,22 +89,12 @@ function writeProject(directory: string): void {
   writeFileSync(join(directory, "wrangler.json"), JSON.stringify(CONFIGURATION));
 }
 
-async function startWrangler(cwd: string, port: number, events: StageEvents): Promise<ProcessTree> {
-  const words = [
-    process.execPath,
-    findWrangler(),
-    "dev",
-    "--ip",
-    LOCAL_HOST,
-    "--port",
-    String(port),
-    "--inspector-port",
-    "0",
-  ];
+async function startWrangler(cwd: string, port: number, events: StageEvents): Promise<ShellRun> {
+  const program = [process.execPath, findWrangler()].map(quoted).join(" ");
   const ready = Promise.withResolvers<null>();
   let complaint = "";
-  const tree = new ProcessTree(
-    words.map(quoted).join(" "),
+  const tree = runInShell(
+    `${program} dev --ip ${LOCAL_HOST} --port ${port} --inspector-port 0`,
     { cwd, env: { ...process.env, ...ENVIRONMENT } },
     (line) => {
       const id = /^\[(?:Node|Leader) (\w+)\]/.exec(line)?.[1];

@@ -2,7 +2,7 @@ import type { Socket } from "node:dgram";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { createServer } from "node:net";
+import { listenError } from "../../cli/free-ports.ts";
 
 /** Consecutive ports that are this process's own until they are given back. */
 export interface ReservedPorts {
@@ -26,14 +26,12 @@ export async function reservePorts(count: number): Promise<ReservedPorts> {
     const release = () => {
       for (const token of tokens.splice(0)) token.close();
     };
-    let mine = true;
     for (const port of ports) {
       const token = await holdToken(port);
-      if (token !== null) tokens.push(token);
-      mine = token !== null && (await isFree(port));
-      if (!mine) break;
+      if (token === null) break;
+      tokens.push(token);
     }
-    if (mine) return { ports, release };
+    if (tokens.length === count) return { ports, release };
     release();
   }
   throw new Error(`found no ${count} free ports`);
@@ -48,27 +46,17 @@ function firstEphemeralPort(): number {
   }
 }
 
+/** null: the token or the port is taken. */
 async function holdToken(port: number): Promise<Socket | null> {
   const token = createSocket("udp4");
   try {
     token.bind({ address: "0.0.0.0", port, exclusive: true });
     await once(token, "listening");
-    token.unref();
-    return token;
+    const error = await listenError("0.0.0.0", port);
+    if (error !== null) throw error;
+    return token.unref();
   } catch {
     token.close();
     return null;
-  }
-}
-
-async function isFree(port: number): Promise<boolean> {
-  const server = createServer();
-  try {
-    server.listen({ host: "0.0.0.0", port, exclusive: true });
-    await once(server, "listening");
-    await once(server.close(), "close");
-    return true;
-  } catch {
-    return false;
   }
 }

@@ -3,7 +3,8 @@ import { join } from "node:path";
 import { LOCAL_HOST } from "../../defaults.ts";
 import { Link } from "./link.ts";
 import { reservePorts } from "./ports.ts";
-import { HAS_SIGNALS, ProcessTree } from "./process-tree.ts";
+import type { ShellRun } from "./shell-run.ts";
+import { HAS_SIGNALS, runInShell } from "./shell-run.ts";
 import type { Stage, StageEvents, Steering, Way } from "./stage.ts";
 import { IDS } from "./stage.ts";
 import type { NodePlace } from "./template.ts";
@@ -31,7 +32,7 @@ export async function openProcessStage(
     }),
   );
   const linkOf = (way: Way) => links.find(({ from, to }) => from === way[0] && to === way[1])!.link;
-  const running = new Map<string, ProcessTree>();
+  const running = new Map<string, ShellRun>();
 
   async function start(id: string): Promise<void> {
     const directory = join(scratch, id);
@@ -41,7 +42,7 @@ export async function openProcessStage(
       .filter(({ from }) => from === id)
       .map(({ to, link }) => ({ id: to, address: `${LOCAL_HOST}:${link.port}` }));
     const line = commandOf({ id, port: portOf(id), directory, peers });
-    const tree = new ProcessTree(line, { env: { ...process.env, ...ENVIRONMENT } }, (text) =>
+    const tree = runInShell(line, { env: { ...process.env, ...ENVIRONMENT } }, (text) =>
       events.printed(id, text),
     );
     running.set(id, tree);

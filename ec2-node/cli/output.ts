@@ -9,3 +9,12 @@ export function errorLine(error: unknown): string {
   const known = code === undefined || error.message.includes(code) ? "" : ` (${code})`;
   return printable(`raft-lite: ${error.name}: ${error.message}${known}`);
 }
+
+/** Writes lines to stdout, safe for a terminal. */
+export function print(lines: readonly string[]): void {
+  process.stdout.write(`${lines.map(printable).join("\n")}\n`);
+}
+
+export function printError(error: unknown): void {
+  process.stderr.write(`${errorLine(error)}\n`);
+}
