@@ -67,6 +67,7 @@ export function failure(url: string, { status, body }: JsonReply): RaftLiteError
   }
   const code = typeof problem.code === "string" ? problem.code : "refused";
   const notDone = problem.outcome === "none" ? " (it was not carried out)" : "";
-  const outcome = problem.outcome === "unknown" ? PERHAPS_DONE : notDone;
+  const perhapsDone = said.includes("may have been carried out") ? "" : PERHAPS_DONE;
+  const outcome = problem.outcome === "unknown" ? perhapsDone : notDone;
   return new RaftLiteError(code, `${said}${outcome}`);
 }

@@ -192,6 +192,11 @@ describe("what a command answers", () => {
     );
   });
 
+  test("an unknown outcome that the node has put in words is not said again", () => {
+    const detail = "no majority confirmed the command in time; it may have been carried out, or may yet be";
+    expect(failure("http://h:1", { status: 503, body: { detail, outcome: "unknown" } }).message).toBe(detail);
+  });
+
   test("a failure says what the node says, and what became of the command", () => {
     const body = { code: "no-leader", detail: "there is no leader", outcome: "none" };
     expect(failure("http://h:1", { status: 503, body }).message).toBe(
