@@ -68,9 +68,13 @@ async function relay({ node, host }: NodeContext, id: string, request: RoutedReq
   if (peer === undefined) throw httpError(404, "unknown-member", `there is no member ${quote(id)}`);
   const query = new URLSearchParams(request.parameters);
   query.delete("node");
-  const authorization = request.headers.get("authorization");
+  const headers = new Headers();
+  for (const name of ["authorization", "x-consul-token"]) {
+    const value = request.headers.get(name);
+    if (value !== null) headers.set(name, value);
+  }
   const init: RequestInit = {
-    headers: authorization === null ? {} : { authorization },
+    headers,
     redirect: "manual",
     signal: AbortSignal.timeout(RELAY_TIMEOUT_MS),
   };

@@ -77,3 +77,19 @@ test("a search is bounded, and finds a key by its beginning among any number", a
   ]);
   expect(await search("")).toMatchObject({ code: "unauthorized" });
 });
+
+test.each([
+  ["authorization", "Bearer t"],
+  ["x-consul-token", "t"],
+])("a look at another member takes the header %s along", async (name, value) => {
+  const status = fakeNode().status(0);
+  const peers = [{ id: "B", address: "http://b", matchIndex: null, lag: null, contactMs: null }];
+  const { store } = new Bench();
+  const other = createHandler(fakeNode({ status: () => ({ ...status, node: "B" }) }), store, { token: "t" });
+  const askMember = async (address: string, path: string, init: RequestInit) =>
+    other(new Request(address + path, init));
+  const node = fakeNode({ status: () => ({ ...status, raft: { ...status.raft, peers } }) });
+  const handler = createHandler(node, store, { token: "t", host: { ...webHost, askMember } });
+  const reply = await handler(new Request("http://node/v1/observe?node=B", { headers: { [name]: value } }));
+  expect(await reply.json()).toMatchObject({ node: "B", logMark: expect.any(String) });
+});
