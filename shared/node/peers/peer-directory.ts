@@ -1,14 +1,14 @@
-import { httpsAddress } from "../../https-address.ts";
 import { findNode } from "../../raft/configuration.ts";
 import { FIRST_LEVEL } from "../../raft/level.ts";
-import { isMember, members } from "../../raft/quorum.ts";
+import { isMember } from "../../raft/quorum.ts";
 import type { Configuration, Learner, Member, NodeId, Slot } from "../../raft/types.ts";
 import type { Introduction, NodeMessage } from "../wire/messages.ts";
 import { joinRefusal } from "./joining.ts";
+import type { KnownPeersOptions } from "./known-peers.ts";
+import { KnownPeers } from "./known-peers.ts";
 import { MemberLevels } from "./member-levels.ts";
-import { announcedAddress, MovedPeers } from "./moved-peers.ts";
-import type { Listed, ListedPeer } from "./peer-list.ts";
-import { PeerList } from "./peer-list.ts";
+import { announcedAddress } from "./moved-peers.ts";
+import type { Listed } from "./peer-list.ts";
 import type { Refusal } from "./peer-refusals.ts";
 import {
   introductionRefusal,
@@ -18,12 +18,12 @@ import {
   sizeRefusal,
   wrongListRefusal,
 } from "./peer-refusals.ts";
-import { claimantAmong, hasOpenPlace, NOT_A_MEMBER, placeRefusal } from "./places.ts";
+import { claimantAmong, NOT_A_MEMBER, placeRefusal } from "./places.ts";
 import type { SelfOptions } from "./self-introduction.ts";
 import { SelfIntroduction } from "./self-introduction.ts";
 
 /**
- * Which node is at which address. A node is started with addresses, and learns by asking which nodes answer there.
+ * Finds peers, and admits or refuses them. A node is started with addresses, and learns by asking which nodes answer there.
  * Until the log holds a configuration, what was found stands in for it; afterwards the list supplies addresses and
  * never membership.
  *
@@ -31,58 +31,38 @@ import { SelfIntroduction } from "./self-introduction.ts";
  * under it: anything else is refused, with a line that says why.
  */
 
-export interface DirectoryOptions extends SelfOptions {
-  readonly peers: readonly ListedPeer[];
+export interface DirectoryOptions extends SelfOptions, KnownPeersOptions {
   /** The cluster's id, in case this node becomes the first leader. */
   readonly candidateClusterId: string;
   /** Bound on an earlier start; null when not. */
   readonly clusterId: string | null;
   /** The node is to come into a cluster that is there, and must not found one. */
   readonly neverFounds?: boolean | undefined;
-  /** See `NodeOptions`. */
-  readonly tlsOnly?: boolean | undefined;
   /** Whether a leader was heard lately. */
   readonly hasLeader?: () => boolean;
 }
 
-const MOST_NEWCOMERS = 32;
-
-export class PeerDirectory {
+export class PeerDirectory extends KnownPeers {
   readonly #options: DirectoryOptions;
   readonly #self: SelfIntroduction;
-  readonly #list: PeerList;
   #clusterId: string | null;
-  #configuration: Configuration | null = null;
   #discoveries = 0;
-  readonly moved: MovedPeers;
   /** The start in which each member spoke last. The first release does not name its starts. */
   readonly runs = new Map<NodeId, string | undefined>();
   readonly levels: MemberLevels;
   /** Members that have said last that their disks are full. */
   readonly full = new Set<NodeId>();
-  /** Nodes of this cluster that have called and are not in this node's log yet. */
-  readonly #newcomers = new Map<NodeId, Member>();
   /** The data directories of removed nodes, as far as that is committed. */
   #removed = new Set<string>();
   /** A committed configuration names this node. */
   #isTakenIn = false;
 
   constructor(options: DirectoryOptions) {
+    super(options);
     this.#options = options;
     this.#self = new SelfIntroduction(options);
     this.levels = new MemberLevels(options);
     this.#clusterId = options.clusterId;
-    this.moved = new MovedPeers((id) => this.#usualAddressOf(id), options.tlsOnly);
-    this.#list = new PeerList({
-      id: options.id,
-      advertise: options.advertise && this.#asCalled(options.advertise),
-      peers: options.peers.map(({ id, address }) => ({ id, address: this.#asCalled(address) })),
-    });
-  }
-
-  /** The address with the scheme by which it is called. */
-  #asCalled(address: string): string {
-    return this.#options.tlsOnly ? httpsAddress(address) : address;
   }
 
   /** The cluster this node is bound to; null before. */
@@ -91,12 +71,12 @@ export class PeerDirectory {
   }
 
   get advertisedAddress(): string {
-    return this.#asCalled(this.#self.advertisedAddress);
+    return this.asCalled(this.#self.advertisedAddress);
   }
 
   /** The configuration in the log: in force from the moment it is there. */
   setConfiguration(configuration: Configuration | null): void {
-    this.#configuration = configuration;
+    this.configuration = configuration;
     this.levels.setConfiguration(configuration);
   }
 
@@ -109,8 +89,8 @@ export class PeerDirectory {
   /** The entry that took this node in may be lost with its leader, after the node has got a part of the log. */
   #mustAskAgain(): boolean {
     const { joins, hasLeader, id } = this.#options;
-    if (this.#isTakenIn || joins === undefined || this.#configuration === null) return false;
-    return !isMember(this.#configuration, id) && hasLeader?.() === false;
+    if (this.#isTakenIn || joins === undefined || this.configuration === null) return false;
+    return !isMember(this.configuration, id) && hasLeader?.() === false;
   }
 
   /** The entry that carries the id is committed: from now on this node belongs to that cluster. */
@@ -133,7 +113,7 @@ export class PeerDirectory {
   addressesToAsk(): string[] {
     // Called twice in every turn: no address is worked out while there is none to ask.
     const addresses: string[] = [];
-    for (const listed of this.#list.all) {
+    for (const listed of this.list.all) {
       if (listed.isSelf) {
         // A balancer may stand behind the address, and lead to another node the next time.
         if (this.#findsOnlyItself()) addresses.push(listed.address);
@@ -147,29 +127,24 @@ export class PeerDirectory {
       )
         addresses.push(listed.address);
     }
-    for (const slot of this.#configuration?.slots ?? []) {
+    for (const slot of this.configuration?.slots ?? []) {
       if (slot.id !== null) continue;
-      const address = this.#asCalled(slot.address);
-      if (this.#list.at(address) === undefined) addresses.push(address);
+      const address = this.asCalled(slot.address);
+      if (this.list.at(address) === undefined) addresses.push(address);
     }
     // A learner that was removed hears nothing any more, and asks why.
-    if (this.#mustAskAgain() || (this.#isLearner() && this.#options.hasLeader?.() === false))
-      for (const { address } of [...this.peers(), ...this.#list.others])
+    if (this.#mustAskAgain() || (this.isLearner() && this.#options.hasLeader?.() === false))
+      for (const { address } of [...this.peers(), ...this.list.others])
         if (!addresses.includes(address)) addresses.push(address);
     this.moved.addAddressesToAsk(addresses);
     return addresses;
   }
 
-  #isLearner(): boolean {
-    const { id } = this.#options;
-    return this.#configuration?.learners?.some((learner) => learner.id === id) === true;
-  }
-
   #isUnclaimed(listed: Listed): boolean {
     if (listed.found === null) return false;
     // This node is in no cluster, and the other is in one: it asks again until it is let in, or told why not.
-    if (this.#configuration === null) return this.#clusterId === null && listed.clusterId !== null;
-    return findNode(this.#configuration, listed.found.id) === undefined;
+    if (this.configuration === null) return this.#clusterId === null && listed.clusterId !== null;
+    return findNode(this.configuration, listed.found.id) === undefined;
   }
 
   /**
@@ -182,7 +157,7 @@ export class PeerDirectory {
 
   /** The node at this listed address will soon know more about its own list. */
   isUnsettled(address: string): boolean {
-    const listed = this.#list.at(address);
+    const listed = this.list.at(address);
     return listed !== undefined && listed.found !== null && listed.problem === null && !this.#agrees(listed);
   }
 
@@ -197,40 +172,40 @@ export class PeerDirectory {
 
   /** Whether an address is to be asked at once, because the list means nothing before. */
   get isLooking(): boolean {
-    return this.#isUnfounded() && !this.#list.isKnown && this.outside === null;
+    return this.#isUnfounded() && !this.list.isKnown && this.outside === null;
   }
 
   /** This node is in no cluster, and the one that it found is complete: why it takes no part. */
   get outside(): Refusal | null {
     if (!this.#isUnfounded()) return null;
-    return this.#list.all.find(({ problem }) => problem?.code === NOT_A_MEMBER)?.problem ?? null;
+    return this.list.all.find(({ problem }) => problem?.code === NOT_A_MEMBER)?.problem ?? null;
   }
 
   /** No need to ask again at `address`: one of the two nodes has no place in the other's cluster. */
   isSettled(address: string): boolean {
-    return this.outside !== null || this.#list.at(address)?.problem?.code === NOT_A_MEMBER;
+    return this.outside !== null || this.list.at(address)?.problem?.code === NOT_A_MEMBER;
   }
 
   /** No node answered at `address`. `asked`: `discoveries` when it was asked. */
   recordSilence(address: string, asked = this.#discoveries): void {
-    const listed = this.#list.at(address);
+    const listed = this.list.at(address);
     if (listed && (asked === this.#discoveries || !this.#isUnfounded())) listed.tried = true;
   }
 
   #recordDiscovery(): void {
     if (!this.#isUnfounded()) return;
     this.#discoveries++;
-    this.#list.forgetSilence();
+    this.list.forgetSilence();
   }
 
   /** This node is in no cluster: the nodes that it finds found one together. */
   #isUnfounded(): boolean {
-    return this.#clusterId === null && this.#configuration === null;
+    return this.#clusterId === null && this.configuration === null;
   }
 
   /** The node at `address` refused this one. `clusterId`: its cluster, where it is known to be in one. */
   recordRefusedBy(address: string, refusal: Refusal, clusterId?: string | null): void {
-    const listed = this.#list.at(address);
+    const listed = this.list.at(address);
     if (!listed) return;
     listed.tried = true;
     listed.problem = refusal;
@@ -242,8 +217,8 @@ export class PeerDirectory {
    * claim an open slot.
    */
   recordAnswer(address: string, other: Introduction): Refusal | null {
-    if (this.#knows(other) && this.moved.recordAnswer(address, other)) return this.refusalOf(other, address);
-    const listed = this.#list.at(address);
+    if (this.knows(other) && this.moved.recordAnswer(address, other)) return this.refusalOf(other, address);
+    const listed = this.list.at(address);
     if (listed) listed.tried = true;
     const { id, storeId } = this.#options;
     const isSelf = other.id === id && other.storeId === storeId;
@@ -252,7 +227,7 @@ export class PeerDirectory {
       if (isSelf) return this.#findsOnlyItself() ? onlyItselfRefusal(id, address) : null;
     }
     const refusal =
-      (this.#isAtHome(other, address) ? null : this.#list.refusalOf(address, other)) ??
+      (this.isAtHome(other, address) ? null : this.list.refusalOf(address, other)) ??
       this.refusalOf(other, address) ??
       this.placeRefusalOf(other, address);
     if (listed) {
@@ -292,19 +267,15 @@ export class PeerDirectory {
 
   /** Whether one of the two is in a complete cluster, and the other looks for one. */
   placeRefusalOf(other: Introduction, address: string | null): Refusal | null {
-    const self = { id: this.#options.id, clusterId: this.#clusterId, configuration: this.#configuration };
+    const self = { id: this.#options.id, clusterId: this.#clusterId, configuration: this.configuration };
     return placeRefusal(self, other, address);
   }
 
   /** How many nodes this one counts; undefined while it does not know. */
   #knownSize(): number | undefined {
     // Once members come and go, the lists that nodes were started with have other lengths.
-    if (this.#options.neverFounds || this.#hasChanged()) return undefined;
-    return this.#configuration?.slots.length ?? (this.#list.isKnown ? this.#list.size : undefined);
-  }
-
-  #hasChanged(): boolean {
-    return this.#configuration?.learners !== undefined || this.#configuration?.removed !== undefined;
+    if (this.#options.neverFounds || this.hasChanged()) return undefined;
+    return this.configuration?.slots.length ?? (this.list.isKnown ? this.list.size : undefined);
   }
 
   /**
@@ -312,14 +283,14 @@ export class PeerDirectory {
    * entry committed.
    */
   adopt(other: Introduction): void {
-    if (this.#knows(other)) {
+    if (this.knows(other)) {
       this.runs.set(other.id, other.run);
       if (other.diskFull) this.full.add(other.id);
       else this.full.delete(other.id);
       this.levels.record(other);
     }
     if (this.#clusterId !== null || other.clusterId === null) return;
-    if (this.#configuration?.clusterId === other.clusterId) this.#clusterId = other.clusterId;
+    if (this.configuration?.clusterId === other.clusterId) this.#clusterId = other.clusterId;
   }
 
   /**
@@ -327,72 +298,34 @@ export class PeerDirectory {
    * counts once that stranger is found.
    */
   recordCall(other: Introduction, dialled: string, from?: string): void {
-    if (this.#clusterId !== null && other.clusterId === this.#clusterId && this.#knows(other))
+    if (this.#clusterId !== null && other.clusterId === this.#clusterId && this.knows(other))
       this.moved.recordCall(other, from);
     else if (this.#clusterId !== null && other.clusterId === this.#clusterId)
-      this.#recordNewcomer(other, from);
-    const listed = this.#list.all.find(
+      this.recordNewcomer(other, from);
+    const listed = this.list.all.find(
       ({ found }) => found?.id === other.id && found.storeId === other.storeId,
     );
     if (listed) {
       listed.size = other.size;
       listed.clusterId = other.clusterId;
     }
-    this.#self.recordDialled(other.id, dialled, () => this.hears(other) && this.#knows(other));
-  }
-
-  /** The leader may have come while this node was away: a snapshot is asked for there. */
-  #recordNewcomer({ id, storeId, address: text }: Introduction, from: string | undefined): void {
-    const address = text === undefined ? null : announcedAddress({ text, from }, null);
-    if (address !== null && this.#newcomers.size < MOST_NEWCOMERS)
-      this.#newcomers.set(id, { id, storeId, address });
-  }
-
-  /** Whether the node is one of those with which the cluster was to be founded, and its slot is still open. */
-  mayClaim({ id }: Introduction): boolean {
-    return this.#hasOpenSlot() && this.#list.all.some((one) => one.expectedId === id || one.found?.id === id);
+    this.#self.recordDialled(other.id, dialled, () => this.hears(other) && this.knows(other));
   }
 
   /** A node asks to be taken in. `from`: the IP address that the call came from. */
   learnerFor(other: Introduction, from: string | undefined): Learner | Refusal {
-    const listed = this.#list.all.find(({ expectedId }) => expectedId === other.id)?.address ?? null;
+    const listed = this.list.all.find(({ expectedId }) => expectedId === other.id)?.address ?? null;
     const address =
       listed ?? (other.address === undefined ? null : announcedAddress({ text: other.address, from }, null));
-    const refusal = joinRefusal(this.#configuration!, this.levels.allowChanges, other, address);
+    const refusal = joinRefusal(this.configuration!, this.levels.allowChanges, other, address);
     return (
-      refusal ?? { id: other.id, storeId: other.storeId, address: this.#asCalled(address!), ...other.joins }
-    );
-  }
-
-  /** Whether the node is a member or a learner, with this data directory. */
-  hasTakenIn({ id, storeId }: Introduction): boolean {
-    return this.#inLog(id)?.storeId === storeId;
-  }
-
-  /** The member or learner of this id in the log's configuration. */
-  #inLog(id: NodeId): Member | undefined {
-    return this.#configuration === null ? undefined : findNode(this.#configuration, id);
-  }
-
-  /**
-   * The node was taken in at this very address. The list may name another one there, or that one was found there before: a
-   * machine that got a new disk comes back as a new node.
-   */
-  #isAtHome({ id, storeId }: Introduction, address: string): boolean {
-    const member = this.#inLog(id) ?? this.#newcomers.get(id);
-    return member?.storeId === storeId && this.#asCalled(member.address) === address;
-  }
-
-  /** Whether this node's list leads to that one. */
-  lists(id: NodeId): boolean {
-    return this.#list.all.some(
-      ({ expectedId, found, isHint }) => !isHint && (expectedId === id || found?.id === id),
+      refusal ?? { id: other.id, storeId: other.storeId, address: this.asCalled(address!), ...other.joins }
     );
   }
 
   /** The leader of the cluster that this node asks to be taken into is said to be there. */
   recordLeaderAt(address: string): void {
-    if (this.#isUnfounded() || this.#mustAskAgain()) this.#list.add(this.#asCalled(address));
+    if (this.#isUnfounded() || this.#mustAskAgain()) this.list.add(this.asCalled(address));
   }
 
   /** Whether this node takes messages from the one introduced, which has passed `refusalOf`. */
@@ -401,17 +334,12 @@ export class PeerDirectory {
     if (this.#clusterId !== null) return other.clusterId === this.#clusterId;
     // An unbound node hears the nodes that it has found itself, at a listed address or in the log's own configuration.
     // First it looks at its whole list, or it would join before it sees that the list is wrong.
-    return this.#list.isKnown && this.#knows(other);
+    return this.list.isKnown && this.knows(other);
   }
 
   /** A member that has no entry yet, and so no cluster, may ask for a snapshot all the same. */
   hearsRequestOf(other: Introduction, messages: readonly NodeMessage[]): boolean {
-    return this.#knows(other) && messages.every(({ type }) => type === "SnapshotRequest");
-  }
-
-  /** A member, or found at a listed address, with this very data directory. */
-  #knows({ id, storeId }: Introduction): boolean {
-    return this.storeIdOf(id) === storeId;
+    return this.knows(other) && messages.every(({ type }) => type === "SnapshotRequest");
   }
 
   /** A bound node's cluster has one first entry; a leader that founds another is none of its own. */
@@ -423,9 +351,9 @@ export class PeerDirectory {
   /** The stand-in for a configuration while the log has none; null: take no part yet. */
   provisional(): Configuration | null {
     const { id, storeId, candidateClusterId } = this.#options;
-    if (this.#clusterId !== null || !this.#list.isKnown || this.#countsTooMany()) return null;
+    if (this.#clusterId !== null || !this.list.isKnown || this.#countsTooMany()) return null;
     if (this.#options.neverFounds) return null;
-    const others = this.#list.others;
+    const others = this.list.others;
     if (this.#findsOnlyItself()) return null;
     // A listed node that is in a cluster proves that there is one: this node is to join it, not to found another.
     if (others.some(({ clusterId }) => clusterId !== null)) return null;
@@ -444,61 +372,22 @@ export class PeerDirectory {
 
   /** A listed node that has been heard and is not a member yet, while there is a slot for it. */
   claimant(): Member | null {
-    if (this.#configuration === null || !this.#hasOpenSlot()) return null;
-    const agreeing = this.#list.others.filter((listed) => this.#agrees(listed));
-    return claimantAmong(agreeing, this.#configuration);
-  }
-
-  /** Where to reach a member: an address given to this node wins over one that came with the log. */
-  addressOf(id: NodeId): string | null {
-    return this.moved.addressOf(id) ?? this.#usualAddressOf(id);
-  }
-
-  #usualAddressOf(id: NodeId): string | null {
-    const listed = this.#list.all.find((one) => !one.isSelf && one.found?.id === id && one.problem === null);
-    if (listed) return listed.address;
-    const expected = this.#list.all.find((one) => one.expectedId === id && one.problem === null);
-    if (expected) return expected.address;
-    const member = this.#inLog(id) ?? this.#newcomers.get(id);
-    return member === undefined ? null : this.#asCalled(member.address);
-  }
-
-  storeIdOf(id: NodeId): string | null {
-    return (this.#inLog(id) ?? this.#list.foundAs(id) ?? this.#newcomers.get(id))?.storeId ?? null;
+    if (this.configuration === null || !this.hasOpenSlot()) return null;
+    const agreeing = this.list.others.filter((listed) => this.#agrees(listed));
+    return claimantAmong(agreeing, this.configuration);
   }
 
   isMember(id: NodeId): boolean {
-    const configuration = this.#configuration ?? this.provisional();
+    const configuration = this.configuration ?? this.provisional();
     return configuration !== null && findNode(configuration, id) !== undefined;
-  }
-
-  /** Every slot of the cluster but this node's own, as far as it is known. */
-  peers(): { readonly id: NodeId | null; readonly address: string }[] {
-    const { id: self } = this.#options;
-    if (this.#configuration === null) {
-      return this.#list.others.map(({ address, found, expectedId }) => ({
-        id: found?.id ?? expectedId,
-        address,
-      }));
-    }
-    return [...this.#configuration.slots, ...(this.#configuration.learners ?? [])]
-      .filter(({ id }) => id !== self)
-      .map(({ id, address }) => ({
-        id,
-        address: (id !== null && this.addressOf(id)) || this.#asCalled(address),
-      }));
-  }
-
-  clusterSize(): number {
-    return this.#configuration?.slots.length ?? this.#list.size;
   }
 
   /** Why this node does not take part, or takes part without a peer, in one line. */
   problem(): string | null {
-    const [first] = this.#list.all;
+    const [first] = this.list.all;
     if (first && this.#findsOnlyItself()) return onlyItselfRefusal(this.#options.id, first.address).message;
     // One more in the list than in the cluster is no loss to a member.
-    const problems = this.#list.all.flatMap((one) =>
+    const problems = this.list.all.flatMap((one) =>
       one.problem === null || this.#isOutdated(one) ? [] : one.problem,
     );
     return (this.outside ?? problems.find(({ code }) => code !== NOT_A_MEMBER))?.message ?? null;
@@ -508,20 +397,7 @@ export class PeerDirectory {
   #isOutdated({ expectedId, found, problem, isHint }: Listed): boolean {
     if (!this.#isTakenIn) return false;
     if (isHint || problem?.code === REMOVED) return true;
-    return this.#configuration?.removed?.some(({ id }) => id === (found?.id ?? expectedId)) === true;
-  }
-
-  /** Whether the introduced node matters to this node's cluster: it is a member, or there is a slot for it. */
-  concerns({ id }: Introduction): boolean {
-    return this.#configuration === null || this.#hasOpenSlot() || this.#inLog(id) !== undefined;
-  }
-
-  #hasOpenSlot(): boolean {
-    return this.#configuration !== null && hasOpenPlace(this.#configuration);
-  }
-
-  memberIds(): NodeId[] {
-    return this.#configuration ? members(this.#configuration).map(({ id }) => id) : [];
+    return this.configuration?.removed?.some(({ id }) => id === (found?.id ?? expectedId)) === true;
   }
 
   /**
@@ -529,11 +405,11 @@ export class PeerDirectory {
    * stands in front. If it founded a cluster, each of the others would found one as well.
    */
   #findsOnlyItself(): boolean {
-    return this.#isUnfounded() && this.#list.namesOnlySelf;
+    return this.#isUnfounded() && this.list.namesOnlySelf;
   }
 
   /** The list has more entries than the cluster has slots: a cluster of that size would never be complete. */
   #countsTooMany(): boolean {
-    return this.#clusterId === null && this.#list.hasTwin;
+    return this.#clusterId === null && this.list.hasTwin;
   }
 }

@@ -1,0 +1,147 @@
+import { httpsAddress } from "../../https-address.ts";
+import { findNode } from "../../raft/configuration.ts";
+import { members } from "../../raft/quorum.ts";
+import type { Configuration, Member, NodeId } from "../../raft/types.ts";
+import type { Introduction } from "../wire/messages.ts";
+import { announcedAddress, MovedPeers } from "./moved-peers.ts";
+import type { ListedPeer } from "./peer-list.ts";
+import { PeerList } from "./peer-list.ts";
+import { hasOpenPlace } from "./places.ts";
+import type { SelfOptions } from "./self-introduction.ts";
+
+export interface KnownPeersOptions extends Pick<SelfOptions, "id" | "advertise"> {
+  readonly peers: readonly ListedPeer[];
+  /** See `NodeOptions`. */
+  readonly tlsOnly?: boolean | undefined;
+}
+
+const MOST_NEWCOMERS = 32;
+
+/** Which node is at which address, by the list of peers, the log and their calls. `PeerDirectory` keeps it up to date. */
+export class KnownPeers {
+  readonly moved: MovedPeers;
+  protected readonly list: PeerList;
+  protected configuration: Configuration | null = null;
+  /** Nodes of this cluster that have called and are not in this node's log yet. */
+  readonly #newcomers = new Map<NodeId, Member>();
+  readonly #options: KnownPeersOptions;
+
+  constructor(options: KnownPeersOptions) {
+    this.#options = options;
+    this.moved = new MovedPeers((id) => this.#usualAddressOf(id), options.tlsOnly);
+    this.list = new PeerList({
+      id: options.id,
+      advertise: options.advertise && this.asCalled(options.advertise),
+      peers: options.peers.map(({ id, address }) => ({ id, address: this.asCalled(address) })),
+    });
+  }
+
+  /** The address with the scheme by which it is called. */
+  protected asCalled(address: string): string {
+    return this.#options.tlsOnly ? httpsAddress(address) : address;
+  }
+
+  /** Where to reach a member: an address given to this node wins over one that came with the log. */
+  addressOf(id: NodeId): string | null {
+    return this.moved.addressOf(id) ?? this.#usualAddressOf(id);
+  }
+
+  #usualAddressOf(id: NodeId): string | null {
+    const listed = this.list.all.find((one) => !one.isSelf && one.found?.id === id && one.problem === null);
+    if (listed) return listed.address;
+    const expected = this.list.all.find((one) => one.expectedId === id && one.problem === null);
+    if (expected) return expected.address;
+    const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    return member === undefined ? null : this.asCalled(member.address);
+  }
+
+  storeIdOf(id: NodeId): string | null {
+    return (this.#inLog(id) ?? this.list.foundAs(id) ?? this.#newcomers.get(id))?.storeId ?? null;
+  }
+
+  /** A member, or found at a listed address, with this very data directory. */
+  protected knows({ id, storeId }: Introduction): boolean {
+    return this.storeIdOf(id) === storeId;
+  }
+
+  /** The member or learner of this id in the log's configuration. */
+  #inLog(id: NodeId): Member | undefined {
+    return this.configuration === null ? undefined : findNode(this.configuration, id);
+  }
+
+  /** Whether the node is a member or a learner, with this data directory. */
+  hasTakenIn({ id, storeId }: Introduction): boolean {
+    return this.#inLog(id)?.storeId === storeId;
+  }
+
+  /**
+   * The node was taken in at this very address. The list may name another one there, or that one was found there before: a
+   * machine that got a new disk comes back as a new node.
+   */
+  protected isAtHome({ id, storeId }: Introduction, address: string): boolean {
+    const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    return member?.storeId === storeId && this.asCalled(member.address) === address;
+  }
+
+  /** The leader may have come while this node was away: a snapshot is asked for there. */
+  protected recordNewcomer({ id, storeId, address: text }: Introduction, from: string | undefined): void {
+    const address = text === undefined ? null : announcedAddress({ text, from }, null);
+    if (address !== null && this.#newcomers.size < MOST_NEWCOMERS)
+      this.#newcomers.set(id, { id, storeId, address });
+  }
+
+  /** Whether this node's list leads to that one. */
+  lists(id: NodeId): boolean {
+    return this.list.all.some(
+      ({ expectedId, found, isHint }) => !isHint && (expectedId === id || found?.id === id),
+    );
+  }
+
+  /** Every slot of the cluster but this node's own, as far as it is known. */
+  peers(): { readonly id: NodeId | null; readonly address: string }[] {
+    const { id: self } = this.#options;
+    if (this.configuration === null) {
+      return this.list.others.map(({ address, found, expectedId }) => ({
+        id: found?.id ?? expectedId,
+        address,
+      }));
+    }
+    return [...this.configuration.slots, ...(this.configuration.learners ?? [])]
+      .filter(({ id }) => id !== self)
+      .map(({ id, address }) => ({
+        id,
+        address: (id !== null && this.addressOf(id)) || this.asCalled(address),
+      }));
+  }
+
+  memberIds(): NodeId[] {
+    return this.configuration ? members(this.configuration).map(({ id }) => id) : [];
+  }
+
+  clusterSize(): number {
+    return this.configuration?.slots.length ?? this.list.size;
+  }
+
+  protected isLearner(): boolean {
+    const { id } = this.#options;
+    return this.configuration?.learners?.some((learner) => learner.id === id) === true;
+  }
+
+  protected hasChanged(): boolean {
+    return this.configuration?.learners !== undefined || this.configuration?.removed !== undefined;
+  }
+
+  protected hasOpenSlot(): boolean {
+    return this.configuration !== null && hasOpenPlace(this.configuration);
+  }
+
+  /** Whether the node is one of those with which the cluster was to be founded, and its slot is still open. */
+  mayClaim({ id }: Introduction): boolean {
+    return this.hasOpenSlot() && this.list.all.some((one) => one.expectedId === id || one.found?.id === id);
+  }
+
+  /** Whether the introduced node matters to this node's cluster: it is a member, or there is a slot for it. */
+  concerns({ id }: Introduction): boolean {
+    return this.configuration === null || this.hasOpenSlot() || this.#inLog(id) !== undefined;
+  }
+}
