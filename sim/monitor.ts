@@ -235,6 +235,8 @@ export class Monitor {
         this.#counts.add(event.leader === id ? "silent clusters" : "silences");
         this.elections.becomesQuiet(id, event.term, event.leader);
         break;
+      default:
+        break;
     }
   }
 

@@ -7,7 +7,6 @@ import { hasMajority, roleIn } from "./invariants/members.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
 import type { Cluster, SimulatedMachine } from "./machine.ts";
-import type { StoredEntry } from "./observed-disk.ts";
 
 /** Liveness: after the faults have ended, the cluster must recover and serve. */
 
@@ -159,6 +158,7 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   const ids = new Set(remaining.map(({ id }) => id));
   const voters = remaining.filter(({ id }) => monitor.logs.electorateAt(id).voters.includes(id));
   if (voters.length === 0) return true;
+  const logOf = ({ process }: SimulatedMachine) => process!.disk.written.log;
   const newest = voters.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
   return !hasMajority(monitor.logs.electorateAt(newest.id), (id) => ids.has(id));
 }
@@ -171,10 +171,6 @@ function members({ cluster: { machines, monitor } }: Recovery): SimulatedMachine
     const role = roleIn(configuration, id);
     return role === null ? hasOpenSlot || joins !== null : role !== "removed";
   });
-}
-
-function logOf({ process }: SimulatedMachine): readonly StoredEntry[] {
-  return process?.disk.written.log ?? [];
 }
 
 /** Of each running process; null while it starts. */

@@ -73,13 +73,10 @@ function toStoreStep(step: Step): StoreStep {
 }
 
 function show(store: KeyValueStore, target: Target): Shown {
-  const items = "key" in target ? point(store, target.key) : store.list(target.prefix).map(showItem);
-  return { index: currentIndex({ store }), items };
-}
-
-function point(store: KeyValueStore, key: string): ShownItem[] {
-  const found = store.get(key);
-  return found === null ? [] : [showItem({ key, ...found })];
+  const index = currentIndex({ store });
+  if ("prefix" in target) return { index, items: store.list(target.prefix).map(showItem) };
+  const found = store.get(target.key);
+  return { index, items: found === null ? [] : [showItem({ key: target.key, ...found })] };
 }
 
 function showItem({ key, value, flags, createRevision, modifyRevision }: StoredKey): ShownItem {
