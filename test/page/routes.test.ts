@@ -5,6 +5,11 @@ import { webHost } from "../../shared/http/host.ts";
 import { PAGE_HTML } from "../../shared/http/page-html.ts";
 import { asksForPage, pageUnless } from "../../shared/http/page-reply.ts";
 import { RecentEvents } from "../../shared/node/observe/recent-events.ts";
+import { LEVEL_WITH_LOCKS } from "../../shared/raft/level.ts";
+import { UNLISTED_SCHEMA } from "../../shared/storage/entry.ts";
+import { encodeSessionCommand } from "../../shared/store/locks/session-command.ts";
+import { encodeTransaction, TRANSACTION_SCHEMA } from "../../shared/store/locks/transaction.ts";
+import { step } from "../../sim/locks/operation.ts";
 import { fakeNode } from "../http/support.ts";
 import { cluster } from "../node/support/world.ts";
 import { Bench, put } from "../store/support.ts";
@@ -92,4 +97,32 @@ test.each([
   const handler = createHandler(node, store, { token: "t", host: { ...webHost, askMember } });
   const reply = await handler(new Request("http://node/v1/observe?node=B", { headers: { [name]: value } }));
   expect(await reply.json()).toMatchObject({ node: "B", logMark: expect.any(String) });
+});
+
+test("a limited token sees its lock behind hundreds of others, and nothing of those", async () => {
+  const bench = new Bench().atLevel(LEVEL_WITH_LOCKS);
+  const lock = (keys: readonly string[]) => {
+    const id = crypto.randomUUID();
+    const session = {
+      id,
+      name: "",
+      node: "",
+      owner: "",
+      ttl: "",
+      ttlMs: 0,
+      lockDelayMs: 0,
+      behavior: "release",
+    } as const;
+    bench.execute({ schema: UNLISTED_SCHEMA, bytes: encodeSessionCommand({ type: "create", session }) });
+    const steps = keys.map((key) => step("lock", key, { session: id }));
+    bench.execute({ schema: TRANSACTION_SCHEMA, bytes: encodeTransaction(steps) });
+  };
+  for (let group = 0; group < 5; group++)
+    lock(Array.from({ length: 100 }, (_, at) => `other/${group}/${at}`));
+  lock(["shop/job"]);
+  const secret = "s".repeat(32);
+  const node = fakeNode({ status: () => ({ ...fakeNode().status(0), state: "Leader" }) });
+  const handler = createHandler(node, bench.store, { token: `shop ${secret} write:shop/` });
+  const reply = await handler(new Request(`http://node/v1/observe?token=${secret}`));
+  expect(await reply.json()).toMatchObject({ locks: { shown: [{ key: "shop/job" }], hasMore: false } });
 });
