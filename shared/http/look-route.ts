@@ -27,15 +27,14 @@ export function lookRoute(
     const other = parameter(request, "node") ?? node.id;
     // A Worker reaches each node under its id.
     if (other !== node.id && facts.workerPath === undefined) return await relay(context, other, request);
-    // First, because it may take several turns, and all the rest is of one moment.
-    const showsLocks = store?.hasLocks && node.status(0).state === "Leader";
-    const locks = showsLocks ? await seenLocks(context, store, request.access) : null;
     const observed = node.observe?.({ run: parameter(request, "run") ?? "", number: Number(after) });
     const { log, ...status } = node.picture?.(LOG_LINES) ?? node.status(LOG_LINES);
     const { lastIndex, durableIndex, commitIndex } = status.raft;
     const logMark = [observed?.run, status.term, status.logStart, lastIndex, durableIndex, commitIndex].join(
       ".",
     );
+    const locks =
+      status.state === "Leader" && store?.hasLocks ? seenLocks(node, store, request.access) : null;
     const look: Omit<Look, "log"> = {
       ...status,
       ...facts,

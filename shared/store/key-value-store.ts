@@ -328,8 +328,8 @@ export class KeyValueStore implements StateMachine {
   }
 
   /** The keys that are locked, or wait for a lock-delay to pass. Gives null for each key that it looked at in vain. */
-  takenKeys(): Generator<TakenKey | null, void> {
-    return this.#reading(this.#space, this.#locks.takenKeys());
+  takenKeys(isWanted?: (key: string) => boolean): Generator<TakenKey | null, void> {
+    return this.#reading(this.#space, this.#locks.takenKeys(isWanted));
   }
 
   /** Carries out steps that only read. Gives null while it reads ahead, and then the result as of one moment in between. */

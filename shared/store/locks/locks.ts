@@ -99,9 +99,10 @@ export class Locks {
   }
 
   /** Gives null for a key that was deleted while it was held. */
-  *takenKeys(): Generator<TakenKey | null, void> {
+  *takenKeys(isWanted?: (key: string) => boolean): Generator<TakenKey | null, void> {
     const { listed, live, ended } = this.sessions;
     for (const [key, id] of listed) {
+      if (isWanted?.(key) === false) continue;
       const isDelayed = ended.has(id);
       const session = ended.get(id) ?? live.get(id)!;
       const isTaken = isDelayed || this.sessions.holderOf(key) === id;
