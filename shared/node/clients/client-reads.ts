@@ -4,8 +4,9 @@ import type { NodeRecorder } from "../observe/recorder.ts";
 import { noLeaderError } from "./refusals.ts";
 
 /**
- * Linearizable reads that wait for a read index. All that come in one turn share one read index. An attempt without an
- * answer is made again under a new id, because the leader must confirm itself after the request came (thesis 6.4).
+ * Linearizable reads that wait for a read index. All that come in one turn share one attempt. The leader must confirm
+ * itself after a read came (thesis 6.4). So an answer counts for the reads of its own attempt and of all earlier ones, however
+ * late it is, and never for later ones.
  */
 
 interface PendingRead {
@@ -16,7 +17,6 @@ interface PendingRead {
 
 interface Batch {
   readonly reads: readonly PendingRead[];
-  readonly sentAt: number;
   /** null until the leader has confirmed. */
   readIndex: LogIndex | null;
 }
@@ -26,10 +26,13 @@ const confirmationPatienceMs = 500;
 
 export class ClientReads {
   #waiting: PendingRead[] = [];
+  /** By the ids of their attempts, which rise. */
   readonly #batches = new Map<number, Batch>();
   #nextId: number;
   #nextDeadline = Number.POSITIVE_INFINITY;
   #count = 0;
+  /** When the newest attempt was made. */
+  #askedAt = 0;
 
   readonly #whyNoLeader: () => string | null;
 
@@ -43,18 +46,22 @@ export class ClientReads {
     return this.#count;
   }
 
-  get hasWaiting(): boolean {
-    return this.#waiting.length > 0;
+  /** Whether an attempt is to be made. */
+  isDue(now: number): boolean {
+    return this.#waiting.length > 0 || now >= this.#askAgainAt;
   }
 
-  /** When `expire` next has something to do; Infinity while no read waits, because a quiet node has no timer. */
+  get #askAgainAt(): number {
+    for (const { readIndex } of this.#batches.values()) {
+      if (readIndex === null) return this.#askedAt + confirmationPatienceMs;
+    }
+    return Number.POSITIVE_INFINITY;
+  }
+
+  /** When there is next something to do; Infinity while no read waits, because a quiet node has no timer. */
   get deadline(): number {
     if (this.#count === 0) return Number.POSITIVE_INFINITY;
-    let deadline = this.#nextDeadline;
-    for (const { readIndex, sentAt } of this.#batches.values()) {
-      if (readIndex === null) deadline = Math.min(deadline, sentAt + confirmationPatienceMs);
-    }
-    return deadline;
+    return Math.min(this.#nextDeadline, this.#askAgainAt);
   }
 
   add(read: PendingRead): void {
@@ -66,17 +73,21 @@ export class ClientReads {
   /** Makes one attempt for all reads that wait; returns its id. */
   start(now: number): number {
     const readId = this.#nextId++;
-    this.#batches.set(readId, { reads: this.#waiting, sentAt: now, readIndex: null });
+    this.#askedAt = now;
+    if (this.#waiting.length > 0) this.#batches.set(readId, { reads: this.#waiting, readIndex: null });
     this.#waiting = [];
     return readId;
   }
 
   /** `readIndex` null: refused, to be tried again when there is a leader. */
   recordOutcome(readId: number, readIndex: LogIndex | null): void {
-    const batch = this.#batches.get(readId);
-    if (!batch || batch.readIndex !== null) return;
-    if (readIndex === null) this.#putBack(readId, batch);
-    else batch.readIndex = readIndex;
+    if (readId >= this.#nextId) return;
+    for (const [id, batch] of this.#batches) {
+      if (id > readId) return;
+      if (batch.readIndex !== null) continue;
+      if (readIndex === null) this.#putBack(id, batch);
+      else batch.readIndex = readIndex;
+    }
   }
 
   /** Answers the reads whose index has been applied. */
@@ -96,10 +107,6 @@ export class ClientReads {
   }
 
   expire(now: number, leader: NodeId | null): void {
-    for (const [readId, batch] of this.#batches) {
-      if (batch.readIndex === null && batch.sentAt + confirmationPatienceMs <= now)
-        this.#putBack(readId, batch);
-    }
     if (now < this.#nextDeadline) return;
     this.#nextDeadline = Number.POSITIVE_INFINITY;
     this.#waiting = this.#expireIn(this.#waiting, now, leader);

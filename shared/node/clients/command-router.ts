@@ -76,7 +76,7 @@ export class CommandRouter {
     const { commands, reads } = this.#clients;
     const { exchanges, directory } = this.#peers;
     const { role, leader } = raft;
-    if (reads.hasWaiting && leader !== null) raft.step({ type: "read", readId: reads.start(now) }, now);
+    if (reads.isDue(now) && leader !== null) raft.step({ type: "read", readId: reads.start(now) }, now);
     if (!commands.hasUnsent || now < commands.holdUntil) return;
     if (role === "Leader") {
       if (raft.isFounded) this.#proposeOwn(now);

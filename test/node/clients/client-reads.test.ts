@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { ClientReads } from "../../../shared/node/clients/client-reads.ts";
 import { settled, Waiting } from "../support/waiting.ts";
+import { cluster } from "../support/world.ts";
 
 let reads: ClientReads;
 
@@ -20,7 +21,7 @@ async function states(...waiting: readonly Waiting<void>[]): Promise<string[]> {
 test("all reads of one turn share one attempt", async () => {
   const waiting = [add(), add(), add()];
   const readId = reads.start(0);
-  expect(reads.hasWaiting).toBe(false);
+  expect(reads.isDue(0)).toBe(false);
   const later = add();
   reads.recordOutcome(readId, 7);
   reads.release(6);
@@ -56,7 +57,7 @@ describe("an attempt is made again under a new id", () => {
     const waiting = add();
     const first = reads.start(0);
     reads.recordOutcome(first, null);
-    expect(reads.hasWaiting).toBe(true);
+    expect(reads.isDue(0)).toBe(true);
     const second = reads.start(10);
     expect(second).not.toBe(first);
     reads.recordOutcome(first, 1);
@@ -74,7 +75,7 @@ describe("an attempt is made again under a new id", () => {
     const confirmed = reads.start(0);
     reads.recordOutcome(confirmed, 5);
     reads.recordLeaderChange();
-    expect(reads.hasWaiting).toBe(true);
+    expect(reads.isDue(0)).toBe(true);
     reads.start(1);
     reads.release(5);
     expect(reads.count).toBe(1);
@@ -84,13 +85,35 @@ describe("an attempt is made again under a new id", () => {
     add();
     reads.start(100);
     expect(reads.deadline).toBe(600);
-    reads.expire(599, "A");
-    expect(reads.hasWaiting).toBe(false);
-    reads.expire(600, "A");
-    expect(reads.hasWaiting).toBe(true);
-    expect(reads.deadline).toBe(5000);
+    expect([reads.isDue(599), reads.isDue(600)]).toEqual([false, true]);
+    reads.start(600);
+    expect(reads.deadline).toBe(1100);
   });
 });
+
+test("an answer counts for the reads that came before its attempt, and for no others", async () => {
+  const first = add();
+  reads.start(0);
+  const again = reads.start(500);
+  const later = add();
+  const newest = reads.start(600);
+  reads.recordOutcome(newest + 1, 1);
+  reads.recordOutcome(again, 1);
+  reads.release(1);
+  expect(await states(first, later)).toEqual(["answered", "pending"]);
+});
+
+test.each([200, 550])(
+  "reads are answered where a call takes %i ms, although they were asked again",
+  async (afterMs) => {
+    const timings = { heartbeatMs: 500, electionTimeoutMinMs: 2000, electionTimeoutMaxMs: 4000 };
+    const world = await cluster(["A", "B", "C"], { timings: { A: timings, B: timings, C: timings } });
+    world.fate = () => ({ afterMs });
+    await world.answer(world.followers[0]!.execute("SET x=1"));
+    for (const node of [world.leader, world.followers[0]!])
+      await expect(world.answer(node.read())).resolves.toBeUndefined();
+  },
+);
 
 describe("a read that took too long is refused, and nothing came of it", () => {
   test.each<[string, string | null, () => void]>([
