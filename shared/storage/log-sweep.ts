@@ -14,12 +14,17 @@ const STEP_ROWS = 1000;
 /** The most bytes of bodies in one step. A large body takes long to remove, because it has many pages. */
 const STEP_BYTES = 4 << 20;
 
+/** As one text, because both hosts take longer to make an object of a row than SQLite takes to delete it. */
 const READ = `
-  SELECT idx, kind, schema, ordinal, time, length(body) AS size, checksum FROM entries
-  WHERE idx > ? AND idx <= ? ORDER BY idx LIMIT ${STEP_ROWS}`;
+  SELECT json_group_array(json_array(idx, kind, size, checksum)) AS rows FROM (
+    SELECT idx, kind, length(body) AS size, checksum FROM entries
+    WHERE idx > ? AND idx <= ? ORDER BY idx LIMIT ${STEP_ROWS})`;
+const READ_START = `
+  SELECT idx AS "index", time, ordinal + (kind = ${COMMAND_KIND} AND schema != ${UNLISTED_SCHEMA}) AS commands
+  FROM entries WHERE idx = ?`;
 const DELETE = "DELETE FROM entries WHERE idx BETWEEN ? AND ?";
 
-type Row = Record<"idx" | "kind" | "schema" | "ordinal" | "time" | "size" | "checksum", number>;
+type Row = readonly [idx: LogIndex, kind: number, size: number, checksum: number];
 
 export interface SweepStep {
   readonly start: LogStart;
@@ -37,18 +42,22 @@ export function sweepStep(
   upTo: LogIndex,
   isNeeded: (index: LogIndex) => boolean,
 ): SweepStep {
-  const rows = sql.exec<Row>(READ, from, upTo).toArray();
+  const rows = JSON.parse(sql.exec<{ rows: string }>(READ, from, upTo).one().rows) as Row[];
+  // SQLite promises no order within an aggregate.
+  rows.sort((a, b) => a[0] - b[0]);
   const next = { ...start };
   let bytes = 0;
   let passed = 0;
   let end = 0;
-  for (; end < rows.length && bytes < STEP_BYTES; end++) bytes += rows[end]!.size;
+  for (; end < rows.length && bytes < STEP_BYTES; end++) bytes += rows[end]![2];
+  const last = rows[end - 1]?.[0] ?? 0;
+  if (last > start.index) Object.assign(next, sql.exec(READ_START, last).one());
   let unneeded: LogIndex[] = [];
   const remove = () => {
     if (unneeded.length > 0) sql.exec(DELETE, unneeded[0]!, unneeded.at(-1)!);
     unneeded = [];
   };
-  for (const { idx, kind, schema, ordinal, time, size, checksum } of rows.slice(0, end)) {
+  for (const [idx, kind, size, checksum] of rows.slice(0, end)) {
     const isCommand = kind === COMMAND_KIND;
     const isNew = idx > start.index;
     const stays = !isCommand || isNeeded(idx);
@@ -59,14 +68,9 @@ export function sweepStep(
       next.bytes += stays ? size : -size;
       next.sum = (next.sum ^ checksum) >>> 0;
     }
-    if (isNew) {
-      passed += size;
-      next.index = idx;
-      next.time = time;
-      next.commands = ordinal + (isCommand && schema !== UNLISTED_SCHEMA ? 1 : 0);
-    }
+    if (isNew) passed += size;
   }
   remove();
   const isLast = end === rows.length && rows.length < STEP_ROWS;
-  return { start: next, passed, reached: isLast ? upTo : rows[end - 1]!.idx };
+  return { start: next, passed, reached: isLast ? upTo : last };
 }

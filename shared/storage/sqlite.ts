@@ -159,8 +159,7 @@ export abstract class SqliteStorage implements DurableStorage {
       this.afterStatement(query, bindings);
       if (alone) this.afterCommit();
     }
-    for (const row of rows) toPort(row);
-    return rows as Record<string, SqlValue>[];
+    return toPort(rows);
   }
 
   #prepare(query: string): Prepared {
@@ -208,6 +207,7 @@ export abstract class SqliteStorage implements DurableStorage {
 
 /** Whether a second statement follows the first `;`. SQLite's `prepare` would ignore it without an error. */
 function isSeveral(text: string): boolean {
+  if (!text.includes(";")) return false;
   for (const token of text.matchAll(TOKENS)) {
     if (token[0] === ";") return text.slice(token.index + 1).replace(LEADING_BLANKS, "") !== "";
   }
@@ -222,15 +222,25 @@ function toSqlite(value: SqlBinding): SqliteBinding {
   throw new TypeError(`a ${typeof value} cannot be bound`);
 }
 
-/** Turns the row's blobs into ArrayBuffers that hold only the blob's bytes, as the port says. */
-function toPort(row: Record<string, unknown>): void {
-  for (const column in row) {
-    const value = row[column];
-    if (!(value instanceof Uint8Array)) continue;
-    const { buffer, byteOffset, byteLength } = value;
-    row[column] =
-      byteLength === buffer.byteLength ? buffer : buffer.slice(byteOffset, byteOffset + byteLength);
-  }
+/** Copies the rows into plain objects. Those of node:sqlite have no prototype, and reading their fields takes longer than the copy. */
+function toPort(rows: readonly Record<string, unknown>[]): Record<string, SqlValue>[] {
+  if (rows.length === 0) return [];
+  const columns = Object.keys(rows[0]!);
+  return rows.map((row) => {
+    const copy: Record<string, SqlValue> = {};
+    for (const column of columns) {
+      const value = row[column];
+      copy[column] = value instanceof Uint8Array ? ownBuffer(value) : (value as SqlValue);
+    }
+    return copy;
+  });
+}
+
+/** A buffer that holds only the blob's bytes, as the port says. */
+function ownBuffer({ buffer, byteOffset, byteLength }: Uint8Array): ArrayBuffer {
+  return (
+    byteLength === buffer.byteLength ? buffer : buffer.slice(byteOffset, byteOffset + byteLength)
+  ) as ArrayBuffer;
 }
 
 /** Hands out rows that have been read already. Like the cursor of a Durable Object, it hands out each row once. */

@@ -215,7 +215,7 @@ export class StagedChanges {
     if (this.#staged.length > 0) this.#staged = [];
     if (!this.#emptied.isEmpty) this.#emptied = new PrefixMap();
     this.#puts = 0;
-    this.#checked.clear();
+    if (this.#checked.size > 0) this.#checked.clear();
     this.#left = null;
   }
 
