@@ -111,7 +111,7 @@ test.each([200, 550])(
     world.fate = () => ({ afterMs });
     await world.answer(world.followers[0]!.execute("SET x=1"));
     for (const node of [world.leader, world.followers[0]!])
-      await expect(world.answer(node.read())).resolves.toBeUndefined();
+      await expect(world.answer(node.read())).resolves.toMatchObject({ ordinal: 0 });
   },
 );
 
