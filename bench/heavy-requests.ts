@@ -13,8 +13,15 @@ export interface HeavyRequest {
   readonly name: string;
   /** It is about connections, which Durable Objects do not have. */
   readonly concernsSockets?: boolean;
-  /** Writes the data that the request needs. The result sends the request, and resolves when it is answered. */
-  prepare(port: number, scale: number): Promise<() => Promise<unknown>>;
+  /**
+   * Writes the data that the request needs. The result sends the request, and resolves when it is answered. `execute` carries out
+   * so many commands, where the host has a quicker way than a request for each.
+   */
+  prepare(
+    port: number,
+    scale: number,
+    execute?: (count: number) => Promise<void>,
+  ): Promise<() => Promise<unknown>>;
 }
 
 const KEYS_PER_BATCH = 1000;
@@ -38,11 +45,8 @@ export const heavyRequests: readonly HeavyRequest[] = [
   },
   {
     name: "the whole log after 1,000,000 commands",
-    async prepare(port, scale) {
-      const requests = 1_000_000 * scale;
-      const job = { dialect: "raft-lite", workload: PUT, ports: [port], clients: 64, requests } as const;
-      const { failure } = await load({ ...job, warmUpMs: 0, measureMs: 30 * 60_000 });
-      if (failure !== null) throw new Error(failure);
+    async prepare(port, scale, execute = (count) => putOneByOne(port, count)) {
+      await execute(1_000_000 * scale);
       return () => ask(port, "GET", "/status?log=all");
     },
   },
@@ -120,6 +124,12 @@ async function dial(port: number, count: number): Promise<readonly Socket[]> {
     if (at % 100 === 99) await once(socket, "connect");
   }
   return sockets;
+}
+
+async function putOneByOne(port: number, requests: number): Promise<void> {
+  const job = { dialect: "raft-lite", workload: PUT, ports: [port], clients: 64, requests } as const;
+  const { failure } = await load({ ...job, warmUpMs: 0, measureMs: 30 * 60_000 });
+  if (failure !== null) throw new Error(failure);
 }
 
 async function putMany(

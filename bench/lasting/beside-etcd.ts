@@ -1,6 +1,6 @@
 import { logStartAt } from "../../test/compat/support/long-log.ts";
 import { EtcdCluster, etcdVersion, RaftLiteCluster } from "../clusters.ts";
-import { inTurn, median, whole } from "../figures.ts";
+import { inTurn, sum, whole } from "../figures.ts";
 import { load } from "../load.ts";
 import { PUT } from "../requests.ts";
 import type { Goal } from "../results.ts";
@@ -8,9 +8,10 @@ import { measureOnce } from "../speed.ts";
 import { noted } from "./stage.ts";
 
 const SCENARIO = { workload: PUT, clients: 64, at: "leader" } as const;
-const ROUNDS = 5;
+/** Many short ones, because the machine's speed changes within seconds. */
+const ROUNDS = 20;
 const WARM_UP_PUTS = 600_000;
-const ROUND_PUTS = 100_000;
+const ROUND_PUTS = 25_000;
 const LEAST_RATIO = 3.3;
 
 /** Processor time of a put at all three members, while Raft Lite's nodes shorten their logs. */
@@ -36,7 +37,8 @@ export async function* besideEtcd(scale: number): AsyncGenerator<Goal> {
   const passed = (await logStartAt(url)) - before;
   if (passed === 0) throw new Error("too few puts for a round of compaction: raise --scale");
   yield noted("commands that compaction passed meanwhile", whole(passed));
-  const [ours, theirs] = [median(samples.get(own)!), median(samples.get(other)!)];
+  // Means, because only some rounds have compaction in them.
+  const [ours, theirs] = [sum(samples.get(own)!) / ROUNDS, sum(samples.get(other)!) / ROUNDS];
   yield {
     name: `processor time of a put, etcd ${version} / Raft Lite`,
     measured: `${theirs.toFixed(1)} µs / ${ours.toFixed(1)} µs = ${(theirs / ours).toFixed(2)}`,

@@ -10,20 +10,21 @@ import { CHECKOUT } from "../../test/process/support/lab-room.ts";
 import { until } from "../../test/process/support/until.ts";
 import { measureIdle } from "../edge-usage.ts";
 import { sum } from "../figures.ts";
-import { mostMemory } from "../isolate-memory.ts";
+import { Isolate } from "../isolate.ts";
+import { executeMany, writeCommandsWorker } from "../many-commands.ts";
 import type { Goal } from "../results.ts";
+import { FEW_KEYS, VALUE_BYTES } from "./puts.ts";
 import type { Stage } from "./stage.ts";
 import { atMost } from "./stage.ts";
 
 /** Three Durable Objects under Miniflare. Their memory is the peak of the isolate that they share, garbage included. */
 export async function openObjects(lab: Lab, release: Release, idleSeconds: number): Promise<Stage> {
   const [inspectorPort] = (await lab.ports(1)) as [number];
-  const open = (file: string) =>
-    MiniflareEdge.open(lab, { entry: relative(CHECKOUT, file), isCalm: true, inspectorPort });
+  const open = (entry: string) => MiniflareEdge.open(lab, { entry, isCalm: true, inspectorPort });
   const folderOf = ({ url }: MiniflareEdge) => lab.folder(`edge-${new URL(url).port}`);
   const present = await open(writeWorker(lab));
   if (release !== PRESENT) await present.stop();
-  let edge = release === PRESENT ? present : await open(join(release.folder, "worker/main.ts"));
+  let edge = release === PRESENT ? present : await open(writeCommandsWorker(lab, release.folder));
   let peak = 0;
   return {
     get cluster() {
@@ -31,12 +32,15 @@ export async function openObjects(lab: Lab, release: Release, idleSeconds: numbe
     },
     lines: present.lines,
     port: async () => Number(new URL(edge.url).port),
+    executeMany: async (count) =>
+      executeMany((await edge.cluster.leader()).url, count, FEW_KEYS, VALUE_BYTES),
     storedBytes() {
       const databases = globSync(join(folderOf(edge), "**/*RaftObject/*.sqlite"));
       return databases.map((file) => sum(globSync(`${file}*`).map((part) => statSync(part).size)));
     },
     async memoryAfter(work) {
-      const { most } = await mostMemory(inspectorPort, work);
+      using isolate = await Isolate.attach(inspectorPort);
+      const most = await isolate.mostMemory(work);
       peak = Math.max(peak, most);
       return [most];
     },
@@ -62,7 +66,7 @@ export async function openObjects(lab: Lab, release: Release, idleSeconds: numbe
   };
 }
 
-/** The Worker that counts what is billed, with the meter of compaction. Returns its file. */
+/** The Worker that counts what is billed, with the meter of compaction. Returns its entry. */
 function writeWorker(lab: Lab): string {
   const path = (file: string) => JSON.stringify(join(CHECKOUT, file));
   const file = join(lab.directory, "worker.js");
@@ -73,7 +77,7 @@ function writeWorker(lab: Lab): string {
     `export { default, RaftObject } from ${path("test/worker/support/counting-worker.ts")};`,
   ];
   writeFileSync(file, lines.join("\n"));
-  return file;
+  return relative(CHECKOUT, file);
 }
 
 async function* idleGoals(edge: MiniflareEdge, seconds: number): AsyncGenerator<Goal> {

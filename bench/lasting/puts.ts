@@ -5,7 +5,7 @@ import { load } from "../load.ts";
 import { keyOf, PUT, randomText } from "../requests.ts";
 import type { Stage } from "./stage.ts";
 
-const VALUE_BYTES = 200;
+export const VALUE_BYTES = 200;
 export const FEW_KEYS = 100;
 const WITHIN_MS = 60 * 60_000;
 /** A shorter time has too few puts for a p99. */

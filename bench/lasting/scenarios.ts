@@ -121,7 +121,7 @@ export async function* join(stage: Stage, { million, rate }: Sizes): AsyncGenera
 
 /** The stage runs the first release, which writes a million entries. */
 export async function* upgrade(stage: Stage, { million }: Sizes): AsyncGenerator<Goal> {
-  await putMany(stage, million, FEW_KEYS, 1);
+  await (stage.executeMany?.(million) ?? putMany(stage, million, FEW_KEYS, 1));
   const before = Math.max(...stage.storedBytes());
   const seconds = await restart(stage);
   yield noted(

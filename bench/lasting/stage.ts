@@ -10,6 +10,8 @@ export interface Stage {
   readonly lines: readonly string[];
   /** Where clients write. */
   port(): Promise<number>;
+  /** Has the first release write so many entries, where the host has a quicker way than a request for each. */
+  executeMany?(count: number): Promise<void>;
   /** The size of each node's files, without recordings. */
   storedBytes(): number[];
   /** Runs `work`. Resolves with the memory of each process or isolate, in bytes. */
