@@ -33,6 +33,7 @@ export async function simulatedTarget({ ids, seed, secret, token }: ClusterPlan)
     token,
     keepsPaths: false,
     longestPassMs: 5_000,
+    settledMs: 500,
     send: (node, request) => send(handlers[node]!, request),
     until: (isTrue, limitMs) => until(world, isTrue, limitMs),
     pass: (ms) => world.run(ms),

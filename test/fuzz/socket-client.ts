@@ -2,12 +2,16 @@ import type { Socket } from "node:net";
 import { connect } from "node:net";
 import type { Reply, SentRequest } from "./portable/request.ts";
 
+/** workerd closes a connection that has been idle for 5 s. */
+const KEPT_MS = 2000;
+
 /** One connection, and one request on it at a time: exactly the bytes it is given, whatever they mean. */
 export class SocketClient {
   readonly #socket: Socket;
   #received = Buffer.alloc(0);
   #ended = false;
   #isPlain = true;
+  #usedAt = 0;
   #wake: () => void = () => undefined;
 
   constructor(port: number) {
@@ -29,6 +33,11 @@ export class SocketClient {
     return this.#isPlain && !this.#ended && this.#received.length === 0;
   }
 
+  /** Whether the server may close it before another request arrives. */
+  get isOld(): boolean {
+    return performance.now() - this.#usedAt > KEPT_MS;
+  }
+
   destroy(): void {
     this.#socket.destroy();
   }
@@ -38,6 +47,7 @@ export class SocketClient {
     this.#isPlain = request.headers.every(
       ([name]) => !/^(content-length|transfer-encoding|connection)$/i.test(name),
     );
+    this.#usedAt = performance.now();
     const bytes = requestBytes(request);
     const cuts = inPieces ? [Math.floor(bytes.length / 3), Math.floor((2 * bytes.length) / 3)] : [];
     for (const [from, to] of [0, ...cuts].map((start, at) => [start, cuts[at] ?? bytes.length] as const)) {

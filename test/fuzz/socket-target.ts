@@ -24,6 +24,7 @@ export function socketTarget({ ids, ports, secret, token }: SocketOptions): Targ
     token,
     keepsPaths: true,
     longestPassMs: 300,
+    settledMs: 2000,
     send,
     until: async (isTrue, limitMs) => {
       const end = performance.now() + limitMs;
@@ -39,6 +40,7 @@ export function socketTarget({ ids, ports, secret, token }: SocketOptions): Targ
 
   function send(node: number, request: SentRequest): Pending {
     const kept = idle[node]!;
+    while (kept.at(-1)?.isOld) kept.pop()?.destroy();
     const client = kept.pop() ?? new SocketClient(ports[node]!);
     const pending: { reply: Reply | null; failure: unknown; abandon: () => void } = {
       reply: null,

@@ -17,8 +17,6 @@ interface Reader {
 
 /** Within this a reader hears of what is committed: a follower may learn of it by the next heartbeat. */
 const SOON_MS = 5_000;
-/** After this a reader has read what there is, and waits. */
-const SETTLED_MS = 500;
 /** Most that wait at a time: the oldest go away. */
 const MOST = 20;
 
@@ -33,10 +31,10 @@ export class Readers {
     this.#ledger = ledger;
   }
 
-  add(read: Read, pending: Pending, isHead: boolean): void {
+  /** `startedAt`: a time before the request was sent, so that the node cannot have begun to wait earlier. */
+  add(read: Read, pending: Pending, isHead: boolean, startedAt: number): void {
     const { blocking } = read;
     if (blocking === null) return;
-    const startedAt = this.#target.now();
     this.#readers.push({ read: { ...read, blocking }, pending, isHead, startedAt, released: "no" });
     if (this.#readers.length > MOST) this.#readers.shift()?.pending.abandon();
   }
@@ -44,7 +42,7 @@ export class Readers {
   /** Another leader since `at`: all that wait are let go. */
   release(at: number): void {
     for (const reader of this.#readers) {
-      reader.released = reader.startedAt + SETTLED_MS < at ? "must" : "may";
+      reader.released = reader.startedAt + this.#target.settledMs < at ? "must" : "may";
     }
   }
 

@@ -66,10 +66,13 @@ export class Session {
     const framing = framingOf(sent, this.#target.keepsPaths);
     const request = framing.type === "whole" ? framing.request : sent;
     const expectation = this.#expectationOf(request, framing, node);
+    // A follower is not healthy while it still applies the last write.
+    if (expectation.type === "health") this.#picture = await levelled(this.#target);
     const before = this.#picture;
+    const sentAt = this.#target.now();
     const pending = this.#target.send(node, sent);
     if (expectation.type === "read" && this.#mayWait(expectation)) {
-      this.#readers.add(expectation, pending, request.method === "HEAD");
+      this.#readers.add(expectation, pending, request.method === "HEAD", sentAt);
       return null;
     }
     if (framing.type === "cut") return await this.#breakOff(expectation, pending, request);
@@ -79,7 +82,7 @@ export class Session {
     this.#picture = await Picture.take(this.#target);
     try {
       const isHead = request.method === "HEAD";
-      if (isTimeout(expectation, reply, isHead)) await this.#reconcile(expectation, reply, before);
+      if (isTimeout(expectation, reply, isHead)) await this.#reconcile(expectation, reply, node, before);
       else this.#judge(expectation, reply, request, node, before);
     } catch (error) {
       throw error instanceof Finding
@@ -191,8 +194,9 @@ export class Session {
   }
 
   /** A write that gave up may have been carried out, or may yet be, unless it says otherwise. */
-  async #reconcile(expectation: Expectation, reply: Reply, before: Picture): Promise<void> {
-    // What is on its way arrives.
+  async #reconcile(expectation: Expectation, reply: Reply, node: number, before: Picture): Promise<void> {
+    // What is on its way arrives. The read waits for a node or a leader that stands still.
+    await ask(this.#target, node, "GET", "/v1/kv/?keys");
     await this.#target.pass(Math.min(3000, this.#target.longestPassMs));
     this.#picture = await levelled(this.#target);
     const isDone = this.#picture.lastIndex > before.lastIndex;
@@ -219,7 +223,8 @@ export class Session {
     const { ids } = this.#target;
     if (ids.length === 1) return;
     const startedAt = this.#target.now();
-    const before = leaderOf(this.#picture);
+    // A follower that lacks the last write would lose the election.
+    const before = leaderOf(await levelled(this.#target));
     const follower = ids.findIndex((id) => id !== before.id);
     const { clusterId, term, id: leaderId } = before;
     const body = new TextEncoder().encode(JSON.stringify({ clusterId, term, leaderId }));

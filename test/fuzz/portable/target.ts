@@ -11,6 +11,8 @@ export interface Target {
   readonly keepsPaths: boolean;
   /** Longest time that a step may let pass, or that a reader may wait for nothing. */
   readonly longestPassMs: number;
+  /** So long after it was sent, a blocking read is sure to wait at its node. */
+  readonly settledMs: number;
   send(node: number, request: SentRequest): Pending;
   /** Lets time pass until it is true; false when it is not within `limitMs`. */
   until(isTrue: () => boolean, limitMs: number): Promise<boolean>;

@@ -40,6 +40,7 @@ export function fuzzedTarget(namespace: object, run: number, { ids: letters, tok
     token,
     keepsPaths: false,
     longestPassMs: 60,
+    settledMs: 2000,
     send: (node, request) => send(ask, ids[node]!, request),
     until: async (isTrue, limitMs) => {
       const end = Date.now() + limitMs;
