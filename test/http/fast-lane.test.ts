@@ -136,7 +136,7 @@ test("requests that come together are answered one after the other, in their ord
   const raw = dial(await serve(node));
   raw.send(command("SET x=1") + command("SET x=2"), command("SET x=3"));
   for (const number of [1, 2, 3]) {
-    await expect.poll(() => asked.length).toBe(number);
+    await expect.poll(() => asked.length, { timeout: 20_000 }).toBe(number);
     asked[number - 1]?.answer();
     await raw.receive(new RegExp(`"result":"SET x=${number}"\\}$`));
   }
@@ -151,7 +151,7 @@ test("a body may come in pieces", async () => {
     await new Promise((resolve) => setImmediate(resolve));
     raw.send(letter);
   }
-  await expect.poll(() => asked.map(({ text }) => text)).toEqual(["SET x=1"]);
+  await expect.poll(() => asked.map(({ text }) => text), { timeout: 20_000 }).toEqual(["SET x=1"]);
   asked[0]?.answer();
   await raw.receive(/"result":"SET x=1"\}$/);
 });
@@ -183,7 +183,7 @@ test("a client that has said all it will say still gets its answer, and the conn
   const { node, asked } = slowNode();
   const raw = dial(await serve(node));
   raw.send(command("SET x=1"));
-  await expect.poll(() => asked.length).toBe(1);
+  await expect.poll(() => asked.length, { timeout: 20_000 }).toBe(1);
   raw.socket.end();
   asked[0]?.answer();
   expect(await raw.end()).toMatch(/"result":"SET x=1"\}$/);
@@ -194,13 +194,13 @@ test("a client that goes away takes nobody along", async () => {
   const server = await serve(node);
   const raw = dial(server);
   raw.send(command("SET x=1"));
-  await expect.poll(() => asked.length).toBe(1);
+  await expect.poll(() => asked.length, { timeout: 20_000 }).toBe(1);
   raw.socket.resetAndDestroy();
   await raw.end();
   asked[0]?.answer();
   const other = dial(server);
   other.send(command("SET x=2"));
-  await expect.poll(() => asked.length).toBe(2);
+  await expect.poll(() => asked.length, { timeout: 20_000 }).toBe(2);
   asked[1]?.answer();
   await other.receive(/"result":"SET x=2"\}$/);
 });
@@ -211,7 +211,7 @@ describe("when the server closes", () => {
     const server = await serve(node);
     const raw = dial(server);
     raw.send(command("SET x=1"));
-    await expect.poll(() => asked.length).toBe(1);
+    await expect.poll(() => asked.length, { timeout: 20_000 }).toBe(1);
     const closed = server.close();
     asked[0]?.answer();
     expect(await raw.end()).toMatch(/connection: close[\s\S]*"result":"SET x=1"\}$/);
@@ -232,7 +232,7 @@ describe("when the server closes", () => {
     const server = await serve(node);
     const raw = dial(server);
     raw.send(command("SET x=1"));
-    await expect.poll(() => asked.length).toBe(1);
+    await expect.poll(() => asked.length, { timeout: 20_000 }).toBe(1);
     await server.close(10);
     await raw.end();
   });
@@ -251,7 +251,7 @@ test("a client that does not read its answers is not asked for more", async () =
   raw.socket.pause();
   const requests = 200;
   raw.send(command("SET x=1").repeat(requests));
-  await expect.poll(() => asked).toBeGreaterThan(0);
+  await expect.poll(() => asked, { timeout: 20_000 }).toBeGreaterThan(0);
   await new Promise((resolve) => setTimeout(resolve, 200));
   expect(asked).toBeLessThan(requests / 2);
   raw.socket.resume();

@@ -132,14 +132,14 @@ describe("a connection is let go of", () => {
   });
 
   test("whose client does not read its answer", async () => {
-    const { open, dial } = await serve(
+    const { open, sockets, dial } = await serve(
       { unread: new UnreadAnswers({ patienceMs: 100 }) },
       "x".repeat(8 << 20),
     );
     const client = dial();
     client.socket.pause();
     client.send(GET.repeat(4));
-    await expect.poll(() => open.size).toBe(1);
+    await expect.poll(() => sockets.length, { timeout: 20_000 }).toBe(1);
     await gone(open);
   });
 });

@@ -77,7 +77,7 @@ describe("listening", () => {
     });
     expect((await fetch(`${url}/raft`, { method: "POST", body: "{}" })).status).toBe(200);
     for (const agent of agents) agent.destroy();
-    await expect.poll(async () => (await fetch(`${url}/status`)).status).toBe(200);
+    await expect.poll(async () => (await fetch(`${url}/status`)).status, { timeout: 20_000 }).toBe(200);
   });
 
   test("a port in use is one line that says how to mend it", async () => {

@@ -68,8 +68,8 @@ test("of long answers that nobody reads no more is made, and no other is begun",
     await sleep(200);
     return piecesMade - before;
   };
+  await eventually(() => piecesMade).toBeGreaterThan(0);
   await eventually(madeSoon).toBe(0);
-  expect(piecesMade).toBeGreaterThan(0);
   const { status } = await fetch(`${server.url}/v1/kv/pieces`);
   expect(status).toBe(429);
 });

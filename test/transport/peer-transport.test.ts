@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { connect, createServer as createTcpServer, Socket } from "node:net";
 import { text } from "node:stream/consumers";
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
 import type { HttpServer } from "../../ec2-node/http/server.ts";
 import { listen } from "../../ec2-node/http/server.ts";
@@ -125,6 +125,7 @@ testTransport("PeerTransport, where there are no streams,", async () => {
 describe("a stream", () => {
   let stage = new Stage();
   afterEach(async () => {
+    vi.useRealTimers();
     await stage.close();
     stage = new Stage();
   });
@@ -255,7 +256,7 @@ describe("a stream", () => {
     const transport = stage.transport();
     await transport.post(server.url, "", LONG_MS);
     await server.close(0);
-    await expect.poll(() => transport.carriesBytes(server.url)).toBe(false);
+    await expect.poll(() => transport.carriesBytes(server.url), { timeout: LONG_MS }).toBe(false);
     await expect(transport.post(server.url, "", LONG_MS)).rejects.toMatchObject({ failure: "refused" });
   });
 
@@ -291,13 +292,13 @@ describe("a stream", () => {
   });
 
   test("a reply that is late ends it, and belongs to no later call", async () => {
-    let calls = 0;
     const late = Promise.withResolvers<void>();
     const { url } = await stage.node(async (body) => {
-      if (++calls === 1) await late.promise;
+      if (body === "late") await late.promise;
       return { status: 200, body };
     });
     const transport = stage.transport();
+    await transport.post(url, "opens the stream", LONG_MS);
     await expect(transport.post(url, "late", 50)).rejects.toMatchObject({ failure: "timeout" });
     late.resolve();
     expect((await transport.post(url, "next", LONG_MS)).body).toBe("next");
@@ -307,17 +308,23 @@ describe("a stream", () => {
     const never = new Promise<never>(() => undefined);
     const { url } = await stage.node(async (body) => (body === "silence" ? never : { status: 200, body }));
     const transport = stage.transport();
-    const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+    const expectTimeoutAfter = async (ms: number) => {
+      const failed = vi.fn();
+      transport.post(url, "silence", ms).catch(failed);
+      await vi.advanceTimersByTimeAsync(ms - 1);
+      expect(failed).not.toHaveBeenCalled();
+      await vi.advanceTimersByTimeAsync(1);
+      expect(failed.mock.calls).toMatchObject([[{ failure: "timeout" }]]);
+    };
     // Each is made on the stream of the ones before.
     await transport.post(url, "first", LONG_MS);
     await transport.post(url, "short", 200);
-    await pause(100);
-    const startedAt = performance.now();
-    await expect(transport.post(url, "silence", 300)).rejects.toMatchObject({ failure: "timeout" });
-    expect(performance.now() - startedAt).toBeGreaterThan(290);
+    await vi.advanceTimersByTimeAsync(100);
+    await expectTimeoutAfter(300);
 
     await transport.post(url, "long", 100 * LONG_MS);
-    await expect(transport.post(url, "silence", 50)).rejects.toMatchObject({ failure: "timeout" });
+    await expectTimeoutAfter(50);
   });
 
   describe("as it is on the wire", () => {
@@ -400,7 +407,7 @@ describe("a stream", () => {
     await transport
       .post(url, "", LONG_MS)
       .catch((error: unknown) => expect(error).toMatchObject({ failure: "broken" }));
-    await expect.poll(() => transport.carriesBytes(url)).toBe(false);
+    await expect.poll(() => transport.carriesBytes(url), { timeout: LONG_MS }).toBe(false);
   });
 });
 

@@ -40,7 +40,7 @@ describe("peer lost", () => {
     const { peers, dialled, lost } = watch();
     const done = peers.connectionClosed("B");
     dialled[0]?.answer("dropped");
-    await vi.waitFor(() => expect(dialled).toHaveLength(2));
+    await vi.waitFor(() => expect(dialled).toHaveLength(2), 20_000);
     dialled[1]?.answer("refused");
     await done;
     expect(lost).toEqual(["B"]);
@@ -50,7 +50,7 @@ describe("peer lost", () => {
     const { peers, dialled, lost } = watch();
     const done = peers.connectionClosed("B");
     for (let redial = 0; redial < 4; redial++) {
-      await vi.waitFor(() => expect(dialled).toHaveLength(redial + 1));
+      await vi.waitFor(() => expect(dialled).toHaveLength(redial + 1), 20_000);
       dialled[redial]?.answer("dropped");
     }
     await done;

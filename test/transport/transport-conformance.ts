@@ -105,12 +105,11 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
 
     test("a failure leaves nothing behind: the next call works", async () => {
       const { transport, peer } = await setUp();
-      let calls = 0;
-      const address = await peer(() => {
-        calls += 1;
-        return calls === 1 ? new Promise(() => undefined) : Promise.resolve({ status: 200, body: "later" });
-      });
-      expect(await failure(transport.post(address, "{}", 50))).toBe("timeout");
+      // The first call may give up before it has reached the peer.
+      const address = await peer((body) =>
+        body === "first" ? new Promise(() => undefined) : Promise.resolve({ status: 200, body: "later" }),
+      );
+      expect(await failure(transport.post(address, "first", 50))).toBe("timeout");
       expect((await transport.post(address, "{}", LONG_MS)).body).toBe("later");
     });
   });
