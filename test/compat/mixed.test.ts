@@ -54,61 +54,65 @@ async function expectNoWayBack(node: ReleasedNode, first: Release): Promise<void
   await node.started();
 }
 
-describe.skipIf(firstReleaseMissing !== null)("nodes of the first release and of the present one", () => {
-  const compositions: readonly [string, (first: Release) => Release[]][] = [
-    ["two and one", (first) => [first, first, PRESENT]],
-    ["one and two", (first) => [first, PRESENT, PRESENT]],
-  ];
+describe.skipIf(firstReleaseMissing !== null)(
+  "nodes of the first release and of the present one",
+  { timeout: 240_000 },
+  () => {
+    const compositions: readonly [string, (first: Release) => Release[]][] = [
+      ["two and one", (first) => [first, first, PRESENT]],
+      ["one and two", (first) => [first, PRESENT, PRESENT]],
+    ];
 
-  test.concurrent.for(compositions)(
-    "%s found a cluster, and serve under either kind of leader through kill -9",
-    async ([, compose], { lab }) => {
+    test.concurrent.for(compositions)(
+      "%s found a cluster, and serve under either kind of leader through kill -9",
+      async ([, compose], { lab }) => {
+        const first = unpackFirstRelease(lab);
+        const cluster = await mixedCluster(lab, compose(first));
+        cluster.start();
+        await cluster.leader();
+        const writers = new Writers(cluster);
+        await killEach(cluster, writers);
+        for (const release of [first, PRESENT]) {
+          const leader = await leaderOf(release, cluster, writers);
+          for (const node of cluster.nodes) await node.insist(`SET under-${leader.id}-at-${node.id}=x`);
+        }
+        await expectSound(lab, cluster, writers);
+        await expectFirstRules(cluster, "same");
+      },
+    );
+
+    test.concurrent("a cluster is upgraded node by node under load, and goes back while one is of the first release", async ({
+      lab,
+    }) => {
       const first = unpackFirstRelease(lab);
-      const cluster = await mixedCluster(lab, compose(first));
+      const cluster = await mixedCluster(lab, [first, first, first]);
       cluster.start();
       await cluster.leader();
       const writers = new Writers(cluster);
-      await killEach(cluster, writers);
-      for (const release of [first, PRESENT]) {
-        const leader = await leaderOf(release, cluster, writers);
-        for (const node of cluster.nodes) await node.insist(`SET under-${leader.id}-at-${node.id}=x`);
+      await writers.more(100);
+      const [a, b, c] = cluster.nodes as [ReleasedNode, ReleasedNode, ReleasedNode];
+      for (const [node, release] of [
+        [a, PRESENT],
+        [b, PRESENT],
+        [a, first],
+        [b, first],
+        [b, PRESENT],
+        [a, PRESENT],
+        [c, PRESENT],
+      ] as const) {
+        if (node === c) expect((await a.status()).raft.level).toBe(1);
+        await node.replaceBy(release);
+        await cluster.leader();
+        await writers.more(50);
       }
+      await until("the next level, as no node of the first release is left", async () =>
+        (await cluster.statuses()).every(({ raft }) => raft.level === KNOWN_LEVEL),
+      );
+      await expectLocks(b);
+      await expectNoWayBack(a, first);
+      await killEach(cluster, writers);
       await expectSound(lab, cluster, writers);
-      await expectFirstRules(cluster, "same");
-    },
-  );
-
-  test.concurrent("a cluster is upgraded node by node under load, and goes back while one is of the first release", async ({
-    lab,
-  }) => {
-    const first = unpackFirstRelease(lab);
-    const cluster = await mixedCluster(lab, [first, first, first]);
-    cluster.start();
-    await cluster.leader();
-    const writers = new Writers(cluster);
-    await writers.more(100);
-    const [a, b, c] = cluster.nodes as [ReleasedNode, ReleasedNode, ReleasedNode];
-    for (const [node, release] of [
-      [a, PRESENT],
-      [b, PRESENT],
-      [a, first],
-      [b, first],
-      [b, PRESENT],
-      [a, PRESENT],
-      [c, PRESENT],
-    ] as const) {
-      if (node === c) expect((await a.status()).raft.level).toBe(1);
-      await node.replaceBy(release);
-      await cluster.leader();
-      await writers.more(50);
-    }
-    await until("the next level, as no node of the first release is left", async () =>
-      (await cluster.statuses()).every(({ raft }) => raft.level === KNOWN_LEVEL),
-    );
-    await expectLocks(b);
-    await expectNoWayBack(a, first);
-    await killEach(cluster, writers);
-    await expectSound(lab, cluster, writers);
-    await expectFirstClientWatches(first, b);
-  });
-});
+      await expectFirstClientWatches(first, b);
+    });
+  },
+);

@@ -5,12 +5,12 @@ import { test } from "../process/support/lab.ts";
 import { runLab } from "../process/support/lab-script.ts";
 import { until } from "../process/support/until.ts";
 import { Writers } from "../process/support/writers.ts";
-import { MiniflareEdge } from "./support/miniflare-edge.ts";
+import { MiniflareEdge, STEADY_VARS } from "./support/miniflare-edge.ts";
 
 /** Whole clusters of Durable Objects, with the state of each in a directory that outlives the runtime. */
 
-test("the lab, and all of it again in another runtime", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab);
+test.concurrent("the lab, and all of it again in another runtime", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab, { vars: STEADY_VARS });
   await runLab({
     cluster: edge.cluster,
     async stopLeader(leader) {
@@ -26,7 +26,9 @@ test("the lab, and all of it again in another runtime", async ({ lab }) => {
   });
 });
 
-test("five objects with two of them stopped, and a majority of them, and none", async ({ lab }) => {
+test.concurrent("five objects with two of them stopped, and a majority of them, and none", async ({
+  lab,
+}) => {
   const RAFT_NODES = "A=do,B=do,C=do,D=do,E=do";
   const { cluster, url } = await MiniflareEdge.open(lab, { vars: { RAFT_NODES } });
   const leader = await cluster.leader();
@@ -46,10 +48,10 @@ test("five objects with two of them stopped, and a majority of them, and none", 
   expect(log.at(-1)?.cmd).toBe("SET z=20");
 });
 
-test("leaders stopped one after the other: the term rises with each, and not when they return", async ({
+test.concurrent("leaders stopped one after the other: the term rises with each, and not when they return", async ({
   lab,
 }) => {
-  const { cluster } = await MiniflareEdge.open(lab);
+  const { cluster } = await MiniflareEdge.open(lab, { vars: STEADY_VARS });
   const writers = new Writers(cluster);
   const stops = 3;
   let { term } = await (await cluster.leader()).status();

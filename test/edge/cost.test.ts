@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { call, post } from "../process/support/http.ts";
 import { test } from "../process/support/lab.ts";
 import { until } from "../process/support/until.ts";
-import { MiniflareEdge } from "./support/miniflare-edge.ts";
+import { MiniflareEdge, STEADY_VARS } from "./support/miniflare-edge.ts";
 import { countsOf, difference, total } from "./support/object-counts.ts";
 
 /** What a command costs where calls and rows are billed. */
@@ -55,8 +55,8 @@ test.for([
   },
 );
 
-test("heartbeats write nothing", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { entry, vars: { RAFT_HEARTBEAT: "20" } });
+test.concurrent("heartbeats write nothing", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab, { entry, vars: { ...STEADY_VARS, RAFT_HEARTBEAT: "20" } });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=5");
   await edge.cluster.level();
@@ -75,7 +75,9 @@ test("heartbeats write nothing", async ({ lab }) => {
   }
 });
 
-test("an object that has a timer is awake all the time, whoever else is there", async ({ lab }) => {
+test.concurrent("an object that has a timer is awake all the time, whoever else is there", async ({
+  lab,
+}) => {
   // Nothing is due for longer than the test takes: most of the time only timers are pending.
   const vars = { RAFT_HEARTBEAT: "5000", RAFT_ELECTION_TIMEOUT: "15000-15001", RAFT_NODES: "A=do,B=do,C=do" };
   const edge = await MiniflareEdge.open(lab, { entry, vars });

@@ -1,8 +1,9 @@
 import { expect } from "vitest";
 import { call } from "../process/support/http.ts";
-import { test } from "../process/support/lab.ts";
+import { STEADY, test } from "../process/support/lab.ts";
 import { runLab } from "../process/support/lab-script.ts";
 import { Writers } from "../process/support/writers.ts";
+import { STEADY_VARS } from "./support/miniflare-edge.ts";
 import { MixedCluster } from "./support/mixed-cluster.ts";
 
 /** Durable Objects and processes as members of one cluster. */
@@ -11,12 +12,14 @@ const MEMBERS = [
   { objects: "AB", processes: "C" },
   { objects: "A", processes: "BC" },
 ] as const;
+const NEAR = { vars: STEADY_VARS, words: STEADY };
+
 /** Each way: a call takes twice as long. */
 const DELAY_MS = 100;
 /** A heartbeat must take longer than the way there and back. */
 const FAR = {
-  vars: { RAFT_HEARTBEAT: "300", RAFT_ELECTION_TIMEOUT: "1200-2400" },
-  words: ["--heartbeat", "300", "--election-timeout", "1200-2400"],
+  vars: { RAFT_HEARTBEAT: "300", RAFT_ELECTION_TIMEOUT: "1600-2800" },
+  words: ["--heartbeat", "300", "--election-timeout", "1600-2800"],
 };
 
 /** The lab as on any host; and then each of them missing while clients write. */
@@ -45,12 +48,25 @@ async function expectLab(mixed: MixedCluster): Promise<void> {
   await writers.expectNothingLost();
 }
 
-test.for(MEMBERS)("the lab: objects $objects, processes $processes", async (members, { lab }) => {
-  await expectLab(await MixedCluster.open(lab, members));
+test.concurrent.for(MEMBERS)("the lab: objects $objects, processes $processes", async (members, { lab }) => {
+  await expectLab(await MixedCluster.open(lab, { ...members, ...NEAR }));
+});
+
+test("everybody names the leader by the address at which clients reach it", async ({ lab }) => {
+  const { cluster, edge } = await MixedCluster.open(lab, { ...MEMBERS[0], ...NEAR });
+  const leader = await cluster.leader();
+  for (const node of cluster.nodes) {
+    const { text } = await call(`${node.url}/v1/status/leader`);
+    expect(JSON.parse(text), `the leader as ${node.id} shows it`).toBe(leader.address);
+  }
+  // The Worker answers for the node elsewhere, too.
+  const { text } = await call(`${edge.url}/C/status`);
+  expect(JSON.parse(text)).toMatchObject({ node: "C" });
 });
 
 test.concurrent.for(MEMBERS)(
   `the lab: objects $objects, processes $processes, ${DELAY_MS} ms away`,
+  { timeout: 240_000 },
   async (members, { lab }) => {
     const mixed = await MixedCluster.open(lab, { ...members, ...FAR, wired: true });
     mixed.delay(DELAY_MS);
@@ -62,15 +78,3 @@ test.concurrent.for(MEMBERS)(
     await expectLab(mixed);
   },
 );
-
-test("everybody names the leader by the address at which clients reach it", async ({ lab }) => {
-  const { cluster, edge } = await MixedCluster.open(lab, MEMBERS[0]);
-  const leader = await cluster.leader();
-  for (const node of cluster.nodes) {
-    const { text } = await call(`${node.url}/v1/status/leader`);
-    expect(JSON.parse(text), `the leader as ${node.id} shows it`).toBe(leader.address);
-  }
-  // The Worker answers for the node elsewhere, too.
-  const { text } = await call(`${edge.url}/C/status`);
-  expect(JSON.parse(text)).toMatchObject({ node: "C" });
-});

@@ -29,14 +29,30 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     await seen.page.reload();
     await seen.shows("The cluster is quiet.");
     await seen.shows("red", "Keys and values");
+    await seen.page.evaluate(`
+      window.asked = window.ended = 0;
+      window.fetch = new Proxy(fetch, {
+        apply(...call) {
+          asked++;
+          const reply = Reflect.apply(...call);
+          reply.then((one) => one.clone().text()).catch(() => {}).then(() => ended++);
+          return reply;
+        },
+      });
+      0`);
     const before = seen.requests.length;
     await until("it has looked again and again", () => seen.requests.length > before + 9);
     expect(edge.lines.slice(said).filter((line) => /Awake|Candidate/.test(line))).toEqual([]);
 
-    await seen.page.evaluate(`
-      Object.defineProperty(document, "hidden", { value: true, configurable: true });
-      window.asked = 0;
-      window.fetch = new Proxy(fetch, { apply: (...call) => (asked++, Reflect.apply(...call)) }); 0`);
+    // A request under way would time out when the clock jumps, and the page would ask by another way.
+    await until("it is hidden between two looks", () =>
+      seen.page.evaluate<boolean>(`
+        if (asked === ended) {
+          Object.defineProperty(document, "hidden", { value: true, configurable: true });
+          asked = 0;
+        }
+        document.hidden`),
+    );
     await seen.page.clock.runFor(5000);
     expect(await seen.page.evaluate("asked")).toBe(0);
     await seen.page.evaluate("delete document.hidden");

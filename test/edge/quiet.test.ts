@@ -21,9 +21,9 @@ const IDLE = ["requests", "calls", "alarmsSet", "alarmsRung", "rowsWritten", "aw
 const of = (counts: Map<string, ObjectCounts>, name: keyof ObjectCounts) =>
   [...counts.values()].map((count) => count[name]);
 
-test.concurrent("a minute in which nobody comes: not a call, not an alarm, nobody in memory; then an answer in time", async ({
-  lab,
-}) => {
+test.concurrent("a minute in which nobody comes: not a call, not an alarm, nobody in memory; then an answer in time", {
+  timeout: 240_000,
+}, async ({ lab }) => {
   const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=1");

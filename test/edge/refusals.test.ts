@@ -3,6 +3,7 @@ import type { Reply } from "../process/support/http.ts";
 import { call, post } from "../process/support/http.ts";
 import { Lab, test } from "../process/support/lab.ts";
 import type { Status } from "../process/support/test-node.ts";
+import { until } from "../process/support/until.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
 /** What the Worker turns away, over real connections. */
@@ -151,5 +152,6 @@ test.for([
     "bad-configuration",
   );
   expect(write.outcome).toBe("none");
+  await until("the log has it", () => edge.lines.some((line) => words.test(line)));
   expect(edge.lines.filter((line) => words.test(line))).toHaveLength(1);
 });

@@ -64,9 +64,10 @@ const CASES: Record<string, Case> = {
     ids: "AB",
     fires: ["NodeDown", "NoLeader", "Unhealthy", "RequestsFailing"],
     async run(cluster) {
-      await cluster.stop("B");
-      const left = cluster.running.get("A")!;
-      await until("A has no leader", () => left.node.status(0).leader === null);
+      // The follower is stopped: a leader would hand over, and its successor would lead for a while.
+      const left = await cluster.leader();
+      await cluster.stop(left.node.id === "A" ? "B" : "A");
+      await until("the leader steps down", () => left.node.status(0).leader === null);
       await cluster.scrape(MINUTES, () => put(left, "key?timeout=1"));
     },
   },

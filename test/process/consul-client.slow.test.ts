@@ -105,11 +105,13 @@ async function putOddKeys(cluster: Cluster<TestNode>, host: string): Promise<voi
 describe.each(HOSTS)("%s", (host, start) => {
   test("a follower serves its keys, sessions, transactions and locks", async ({ lab }) => {
     const cluster = await start(lab, "ABC");
-    const leader = await cluster.leader();
     const client = clientOf(await cluster.follower());
     const { kv, status } = client;
 
-    expect(await status.leader()).toBe(leader.address);
+    await until(
+      "it names the leader",
+      async () => (await status.leader()) === (await cluster.leader()).address,
+    );
     expect(new Set(await status.peers())).toEqual(new Set(cluster.nodes.map(({ address }) => address)));
 
     expect(await kv.get("absent")).toBeUndefined();

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { canInject, canMount, fillUp, injectSyncs, mountSmallDisk } from "./support/faulty-disk.ts";
 import { call, post } from "./support/http.ts";
-import { test } from "./support/lab.ts";
+import { STEADY, test } from "./support/lab.ts";
 import { until } from "./support/until.ts";
 import { Writers } from "./support/writers.ts";
 
@@ -33,7 +33,7 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
   test("a disk that stands still under the leader: it gives way while it waits, and follows afterwards", async ({
     lab,
   }) => {
-    const cluster = await lab.cluster("ABC");
+    const cluster = await lab.cluster("ABC", STEADY);
     cluster.start();
     const old = await cluster.leader();
     await old.insist("SET x=1");
@@ -80,7 +80,8 @@ describe.runIf(canMount())("a full disk", () => {
     expect(await full.stop()).toEqual({ code: 0, signal: null });
     const again = full.start();
     await until("it says so again", () => /is full\. /.test(again.stderr));
-    expect((await call(`${full.url}/health`)).status).toBe(503);
+    // It says so before it listens.
+    expect((await until("an answer", () => call(`${full.url}/health`))).status).toBe(503);
     disk.resize("64m");
     // Not the logs are compared: that of a full disk is shorter.
     await until("it has caught up", async () => (await full.get("x")) === "1");

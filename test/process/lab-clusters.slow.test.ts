@@ -2,12 +2,14 @@ import { networkInterfaces } from "node:os";
 import { expect } from "vitest";
 import { Cluster } from "./support/cluster.ts";
 import { call } from "./support/http.ts";
-import { test } from "./support/lab.ts";
+import { STEADY, test } from "./support/lab.ts";
 import { expectStatuses } from "./support/lab-script.ts";
 
 /** The lab with other clusters than its own. */
 
-test("five nodes, each with its peers in another dialect, its own address among them", async ({ lab }) => {
+test.concurrent("five nodes, each with its peers in another dialect, its own address among them", async ({
+  lab,
+}) => {
   const ids = ["A", "B", "C", "D", "E"];
   const ports = await lab.ports(5);
   const dialects: ((others: readonly (readonly [id: string, port: number])[]) => string[])[] = [
@@ -24,7 +26,7 @@ test("five nodes, each with its peers in another dialect, its own address among 
   const cluster = new Cluster(
     ids.map((id, position) => {
       const others = ids.map((other, at) => [other, ports[at]!] as const).filter(([other]) => other !== id);
-      return lab.node({ id, port: ports[position]!, words: dialects[position]!(others) });
+      return lab.node({ id, port: ports[position]!, words: [...STEADY, ...dialects[position]!(others)] });
     }),
   );
   cluster.start();
@@ -48,6 +50,31 @@ test("five nodes, each with its peers in another dialect, its own address among 
   ]);
 });
 
+const hasIpv6 = Object.values(networkInterfaces()).some((list) =>
+  list?.some(({ address }) => address === "::1"),
+);
+
+test.runIf(hasIpv6).concurrent("three nodes on IPv6", async ({ lab }) => {
+  const ports = await lab.ports(3);
+  const nodes = ["A", "B", "C"].map((id, at) => {
+    const peers = ports.filter((_, other) => other !== at).map((port) => `[::1]:${port}`);
+    return lab.node({
+      id,
+      port: ports[at]!,
+      host: "[::1]",
+      words: [...STEADY, "--host", "::1", "--peers", peers.join(",")],
+    });
+  });
+  const cluster = new Cluster(nodes);
+  cluster.start();
+  const leader = await cluster.leader();
+  await leader.insist("SET x=5");
+  const { term } = await leader.status();
+  await expectStatuses(cluster, leader, [[term, "SET x=5"]]);
+  const shown = await call(`${leader.url}/v1/status/leader`);
+  expect(shown.text).toBe(`"[::1]:${leader.port}"`);
+});
+
 test("the handout's timing: an election, a leader that fails, its return", async ({ lab }) => {
   const cluster = await lab.cluster("ABC", ["--lab-timing"]);
   cluster.start();
@@ -61,29 +88,4 @@ test("the handout's timing: an election, a leader that fails, its return", async
   await second.insist("SET y=10");
   first.start();
   expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5", "SET y=10"]);
-});
-
-const hasIpv6 = Object.values(networkInterfaces()).some((list) =>
-  list?.some(({ address }) => address === "::1"),
-);
-
-test.runIf(hasIpv6)("three nodes on IPv6", async ({ lab }) => {
-  const ports = await lab.ports(3);
-  const nodes = ["A", "B", "C"].map((id, at) => {
-    const peers = ports.filter((_, other) => other !== at).map((port) => `[::1]:${port}`);
-    return lab.node({
-      id,
-      port: ports[at]!,
-      host: "[::1]",
-      words: ["--host", "::1", "--peers", peers.join(",")],
-    });
-  });
-  const cluster = new Cluster(nodes);
-  cluster.start();
-  const leader = await cluster.leader();
-  await leader.insist("SET x=5");
-  const { term } = await leader.status();
-  await expectStatuses(cluster, leader, [[term, "SET x=5"]]);
-  const shown = await call(`${leader.url}/v1/status/leader`);
-  expect(shown.text).toBe(`"[::1]:${leader.port}"`);
 });

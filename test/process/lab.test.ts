@@ -2,7 +2,7 @@ import { describe, expect } from "vitest";
 import { Cluster } from "./support/cluster.ts";
 import { call, post } from "./support/http.ts";
 import type { Lab } from "./support/lab.ts";
-import { test } from "./support/lab.ts";
+import { STEADY, test } from "./support/lab.ts";
 import { expectStatuses, runLab } from "./support/lab-script.ts";
 import type { LabNode } from "./support/node.ts";
 import { until } from "./support/until.ts";
@@ -53,8 +53,8 @@ describe.each(REPORTS)("%s", (_report, peers) => {
   });
 });
 
-test("every route, field and way of writing a command, through any node", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test.concurrent("every route, field and way of writing a command, through any node", async ({ lab }) => {
+  const cluster = await lab.cluster("ABC", STEADY);
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -103,8 +103,8 @@ test("every route, field and way of writing a command, through any node", async 
   await two.process.line(`[Node ${two.id}] Apply → Set  y=a=b c`);
 });
 
-test("raft-forward: never is answered as the lab's followers answered", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test.concurrent("raft-forward: never is answered as the lab's followers answered", async ({ lab }) => {
+  const cluster = await lab.cluster("ABC", STEADY);
   cluster.start();
   const leader = await cluster.leader();
   const follower = await cluster.follower();
@@ -126,7 +126,9 @@ test("raft-forward: never is answered as the lab's followers answered", async ({
   expect((await follower.status()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
 });
 
-test("a single node, in the directory of the node next door and then in its own", async ({ lab }) => {
+test.concurrent("a single node, in the directory of the node next door and then in its own", async ({
+  lab,
+}) => {
   const cluster = await lab.cluster("A");
   const [node] = cluster.nodes as [LabNode];
   node.start();

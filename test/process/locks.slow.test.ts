@@ -81,9 +81,15 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     expect(words).toEqual(["--peers", "a", "--version"]);
     await fails(75, "is taken", "job", "--try", "--", "true");
 
-    const waiter = locked("job", "--holder", "waiter", "--", "true");
+    // Its session is listed before it knows the id. It can end the session only from then on.
+    const wire = await lab.proxy(Number(new URL(url).port));
+    let hasTried = false;
+    wire.watch((sent) => {
+      hasTried ||= sent.includes("/v1/txn");
+    });
+    const waiter = lab.raftLite("waiter", `lock --url ${wire.url} job --holder waiter -- true`.split(" "));
     const waits = async () => (await (await fetch(`${url}/v1/session/list`)).text()).includes("waiter");
-    await until("a second one waits", waits);
+    await until("a second one waits", () => hasTried && waits());
     waiter.signal("SIGTERM");
     expect([(await waiter.ended()).code, await waits()]).toEqual([143, false]);
 

@@ -32,7 +32,7 @@ dns.lookup = (name, options, done) => {
   next();
 };`;
 
-test("a name that cannot be resolved keeps nobody from the other members", async ({ lab }) => {
+test.concurrent("a name that cannot be resolved keeps nobody from the other members", async ({ lab }) => {
   const resolver = join(lab.directory, "resolver.cjs");
   writeFileSync(resolver, RESOLVER);
   const [a, b, c] = (await lab.ports(3)) as [number, number, number];
@@ -55,7 +55,7 @@ test("a name that cannot be resolved keeps nobody from the other members", async
   );
 });
 
-test("a member that comes back on another port is taken back, though the others were told the old one", async ({
+test.concurrent("a member that comes back on another port is taken back, though the others were told the old one", async ({
   lab,
 }) => {
   const cluster = await lab.cluster("ABC");

@@ -21,7 +21,8 @@ async function messages(cluster: Cluster): Promise<number[]> {
 test.concurrent("a cluster that nobody needs is quiet, and serves as soon as somebody does", async ({
   lab,
 }) => {
-  const cluster = await lab.cluster("ABC", QUIET);
+  // A follower that is woken waits for its leader for only half an election timeout.
+  const cluster = await lab.cluster("ABC", [...QUIET, "--election-timeout", "2500-3000"]);
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -42,8 +43,8 @@ test.concurrent("a cluster that nobody needs is quiet, and serves as soon as som
   }
   expect((await leader.status()).term).toBe(term);
   for (const node of cluster.nodes) {
-    expect(node.lines).toContain(`[Node ${node.id}] Quiet until it is needed (term ${term})`);
-    expect(node.lines).toContain(`[Node ${node.id}] Awake (term ${term})`);
+    await node.line(`[Node ${node.id}] Quiet until it is needed (term ${term})`);
+    await node.line(`[Node ${node.id}] Awake (term ${term})`);
   }
 });
 

@@ -21,7 +21,7 @@ async function verify(lab: Lab, ...paths: string[]): Promise<Verified> {
   return { code, verdict: JSON.parse(process.stdout) as Verdict };
 }
 
-test("kill -9 of the leader, a restart, a clean stop: the three directories are accepted; one that was edited is not", async ({
+test.concurrent("kill -9 of the leader, a restart, a clean stop: the three directories are accepted; one that was edited is not", async ({
   lab,
 }) => {
   const cluster = await lab.cluster("ABC");
@@ -76,7 +76,7 @@ test("kill -9 of the leader, a restart, a clean stop: the three directories are 
   expect(edited.verdict.findings[0]?.records.at(-1)?.text).toContain('"event":"leader"');
 });
 
-test("--trace says where, or that there is nothing to be recorded", async ({ lab }) => {
+test.concurrent("--trace says where, or that there is nothing to be recorded", async ({ lab }) => {
   const [port] = (await lab.ports(1)) as [number];
   const node = lab.node({ id: "A", port, words: ["--trace", "traces/A"] });
   node.start();
@@ -97,9 +97,9 @@ test("--trace says where, or that there is nothing to be recorded", async ({ lab
   expect(existsSync(join(node.dataDirectory, "trace"))).toBe(false);
 });
 
-test.runIf(canMount())(
-  "a full disk under the recording is one line, and no trouble for the node",
-  async ({ lab }) => {
+test
+  .runIf(canMount())
+  .concurrent("a full disk under the recording is one line, and no trouble for the node", async ({ lab }) => {
     const [port] = (await lab.ports(1)) as [number];
     const traces = lab.folder("traces");
     const disk = mountSmallDisk(lab, traces, "8k");
@@ -120,5 +120,4 @@ test.runIf(canMount())(
     expect(code).toBe(0);
     expect(verdict.gaps.map(({ kind }) => kind)).toContain("dropped");
     expect(verdict.recordings).toMatchObject([{ ended: "stopped", files: 2 }]);
-  },
-);
+  });

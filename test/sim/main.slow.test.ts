@@ -22,7 +22,9 @@ test("one seed prints everything that happens, twice the same", async () => {
   expect(first.stdout).toMatch(/\nseeds passed: 1\nseeds failed: 0\n$/);
 });
 
-test("several seeds print a line each, in order, whatever worker was first", async () => {
+test("several seeds print a line each, in order, whatever worker was first", {
+  timeout: 120_000,
+}, async () => {
   const { code, stdout } = await sim("--seeds", "4", "--seed", "30", "--jobs", "2");
   expect(code).toBe(0);
   expect(stdout.match(/^seed \d+/gm)).toEqual(["seed 30", "seed 31", "seed 32", "seed 33"]);

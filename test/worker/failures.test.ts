@@ -90,6 +90,13 @@ const chaos = (name: string, what: string) => ask(name, `/chaos/${what}`, { meth
 const answers = (name: string) =>
   until(`${name} takes writes`, async () => ((await put(name)).status === 200 ? true : undefined));
 
+/** A write may meet the end of a rest, and die with the object. The next one meets the next rest. */
+const refusal = (name: string) =>
+  until(`${name} rests`, async () => {
+    const answer = await put(name);
+    return answer.outcome === "none" ? answer : undefined;
+  });
+
 /** As peers and clients do that know nothing of it. */
 async function hammer(name: string, ms: number): Promise<number> {
   let calls = 0;
@@ -98,19 +105,6 @@ async function hammer(name: string, ms: number): Promise<number> {
 }
 
 describe("an object", () => {
-  it("that could not be opened is opened again after a while, by whoever calls it then", async () => {
-    const faults = faultsOf("unreadable");
-    faults.failing = /SELECT.*FROM hard_state|CREATE TABLE/s;
-    expect(await put("unreadable")).toEqual({ status: 503, code: "failed", outcome: "none" });
-    const calls = await hammer("unreadable", 2.5 * FIRST_REST_MS);
-    expect(calls).toBeGreaterThan(10);
-    // At once, after one rest, and after another of twice the length if that is over.
-    expect(faults.openings).toBeGreaterThanOrEqual(2);
-    expect(faults.openings).toBeLessThanOrEqual(3);
-    faults.failing = null;
-    await answers("unreadable");
-  });
-
   it("that could not be opened is opened again by its alarm", async () => {
     const faults = faultsOf("alone");
     faults.failing = /CREATE TABLE/;
@@ -125,7 +119,20 @@ describe("an object", () => {
     expect((await ask("alone", "/status")).status).toBe(200);
   });
 
-  it("that cannot write dies, and is not opened and killed again and again", async () => {
+  it.concurrent("that could not be opened is opened again after a while, by whoever calls it then", async () => {
+    const faults = faultsOf("unreadable");
+    faults.failing = /SELECT.*FROM hard_state|CREATE TABLE/s;
+    expect(await put("unreadable")).toEqual({ status: 503, code: "failed", outcome: "none" });
+    const calls = await hammer("unreadable", 2.5 * FIRST_REST_MS);
+    expect(calls).toBeGreaterThan(10);
+    // At once, after one rest, and after another of twice the length if that is over.
+    expect(faults.openings).toBeGreaterThanOrEqual(2);
+    expect(faults.openings).toBeLessThanOrEqual(3);
+    faults.failing = null;
+    await answers("unreadable");
+  });
+
+  it.concurrent("that cannot write dies, and is not opened and killed again and again", async () => {
     const faults = faultsOf("full");
     await answers("full");
     expect(faults.openings).toBe(1);
@@ -133,7 +140,7 @@ describe("an object", () => {
     const calls = await hammer("full", 2.5 * FIRST_REST_MS);
     expect(calls).toBeGreaterThan(10);
     expect(faults.openings).toBeLessThanOrEqual(3);
-    expect(await until("it is refused", () => put("full"))).toMatchObject({
+    expect(await refusal("full")).toMatchObject({
       code: "failed",
       outcome: "none",
     });
@@ -141,7 +148,7 @@ describe("an object", () => {
     await answers("full");
   });
 
-  it("that is killed over its opening, without a word, is not opened again and again", async () => {
+  it.concurrent("that is killed over its opening, without a word, is not opened again and again", async () => {
     const faults = faultsOf("killed");
     faults.isKilledBySync = true;
     const calls = await hammer("killed", 2.5 * FIRST_REST_MS);
@@ -149,23 +156,12 @@ describe("an object", () => {
     // The first time, once more because that may happen to anybody, and after a rest of twice the shortest.
     expect(faults.openings).toBeGreaterThanOrEqual(2);
     expect(faults.openings).toBeLessThanOrEqual(3);
-    expect(await put("killed")).toMatchObject({ code: "failed", outcome: "none" });
+    expect(await refusal("killed")).toMatchObject({ code: "failed", outcome: "none" });
     faults.isKilledBySync = false;
     await answers("killed");
   });
 
-  it("whose rest somebody does not want to wait for is started at once", async () => {
-    const faults = faultsOf("urgent");
-    faults.failing = /CREATE TABLE/;
-    expect((await put("urgent")).code).toBe("failed");
-    expect((await put("urgent")).code).toBe("failed");
-    expect(faults.openings).toBe(1);
-    faults.failing = null;
-    expect((await chaos("urgent", "start")).status).toBe(200);
-    expect((await ask("urgent", "/status")).status).toBe(200);
-  });
-
-  it("that takes long to open says so, and may be stopped meanwhile", async () => {
+  it.concurrent("that takes long to open says so, and may be stopped meanwhile", async () => {
     const faults = faultsOf("slow");
     const syncing = Promise.withResolvers<void>();
     faults.syncing = syncing.promise;
@@ -183,6 +179,17 @@ describe("an object", () => {
     }
     expect((await chaos("slow", "start")).status).toBe(200);
     await answers("slow");
+  });
+
+  it("whose rest somebody does not want to wait for is started at once", async () => {
+    const faults = faultsOf("urgent");
+    faults.failing = /CREATE TABLE/;
+    expect((await put("urgent")).code).toBe("failed");
+    expect((await put("urgent")).code).toBe("failed");
+    expect(faults.openings).toBe(1);
+    faults.failing = null;
+    expect((await chaos("urgent", "start")).status).toBe(200);
+    expect((await ask("urgent", "/status")).status).toBe(200);
   });
 
   it("that was awake is so again, also where its alarm has rung while it took long to open", async () => {

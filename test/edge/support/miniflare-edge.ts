@@ -9,6 +9,9 @@ import { startMiniflare } from "./start-miniflare.ts";
 /** Heartbeats as quick as those of `npm run dev`, and a little time for a busy machine. */
 const QUICK = { RAFT_HEARTBEAT: "100", RAFT_ELECTION_TIMEOUT: "500-1000", RAFT_CHAOS: "1" };
 
+/** For tests that hold on to a leader: a runtime or a disk that stands still for a second makes no election. */
+export const STEADY_VARS = { RAFT_ELECTION_TIMEOUT: "1500-2500" };
+
 export interface EdgeOptions {
   readonly vars: Readonly<Record<string, string>>;
   /** The host's own timings, not ones for tests in a hurry; and no chaos routes. */
