@@ -1,4 +1,6 @@
-import { afterEach, describe, expect, test } from "vitest";
+import type { Socket } from "node:net";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { FastLane } from "../../ec2-node/http/fast-lane.ts";
 import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
 import { KnownHeaders, readHead } from "../../ec2-node/http/lane-request.ts";
 import type { HttpServer } from "../../ec2-node/http/server.ts";
@@ -268,4 +270,17 @@ test("a program's own routes are given whole requests of fetch", async () => {
   expect(await client.receive(/me hello false$/)).toMatch(/^HTTP\/1\.1 200 /);
   client.socket.destroy();
   await server.close(0);
+});
+
+test("connections that end in the same moment are ended a hundred in a turn", () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const lane = new FastLane({ firstWithinMs: 1000, keepAliveMs: 1000 } as never);
+  const end = vi.fn();
+  for (let at = 0; at < 250; at++) lane.endSoon({ end } as unknown as Socket);
+  for (const ended of [100, 200, 250]) {
+    vi.advanceTimersToNextTimer();
+    expect(end).toHaveBeenCalledTimes(ended);
+  }
+  expect(vi.getTimerCount()).toBe(0);
 });

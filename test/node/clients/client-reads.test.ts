@@ -70,9 +70,9 @@ describe("an attempt is made again under a new id", () => {
 
   test("when the leader changes before it is confirmed, and not after", () => {
     add();
-    reads.start(0);
-    add();
     const confirmed = reads.start(0);
+    add();
+    reads.start(0);
     reads.recordOutcome(confirmed, 5);
     reads.recordLeaderChange();
     expect(reads.isDue(0)).toBe(true);
