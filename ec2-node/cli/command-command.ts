@@ -48,10 +48,7 @@ function explainSilence(error: unknown): never {
   throw new RaftLiteError(error.code, error.message + then);
 }
 
-/**
- * The result on the first line, and on the second the command's place in the log.
- * @internal for tests
- */
+/** The result on the first line, and on the second the command's place in the log. */
 export function resultText(body: unknown): string {
   const { result, index, term, leader } = body as Record<string, unknown>;
   const shown = typeof result === "string" ? result : JSON.stringify(result);

@@ -18,9 +18,11 @@ import { createTables, existingTables, SCHEMA_VERSION, schemaVersionOf } from ".
 const ROWS_PER_INSERT = 8;
 
 const PLACES = `(${Array(ENTRY_COLUMN_COUNT).fill("?").join(", ")})`;
-const INSERT = `INSERT INTO entries (${ENTRY_COLUMNS}) VALUES `;
-const INSERT_ONE = INSERT + PLACES;
-const INSERT_MANY = INSERT + Array(ROWS_PER_INSERT).fill(PLACES).join(", ");
+/** By the number of rows. OR FAIL spares SQLite a journal for the statement: an error undoes the whole transaction anyway. */
+const INSERTS = Array.from(
+  { length: ROWS_PER_INSERT + 1 },
+  (_, rows) => `INSERT OR FAIL INTO entries (${ENTRY_COLUMNS}) VALUES ${Array(rows).fill(PLACES).join(", ")}`,
+);
 
 export interface StoreIdentity {
   /** The name with which this node is started. */
@@ -222,13 +224,11 @@ export class LogStore {
       this.#summary.add(placed);
       if (placed.configuration?.level !== undefined) this.#raiseVersion(placed.configuration.level);
       counted.push(placed);
-      if (bindings.length === ROWS_PER_INSERT * ENTRY_COLUMN_COUNT) {
-        this.#sql.exec(INSERT_MANY, ...bindings);
+      const rows = bindings.length / ENTRY_COLUMN_COUNT;
+      if (rows === ROWS_PER_INSERT || counted.length === entries.length) {
+        this.#sql.exec(INSERTS[rows]!, ...bindings);
         bindings = [];
       }
-    }
-    for (let at = 0; at < bindings.length; at += ENTRY_COLUMN_COUNT) {
-      this.#sql.exec(INSERT_ONE, ...bindings.slice(at, at + ENTRY_COLUMN_COUNT));
     }
     return counted;
   }

@@ -136,7 +136,7 @@ describe("an object", () => {
     const faults = faultsOf("full");
     await answers("full");
     expect(faults.openings).toBe(1);
-    faults.failing = /INSERT INTO entries/;
+    faults.failing = /INTO entries/;
     const calls = await hammer("full", 2.5 * FIRST_REST_MS);
     expect(calls).toBeGreaterThan(10);
     expect(faults.openings).toBeLessThanOrEqual(3);

@@ -86,8 +86,8 @@ export function unpackResponse(bytes: Uint8Array, self: NodeId, known?: KnownHea
  * Heads that were read before, of requests or of replies: every peer sends the same one with exchange after exchange.
  */
 export class KnownHeads {
+  /** The newest first, because those are in use. */
   readonly #heads: { readonly bytes: Uint8Array; readonly head: Introduction }[] = [];
-  #next = 0;
 
   find(bytes: Uint8Array): Introduction | undefined {
     for (const known of this.#heads) if (areEqual(known.bytes, bytes)) return known.head;
@@ -97,8 +97,7 @@ export class KnownHeads {
   /** A long head is not kept: a stranger may have made it long. */
   add(bytes: Uint8Array, head: Introduction): void {
     if (bytes.length > longestKnownHead) return;
-    this.#heads[this.#next] = { bytes: bytes.slice(), head };
-    this.#next = (this.#next + 1) % mostKnownHeads;
+    if (this.#heads.unshift({ bytes: bytes.slice(), head }) > mostKnownHeads) this.#heads.pop();
   }
 }
 
