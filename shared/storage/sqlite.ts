@@ -226,8 +226,10 @@ function toSqlite(value: SqlBinding): SqliteBinding {
 function toPort(rows: readonly Record<string, unknown>[]): Record<string, SqlValue>[] {
   if (rows.length === 0) return [];
   const columns = Object.keys(rows[0]!);
+  // A plain object would take this column as its prototype.
+  const isPlain = !columns.includes("__proto__");
   return rows.map((row) => {
-    const copy: Record<string, SqlValue> = {};
+    const copy: Record<string, SqlValue> = isPlain ? {} : Object.create(null);
     for (const column of columns) {
       const value = row[column];
       copy[column] = value instanceof Uint8Array ? ownBuffer(value) : (value as SqlValue);

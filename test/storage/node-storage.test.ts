@@ -352,3 +352,8 @@ describe("transactions", () => {
       expect(storage.transactionSync(() => 2)).toBe(2);
     }));
 });
+
+it("returns a column that is named __proto__", () =>
+  opened(async (_, { sql }) => {
+    expect(Object.entries(sql.exec("SELECT 7 AS __proto__").one())).toEqual([["__proto__", 7]]);
+  }));
