@@ -319,7 +319,8 @@ test("a node ends when its disk fails as it notes its removal", async () => {
   expect(gone.fatal).toMatchObject({ code: "storage-failed" });
 });
 
-test("a founder that has no entry yet comes back to a larger cluster, led by a node that it does not list", async () => {
+/** C is a founder, has no entry and is down. D has come later. */
+async function grownWithoutFounder() {
   const world = new World(["A", "B", "C"]);
   const [A, B, C] = world.machines as [Machine, Machine, Machine];
   world.fate = ({ from, body }, to) =>
@@ -334,6 +335,23 @@ test("a founder that has no entry yet comes back to a larger cluster, led by a n
   world.part(A, B);
   await world.until(() => D.leads);
   world.heal();
+  return { world, A, B, C, D };
+}
+
+test("a founder that has no entry yet votes for a node that it does not list, where no other can win", async () => {
+  const { world, A, B, C, D } = await grownWithoutFounder();
+  A.crash();
+  B.crash();
+  D.execute("SET x=1");
+  await world.until(() => !D.leads);
+  await A.start();
+  await C.start();
+  expect(D.raft.lastIndex).toBeGreaterThan(A.raft.lastIndex);
+  await world.until(() => D.leads && isCaughtUp(world, C), 10_000);
+});
+
+test("a founder that has no entry yet comes back to a larger cluster, led by a node that it does not list", async () => {
+  const { world, C } = await grownWithoutFounder();
   await C.start();
   expect(C.raft.lastIndex).toBe(0);
   await world.until(() => isCaughtUp(world, C), 10_000);

@@ -311,25 +311,35 @@ export class Exchanges {
   ): { readonly leaderAt?: string; readonly refused: Refusal | null } {
     const { raft } = this.#context;
     if (this.#directory.clusterId === null) return { refused: null };
-    if (request.joins === undefined && !this.#missesLeader(request)) return { refused: null };
+    const missed = this.#missedBy(request);
+    if (request.joins === undefined && missed === null) return { refused: null };
     const isExpected = this.#directory.hasTakenIn(request) || this.#directory.mayClaim(request);
     const learner = isExpected ? null : this.#directory.learnerFor(request, from);
     const refused = learner !== null && "code" in learner ? learner : null;
     // A node that is not taken in must not keep the cluster awake.
     if (refused === null) this.#context.wake();
     if (raft.role !== "Leader") {
-      const leaderAt = raft.leader === null ? null : this.#directory.addressOf(raft.leader);
+      const named = raft.leader ?? missed;
+      const leaderAt = named === null ? null : this.#directory.addressOf(named);
       return { refused: null, ...(leaderAt !== null && { leaderAt }) };
     }
     if (learner !== null && !("code" in learner)) this.#context.enqueue({ type: "join", learner });
     return { refused };
   }
 
-  /** A founder without an entry hears only the nodes that it has found, and the leader may have come later. */
-  #missesLeader(request: ExchangeRequest): boolean {
-    const { leader, role } = this.#context.raft;
-    if (request.clusterId !== null || leader === null || role === "Leader") return false;
-    return this.#directory.hasTakenIn(request) && !this.#directory.lists(leader);
+  /**
+   * A founder without an entry hears only the nodes that it has found. Returns one that came later and needs to be heard: the
+   * leader, or while there is none, any voter, because it may be the only one that can win.
+   */
+  #missedBy(request: ExchangeRequest): NodeId | null {
+    if (request.clusterId !== null || !this.#directory.hasTakenIn(request)) return null;
+    const { raft, options } = this.#context;
+    const voters = this.#directory.memberIds();
+    if (raft.leader === null && !voters.includes(request.id)) return null;
+    const later = (raft.leader === null ? voters : [raft.leader]).filter(
+      (id) => id !== this.#self.id && id !== request.id && !this.#directory.lists(id),
+    );
+    return later[later.length > 1 ? options.host.random32() % later.length : 0] ?? null;
   }
 
   /**

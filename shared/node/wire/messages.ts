@@ -167,7 +167,7 @@ export interface Introduction extends Histories {
   readonly diskFull?: true;
   /** The sender asks to be taken into the receiver's cluster. */
   readonly joins?: JoinWish;
-  /** To such a caller, from a member that does not lead: where the leader is. */
+  /** To such a caller, from a member that does not lead: where the leader is, or a voter that may become it. */
   readonly leaderAt?: string;
   /** To a caller that looks for a cluster: this one is complete without it. */
   readonly noPlace?: true;
