@@ -68,8 +68,8 @@ test.concurrent.each([
   ["core-pre-vote-counts-as-vote", "elected-by-majority", 94],
   ["core-ack-before-durability", "acknowledgement-is-durable", 7],
   ["core-truncation-without-conflict", "committed-never-changes", 28],
-  ["core-log-not-compared", "leader-completeness", 129],
-  ["core-previous-not-compared", "log-matching", 9],
+  ["core-log-not-compared", "leader-completeness", 140],
+  ["core-previous-not-compared", "log-matching", 15],
   ["core-old-term-commit", "own-term-commit", 5],
   ["core-own-match-before-durability", "state-machine-safety", 30],
 ])("%s is refused by %s", async (name, rule, first) => {

@@ -14,7 +14,7 @@ test("members come and go under faults, and the recordings are accepted", async 
 
 test.each([
   ["core-learner-counts", "committed-on-quorum", 52],
-  ["core-member-swapped", "one-change-at-a-time", 52],
+  ["core-member-swapped", "one-change-at-a-time", 53],
 ])("%s breaks %s", async (name, invariant, first) => {
   expect(await breakMutant(name, invariant, first, "members")).toMatchObject({ invariant });
 });

@@ -13,7 +13,7 @@ test.concurrent.each([
   ["core-truncation-without-conflict", "committed-never-changes", 210],
   ["node-forward-applied-twice", "at-most-once", 15],
   ["node-outcome-guessed", "none-means-none", 0],
-  ["node-refusal-by-later-run", "none-means-none", 95],
+  ["node-refusal-by-later-run", "none-means-none", 292],
   ["core-read-unconfirmed", "linearizability", 129],
   ["core-read-before-first-commit", "linearizability", 5],
   ["http-read-stale-by-default", "linearizability", 26],
@@ -23,7 +23,7 @@ test.concurrent.each([
   ["http-watch-passes-over-change", "answers-follow-log", 26],
   ["http-stale-read-denies-log", "answers-follow-log", 5],
   // A copy that runs beside the original, and one that was put back.
-  ["node-older-copy-heard", "refused-directory-stays-out", 6],
+  ["node-older-copy-heard", "refused-directory-stays-out", 29],
   ["node-older-copy-heard", "refused-directory-stays-out", 62],
   ["node-wiped-disk-heard", "refused-directory-stays-out", 82],
   ["core-command-before-founding", "node-does-not-fail", 3],
@@ -32,7 +32,7 @@ test.concurrent.each([
   ["store-deletion-forgotten", "answers-follow-log", 205],
   ["storage-removal-by-index", "values-are-kept", 0],
   ["store-removal-before-table", "values-are-kept", 0],
-  ["node-removal-before-flush", "removed-was-applied", 0],
+  ["node-removal-before-flush", "removed-was-applied", 3],
   ["node-snapshot-before-sync", "acknowledgement-is-durable", 20],
   ["node-snapshot-without-sessions", "replicas-agree", 29],
 ])("%s breaks %s within 300 seeds", async (name, invariant, first) => {
