@@ -29,7 +29,7 @@ test.concurrent.each([
   ["core-command-before-founding", "node-does-not-fail", 3],
   ["store-batch-wakes-first-key", "answers-follow-log", 54],
   ["store-prefix-deletion-unseen", "answers-follow-log", 26],
-  ["store-deletion-forgotten", "answers-follow-log", 205],
+  ["store-deletion-forgotten", "answers-follow-log", 149],
   ["storage-removal-by-index", "values-are-kept", 0],
   ["store-removal-before-table", "values-are-kept", 0],
   ["node-removal-before-flush", "removed-was-applied", 3],
