@@ -160,7 +160,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
 
     faults.end();
     lulls.end();
-    emptyDisks();
+    const hasRoomAt = emptyDisks();
     for (const machine of latecomers) machine.start();
     const recovery: Recovery = {
       cluster,
@@ -176,6 +176,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     for (const loop of loops) loop.stop();
     await runUntil(() => loops.every((loop) => !loop.isWaiting), longestFaultsMs);
     if (serves) await awaitTimers(recovery, () => clients.unfinished?.() ?? []);
+    await runUntil(() => scheduler.now >= hasRoomAt, longestFaultsMs);
     if (serves) await finish(recovery);
 
     judge("linearizability", () => clients.judge(history.records));

@@ -135,3 +135,7 @@ test.each([-1, 1.5, 2 ** 31, Number.NaN, "7" as unknown as number])("%s is no se
     code: "bad-seed",
   });
 });
+
+test("a disk that is full until the faults end is no fault of liveness", async () => {
+  expect((await runSeed(3500)).failure).toBeNull();
+});
