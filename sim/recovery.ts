@@ -38,12 +38,30 @@ const stopMs = 4000;
 /** One after the other: reads and commands. */
 const requestsPerNode = 4;
 
-/** Changes of members that have begun come to their end. Resolves with false as `awaitLeader` does. */
+/** A learner that is so many entries behind cannot keep up with the clients. */
+const outrunEntries = 10;
+
+/**
+ * Changes of members that have begun come to their end, under load. Only a learner that the clients outrun rightly gets no vote
+ * (thesis 4.2.1), until `stopClients`. Resolves with false as `awaitLeader` does.
+ */
 export async function awaitMembers(
   recovery: Recovery,
   unfinished: () => readonly NodeId[],
+  stopClients: () => void,
 ): Promise<boolean> {
-  if (await recovery.runUntil(() => unfinished().length === 0, catchUpMs)) return true;
+  const { logs } = recovery.cluster.monitor;
+  const before = logs.committedIndex;
+  const haveEnded = () => recovery.runUntil(() => unfinished().length === 0, catchUpMs);
+  if (await haveEnded()) return true;
+  const isOutrun = (id: NodeId) => {
+    const { matched } = logs.of(id);
+    return matched > before && matched + outrunEntries < logs.committedIndex;
+  };
+  if (unfinished().every(isOutrun)) {
+    stopClients();
+    if (await haveEnded()) return true;
+  }
   if (lacksMajority(recovery)) return false;
   throw stuck(recovery, "liveness", `the change of ${unfinished()} has not ended after ${catchUpMs} ms`);
 }

@@ -167,13 +167,17 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
       runUntil,
       ask: (machine, heard) => patient.askOnce(machine as SimulatedMachine<Machine>, heard),
     };
-    const hasMembers = changes === null || (await awaitMembers(recovery, () => changes.unfinished));
+    const stopClients = () => {
+      for (const loop of loops) loop.stop();
+    };
+    const hasMembers =
+      changes === null || (await awaitMembers(recovery, () => changes.unfinished, stopClients));
     const serves = hasMembers && (await awaitLeader(recovery));
     if (serves) await catchUp(recovery);
     if (serves) await runUntil(hasEnough, longestFaultsMs);
     else counts.add("clusters without a majority of members");
     leaderChanges = monitor.leaderChanges;
-    for (const loop of loops) loop.stop();
+    stopClients();
     await runUntil(() => loops.every((loop) => !loop.isWaiting), longestFaultsMs);
     if (serves) await awaitTimers(recovery, () => clients.unfinished?.() ?? []);
     await runUntil(() => scheduler.now >= hasRoomAt, longestFaultsMs);

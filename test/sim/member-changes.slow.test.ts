@@ -18,3 +18,7 @@ test.each([
 ])("%s breaks %s", async (name, invariant, first) => {
   expect(await breakMutant(name, invariant, first, "members")).toMatchObject({ invariant });
 });
+
+test("a learner that the clients outrun gets its vote when they stop", async () => {
+  expect((await runSeed(3293)).failure).toBeNull();
+});
