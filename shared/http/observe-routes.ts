@@ -21,8 +21,9 @@ export function statusRoute({ node, host, pacer }: NodeContext): RouteHandler {
   };
 }
 
-function* lines(log: Iterable<LogLine>): Generator<string, void> {
-  for (const { term, cmd } of log) yield jsonText({ term, cmd });
+/** A line counts as two steps, because its entry is read, verified and described. */
+function* lines(log: Iterable<LogLine>): Generator<string | null, void> {
+  for (const { term, cmd } of log) yield* [jsonText({ term, cmd }), null];
 }
 
 /** GET /v1/status/leader, as Consul: the leader's address, "" when none is known. */
