@@ -186,7 +186,7 @@ export class MemberChanges {
           counts.add(`members: ${kind}`);
           this.#kinds.delete(machine.id);
         }
-        if (this.#cluster.faultsHaveEnded && this.#waitsForLevel()) this.#giveUp(machine);
+        if (this.#cluster.faultsHaveEnded && this.waitsForLevel()) this.#giveUp(machine);
         else this.#correct(machine);
       }
       this.#redirectFounders();
@@ -208,7 +208,7 @@ export class MemberChanges {
   }
 
   /** A leader waits ten minutes for a lost voter before it raises the level (docs/upgrading.md). No run is so long. */
-  #waitsForLevel(): boolean {
+  waitsForLevel(): boolean {
     const level = this.#cluster.monitor.logs.committedConfiguration?.level;
     return level === undefined && this.#those("voter").some(({ hasLostDisk }) => hasLostDisk);
   }

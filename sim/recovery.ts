@@ -91,12 +91,15 @@ export async function awaitTimers(recovery: Recovery, unfinished: () => readonly
   throw stuck(recovery, "timers-end", `${unfinished()} not ended after ${timersMs} ms`);
 }
 
-/** The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. */
-export async function finish(recovery: Recovery): Promise<void> {
+/**
+ * The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. `mayRefuse`: a
+ * refusal counts as service.
+ */
+export async function finish(recovery: Recovery, mayRefuse = false): Promise<void> {
   await agree(recovery);
   for (const machine of members(recovery)) {
     for (let request = 0; request < requestsPerNode; request++) {
-      if (machine.process !== null) await serve(recovery, machine);
+      if (machine.process !== null) await serve(recovery, machine, mayRefuse);
     }
   }
   await agree(recovery);
@@ -117,10 +120,11 @@ async function agree(recovery: Recovery): Promise<void> {
   throw stuck(recovery, "liveness", what);
 }
 
-async function serve(recovery: Recovery, machine: SimulatedMachine): Promise<void> {
+async function serve(recovery: Recovery, machine: SimulatedMachine, mayRefuse: boolean): Promise<void> {
   let heard = "no answer";
   recovery.ask(machine, ({ operation, outcome }) => {
-    heard = outcome.type === "ok" ? "" : `outcome ${outcome.type} of ${operation.name}`;
+    const isServed = outcome.type === "ok" || (mayRefuse && outcome.type === "none");
+    heard = isServed ? "" : `outcome ${outcome.type} of ${operation.name}`;
   });
   await recovery.runUntil(() => heard !== "no answer", answerMs);
   if (heard !== "") throw fail(recovery, "liveness", `${machine.id} does not serve: ${heard}`);

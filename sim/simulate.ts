@@ -181,7 +181,9 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     await runUntil(() => loops.every((loop) => !loop.isWaiting), longestFaultsMs);
     if (serves) await awaitTimers(recovery, () => clients.unfinished?.() ?? []);
     await runUntil(() => scheduler.now >= hasRoomAt, longestFaultsMs);
-    if (serves) await finish(recovery);
+    // Only clients of locks leave something unfinished, and the first level refuses their commands.
+    const mayRefuse = clients.unfinished !== undefined && changes?.waitsForLevel();
+    if (serves) await finish(recovery, mayRefuse);
 
     judge("linearizability", () => clients.judge(history.records));
     judge("answers-follow-log", () => clients.compare?.(history.records, monitor.log) ?? null);
