@@ -49,6 +49,7 @@ export const mustOccur: readonly string[] = [
   "late wakes",
   "machines of low priority",
   "clusters that may fall silent",
+  "clusters that gather commands",
   "lulls",
   "silences",
   "silent clusters",

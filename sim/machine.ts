@@ -30,6 +30,7 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
+  readonly busyCommands?: number | undefined;
   readonly clock: MachineClock;
   readonly longestSyncMs: number;
   createStateMachine(): Machine;

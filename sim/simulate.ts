@@ -128,13 +128,16 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   function createMachines(): SimulatedMachine<Machine>[] {
     const priorities = new Random(seed, "priorities");
     const someAreLow = priorities.chance(0.3);
+    // So few clients hardly ever make a leader busy, so in some seeds one command does.
+    const busyCommands = seed % 13 === 8 ? 1 : undefined;
+    if (busyCommands !== undefined) counts.add("clusters that gather commands");
     counts.add(`clusters of ${plan.machines.length}`);
     return plan.machines.map(({ options: planned, addresses, startsAt }) => {
       const limits = { ...planned.limits, ...lulls.drawLimits() };
       const electionPriority = someAreLow && priorities.chance(0.4) ? "low" : "normal";
       if (electionPriority === "low") counts.add("machines of low priority");
       const machine = new SimulatedMachine(
-        { ...planned, limits, electionPriority, announces: memberChanges },
+        { ...planned, limits, electionPriority, busyCommands, announces: memberChanges },
         cluster,
       );
       network.add(machine, addresses);

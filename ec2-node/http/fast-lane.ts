@@ -292,6 +292,7 @@ const METHOD_WORDS = METHODS.map((method) => `${method} `);
 
 /** Whether what has come may be the beginning of a request. */
 function mayBeRequest(pieces: readonly Buffer[]): boolean {
+  if (pieces.length === 0) return true;
   let start = "";
   for (const piece of pieces) {
     start += piece.toString("latin1", 0, 32);

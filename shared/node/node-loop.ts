@@ -384,7 +384,7 @@ export class NodeLoop {
       reporter.applied(entry);
     });
     const { applied, problem } = applier;
-    if (applied > before || problem !== null) router.noticeApplied();
+    if (applied > before || problem !== null) router.noticeApplied(now);
     options.recorder?.applied(applied);
     reads.release(applied, options.recorder);
     timers.noticeApplied();

@@ -42,6 +42,8 @@ export interface NodeOptions {
   readonly limits?: Partial<RaftLimits>;
   /** Bytes of commands that may wait at this node for a majority; more are refused with 429. 64 MiB unless given. */
   readonly maxWaitingBytes?: number;
+  /** After a group of so many commands a leader gathers the next one (clients/gathering.ts); 8 unless given. */
+  readonly busyCommands?: number | undefined;
   /** So many entries may be applied before what they changed is written; 1024 unless given. */
   readonly flushEntries?: number;
   /** So long at most does a change wait to be written after it was applied, also when nothing follows; 1000 unless given. */

@@ -147,10 +147,8 @@ export class Clients {
 
   /** When a request that waits has to be looked at. */
   get deadline(): number {
-    const { holdUntil, hasUnsent } = this.commands;
-    const isHeld = hasUnsent && holdUntil > this.#context.clock.now();
     return Math.min(
-      isHeld ? holdUntil : Number.POSITIVE_INFINITY,
+      this.router.deadline,
       this.commands.deadline,
       this.reads.deadline,
       this.waits.deadline,

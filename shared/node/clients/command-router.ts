@@ -6,6 +6,7 @@ import type { Peers } from "../peers/peers.ts";
 import type { Forward, ForwardResult } from "../wire/messages.ts";
 import type { ClientReads } from "./client-reads.ts";
 import type { Commands } from "./commands.ts";
+import { Gathering } from "./gathering.ts";
 import { outcomeOf } from "./open-calls.ts";
 import { deposedError, overloadedError, STORAGE_FULL } from "./refusals.ts";
 import { UnappliedCommands } from "./unapplied-commands.ts";
@@ -30,6 +31,8 @@ export class CommandRouter {
   readonly #context: NodeContext;
   readonly #peers: Peers;
   readonly #clients: WaitingClients;
+  readonly #gathering: Gathering;
+  #routedAt = 0;
   #noticed: { readonly term: Term; readonly leader: NodeId | null; readonly leads: boolean } | null = null;
   #served: { readonly term: Term; readonly leader: NodeId } = { term: 0, leader: "" };
   /** At a leader: commands in the log that are not applied yet. One of them that comes again is not appended again. */
@@ -41,6 +44,14 @@ export class CommandRouter {
     this.#context = context;
     this.#peers = peers;
     this.#clients = clients;
+    this.#gathering = new Gathering(context, clients.commands);
+  }
+
+  /** When the commands that the last turn held back are to be sent. That time may have passed during the turn. */
+  get deadline(): number {
+    const { holdUntil, hasUnsent } = this.#clients.commands;
+    const until = Math.max(holdUntil, this.#gathering.until);
+    return hasUnsent && until > this.#routedAt ? until : Number.POSITIVE_INFINITY;
   }
 
   /** The newest leader that was known here: clients' answers name it. */
@@ -61,6 +72,7 @@ export class CommandRouter {
     commands.recordLeaderChange();
     reads.recordLeaderChange();
     waits.endAll("leader-change");
+    this.#gathering.end();
     this.#unapplied = null;
     if (role !== "Leader") return;
     this.#unapplied = new UnappliedCommands();
@@ -76,10 +88,11 @@ export class CommandRouter {
     const { commands, reads } = this.#clients;
     const { exchanges, directory } = this.#peers;
     const { role, leader } = raft;
+    this.#routedAt = now;
     if (reads.isDue(now) && leader !== null) raft.step({ type: "read", readId: reads.start(now) }, now);
     if (!commands.hasUnsent || now < commands.holdUntil) return;
     if (role === "Leader") {
-      if (raft.isFounded) this.#proposeOwn(now);
+      if (raft.isFounded && !this.#gathering.holds(now)) this.#proposeOwn(now);
       return;
     }
     commands.rejectStaying((outcome): RaftLiteError => {
@@ -95,18 +108,23 @@ export class CommandRouter {
 
   #proposeOwn(now: number): void {
     const { commands } = this.#clients;
+    let appended = 0;
+    let last = 0;
     for (const pending of commands.takeUnsent(Number.POSITIVE_INFINITY)) {
       const result = this.#propose(commands.origin(pending), pending, now);
       // Its client has its answer already.
       if (result.outcome === "applied") continue;
       if (result.outcome === "appended") {
         commands.recordProposed(pending, result.index, result.term);
+        appended++;
+        last = Math.max(last, result.index);
       } else if (result.reason === "overloaded" && outcomeOf(pending) === "none") {
         commands.reject(pending, overloadedError(commands.count));
       } else {
         commands.recordRefused(pending, result.reason, now);
       }
     }
+    this.#gathering.recordGroup(appended, last, now);
   }
 
   /** Another node's commands. Each is answered with what became of it, as far as this start of the node can know. */
@@ -163,9 +181,10 @@ export class CommandRouter {
   }
 
   /** Commands up to the applied index are no longer watched: `sessions` knows them now. */
-  noticeApplied(): void {
+  noticeApplied(now: number): void {
     const { applier } = this.#context;
     this.#unapplied?.release(applier.passed);
     this.#clients.commands.recordApplied(applier.applied, applier.appliedTerm);
+    this.#gathering.noticeApplied(now);
   }
 }
