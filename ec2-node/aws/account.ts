@@ -70,7 +70,7 @@ export class Account {
     this.bucket = { Bucket: this.names.bucket, ExpectedBucketOwner: id };
   }
 
-  /** Asks AWS whose the credentials are. Throws an error of one line where there are none, or AWS refuses them. */
+  /** Asks AWS for the owner of the credentials. Throws an error of one line where they are missing or refused. */
   static async open(clients: AwsClients, pace: Pace, cluster: string): Promise<Account> {
     const sts = patient(clients.sts, "sts", clients.region, pace);
     const identity = await sts.getCallerIdentity().catch(async (error: unknown) => {
@@ -124,7 +124,7 @@ export const S3_ACTIONS: Readonly<Record<string, string>> = {
   PutPublicAccessBlock: "PutBucketPublicAccessBlock",
 };
 
-/** The client of a service as described at `Account`. All its methods send their commands by `send`. */
+/** A client that repeats requests and explains errors. It replaces `send`, which all methods of a client call. */
 function patient<Client extends { send: (command: never) => unknown }>(
   client: Client,
   service: string,

@@ -6,21 +6,13 @@ import { SSM } from "@aws-sdk/client-ssm";
 import { STS } from "@aws-sdk/client-sts";
 import { usageError } from "../../shared/config/usage-error.ts";
 
-export interface AwsClients {
-  readonly region: string;
-  readonly ec2: EC2;
-  readonly iam: IAM;
-  readonly s3: S3;
-  readonly ssm: SSM;
-  readonly sts: STS;
-  readonly quotas: ServiceQuotas;
-}
+export type AwsClients = Awaited<ReturnType<typeof openClients>>;
 
 /**
  * Clients with the credentials, the region and the endpoint that the SDK finds by itself: environment, `~/.aws`, single
  * sign-on, an instance's role. `region` overrides what the SDK finds. Throws a usage error where no region is set.
  */
-export async function openClients(region: string | undefined): Promise<AwsClients> {
+export async function openClients(region: string | undefined) {
   // AWS_DEFAULT_REGION is read by AWS's other SDKs, but not by the one for JavaScript.
   const wanted = region ?? process.env.AWS_REGION ?? process.env.AWS_DEFAULT_REGION;
   if (wanted && !/^[a-z]{2,}(?:-[a-z]+)+-\d+$/.test(wanted)) {

@@ -1,3 +1,4 @@
+import { X509Certificate } from "node:crypto";
 import type {
   Filter,
   Instance,
@@ -7,8 +8,10 @@ import type {
   Tag,
   Volume,
 } from "@aws-sdk/client-ec2";
+import type { GetParameterRequest } from "@aws-sdk/client-ssm";
+import type { Issued } from "../tls/issue.ts";
+import { certificatesOf, hostsOf, keyText, privateKeyOf } from "../tls/pem-files.ts";
 import type { Account } from "./account.ts";
-import { findTls } from "./certificates.ts";
 import { awsCode, httpStatus } from "./explain.ts";
 import type {
   ClusterRecord,
@@ -17,6 +20,7 @@ import type {
   FoundGroup,
   FoundInstance,
   FoundInterface,
+  FoundTls,
   FoundVolume,
   IngressRule,
 } from "./model.ts";
@@ -41,7 +45,8 @@ export async function discover(account: Account): Promise<Found> {
   const [record, secret, bucket, role, profile, group, interfaces, volumes, addresses, instances] =
     await Promise.all([
       findRecord(account),
-      findParameter(account, account.names.secret),
+      // Without decryption: only the nodes need the secret itself.
+      findParameter(account, { Name: account.names.secret }),
       findBucket(account),
       findRole(account),
       findProfile(account),
@@ -80,14 +85,31 @@ const NOTHING = { own: null, foreign: [] } as const;
 
 /** Null where there is none. Throws `record-unreadable`. */
 export async function findRecord(account: Account): Promise<ClusterRecord | null> {
-  const text = await findParameter(account, account.names.record);
+  const text = await findParameter(account, { Name: account.names.record });
   return text === undefined ? null : readRecord(text, account.names.record);
 }
 
-/** Without decryption: only the nodes need the secret itself. */
-export async function findParameter(account: Account, Name: string): Promise<string | undefined> {
-  const found = await account.ask(/^ParameterNotFound$/, () => account.ssm.getParameter({ Name }));
+/** The value of an SSM parameter; undefined where there is none. */
+export async function findParameter(account: Account, input: GetParameterRequest) {
+  const found = await account.ask(/^ParameterNotFound$/, () => account.ssm.getParameter(input));
   return found?.Parameter?.Value;
+}
+
+/** The key and the first certificate in one of the two parameters; null where it is missing. Throws `bad-tls-file`. */
+export async function findIssued(account: Account, which: "ca" | "certificate"): Promise<Issued | null> {
+  const Name = account.names[which];
+  const text = await findParameter(account, { Name, WithDecryption: true });
+  if (text === undefined) return null;
+  const file = { name: `the SSM parameter ${Name}`, text };
+  return { cert: String(certificatesOf(file)[0]), key: keyText(privateKeyOf(file)) };
+}
+
+async function findTls(account: Account): Promise<FoundTls> {
+  const [ca, node] = await Promise.all([findIssued(account, "ca"), findIssued(account, "certificate")]);
+  if (node === null) return { ca: ca?.cert ?? null, hosts: null };
+  const certificate = new X509Certificate(node.cert);
+  const isSigned = ca !== null && certificate.verify(new X509Certificate(ca.cert).publicKey);
+  return { ca: ca?.cert ?? null, hosts: isSigned ? hostsOf(certificate) : [] };
 }
 
 async function findBucket(account: Account): Promise<Found["bucket"]> {

@@ -81,10 +81,8 @@ async function checkCluster(account: Account): Promise<Outcome<Found>> {
   if (foreign[0] !== undefined) return failed(nameTaken(foreign[0]).message, found);
   if (record === null) return ok(`there is no cluster ${account.cluster} yet`, found);
   const size = record.nodes.length;
-  return ok(
-    `${account.cluster} is there, ${size - countLacking(found)} of ${size} nodes have an instance`,
-    found,
-  );
+  const launched = size - countLacking(found);
+  return ok(`${account.cluster} is there, ${launched} of ${size} nodes have an instance`, found);
 }
 
 function countLacking(found: Found | undefined): number {
@@ -111,11 +109,8 @@ async function checkInstanceType(
   }
   const offered = await zonesOffering(account, instanceType);
   const placed = placeNodes({ nodes, subnets: network.subnets, offered, instanceType, kept: new Map() });
-  const zones = new Set(placed.map(({ zone }) => zone));
-  return ok(`${instanceType} (${architecture}) can be had in ${[...zones].join(", ")}`, {
-    ...placed[0]!,
-    instanceType,
-  });
+  const zones = [...new Set(placed.map(({ zone }) => zone))].join(", ");
+  return ok(`${instanceType} (${architecture}) can be had in ${zones}`, { ...placed[0]!, instanceType });
 }
 
 async function checkVcpus(account: Account, instanceType: string, lacking: number): Promise<Outcome<never>> {

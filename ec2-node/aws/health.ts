@@ -1,11 +1,13 @@
+import { parseJson } from "../../shared/json.ts";
 import type { ClusterView } from "../cli/cluster-view.ts";
 import { judgeCluster, lagOf } from "../cli/cluster-view.ts";
 import type { NodeReport, ReportedStatus } from "../cli/node-report.ts";
+import { readStatus } from "../cli/node-report.ts";
 import type { Cluster } from "./model.ts";
 import type { NodeId } from "./names.ts";
 import { CLIENT_PORT } from "./names.ts";
-import { addressesOf, instanceOf, interfaceOf } from "./plan.ts";
-import { reportThroughInstance } from "./remote.ts";
+import { addressOf, interfaceOf } from "./plan.ts";
+import { askOnInstance } from "./remote.ts";
 import type { Session } from "./session.ts";
 
 /** How many entries a node may be behind the leader and still count as caught up: new ones come all the time. */
@@ -33,10 +35,9 @@ export interface ClusterHealth {
 export function urlOf(cluster: Cluster, id: NodeId): string | null {
   const address = cluster.record.isPrivate
     ? interfaceOf(cluster, id)?.privateAddress
-    : addressesOf(cluster, id).address?.address;
-  return address === undefined
-    ? null
-    : `${cluster.record.hasTls ? "https" : "http"}://${address}:${CLIENT_PORT}`;
+    : addressOf(cluster, id)?.address;
+  const scheme = cluster.record.hasTls ? "https" : "http";
+  return address === undefined ? null : `${scheme}://${address}:${CLIENT_PORT}`;
 }
 
 /** As `askCluster`, shown as a task of its own. */
@@ -65,15 +66,31 @@ async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId
   const url = urlOf(cluster, id);
   if (url === null) return { url: "", status: null, reason: "has no address" };
   const report = await tools.report(url);
-  const instance = instanceOf(cluster, id);
-  // A private address cannot be reached from another network, but Systems Manager can ask on the instance.
-  if (report.status !== null || !cluster.record.isPrivate || instance?.state !== "running") return report;
-  return reportThroughInstance(account, cluster.record, instance.id, url);
+  if (report.status !== null) return report;
+  try {
+    const output = await askOnInstance(account, cluster, id, "status", (node) => [
+      `${node}'/status?log=0'; echo`,
+      `--output /dev/null --write-out '%{http_code}' ${node}/health`,
+    ]);
+    if (output === null) return report;
+    const [body = "", health = ""] = output.split("\n");
+    const status = readStatus(parseJson(body));
+    if (status !== null) return { url, status, healthy: health.trim() === "200" };
+    return { url, status, reason: "its node does not answer on the instance either" };
+  } catch (error) {
+    return { url, status: null, reason: error instanceof Error ? error.message : String(error) };
+  }
 }
 
 /** The node answers, takes part, and has nearly all entries of the leader. */
-export function isCaughtUp({ status, lag }: NodeHealth): boolean {
+function isCaughtUp({ status, lag }: NodeHealth): boolean {
   return status !== null && status.problem === null && lag !== null && lag <= CAUGHT_UP_LAG;
+}
+
+/** The nodes other than `node` that have not caught up, each in words. */
+export function othersBehind({ nodes }: ClusterHealth, node: NodeId): string[] {
+  const behind = nodes.filter((other) => other.id !== node && !isCaughtUp(other));
+  return behind.map(({ id, reason }) => `${id} ${reason || "is behind"}`);
 }
 
 /** What is missing until a leader is known and the nodes of `ids` have caught up; "": nothing. */

@@ -10,12 +10,9 @@ const ROOT_DEVICE = "/dev/xvda";
 export const ROOT_GB = 8;
 
 /** The newest image of Amazon Linux 2023 for the processor of `instanceType`, and its root volume. */
-export async function findImage(
-  account: Account,
-  instanceType: string,
-): Promise<{ id: string; rootDevice: string; rootGb: number }> {
+export async function findImage(account: Account, instanceType: string) {
   const architecture = await architectureOf(account, instanceType);
-  const named = await findParameter(account, `${PARAMETER}${architecture}`);
+  const named = await findParameter(account, { Name: `${PARAMETER}${architecture}` });
   const Filters = [
     { Name: "name", Values: ["al2023-ami-2023.*-kernel-*"] },
     { Name: "architecture", Values: [architecture] },

@@ -1,19 +1,17 @@
 import { RaftLiteError } from "../../shared/errors.ts";
+import { parseJson } from "../../shared/json.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { urlOf } from "./health.ts";
 import type { Cluster, ClusterRecord, PlacedNode } from "./model.ts";
 import type { NodeId } from "./names.ts";
 import { isNodeId, nextNodeId } from "./names.ts";
-import { instanceOf } from "./plan.ts";
-import { membersThroughInstance } from "./remote.ts";
+import { askOnInstance } from "./remote.ts";
 import type { Session } from "./session.ts";
 
+type Members = readonly MemberStatus[];
+
 /** The members as a node other than `except` tells them; null where none does. */
-function askMembers(
-  session: Session,
-  cluster: Cluster,
-  except: NodeId | null = null,
-): Promise<readonly MemberStatus[] | null> {
+function askMembers(session: Session, cluster: Cluster, except?: NodeId): Promise<Members | null> {
   const asked = cluster.record.nodes.filter(({ id }) => id !== except);
   const answers = asked.map(({ id }) => askNode(session, cluster, id));
   return Promise.any(answers).catch(({ errors }: AggregateError) => {
@@ -23,24 +21,21 @@ function askMembers(
   });
 }
 
-async function askNode(
-  { account, tools }: Session,
-  cluster: Cluster,
-  id: NodeId,
-): Promise<readonly MemberStatus[]> {
+async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId): Promise<Members> {
   const url = urlOf(cluster, id);
   if (url === null) throw new RaftLiteError("unreachable", `${id} has no address`);
-  const instance = instanceOf(cluster, id);
-  return tools.members(url).catch((error: unknown) => {
-    // As for its status: a private address may be out of reach from here.
-    if (!cluster.record.isPrivate || instance?.state !== "running") throw error;
-    return membersThroughInstance(account, cluster.record, instance.id);
+  return tools.members(url).catch(async (error: unknown) => {
+    const output = await askOnInstance(account, cluster, id, "members", (node) => [`${node}/v1/members`]);
+    if (output === null) throw error;
+    const members = parseJson(output);
+    if (Array.isArray(members)) return members;
+    throw new RaftLiteError("unreachable", `${id} does not tell its members`);
   });
 }
 
 /**
- * The record, marked once all of its nodes are members: those that start from then on are told to join. Before that they
- * may still have to found the cluster.
+ * Sets `isFounded` in the record once all of its nodes are members. Instances that start from then on are told to join.
+ * Before that they may still have to found the cluster.
  */
 export async function markFounded(session: Session, cluster: Cluster): Promise<ClusterRecord> {
   const { record } = cluster;
@@ -56,7 +51,7 @@ export async function withMoreNodes(
   cluster: Cluster,
   count: number,
 ): Promise<ClusterRecord> {
-  const members = await requireMembers(session, cluster, null);
+  const members = await requireMembers(session, cluster);
   const nodes = [...cluster.record.nodes];
   const countIn = (zone: string): number => nodes.filter((one) => one.zone === zone).length;
   while (nodes.length < count) {
@@ -86,12 +81,8 @@ export async function withNewNode(session: Session, cluster: Cluster, lost: Node
   return { record: { ...record, nodes, isFounded: true }, node: id };
 }
 
-/** A cluster takes in other nodes once all that were to found it are members. */
-async function requireMembers(
-  session: Session,
-  cluster: Cluster,
-  except: NodeId | null,
-): Promise<readonly MemberStatus[]> {
+/** A cluster takes in new nodes only when all its founders are members. */
+async function requireMembers(session: Session, cluster: Cluster, except?: NodeId): Promise<Members> {
   const members = await session.progress.task("ask for the members", () =>
     askMembers(session, cluster, except),
   );
@@ -108,7 +99,7 @@ async function requireMembers(
   );
 }
 
-function newId(nodes: readonly PlacedNode[], members: readonly MemberStatus[]): NodeId {
+function newId(nodes: readonly PlacedNode[], members: Members): NodeId {
   return nextNodeId([...nodes, ...members].map(({ id }) => id).filter(isNodeId));
 }
 

@@ -33,7 +33,7 @@ export interface ClusterRecord {
   readonly uid: string;
   readonly vpcId: string;
   readonly nodes: readonly PlacedNode[];
-  /** All nodes were seen as members. What starts from then on joins this cluster, and never founds another one. */
+  /** All nodes were seen as members. A node that starts from then on joins this cluster, and never founds another one. */
   readonly isFounded?: boolean;
   readonly instanceType: string;
   readonly dataGb: number;

@@ -59,20 +59,7 @@ export const CA_FILE = "/run/raft-lite/ca.pem";
 const LONGEST_NAME = 24;
 
 /** The names of those resources of a cluster that AWS wants a name for. */
-export interface ResourceNames {
-  readonly group: string;
-  readonly role: string;
-  readonly profile: string;
-  readonly policy: string;
-  readonly bucket: string;
-  /** SSM parameters. */
-  readonly record: string;
-  readonly secret: string;
-  /** The CA's key and certificate. Instances cannot read it. */
-  readonly ca: string;
-  /** The nodes' key and certificate, and the CA's certificate. */
-  readonly certificate: string;
-}
+export type ResourceNames = Readonly<ReturnType<typeof resourceNames>>;
 
 /** Checks a cluster's name. Throws a usage error. */
 export function readClusterName(text: string): string {
@@ -83,7 +70,7 @@ export function readClusterName(text: string): string {
 }
 
 /** All regions share the names in IAM, and all accounts those in S3. So these contain the region and the account. */
-export function resourceNames(cluster: string, account: string, region: string): ResourceNames {
+export function resourceNames(cluster: string, account: string, region: string) {
   const own = `raft-lite-${cluster}`;
   return {
     group: own,
@@ -91,9 +78,12 @@ export function resourceNames(cluster: string, account: string, region: string):
     profile: `${own}-${region}`,
     policy: "node",
     bucket: `${own}-${account}-${region}`,
+    // The rest are SSM parameters.
     record: `/raft-lite/${cluster}/cluster`,
     secret: `/raft-lite/${cluster}/secret`,
+    /** The CA's key and certificate. Instances cannot read it. */
     ca: `/raft-lite/${cluster}/ca`,
+    /** The nodes' key and certificate, and the CA's certificate. */
     certificate: `/raft-lite/${cluster}/certificate`,
   };
 }

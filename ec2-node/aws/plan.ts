@@ -12,7 +12,7 @@ import type { NodeId } from "./names.ts";
 import { nameTaken, rankOf } from "./names.ts";
 import type { Plan, Step } from "./steps.ts";
 
-/** What `up` is to bring about. */
+/** The state that `up` is to reach. */
 export interface Wanted {
   readonly record: ClusterRecord;
   /** The blocks of addresses that clients may come from; null: as they are now. */
@@ -154,14 +154,15 @@ function planPlace(record: ClusterRecord, placed: PlacedNode, found: Found): Ste
   if (own === null ? placed.privateAddress === null : own.privateAddress !== placed.privateAddress) {
     steps.push({ kind: "record-address", node });
   }
-  const { address, others } = addressesOf(found, node);
+  const address = addressOf(found, node);
   if (!record.isPrivate) {
     if (address === null) steps.push({ kind: "allocate-address", node });
     if (address === null || address.interfaceId === null || address.interfaceId !== own?.id) {
       steps.push({ kind: "associate-address", node });
     }
   }
-  for (const extra of others) {
+  // An allocation takes no token, so an interrupted run may have made a second address.
+  for (const extra of found.addresses.filter((one) => one.node === node && one !== address)) {
     steps.push({ kind: "release-address", allocationId: extra.allocationId, address: extra.address });
   }
   if (volumeOf(found, node) === null) steps.push({ kind: "create-volume", node });
@@ -257,9 +258,8 @@ export function planDestroy(found: Found, deleteData: boolean): Step[] {
 
 /** The IP addresses that the node has so far. */
 export function hostsOfNode(found: Found, node: NodeId): string[] {
-  return [interfaceOf(found, node)?.privateAddress, addressesOf(found, node).address?.address].filter(
-    (host) => host !== undefined,
-  );
+  const hosts = [interfaceOf(found, node)?.privateAddress, addressOf(found, node)?.address];
+  return hosts.filter((host) => host !== undefined);
 }
 
 export function isCertified(found: Found, node: NodeId): boolean {
@@ -271,17 +271,10 @@ export function interfaceOf(found: Found, node: NodeId): FoundInterface | null {
   return own.find(({ instanceId }) => instanceId !== null) ?? own[0] ?? null;
 }
 
-/**
- * The node's address in use, or else its first. `others` are too many: an allocation takes no token, so an interrupted
- * run may have made a second one.
- */
-export function addressesOf(
-  found: Found,
-  node: NodeId,
-): { address: FoundAddress | null; others: readonly FoundAddress[] } {
+/** The node's public address: the one in use, or else its first. */
+export function addressOf(found: Found, node: NodeId): FoundAddress | null {
   const own = found.addresses.filter((one) => one.node === node);
-  const address = own.find(({ interfaceId }) => interfaceId !== null) ?? own[0] ?? null;
-  return { address, others: own.filter((one) => one !== address) };
+  return own.find(({ interfaceId }) => interfaceId !== null) ?? own[0] ?? null;
 }
 
 /**

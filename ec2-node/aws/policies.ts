@@ -1,3 +1,4 @@
+import { dirname } from "node:path/posix";
 import type { Account } from "./account.ts";
 import { BUNDLE_TAG, bundleKey, CLUSTER_TAG, GENERATION_TAG, REPLACED_TAG, resourceNames } from "./names.ts";
 
@@ -28,6 +29,8 @@ export const RUN_SHELL_DOCUMENT = "AWS-RunShellScript";
  */
 export function instancePolicy(place: Place): string {
   const { bucket, secret, certificate } = resourceNames(place.cluster, place.id, place.region);
+  // A parameter's name begins with a slash.
+  const parameters = [secret, certificate].map((name) => arn(place, "ssm", `parameter${name}`));
   return policyText([
     // What the SSM agent needs to receive commands and to report results. None of these actions supports resources.
     allow("Agent", [
@@ -43,7 +46,7 @@ export function instancePolicy(place: Place): string {
       "ssmmessages:OpenControlChannel",
       "ssmmessages:OpenDataChannel",
     ]),
-    allow("Secret", ["ssm:GetParameter"], [parameterArn(place, secret), parameterArn(place, certificate)]),
+    allow("Secret", ["ssm:GetParameter"], parameters),
     allow("Bundles", ["s3:GetObject"], [`arn:${place.partition}:s3:::${bucket}/${BUNDLES}`]),
   ]);
 }
@@ -67,21 +70,20 @@ export function operatorPolicy(place: Place): string {
 export function operatorStatements(place: Place): Statement[] {
   const { id: account, region, partition, cluster } = place;
   const names = resourceNames(cluster, account, region);
-  const ec2 = (type: string) => `arn:${partition}:ec2:${region}:${account}:${type}/*`;
+  const iam = (resource: string) => `arn:${partition}:iam::${account}:${resource}`;
+  const ec2 = (type: string) => arn(place, "ec2", `${type}/*`);
+  // The ARNs of AWS's own resources name no account.
+  const ofAws = (service: string, resource: string) => arn({ ...place, id: "" }, service, resource);
   const owned = ["elastic-ip", "instance", "network-interface", "security-group", "volume"].map(ec2);
   const isOwn = { [`aws:ResourceTag/${CLUSTER_TAG}`]: cluster };
   const becomesOwn = { [`aws:RequestTag/${CLUSTER_TAG}`]: cluster };
-  const role = `arn:${partition}:iam::${account}:role/${names.role}`;
+  const role = iam(`role/${names.role}`);
   const bucket = `arn:${partition}:s3:::${names.bucket}`;
   const sendCommand = ["ssm:SendCommand"];
 
   return [
     allow("Look", LOOKING, ["*"], { "aws:RequestedRegion": region }),
-    allow(
-      "Quota",
-      ["servicequotas:GetServiceQuota"],
-      [`arn:${partition}:servicequotas:${region}:${account}:ec2/${VCPU_QUOTA}`],
-    ),
+    allow("Quota", ["servicequotas:GetServiceQuota"], [arn(place, "servicequotas", `ec2/${VCPU_QUOTA}`)]),
     allow("Create", CREATING, owned, becomesOwn),
     allow("TagWhatIsCreated", ["ec2:CreateTags"], [ec2("*")], {
       ...becomesOwn,
@@ -109,27 +111,21 @@ export function operatorStatements(place: Place): Statement[] {
     // A security group, because a launch tried out before the cluster has one is judged with the network's default
     // group.
     allow("LaunchOn", ["ec2:RunInstances"], ["network-interface", "security-group", "subnet"].map(ec2)),
-    allow("Image", ["ec2:RunInstances"], [`arn:${partition}:ec2:${region}::image/*`], {
-      "ec2:Owner": "amazon",
-    }),
+    allow("Image", ["ec2:RunInstances"], [ofAws("ec2", "image/*")], { "ec2:Owner": "amazon" }),
     allow("Role", ROLE, [role]),
     allow("PassRole", ["iam:PassRole"], [role], { "iam:PassedToService": ec2Service(partition) }),
-    allow("Profile", PROFILE, [`arn:${partition}:iam::${account}:instance-profile/${names.profile}`]),
-    allow(
-      "WhatAmIAllowed",
-      ["iam:SimulatePrincipalPolicy"],
-      [`arn:${partition}:iam::${account}:user/\${aws:username}`],
-    ),
+    allow("Profile", PROFILE, [iam(`instance-profile/${names.profile}`)]),
+    allow("WhatAmIAllowed", ["iam:SimulatePrincipalPolicy"], [iam(`user/\${aws:username}`)]),
     allow("Bucket", BUCKET, [bucket]),
     allow("Bundles", BUNDLE, [`${bucket}/${BUNDLES}`]),
     // All of the cluster's parameters: named one by one, they would make the policy too long.
-    allow("Record", PARAMETER, [parameterArn(place, names.record.replace(/[^/]+$/, "*"))]),
+    allow("Record", PARAMETER, [arn(place, "ssm", `parameter${dirname(names.record)}/*`)]),
     allow(
       "NewestImage",
       ["ssm:GetParameter"],
-      [`arn:${partition}:ssm:${region}::parameter/aws/service/ami-amazon-linux-latest/*`],
+      [ofAws("ssm", "parameter/aws/service/ami-amazon-linux-latest/*")],
     ),
-    allow("RunDocument", sendCommand, [`arn:${partition}:ssm:${region}::document/${RUN_SHELL_DOCUMENT}`]),
+    allow("RunDocument", sendCommand, [ofAws("ssm", `document/${RUN_SHELL_DOCUMENT}`)]),
     allow("RunOnOwn", sendCommand, [ec2("instance")], { [`ssm:resourceTag/${CLUSTER_TAG}`]: cluster }),
   ];
 }
@@ -247,9 +243,8 @@ function policyText(statements: readonly Statement[], indent?: number): string {
   return JSON.stringify({ Version: "2012-10-17", Statement: statements }, null, indent);
 }
 
-/** A parameter's name begins with a slash. */
-function parameterArn({ partition, region, id }: Place, name: string): string {
-  return `arn:${partition}:ssm:${region}:${id}:parameter${name}`;
+function arn({ partition, region, id }: Place, service: string, resource: string): string {
+  return `arn:${partition}:${service}:${region}:${id}:${resource}`;
 }
 
 function ec2Service(partition: string): string {

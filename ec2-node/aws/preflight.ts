@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
 import type { Cluster } from "./model.ts";
-import { addressesOf, instanceOf, isFormerNode } from "./plan.ts";
+import { addressOf, instanceOf, isFormerNode } from "./plan.ts";
 import { tryLaunch } from "./trials.ts";
 
 /**
@@ -14,7 +14,7 @@ export async function preflight(account: Account, cluster: Cluster): Promise<voi
   if (lacking !== undefined) await tryLaunch(account, { ...lacking, instanceType });
   // The steps release the addresses of nodes that were replaced before they ask for new ones.
   const released = cluster.addresses.filter(({ node }) => isFormerNode(node, cluster.record)).length;
-  const needed = nodes.filter(({ id }) => addressesOf(cluster, id).address === null).length - released;
+  const needed = nodes.filter(({ id }) => addressOf(cluster, id) === null).length - released;
   if (isPrivate || needed <= 0) return;
   try {
     await checkAddresses(account, needed);

@@ -58,17 +58,8 @@ export interface Billed extends Pick<ClusterRecord, "instanceType" | "dataGb" | 
   readonly nodes: number;
 }
 
-export interface CostEstimate {
-  /** `usdPerMonth` is null where the list has no price. */
-  readonly items: readonly { readonly what: string; readonly usdPerMonth: number | null }[];
-  /** Of the items that have a price. */
-  readonly usdPerMonth: number;
-  readonly usdPerHour: number;
-  /** Items without a price. */
-  readonly unknown: readonly string[];
-}
-
-export function estimateCost({ nodes, instanceType, dataGb, isPrivate }: Billed): CostEstimate {
+/** An item that the list has no price for costs null. It is named in `unknown`, and is not in the sums. */
+export function estimateCost({ nodes, instanceType, dataGb, isPrivate }: Billed) {
   const perHour = INSTANCE_HOUR.get(instanceType);
   const gb = nodes * (ROOT_GB + dataGb);
   const items = [
@@ -85,16 +76,12 @@ export function estimateCost({ nodes, instanceType, dataGb, isPrivate }: Billed)
     });
   }
   const usdPerMonth = items.reduce((sum, item) => sum + (item.usdPerMonth ?? 0), 0);
-  return {
-    items,
-    usdPerMonth,
-    usdPerHour: usdPerMonth / HOURS_PER_MONTH,
-    unknown: items.filter((item) => item.usdPerMonth === null).map(({ what }) => what),
-  };
+  const unknown = items.filter((item) => item.usdPerMonth === null).map(({ what }) => what);
+  return { items, usdPerMonth, usdPerHour: usdPerMonth / HOURS_PER_MONTH, unknown };
 }
 
 /** The estimate as lines of a plan. `region` is the cluster's. */
-export function costLines(estimate: CostEstimate, region: string): string[] {
+export function costLines(estimate: ReturnType<typeof estimateCost>, region: string): string[] {
   const { items, unknown, usdPerMonth, usdPerHour } = estimate;
   const rows = [...items, { what: unknown.length === 0 ? "in all" : "without it", usdPerMonth }].map(
     ({ what, usdPerMonth: usd }) => ({ what, amount: usd === null ? "no price known" : dollars(usd) }),

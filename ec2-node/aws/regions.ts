@@ -2,8 +2,8 @@ import { EC2 } from "@aws-sdk/client-ec2";
 import { RaftLiteError } from "../../shared/errors.ts";
 
 /**
- * Throws `region-unknown` for a region that AWS does not have, with the one that may be meant. For a region whose
- * endpoints were not found. Where the list of regions cannot be had, there is nothing to add.
+ * To be called when a region's endpoints were not found. Throws `region-unknown` if AWS does not have the region, and
+ * names a similar one. Returns if the list of regions cannot be read.
  */
 export async function requireRegion(region: string): Promise<void> {
   const ec2 = new EC2({ region: "us-east-1", maxAttempts: 2 });
@@ -12,7 +12,7 @@ export async function requireRegion(region: string): Promise<void> {
   if (listed === null) return;
   const names = listed.Regions?.map(({ RegionName = "" }) => RegionName) ?? [];
   if (names.includes(region)) return;
-  // It may be a slip of the keys for a similar name.
+  // It may be a typing error.
   const distance = (name: string): number => distanceOf(region, name);
   const [meant] = names.filter((name) => distance(name) <= 3).sort((a, b) => distance(a) - distance(b));
   throw new RaftLiteError(

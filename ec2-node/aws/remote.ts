@@ -1,12 +1,10 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import { parseJson } from "../../shared/json.ts";
-import type { MemberStatus } from "../../shared/node/api.ts";
-import type { NodeReport } from "../cli/node-report.ts";
-import { readStatus } from "../cli/node-report.ts";
 import type { Account } from "./account.ts";
-import type { ClusterRecord } from "./model.ts";
+import type { Cluster } from "./model.ts";
+import type { NodeId } from "./names.ts";
 import { CA_FILE, CLIENT_PORT } from "./names.ts";
 import { poll } from "./pace.ts";
+import { instanceOf } from "./plan.ts";
 import { RUN_SHELL_DOCUMENT } from "./policies.ts";
 
 export interface RemoteResult {
@@ -20,12 +18,7 @@ export interface RemoteResult {
 const PENDING = /^(Pending|InProgress|Delayed|Cancelling)$/;
 /** The shortest time that Systems Manager accepts for reaching an instance. */
 const DELIVERY_SECONDS = 60;
-const STATUS_WITHIN_SECONDS = 10;
-
-/** curl's words for the node on its own instance. A path may follow. */
-function localNode({ hasTls }: ClusterRecord): string {
-  return `${hasTls ? `--cacert ${CA_FILE} https` : "http"}://127.0.0.1:${CLIENT_PORT}`;
-}
+const ASK_WITHIN_SECONDS = 10;
 
 /**
  * Runs a script as root on an instance, through Systems Manager. Throws `instance-not-managed` where the instance has
@@ -34,12 +27,12 @@ function localNode({ hasTls }: ClusterRecord): string {
 export async function runRemotely(
   account: Account,
   instanceId: string,
-  script: { lines: readonly string[]; comment: string; withinSeconds: number },
+  script: { what: string; lines: readonly string[]; withinSeconds: number },
 ): Promise<RemoteResult> {
   const command = {
     DocumentName: RUN_SHELL_DOCUMENT,
     InstanceIds: [instanceId],
-    Comment: script.comment,
+    Comment: `raft-lite ${script.what}`,
     TimeoutSeconds: DELIVERY_SECONDS,
     Parameters: { commands: [...script.lines], executionTimeout: [String(script.withinSeconds)] },
   };
@@ -66,43 +59,22 @@ export async function runRemotely(
   return { status: Status, stdout: StandardOutputContent, stderr: StandardErrorContent };
 }
 
-/** Asks the node on an instance for the members of its cluster, through Systems Manager. Throws RaftLiteErrors. */
-export async function membersThroughInstance(
+/**
+ * Asks a node by curl on its own instance, because a private address cannot be reached from another network. `calls`
+ * gives curl's words; `node` in them is the node's URL, which a path may follow. Resolves with the output, or with null
+ * where the node has a public address or no running instance. Throws as `runRemotely` does.
+ */
+export async function askOnInstance(
   account: Account,
-  record: ClusterRecord,
-  instanceId: string,
-): Promise<readonly MemberStatus[]> {
-  const { stdout } = await runRemotely(account, instanceId, {
-    lines: [`curl --silent --max-time 5 ${localNode(record)}/v1/members`],
-    comment: "raft-lite members",
-    withinSeconds: STATUS_WITHIN_SECONDS,
-  });
-  const members = parseJson(stdout);
-  if (Array.isArray(members)) return members as readonly MemberStatus[];
-  throw new RaftLiteError("unreachable", `the node on ${instanceId} does not tell its members`);
-}
-
-/** Asks the node on an instance for its status, through Systems Manager, as if at `url`. Never rejects. */
-export async function reportThroughInstance(
-  account: Account,
-  record: ClusterRecord,
-  instanceId: string,
-  url: string,
-): Promise<NodeReport> {
-  try {
-    const result = await runRemotely(account, instanceId, {
-      lines: [
-        `curl --silent --max-time 5 ${localNode(record)}'/status?log=0'; echo`,
-        `curl --silent --max-time 5 --output /dev/null --write-out '%{http_code}' ${localNode(record)}/health`,
-      ],
-      comment: "raft-lite status",
-      withinSeconds: STATUS_WITHIN_SECONDS,
-    });
-    const [body = "", health = ""] = result.stdout.split("\n");
-    const status = readStatus(parseJson(body));
-    if (status !== null) return { url, status, healthy: health.trim() === "200" };
-    return { url, status, reason: "its node does not answer on the instance either" };
-  } catch (error) {
-    return { url, status: null, reason: error instanceof Error ? error.message : String(error) };
-  }
+  cluster: Cluster,
+  id: NodeId,
+  what: string,
+  calls: (node: string) => readonly string[],
+): Promise<string | null> {
+  const { isPrivate, hasTls } = cluster.record;
+  const instance = instanceOf(cluster, id);
+  if (!isPrivate || instance?.state !== "running") return null;
+  const node = `${hasTls ? `--cacert ${CA_FILE} https` : "http"}://127.0.0.1:${CLIENT_PORT}`;
+  const lines = calls(node).map((words) => `curl --silent --max-time 5 ${words}`);
+  return (await runRemotely(account, instance.id, { what, lines, withinSeconds: ASK_WITHIN_SECONDS })).stdout;
 }

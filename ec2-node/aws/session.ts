@@ -6,8 +6,8 @@ import { discover } from "./discover.ts";
 import type { Cluster, Found } from "./model.ts";
 import { DEFAULT_CLUSTER_NAME } from "./names.ts";
 import { Progress } from "./progress.ts";
-import { stepText } from "./step-text.ts";
 import type { Step } from "./steps.ts";
+import { stepText } from "./steps.ts";
 import type { Tools } from "./tools.ts";
 
 /** The options of every command of `ec2`. */

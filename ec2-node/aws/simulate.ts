@@ -6,19 +6,11 @@ import { operatorStatements } from "./policies.ts";
 /** These services have no dry runs, so IAM is asked what it would decide. */
 const SIMULATED = /^(?:iam|s3|ssm):/;
 
-/** Number of actions asked about, and the denied ones. */
-export interface Simulation {
-  /** ARN of the user or role that was asked about. */
-  readonly source: string;
-  readonly asked: number;
-  readonly denied: readonly string[];
-}
-
 /**
- * Whether the caller may do what the operator's policy allows in services without dry runs. Resolves with a reason
- * where IAM does not say.
+ * Whether the caller may do what the operator's policy allows in services without dry runs. Resolves with the ARN of
+ * the user or role, the number of actions asked about, and the denied ones; or with a reason where IAM does not say.
  */
-export async function simulateOperator(account: Account): Promise<Simulation | string> {
+export async function simulateOperator(account: Account) {
   const source = policySource(account);
   if (source === null) return `IAM cannot be asked about ${account.caller}`;
   const denied = new Set<string>();
@@ -43,11 +35,8 @@ function isSimulated({ Action, Resource }: Statement): boolean {
   );
 }
 
-async function deniedOf(
-  account: Account,
-  source: string,
-  { Action, Resource, Condition }: Statement,
-): Promise<string[]> {
+async function deniedOf(account: Account, source: string, statement: Statement): Promise<string[]> {
+  const { Action, Resource, Condition } = statement;
   const context = Object.entries(Condition?.StringEquals ?? {}).map(([ContextKeyName, values]) => ({
     ContextKeyName,
     ContextKeyType: "string" as const,

@@ -38,7 +38,7 @@ export interface Tools {
   readonly stop: AbortSignal;
 }
 
-/** An answer from another continent takes less. */
+/** Enough for an answer from another continent. */
 const REPORT_WITHIN_MS = 5_000;
 
 export function realTools(stop: AbortSignal): Tools {

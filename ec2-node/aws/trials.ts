@@ -6,12 +6,9 @@ import type { SubnetChoice } from "./placement.ts";
 
 /**
  * A request that AWS can judge without carrying it out (`DryRun`). None ends or deletes anything, because an endpoint
- * that is not AWS's may ignore `DryRun`.
+ * that is not AWS's may ignore `DryRun`. It resolves only in that case, with a function that undoes it.
  */
-type Trial = () => Promise<Undo>;
-
-/** A trial resolves only where it was carried out all the same, with what undoes it. */
-type Undo = () => Promise<unknown>;
+type Trial = () => Promise<() => Promise<unknown>>;
 
 /** Where an instance could be started. */
 export interface LaunchPlace extends SubnetChoice {
@@ -44,12 +41,12 @@ export function tryGroup(account: Account, { vpcId }: Network): Promise<boolean>
 
 export function tryAddress(account: Account): Promise<boolean> {
   return tryOut(account, async () => {
-    const TagSpecifications = [tagged("elastic-ip", account)];
-    const { AllocationId } = await account.ec2.allocateAddress({
+    const input = {
       DryRun: true,
-      Domain: "vpc",
-      TagSpecifications,
-    });
+      Domain: "vpc" as const,
+      TagSpecifications: [tagged("elastic-ip", account)],
+    };
+    const { AllocationId } = await account.ec2.allocateAddress(input);
     return () => account.ec2.releaseAddress({ AllocationId });
   });
 }

@@ -81,7 +81,7 @@ function installArguments({ bucket, sha256 }: BundleSource, region: string): str
 function environmentFile(launch: NodeLaunch): string {
   const { joins, isFounded = joins !== undefined, certificateParameter } = launch;
   const scheme = certificateParameter ? "https" : "http";
-  // Those that founded the cluster do not list a node that was added. They reach it where it says that it is.
+  // The founders do not list a node that was added later. They reach it at the URL that it advertises.
   const url = joins
     ? `${scheme}://${launch.privateAddress}:${PEER_PORT}`
     : `${scheme}://${launch.publicAddress ?? launch.privateAddress}:${CLIENT_PORT}`;

@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 import type { ClusterRecord, Found, FoundInstance } from "../../ec2-node/aws/model.ts";
 import { resourceNames } from "../../ec2-node/aws/names.ts";
 import { planAuthorize, planDestroy, planReplace, planUp } from "../../ec2-node/aws/plan.ts";
-import { stepText } from "../../ec2-node/aws/step-text.ts";
 import type { Step } from "../../ec2-node/aws/steps.ts";
+import { stepText } from "../../ec2-node/aws/steps.ts";
 
 const IDS = ["A", "B", "C"] as const;
 const BUNDLE = { sha256: "b".repeat(64), version: "1.0.0" };
@@ -208,7 +208,7 @@ describe("up", () => {
     expect(up({ ...WHOLE, ...found })).toEqual(steps);
   });
 
-  test("lets in whom it is told to, and nobody out", () => {
+  test("admits the given addresses, and keeps those admitted before", () => {
     expect(up(WHOLE, { clientCidrs: ["10.0.0.0/8"] })).toEqual(["open-port 10.0.0.0/8"]);
   });
 
@@ -218,7 +218,7 @@ describe("up", () => {
     expect(up(found, { record })).toEqual([]);
   });
 
-  test("refuses a name that is somebody else's, before the first step", () => {
+  test("refuses a name that a foreign resource has, before the first step", () => {
     expect(() => up({ ...NOTHING, foreign: ["the IAM role raft-lite-x"] })).toThrow(
       /the IAM role raft-lite-x exists and does not belong to this cluster: choose another --name/,
     );
@@ -237,7 +237,7 @@ describe("up", () => {
     expect(() => up(free)).toThrow(/2 data volumes carry the id B \(vol-twin, vol-B\)/);
   });
 
-  test("takes the instance on the node's interface for it, whatever copy carries its tags", () => {
+  test("takes the instance on the node's interface, not a copy with the same tags", () => {
     const copy = { ...WHOLE.instances[1]!, id: "i-copy" };
     const found = { ...WHOLE, instances: [copy, ...WHOLE.instances] };
     expect(up(found)).toEqual([]);

@@ -7,7 +7,7 @@ import * as network from "./network.ts";
 import * as storage from "./storage.ts";
 import type { Work } from "./work.ts";
 
-/** Some resolve with the id or address that they have brought. */
+/** An action that makes a resource may resolve with its id or address. */
 const ACTIONS: {
   readonly [Kind in Step["kind"]]: (work: Work, step: StepOf<Kind>) => Promise<unknown>;
 } = {
@@ -50,7 +50,7 @@ const ACTIONS: {
 };
 
 /**
- * Carries out one step, and resolves with the id or address that it has brought, or "". May be repeated after a crash at
+ * Carries out one step, and resolves with the id or address that it has made, or "". May be repeated after a crash at
  * any point. Throws RaftLiteErrors of one line each.
  */
 export async function applyStep(work: Work, step: Step): Promise<string> {

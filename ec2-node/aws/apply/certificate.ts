@@ -1,14 +1,12 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { Issued } from "../../tls/issue.ts";
 import type { Account } from "../account.ts";
-import { findIssued } from "../certificates.ts";
-import { findAddresses, findInstances } from "../discover.ts";
+import { findAddresses, findInstances, findIssued } from "../discover.ts";
 import { hostsOfNode, instanceOf, isCertified } from "../plan.ts";
 import { runRemotely } from "../remote.ts";
 import { FETCH_SECRET_LINE } from "../user-data.ts";
-import { changedMeanwhile } from "./identity.ts";
+import { changedMeanwhile, createEncrypted } from "./identity.ts";
 import type { Work } from "./work.ts";
-import { tags } from "./work.ts";
 
 /** Long, because nothing in the account renews it. */
 const VALID_DAYS = 3650;
@@ -34,7 +32,7 @@ export async function writeCertificate(work: Work): Promise<string> {
   const { key, cert } = await work.issuer.issueCertificate(ca, hosts, VALID_DAYS);
   // bundle/fetch-secret takes the last certificate for the CA's.
   const parameter = { Name: account.names.certificate, Value: key + cert + ca.cert };
-  if (!(await create(account, parameter))) {
+  if (!(await createEncrypted(account, parameter.Name, parameter.Value))) {
     await account.ssm.putParameter({ ...parameter, Type: "SecureString", Overwrite: true });
   }
   found.tls = { ca: ca.cert, hosts };
@@ -45,26 +43,16 @@ export async function writeCertificate(work: Work): Promise<string> {
 
 async function writeCa({ account, issuer }: Work): Promise<Issued> {
   const made = await issuer.createCa();
-  if (await create(account, { Name: account.names.ca, Value: made.key + made.cert })) return made;
+  if (await createEncrypted(account, account.names.ca, made.key + made.cert)) return made;
   const other = await findIssued(account, "ca");
   if (other === null) throw changedMeanwhile(account);
   return other;
 }
 
-/** False where the parameter exists. */
-async function create(account: Account, parameter: { Name: string; Value: string }): Promise<boolean> {
-  const put = () => account.ssm.putParameter({ ...parameter, Type: "SecureString", Tags: tags(account) });
-  return (await account.ask(/^ParameterAlreadyExists$/, put)) !== undefined;
-}
-
 async function fetchOn(account: Account, instanceId: string): Promise<boolean> {
-  const lines = [FETCH_SECRET_LINE];
+  const script = { what: "certificate", lines: [FETCH_SECRET_LINE], withinSeconds: 120 };
   try {
-    const { status, stderr } = await runRemotely(account, instanceId, {
-      lines,
-      comment: "raft-lite certificate",
-      withinSeconds: 120,
-    });
+    const { status, stderr } = await runRemotely(account, instanceId, script);
     return status === "Success" && stderr === "";
   } catch (error) {
     if (error instanceof RaftLiteError) return false;

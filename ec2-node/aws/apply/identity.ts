@@ -6,8 +6,8 @@ import { findRecord, isOwn } from "../discover.ts";
 import { awsCode } from "../explain.ts";
 import { bundleKey, CLUSTER_TAG, nameTaken } from "../names.ts";
 import { instancePolicy, trustPolicy } from "../policies.ts";
-import { bundleText } from "../step-text.ts";
 import type { StepOf } from "../steps.ts";
+import { bundleText } from "../steps.ts";
 import type { Work } from "./work.ts";
 import { tags } from "./work.ts";
 
@@ -17,7 +17,7 @@ const SECRET_BYTES = 32;
 /** The code of the error for a record that another run has written since the plan was made. */
 export const CHANGED_MEANWHILE = "changed-meanwhile";
 
-/** What was made a moment ago may not be known everywhere. */
+/** A new resource may not be known in all parts of AWS yet. */
 const IAM_NOT_YET = { notYet: /^NoSuchEntity/ };
 const BUCKET_NOT_YET = { notYet: /^NoSuchBucket$/ };
 
@@ -51,13 +51,13 @@ export function changedMeanwhile({ cluster }: Account): RaftLiteError {
 }
 
 export async function createSecret({ account }: Work): Promise<void> {
-  const parameter = {
-    Name: account.names.secret,
-    Value: randomBytes(SECRET_BYTES).toString("hex"),
-    Type: "SecureString" as const,
-    Tags: tags(account),
-  };
-  await account.ask(/^ParameterAlreadyExists$/, () => account.ssm.putParameter(parameter));
+  await createEncrypted(account, account.names.secret, randomBytes(SECRET_BYTES).toString("hex"));
+}
+
+/** Makes an encrypted SSM parameter. False where it exists. */
+export async function createEncrypted(account: Account, Name: string, Value: string): Promise<boolean> {
+  const put = () => account.ssm.putParameter({ Name, Value, Type: "SecureString", Tags: tags(account) });
+  return (await account.ask(/^ParameterAlreadyExists$/, put)) !== undefined;
 }
 
 export async function createBucket({ account }: Work): Promise<void> {
@@ -90,11 +90,9 @@ export async function tagBucket({ account }: Work): Promise<void> {
   await account.call(() => account.s3.putBucketTagging(tagging), BUCKET_NOT_YET);
 }
 
-export async function uploadBundle(
-  { account, loadBundle }: Work,
-  { bundle }: StepOf<"upload-bundle">,
-): Promise<void> {
-  const own = await loadBundle();
+export async function uploadBundle(work: Work, { bundle }: StepOf<"upload-bundle">): Promise<void> {
+  const { account } = work;
+  const own = await work.loadBundle();
   if (own.sha256 !== bundle.sha256) {
     throw new RaftLiteError(
       "bundle-missing",

@@ -9,7 +9,7 @@ import type { ClusterRecord, FoundInstance, FoundInterface } from "../model.ts";
 import type { NodeId } from "../names.ts";
 import { BUNDLE_TAG, GENERATION_TAG, REPLACED_TAG } from "../names.ts";
 import { poll } from "../pace.ts";
-import { addressesOf, instanceOf, interfaceOf, volumeOf, withoutInstances } from "../plan.ts";
+import { addressOf, instanceOf, interfaceOf, volumeOf, withoutInstances } from "../plan.ts";
 import type { StepOf } from "../steps.ts";
 import { userData } from "../user-data.ts";
 import { SEEN_WITHIN_MS } from "./create-once.ts";
@@ -21,6 +21,9 @@ const STATE_WITHIN_MS = 300_000;
 /** How often a launch is tried whose instance ended right after its start, or long ago. */
 const LAUNCHES = 3;
 
+/** One attempt to give a node an instance on its own interface. */
+type Launch = Readonly<{ record: ClusterRecord; own: FoundInterface; node: NodeId; generation: number }>;
+
 export async function runInstance(work: Work, { node }: StepOf<"run-instance">): Promise<string> {
   const leaving = instanceOf(work.found, node);
   if (leaving !== null) await waitUntilGone(work, [leaving.id]);
@@ -30,7 +33,7 @@ export async function runInstance(work: Work, { node }: StepOf<"run-instance">):
     throw new RaftLiteError("node-incomplete", `${node} has no network interface`);
   }
   for (let generation = own.generation + 1; generation <= own.generation + LAUNCHES; generation++) {
-    const launched = await launchOnce(work, record, own, node, generation);
+    const launched = await launchOnce(work, { record, own, node, generation });
     if (launched === null) continue;
     await setTag(work.account, own.id, GENERATION_TAG, String(generation));
     work.found.interfaces = changed(work.found.interfaces, own.id, { generation, instanceId: launched.id });
@@ -44,15 +47,10 @@ export async function runInstance(work: Work, { node }: StepOf<"run-instance">):
 }
 
 /** Null where the instance made with this generation's token is gone. An earlier run that died may have made it. */
-async function launchOnce(
-  work: Work,
-  record: ClusterRecord,
-  own: FoundInterface,
-  node: NodeId,
-  generation: number,
-): Promise<FoundInstance | null> {
+async function launchOnce(work: Work, launch: Launch): Promise<FoundInstance | null> {
   const { account } = work;
-  const input = await launchInput(work, record, own, node, generation);
+  const { record, own, node } = launch;
+  const input = await launchInput(work, launch);
   try {
     const { Instances = [] } = await account.call(() => account.ec2.runInstances(input), {
       notYet: TOO_EARLY,
@@ -74,29 +72,26 @@ async function launchOnce(
 }
 
 /**
- * EC2 may not know yet what was made a moment ago: the interface, and the profile, which IAM has to tell it about. An
- * interface may stay in use for moments after its instance has ended.
+ * EC2 may not know a new interface yet, or a new profile, which it learns of from IAM. Also, an interface may
+ * stay in use for moments after its instance has ended.
  */
 const TOO_EARLY =
   /^(InvalidNetworkInterfaceID|InvalidGroup)\.NotFound$|^InvalidNetworkInterface\.InUse$|^InvalidIamInstanceProfile|^InvalidParameterValue: .*instance ?profile/i;
 
-async function launchInput(
-  { account, found }: Work,
-  record: ClusterRecord,
-  own: FoundInterface,
-  node: NodeId,
-  generation: number,
-): Promise<RunInstancesCommandInput> {
+async function launchInput({ account, found }: Work, launch: Launch): Promise<RunInstancesCommandInput> {
+  const { record, own, node, generation } = launch;
   const image = await findImage(account, record.instanceType);
   const marks = { [GENERATION_TAG]: String(generation), [BUNDLE_TAG]: record.bundle.sha256 };
-  const addressOf = (id: NodeId): string => interfaceOf(found, id)?.privateAddress ?? "";
+  const privateAddressOf = (id: NodeId): string => interfaceOf(found, id)?.privateAddress ?? "";
   const text = userData({
     cluster: account.cluster,
     region: account.region,
     id: node,
-    privateAddress: addressOf(node),
-    publicAddress: record.isPrivate ? null : (addressesOf(found, node).address?.address ?? null),
-    peers: record.nodes.filter(({ id }) => id !== node).map(({ id }) => ({ id, address: addressOf(id) })),
+    privateAddress: privateAddressOf(node),
+    publicAddress: record.isPrivate ? null : (addressOf(found, node)?.address ?? null),
+    peers: record.nodes
+      .filter(({ id }) => id !== node)
+      .map(({ id }) => ({ id, address: privateAddressOf(id) })),
     isFounded: record.isFounded,
     joins: placedNode(found, node).joins,
     volumeId: volumeOf(found, node)?.id ?? "",
@@ -135,12 +130,9 @@ export async function startInstance(work: Work, { instanceId }: StepOf<"start-in
 }
 
 /** Waits until the instances are terminated, because their interfaces and volumes are free only then. */
-export async function terminateInstances(
-  work: Work,
-  { instances }: StepOf<"terminate-instances">,
-): Promise<void> {
+export async function terminateInstances(work: Work, step: StepOf<"terminate-instances">): Promise<void> {
   const { account } = work;
-  const InstanceIds = instances.map(({ id }) => id);
+  const InstanceIds = step.instances.map(({ id }) => id);
   await account.ask(/^InvalidInstanceID\.NotFound$/, () => account.ec2.terminateInstances({ InstanceIds }));
   await waitUntilGone(work, InstanceIds);
 }
@@ -197,7 +189,5 @@ export async function markReplacement(
 
 export async function setTag(account: Account, resource: string, Key: string, Value: string): Promise<void> {
   const tag = { Resources: [resource], Tags: [{ Key, Value }] };
-  await account.call(() => account.ec2.createTags(tag), {
-    notYet: /\.NotFound$/,
-  });
+  await account.call(() => account.ec2.createTags(tag), { notYet: /\.NotFound$/ });
 }

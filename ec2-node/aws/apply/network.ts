@@ -7,7 +7,7 @@ import type { Found, FoundGroup, FoundInterface, PlacedNode } from "../model.ts"
 import type { NodeId } from "../names.ts";
 import { CLIENT_PORT, nameTaken, PEER_PORT } from "../names.ts";
 import { poll } from "../pace.ts";
-import { addressesOf, interfaceOf } from "../plan.ts";
+import { addressOf, interfaceOf } from "../plan.ts";
 import type { OwnRule, StepOf } from "../steps.ts";
 import { createOnce, SEEN_WITHIN_MS } from "./create-once.ts";
 import { writeRecord } from "./identity.ts";
@@ -81,24 +81,19 @@ function permission(rule: OwnRule, GroupId: string): { GroupId: string; IpPermis
 }
 
 export async function createInterface(work: Work, { node }: StepOf<"create-interface">): Promise<string> {
-  const made = await makeInterface(work, node).catch((error: unknown) => waitForInterface(work, node, error));
+  const made = await makeInterface(work, node).catch(async (refused: unknown) => {
+    if (awsCode(refused) !== "InvalidIPAddress.InUse") throw refused;
+    // The recorded address is in use. Most likely the node's own interface has it, made by a run that died a moment ago,
+    // and AWS does not show it yet. If another interface has it, the refusal stands.
+    const { privateAddress } = placedNode(work.found, node);
+    const isWanted = (one: FoundInterface) => one.node === node && one.privateAddress === privateAddress;
+    const find = async () => (await findInterfaces(work.account)).find(isWanted);
+    const seen = await poll(work.account.pace, find, { withinMs: SEEN_WITHIN_MS });
+    if (seen === undefined) throw refused;
+    return seen;
+  });
   work.found.interfaces = [...work.found.interfaces, made];
   return `${made.id}, ${made.privateAddress}`;
-}
-
-/**
- * The recorded address is in use. Most likely the node's own interface has it, made by a run that died a moment ago,
- * and AWS does not show it yet. Throws `refused` where another interface has the address, or for any other error.
- */
-async function waitForInterface(work: Work, node: NodeId, refused: unknown): Promise<FoundInterface> {
-  const { account } = work;
-  const { privateAddress } = placedNode(work.found, node);
-  if (awsCode(refused) !== "InvalidIPAddress.InUse") throw refused;
-  const find = async (): Promise<FoundInterface | undefined> =>
-    (await findInterfaces(account)).find((one) => one.node === node && one.privateAddress === privateAddress);
-  const seen = await poll(account.pace, find, { withinMs: SEEN_WITHIN_MS });
-  if (seen === undefined) throw refused;
-  return seen;
 }
 
 async function makeInterface(work: Work, node: NodeId): Promise<FoundInterface> {
@@ -146,26 +141,17 @@ export async function recordAddress(work: Work, { node }: StepOf<"record-address
 
 export async function allocateAddress(work: Work, { node }: StepOf<"allocate-address">): Promise<string> {
   const { account } = work;
-  const TagSpecifications = [tagged("elastic-ip", account, node)];
-  const { AllocationId = "", PublicIp = "" } = await account.ec2.allocateAddress({
-    Domain: "vpc",
-    TagSpecifications,
-  });
-  const made = {
-    allocationId: AllocationId,
-    node,
-    address: PublicIp,
-    interfaceId: null,
-    associationId: null,
-  };
+  const input = { Domain: "vpc" as const, TagSpecifications: [tagged("elastic-ip", account, node)] };
+  const { AllocationId = "", PublicIp: address = "" } = await account.ec2.allocateAddress(input);
+  const made = { allocationId: AllocationId, node, address, interfaceId: null, associationId: null };
   work.found.addresses = [...work.found.addresses, made];
-  return PublicIp;
+  return address;
 }
 
 export async function associateAddress(work: Work, { node }: StepOf<"associate-address">): Promise<void> {
   const { account, found } = work;
   const interfaceId = interfaceOf(found, node)?.id ?? "";
-  const { address } = addressesOf(found, node);
+  const address = addressOf(found, node);
   const association = {
     AllocationId: address?.allocationId,
     NetworkInterfaceId: interfaceId,

@@ -4,10 +4,6 @@ import type { CommonOptions } from "../session.ts";
 import { Session } from "../session.ts";
 import type { Tools } from "../tools.ts";
 
-/** Shown before the clients' port is opened to the whole internet. */
-const OPEN_TO_ALL =
-  "note: the clients' port will be open to every address, and each caller can read and write";
-
 export interface AuthorizeOptions extends CommonOptions {
   /** `auto` or blocks of addresses. */
   readonly clientCidr: string;
@@ -16,16 +12,13 @@ export interface AuthorizeOptions extends CommonOptions {
 }
 
 /** `raft-lite ec2 authorize`: changes which addresses may reach the clients' port. */
-export function authorize(
-  { clientCidr, add = false, ...options }: AuthorizeOptions,
-  tools: Tools,
-): Promise<number> {
-  const given = givenCidrs(clientCidr);
+export function authorize(options: AuthorizeOptions, tools: Tools): Promise<number> {
+  const given = givenCidrs(options.clientCidr);
   return Session.run(options, tools, async (session) => {
     const found = await session.existing();
     const cidrs = given ?? (await ownCidrs(session));
     warnIfOpen(session, cidrs);
-    const steps = planAuthorize(cidrs, add, found);
+    const steps = planAuthorize(cidrs, options.add ?? false, found);
     await session.apply(found, steps, "Run the same line again.");
     if (steps.length === 0) session.say("nothing to do");
     session.document({ clientCidrs: cidrs, steps: session.stepsDocument(steps) });
@@ -43,6 +36,8 @@ export async function ownCidrs(session: Session): Promise<string[]> {
   return [await session.progress.task("find your own address", () => session.tools.operatorCidr())];
 }
 
+/** To be called before the clients' port is opened. */
 export function warnIfOpen(session: Session, cidrs: readonly string[]): void {
-  if (isOpenToAll(cidrs)) session.say(OPEN_TO_ALL);
+  if (!isOpenToAll(cidrs)) return;
+  session.say("note: the clients' port will be open to every address, and each caller can read and write");
 }

@@ -31,7 +31,10 @@ export function destroy(options: DestroyOptions, tools: Tools): Promise<number> 
       const again = session.commandLine(deleteData ? "destroy --delete-data" : "destroy");
       await session.apply(found, steps, `\`${again}\` goes on from there.`);
     }
-    const left = await session.progress.task("look at what is left", () => lookAtRest(session, deleteData));
+    // AWS may list deleted resources for a while, so this looks until nothing is left, or that takes too long.
+    const until = (left: Found): boolean => planDestroy(left, deleteData).length === 0;
+    const look = () => poll(account.pace, () => discover(account), { withinMs: GONE_WITHIN_MS, until });
+    const left = await session.progress.task("look at what is left", look);
     const volumes = left.volumes.map(({ id, node, zone, sizeGb }) => ({ id, node, zone, sizeGb }));
     const kept = deleteData ? [] : volumes;
     const remaining = planDestroy(left, deleteData);
@@ -52,10 +55,4 @@ export function destroy(options: DestroyOptions, tools: Tools): Promise<number> 
     });
     return remaining.length === 0 ? 0 : 1;
   });
-}
-
-/** AWS may list deleted resources for a while. Looks again until nothing is left, or that takes too long. */
-function lookAtRest({ account }: Session, deleteData: boolean): Promise<Found> {
-  const until = (left: Found): boolean => planDestroy(left, deleteData).length === 0;
-  return poll(account.pace, () => discover(account), { withinMs: GONE_WITHIN_MS, until });
 }

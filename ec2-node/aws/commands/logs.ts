@@ -27,13 +27,9 @@ const LONGEST_ANSWER = 23_000;
 export function logs(options: LogsOptions, tools: Tools): Promise<number> {
   return Session.run(options, tools, async (session) => {
     const cluster = await session.existing();
-    const ids =
-      options.node === undefined
-        ? cluster.record.nodes.map(({ id }) => id)
-        : [requireNode(options.node, cluster)];
-    const outcomes = await Promise.allSettled(
-      ids.map((id) => readNode(session, cluster, id, options, ids.length > 1 ? `${id}  ` : "")),
-    );
+    const all = cluster.record.nodes.map(({ id }) => id);
+    const ids = options.node === undefined ? all : [requireNode(options.node, cluster)];
+    const outcomes = await Promise.allSettled(ids.map((id) => readNode(session, cluster, id, options)));
     const failures = outcomes.filter((outcome) => outcome.status === "rejected");
     if (failures.length === 0) return 0;
     for (const { reason } of failures.slice(1)) session.say(String((reason as Error).message));
@@ -41,25 +37,20 @@ export function logs(options: LogsOptions, tools: Tools): Promise<number> {
   });
 }
 
-async function readNode(
-  session: Session,
-  cluster: Cluster,
-  id: NodeId,
-  { follow, lines }: LogsOptions,
-  prefix: string,
-): Promise<void> {
+async function readNode(session: Session, cluster: Cluster, id: NodeId, options: LogsOptions): Promise<void> {
   const { tools } = session;
+  const { follow, lines } = options;
+  const prefix = options.node === undefined ? `${id}  ` : "";
   const instance = instanceOf(cluster, id);
   if (instance === null) {
     throw new RaftLiteError("node-incomplete", `${id} has no instance: run \`raft-lite ec2 up\``);
   }
   let from = `-n ${lines}`;
   do {
+    const journal = `journalctl ${UNITS} --no-pager --no-hostname -o short-iso --show-cursor ${from}`;
     const { status, stdout, stderr } = await runRemotely(session.account, instance.id, {
-      lines: [
-        `journalctl ${UNITS} --no-pager --no-hostname -o short-iso --show-cursor ${from} | tail -c ${LONGEST_ANSWER}`,
-      ],
-      comment: "raft-lite logs",
+      what: "logs",
+      lines: [`${journal} | tail -c ${LONGEST_ANSWER}`],
       withinSeconds: READ_WITHIN_SECONDS,
     });
     if (status !== "Success") {

@@ -2,7 +2,7 @@ import { usageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { discover } from "../discover.ts";
 import type { ClusterHealth } from "../health.ts";
-import { isCaughtUp, showHealth } from "../health.ts";
+import { othersBehind, showHealth } from "../health.ts";
 import type { Replacement } from "../members.ts";
 import { markFounded, withNewNode } from "../members.ts";
 import type { Cluster, ClusterRecord, Found } from "../model.ts";
@@ -54,14 +54,10 @@ export function replace(options: ReplaceOptions, tools: Tools): Promise<number> 
       return startInPlaceOf(session, options, found, change, node);
     }
     const record = await markFounded(session, { ...found, record: typed });
-    const wanted = { record, clientCidrs: null, rolePolicy: instancePolicy(session.account) };
-    // Steps for the other nodes are left to `up`.
-    const plan = (state: Found): Step[] =>
-      planUp(wanted, state).steps.filter((step) => !("node" in step) || step.node === node);
     const ending = planReplace(node, found);
     // The steps after the old instance is gone are planned and checked now, so that they are not refused half way.
     const freed = withoutInstances(found, [instanceOf(found, node)?.id ?? ""]);
-    const steps = [...ending, ...plan(freed)];
+    const steps = [...ending, ...stepsFor(session, record, freed, [node])];
     await preflight(session.account, { ...freed, record });
     session.say(
       `${node} gets a new instance (${record.instanceType}) with the same addresses and the same data volume:`,
@@ -70,7 +66,7 @@ export function replace(options: ReplaceOptions, tools: Tools): Promise<number> 
     if (!(await session.mayGoOn(`Replace the instance of ${node}?`, options.yes))) return 1;
     const goOn = `\`${session.commandLine(`replace ${node}`)}\` goes on from there.`;
     const ended = await session.apply(found, ending, goOn);
-    await session.apply(ended, plan(ended), goOn);
+    await session.apply(ended, stepsFor(session, record, ended, [node]), goOn);
     const after = { ...(await discover(session.account)), record };
     for (const line of nodeLines(after)) session.say(line);
     const waitSeconds = options.wait ?? (health.isBlind ? 0 : USUAL_WAIT_SECONDS);
@@ -84,7 +80,7 @@ export function replace(options: ReplaceOptions, tools: Tools): Promise<number> 
   });
 }
 
-/** Starts a new node in the place of one whose data is lost, and waits until it is a member. */
+/** Starts a new node in the place of `lost`, whose data is gone, and waits until it is a member. */
 async function startInPlaceOf(
   session: Session,
   options: ReplaceOptions,
@@ -92,10 +88,7 @@ async function startInPlaceOf(
   { record, node }: Replacement,
   lost: NodeId,
 ): Promise<number> {
-  const wanted = { record, clientCidrs: null, rolePolicy: instancePolicy(session.account) };
-  const steps = planUp(wanted, found).steps.filter(
-    (step) => !("node" in step) || step.node === node || step.node === lost,
-  );
+  const steps = stepsFor(session, record, found, [node, lost]);
   if (steps.length > 0) {
     await preflight(session.account, { ...found, record });
     session.say(
@@ -116,6 +109,12 @@ async function startInPlaceOf(
   const instance = instanceOf(after, node)?.id ?? null;
   session.document({ node, replaces: lost, instance, ready, steps: session.stepsDocument(steps) });
   return 0;
+}
+
+/** The steps of `up` for these nodes and for the cluster as a whole. Steps for the other nodes are left to `up`. */
+function stepsFor({ account }: Session, record: ClusterRecord, found: Found, nodes: NodeId[]): Step[] {
+  const { steps } = planUp({ record, clientCidrs: null, rolePolicy: instancePolicy(account) }, found);
+  return steps.filter((step) => !("node" in step) || nodes.some((node) => node === step.node));
 }
 
 /** Finds a node by its id, in upper or lower case. Throws a usage error that lists the nodes. */
@@ -156,21 +155,18 @@ function judgeOthers(session: Session, health: ClusterHealth, node: NodeId, forc
     );
     return;
   }
-  const ill = health.nodes.filter((other) => other.id !== node && !isCaughtUp(other));
+  const ill = othersBehind(health, node);
   if ((health.nodes.length - 1 - ill.length) * 2 > health.nodes.length || force) return;
   throw new RaftLiteError(
     "majority-in-danger",
-    `without ${node} there is no majority: ${ill.map(({ id, reason }) => `${id} ${reason || "is behind"}`).join(", ")}. ` +
-      "Mend those first, or say --force",
+    `without ${node} there is no majority: ${ill.join(", ")}. Mend those first, or say --force`,
   );
 }
 
 /** Two replacements at once, perhaps by two users, could leave no majority. */
 function refuseSecondReplacement(node: NodeId, { interfaces, record }: Cluster): void {
-  const others = record.nodes.filter(({ id }) => id !== node);
-  const other = others.find(({ id }) =>
-    interfaces.some((one) => one.node === id && one.replaced !== null),
-  )?.id;
+  const marked = interfaces.filter(({ replaced }) => replaced !== null).map((one) => one.node);
+  const other = record.nodes.find(({ id }) => id !== node && marked.includes(id))?.id;
   if (other === undefined) return;
   throw new RaftLiteError(
     "replacement-under-way",

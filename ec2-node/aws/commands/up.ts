@@ -2,16 +2,15 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { CHANGED_MEANWHILE } from "../apply/identity.ts";
 import { discover } from "../discover.ts";
 import { markFounded, withMoreNodes } from "../members.ts";
-import type { Cluster, ClusterRecord, Found } from "../model.ts";
+import type { BundleName, Cluster, ClusterRecord, Found } from "../model.ts";
 import { isNewcomer, planUp, refuseLostData } from "../plan.ts";
 import { instancePolicy } from "../policies.ts";
 import { preflight } from "../preflight.ts";
-import type { CostEstimate } from "../prices.ts";
 import { costLines, estimateCost } from "../prices.ts";
 import type { CommonOptions } from "../session.ts";
 import { Session } from "../session.ts";
-import { bundleText } from "../step-text.ts";
 import type { Plan } from "../steps.ts";
+import { bundleText } from "../steps.ts";
 import type { Tools } from "../tools.ts";
 import type { Wishes } from "../wanted.ts";
 import { checkWishes, recordOfNew } from "../wanted.ts";
@@ -78,10 +77,11 @@ async function bringUp(session: Session, options: UpOptions, given: string[] | n
     return 0;
   }
   await preflight(account, cluster);
-  showPlan(session, record, plan);
+  const estimate = estimateCost({ ...record, nodes: record.nodes.length });
+  showPlan(session, record, plan, costLines(estimate, account.region));
   warnIfOpen(session, clientCidrs ?? []);
   if (options.dryRun) {
-    session.document({ ...summary(session, plan), dryRun: true, estimate: estimateOf(record) });
+    session.document({ ...summary(session, plan), dryRun: true, estimate });
     return 0;
   }
   if (!(await session.mayGoOn(`Carry out these ${plan.steps.length} steps?`, options.yes))) return 1;
@@ -114,7 +114,7 @@ async function decideRecord(
   session: Session,
   { wishes }: UpOptions,
   found: Found,
-  local: ClusterRecord["bundle"],
+  local: BundleName,
 ): Promise<ClusterRecord> {
   const { account, tools } = session;
   const { record } = found;
@@ -129,17 +129,13 @@ async function decideRecord(
   return isLost ? { ...record, bundle } : record;
 }
 
-function showPlan(session: Session, record: ClusterRecord, plan: Plan): void {
+function showPlan(session: Session, record: ClusterRecord, plan: Plan, costs: readonly string[]): void {
   const { account } = session;
   session.say(`Cluster ${account.cluster} in ${account.region}, account ${account.id}:`);
   for (const { id, zone } of record.nodes) session.say(`    ${id} in ${zone}, ${record.instanceType}`);
   session.say("Steps:");
   session.show(plan.steps);
-  for (const line of costLines(estimateOf(record), account.region)) session.say(line);
-}
-
-function estimateOf(record: ClusterRecord): CostEstimate {
-  return estimateCost({ ...record, nodes: record.nodes.length });
+  for (const line of costs) session.say(line);
 }
 
 function summary(session: Session, { steps, notes }: Pick<Plan, "steps" | "notes">): object {

@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/printable.ts";
 import { setTag } from "../apply/instances.ts";
-import type { ClusterHealth, NodeHealth } from "../health.ts";
-import { askCluster, isCaughtUp, showHealth } from "../health.ts";
-import type { BundleName, Cluster, ClusterRecord, FoundInstance } from "../model.ts";
+import type { ClusterHealth } from "../health.ts";
+import { askCluster, othersBehind, showHealth } from "../health.ts";
+import type { BundleName, Cluster, ClusterRecord } from "../model.ts";
 import type { NodeId } from "../names.ts";
 import { BUNDLE_TAG } from "../names.ts";
 import { poll } from "../pace.ts";
@@ -11,8 +11,8 @@ import { instanceOf } from "../plan.ts";
 import { runRemotely } from "../remote.ts";
 import type { CommonOptions } from "../session.ts";
 import { Session } from "../session.ts";
-import { bundleText } from "../step-text.ts";
 import type { Step } from "../steps.ts";
+import { bundleText } from "../steps.ts";
 import type { Tools } from "../tools.ts";
 import { installLine } from "../user-data.ts";
 import { awaitHealth } from "./ready.ts";
@@ -117,13 +117,9 @@ function leaderLast(nodes: readonly NodeId[], { nodes: health, view }: ClusterHe
 }
 
 function requireInstances(nodes: readonly NodeId[], found: Cluster): void {
-  for (const id of nodes) {
-    if (instanceOf(found, id)?.state === "running") continue;
-    throw new RaftLiteError(
-      "node-incomplete",
-      `${id} has no running instance: run \`raft-lite ec2 up\` first`,
-    );
-  }
+  const id = nodes.find((one) => instanceOf(found, one)?.state !== "running");
+  if (id === undefined) return;
+  throw new RaftLiteError("node-incomplete", `${id} has no running instance: run \`raft-lite ec2 up\` first`);
 }
 
 async function updateNode(
@@ -133,7 +129,7 @@ async function updateNode(
   waitSeconds: number,
 ): Promise<void> {
   const { bundle } = cluster.record;
-  const instance = instanceOf(cluster, id) as FoundInstance;
+  const instance = instanceOf(cluster, id)!;
   await session.progress.task(`~ ${bundle.version} on ${id}`, async (note) => {
     note("ask the others");
     await requireOthers(session, cluster, id);
@@ -146,25 +142,22 @@ async function updateNode(
 
 /** Throws unless all other nodes have caught up, so that two are never down at once. */
 async function requireOthers(session: Session, cluster: Cluster, id: NodeId): Promise<void> {
-  const findBehind = async (): Promise<NodeHealth[]> => {
-    const { nodes, isBlind } = await askCluster(session, cluster);
-    return isBlind ? [] : nodes.filter((other) => other.id !== id && !isCaughtUp(other));
+  const findBehind = async (): Promise<string> => {
+    const health = await askCluster(session, cluster);
+    return health.isBlind ? "" : othersBehind(health, id).join(", ");
   };
-  const until = (behind: NodeHealth[]): boolean => behind.length === 0;
+  const until = (behind: string): boolean => behind === "";
   const behind = await poll(session.tools.pace, findBehind, { withinMs: OTHERS_WITHIN_MS, until });
-  if (behind.length === 0) return;
-  throw new RaftLiteError(
-    "others-not-ready",
-    `${behind.map((other) => `${other.id} ${other.reason || "is behind"}`).join(", ")}, and never two nodes are to be down`,
-  );
+  if (behind !== "")
+    throw new RaftLiteError("others-not-ready", `${behind}, and never two nodes are to be down`);
 }
 
 async function install(session: Session, instanceId: string, bundle: BundleName): Promise<void> {
   const { account } = session;
   const source = { bucket: account.names.bucket, sha256: bundle.sha256 };
   const result = await runRemotely(account, instanceId, {
+    what: bundle.version,
     lines: [installLine(source, account.region)],
-    comment: `raft-lite ${bundle.version}`,
     withinSeconds: INSTALL_WITHIN_SECONDS,
   });
   if (result.status === "Success") return;
