@@ -76,7 +76,7 @@ const ROOMS: readonly Room[] = [
   { path: "shared/client" },
   // The single files of shared/. A new folder in shared/ needs a line of its own.
   { path: "shared" },
-  // A node runs without the AWS SDK: only `ec2` loads what imports it (ec2-node/cli/ec2/load-commands.ts).
+  // A node runs without the AWS SDK: only `ec2` loads what imports it (ec2-node/cli/ec2/ec2-command.ts).
   {
     path: "ec2-node",
     arrows: open("shared", "ec2-node/aws", "ec2-node/tls/issue.ts"),

@@ -12,7 +12,7 @@ import type { CarryOut } from "./routes.ts";
 import { answerChaos } from "./routes.ts";
 
 /**
- * Serves the page and the chaos routes on the ports of stopped nodes. That is for the time in which no node runs that could take
+ * Serves the page and the chaos routes on the ports of stopped nodes. While all nodes are stopped, none of them could take
  * the request to start one. A port that another program has taken meanwhile is left out.
  */
 export async function holdPorts(
@@ -26,12 +26,8 @@ export async function holdPorts(
     problemReply(nodeHttpHost, error instanceof RaftLiteError ? error : unexpected(error));
   const servers = stopped.map(({ id, port }) => {
     const details = { outcome: "none", nodes: nodes.map((node) => node.id), addresses: rules.members() };
-    const refusal = httpError(
-      503,
-      "stopped",
-      `node ${id} is stopped, until POST /${id}/chaos/start`,
-      details,
-    );
+    const message = `node ${id} is stopped, until POST /${id}/chaos/start`;
+    const refusal = httpError(503, "stopped", message, details);
     const answer = (request: HttpRequest) =>
       answerChaos(request, id, carryOut).then(
         (reply) => reply ?? refuse(request, refusal),

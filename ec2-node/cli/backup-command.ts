@@ -29,7 +29,7 @@ export function backupCommand(): Command {
         throw usageError("--url asks a running node, and --data-dir reads a stopped one: give one of them");
       const url = readNodeUrl("--url", flags.url ?? DEFAULT_URL);
       const token = readToken(flags.tokenFile);
-      // What is not finished is removed at the exit.
+      // The unfinished file is removed at the exit.
       onStopSignals(() => process.exit(1));
       // Loaded now, so that the other commands start without it.
       const { backUpDirectory } = await import("../backup/stopped-node.ts");

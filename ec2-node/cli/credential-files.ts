@@ -38,7 +38,7 @@ export function followCredentials(
     try {
       const text = readCredentials(flag, file);
       checkSuccessor(inForce, text);
-      // Half of a line may give other rights than the whole, so a text counts when it was read twice.
+      // A half-written line may give other rights than the whole one, so a text counts only after two equal reads.
       if (text === readLast && (text !== inForce || complaint !== "")) {
         inForce = text;
         complaint = "";

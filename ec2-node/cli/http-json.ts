@@ -49,18 +49,24 @@ export async function requestJson(
   }
 }
 
+/** As `requestJson`, but resolves with the reason where no reply comes. */
+export function replyOrReason(url: string, request: JsonRequest): Promise<JsonReply | string> {
+  return requestJson(url, request).catch((error: RaftLiteError) => String(error.details.reason));
+}
+
+const REASONS = new Map<string | undefined, string>([
+  ["ECONNREFUSED", "nobody listens there"],
+  ["ENOTFOUND", "no such host"],
+  ["EAI_AGAIN", "no such host"],
+]);
+
 /** The error for a request that got no reply, or only a part of one. */
 export function unreachable(url: string, error: unknown, timeoutMs: number): RaftLiteError {
   const { code, message, name } = error as NodeJS.ErrnoException;
   const handshake = tlsProblem(error, "--ca or RAFT_CA");
-  const reason =
-    code === "ECONNREFUSED"
-      ? "nobody listens there"
-      : name === "AbortError" || name === "TimeoutError"
-        ? `no answer within ${timeoutMs} ms`
-        : code === "ENOTFOUND" || code === "EAI_AGAIN"
-          ? "no such host"
-          : handshake || message || code || "the connection failed";
+  const isLate = name === "AbortError" || name === "TimeoutError";
+  const known = isLate ? `no answer within ${timeoutMs} ms` : REASONS.get(code);
+  const reason = known || handshake || message || code || "the connection failed";
   return new RaftLiteError("unreachable", `cannot reach ${new URL(url).host}: ${reason}`, {
     cause: error,
     details: { reason, refused: code === "ECONNREFUSED", ...(handshake !== null && { outcome: "none" }) },

@@ -52,11 +52,10 @@ export class LocalCluster {
   }
 
   #spawn(member: Member): void {
-    const child = new NodeChild(member.node, {
-      onLine: (line) => this.#screen.line(line),
-      onRequest: async ({ number, id, wish }) =>
-        child.send({ type: "result", number, result: await this.#carryOut(id, wish, member) }),
-    });
+    const onLine = (line: string) => this.#screen.line(line);
+    const child = new NodeChild(member.node, onLine, async ({ number, id, wish }) =>
+      child.send({ type: "result", number, result: await this.#carryOut(id, wish, member) }),
+    );
     member.child = child;
     member.stopped = false;
     child.send({ type: "links", isCutOff: member.cut });
@@ -82,11 +81,8 @@ export class LocalCluster {
   /** `asker`: the node that took the request; null: a held port did. */
   async #carryOut(id: string, wish: ChaosWish, asker: Member | null): Promise<ChaosResult> {
     const member = this.#members.find(({ node }) => node.id === id);
-    if (member === undefined) {
-      return {
-        refused: `start runs no node ${id}, only ${this.#options.nodes.map((node) => node.id).join(", ")}`,
-      };
-    }
+    const ids = this.#options.nodes.map((node) => node.id);
+    if (member === undefined) return { refused: `start runs no node ${id}, only ${ids.join(", ")}` };
     if (member.child === null && !member.stopped && wish !== "start" && wish !== "state") {
       return { refused: `node ${id} has ended, or was started again by hand` };
     }
@@ -127,7 +123,7 @@ export class LocalCluster {
 }
 
 function farewell({ id, args }: LocalNode, how: string): string[] {
-  // A node that was removed from the cluster ends so too, and has said that it cannot come back.
+  // A node that was removed from the cluster also exits with 0. It has printed that it cannot come back.
   if (how === "exit code 0")
     return [`[Node ${id}] Ended. Unless it was removed, start it again with:`, `  ${commandLine(args)}`];
   return [`[Node ${id}] Ended unexpectedly (${how}). Start it again with:`, `  ${commandLine(args)}`];

@@ -3,7 +3,7 @@ import { fork } from "node:child_process";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { ProcessTree } from "./process-tree.ts";
 
-/** A second process, which kills the command of `raft-lite lock` when the first cannot: after kill -9, SIGSTOP or CTRL+Z. */
+/** A second process that kills the locked command when `raft-lite lock` cannot: after kill -9, SIGSTOP or CTRL+Z. */
 
 /** Each order replaces the one before. */
 export interface KillOrder {
@@ -14,7 +14,7 @@ export interface KillOrder {
 
 const MARK = "lock-watchdog";
 
-/** Resolves when the process takes orders. It ends with this one. */
+/** Resolves when the process takes orders. It exits when this process does. */
 export function startWatchdog(): Promise<ChildProcess> {
   const child = fork(import.meta.filename, [MARK], { detached: true, stdio: "ignore", execArgv: [] });
   return new Promise((resolve, reject) => {

@@ -24,8 +24,10 @@ export function membersCommand(): Command {
     .option("--json", "print JSON")
     .action(async (words: string[], flags: { tokenFile?: string; json?: boolean }) => {
       const urls = listItems(words);
-      const members = await listFrom(urls.length > 0 ? urls : [DEFAULT_URL], readToken(flags.tokenFile));
-      printMembers(members, flags.json ?? false);
+      const token = readToken(flags.tokenFile);
+      const listAt = (text: string) => membersAt(readNodeUrl("members", text), token);
+      const asked = urls.length > 0 ? urls : [DEFAULT_URL];
+      printMembers(await firstReached(asked, listAt, (error) => !isUsageError(error)), flags.json);
     })
     .addCommand(removeCommand());
 }
@@ -42,25 +44,16 @@ function removeCommand(): Command {
       const flags = command.optsWithGlobals<{ url: string; tokenFile?: string; json?: boolean }>();
       const url = readNodeUrl("--url", flags.url);
       const path = `/v1/members/${encodeURIComponent(id)}?timeout=${REMOVE_TIMEOUT_MS}`;
-      const request = {
-        method: "DELETE",
-        token: readToken(flags.tokenFile),
-        timeoutMs: 2 * REMOVE_TIMEOUT_MS,
-      } as const;
-      const members = await ask(url, path, request).catch((error: unknown) => {
-        // A Worker may have given the request to the very object that it ends. A removal may be asked for twice.
-        if (error instanceof RaftLiteError && error.code === "node-unreachable")
-          return ask(url, path, request);
+      const token = readToken(flags.tokenFile);
+      const remove = () => ask(url, path, { method: "DELETE", token, timeoutMs: 2 * REMOVE_TIMEOUT_MS });
+      const members = await remove().catch((error: unknown) => {
+        // A Worker may have routed the request to the object that is removed. It is safe to repeat a removal.
+        if (error instanceof RaftLiteError && error.code === "node-unreachable") return remove();
         throw error;
       });
       if (!flags.json) print([`${id} is removed`]);
-      printMembers(members, flags.json ?? false);
+      printMembers(members, flags.json);
     });
-}
-
-async function listFrom(urls: readonly string[], token: string | null): Promise<readonly MemberStatus[]> {
-  const listAt = (text: string) => membersAt(readNodeUrl("members", text), token);
-  return await firstReached(urls, listAt, (error) => !isUsageError(error));
 }
 
 /** The members as the node at `url` tells them. Throws RaftLiteErrors. */
@@ -74,7 +67,7 @@ async function ask(url: string, path: string, request: JsonRequest): Promise<rea
   throw failure(url, reply);
 }
 
-function printMembers(members: readonly MemberStatus[], asJson: boolean): void {
+function printMembers(members: readonly MemberStatus[], asJson = false): void {
   print(asJson ? [JSON.stringify(members)] : textTable([HEAD, ...members.map(rowOf)]));
 }
 

@@ -7,28 +7,23 @@ import { endOf } from "./process-tree.ts";
 import type { LocalNode } from "./start-options.ts";
 import { supervisedEnvironment } from "./supervision.ts";
 
-export interface NodeChildHooks {
-  readonly onLine: (line: string) => void;
-  readonly onRequest: (request: ChaosRequest) => void;
-}
-
 /** A node in a process of its own. It stops cleanly after `release`, and when this process dies. */
 export class NodeChild {
   /** Resolves with the exit code or signal, for people. */
   readonly ended: Promise<string>;
   readonly #process: ChildProcess;
 
-  constructor(node: LocalNode, hooks: NodeChildHooks) {
+  constructor(node: LocalNode, onLine: (line: string) => void, onRequest: (request: ChaosRequest) => void) {
     this.#process = spawn(process.execPath, [...process.execArgv, process.argv[1] ?? "", ...node.args], {
       stdio: ["ignore", "pipe", "pipe", "ipc"],
       env: supervisedEnvironment(),
     });
     const { stdout, stderr } = this.#process;
     const read = Promise.all([
-      stdout && onLines(stdout, hooks.onLine),
-      stderr && onLines(stderr, (line) => hooks.onLine(`[Node ${node.id}] ${line}`)),
+      stdout && onLines(stdout, onLine),
+      stderr && onLines(stderr, (line) => onLine(`[Node ${node.id}] ${line}`)),
     ]);
-    this.#process.on("message", (request) => hooks.onRequest(request as ChaosRequest));
+    this.#process.on("message", (request) => onRequest(request as ChaosRequest));
     // The last lines may not have arrived yet. The event `close` would tell, but it does not come after `disconnect`.
     this.ended = endOf(this.#process).finally(() => read);
   }

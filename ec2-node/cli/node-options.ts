@@ -71,7 +71,8 @@ export interface NodeOptions extends NodeSettings, Pick<NodeFlags, "secretFile" 
 
 /** Checks the flags of `node`. Throws usage errors, and errors of the secret files, each of one line. */
 export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: string }): NodeOptions {
-  checkId(flags.id);
+  const { id, secretFile, tokenFile } = flags;
+  checkId(id);
   const port = wholeNumber("--port", flags.port, 0, 65535);
   const clientPort =
     flags.clientPort === undefined ? null : wholeNumber("--client-port", flags.clientPort, 0, 65535);
@@ -82,18 +83,11 @@ export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: 
     throw usageError(`--log: "${flags.log}" is neither text nor json`);
   }
   if (flags.dataDir === "") throw usageError("--data-dir is empty");
-  const dataDirectory = flags.dataDir ?? join(DEFAULT_DATA_DIRECTORY, flags.id);
+  const dataDirectory = flags.dataDir ?? join(DEFAULT_DATA_DIRECTORY, id);
   const tlsSettings = readTlsFlags(flags);
-  const self = {
-    id: flags.id,
-    host,
-    port,
-    advertise,
-    interfaces: ownAddresses(),
-    hasTls: tlsSettings !== undefined,
-  };
+  const self = { id, host, port, advertise, interfaces: ownAddresses(), hasTls: tlsSettings !== undefined };
   return {
-    id: flags.id,
+    id,
     port,
     clientPort,
     host,
@@ -110,12 +104,10 @@ export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: 
     quiesceAfterMs: readQuiesceAfter("--quiesce-after", flags.quiesceAfter ?? "off"),
     electionPriority: readElectionPriority("--election-priority", flags.electionPriority ?? "normal"),
     secret:
-      flags.secretFile === undefined
-        ? secretOf(env.RAFT_SECRET)
-        : readCredentials("--secret-file", flags.secretFile),
-    secretFile: flags.secretFile,
-    tokenFile: flags.tokenFile,
-    token: flags.tokenFile === undefined ? null : readCredentials("--token-file", flags.tokenFile),
+      secretFile === undefined ? secretOf(env.RAFT_SECRET) : readCredentials("--secret-file", secretFile),
+    secretFile,
+    tokenFile,
+    token: tokenFile === undefined ? null : readCredentials("--token-file", tokenFile),
     tlsSettings,
     allowOrigins: readOrigins("--allow-origin", flags.allowOrigin ?? []),
     hostNames: readHostNames("--host-name", flags.hostName ?? []),
@@ -144,13 +136,9 @@ export function readPeers(
   return others;
 }
 
-export function readJoinWish({
-  id,
-  join: joined,
-  replace,
-  learner,
-}: Pick<NodeFlags, "id" | "join" | "replace" | "learner">): JoinWish | null {
-  if (joined === undefined) {
+export function readJoinWish(flags: Pick<NodeFlags, "id" | "join" | "replace" | "learner">): JoinWish | null {
+  const { id, replace, learner } = flags;
+  if (flags.join === undefined) {
     if (replace !== undefined) throw usageError("--replace needs --join URL");
     if (learner) throw usageError("--learner needs --join URL");
     return null;

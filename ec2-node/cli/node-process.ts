@@ -17,7 +17,7 @@ import { onStopSignals } from "./stop-signals.ts";
 import { isSupervised, onSupervisorGone } from "./supervision.ts";
 import { packageVersion } from "./version.ts";
 
-/** How often it is checked whether a summary of entries is due, which were too many to log one by one. */
+/** How often the log is asked for its summary of entries that were too many to log one by one. */
 const POLL_MS = 250;
 const FLUSH_WITHIN_MS = 100;
 
@@ -29,21 +29,20 @@ const TOKEN_ALONE =
 /** Runs one node until it is stopped or fails. Resolves with the exit code; throws when it could not start. */
 export async function runNodeProcess(options: NodeOptions): Promise<number> {
   const chaos = allowsChaos(isSupervised()) ? new NodeChaos(isSupervised()) : null;
+  const isJson = options.logFormat === "json";
   const output = new LineOutput(process.stdout, OUTPUT_BUFFER_BYTES, (lines) =>
-    options.logFormat === "json"
+    isJson
       ? JSON.stringify({ event: "lines-dropped", lines })
       : `[Node ${options.id}] ${lines} lines dropped: they are not read fast enough`,
   );
+  const writeText = (line: string) => output.write(terminalLine(process.stdout, line, performance.now()));
   const log = new LogLines({
     id: options.id,
     format: options.logFormat,
     verbose: options.verbose,
     wallTime: systemClock.wallTime,
     // A line of JSON already has a time.
-    write: (line) =>
-      output.write(
-        options.logFormat === "json" ? line : terminalLine(process.stdout, line, performance.now()),
-      ),
+    write: (line) => (isJson ? output.write(line) : writeText(line)),
   });
   const { promise: ended, resolve: end } = Promise.withResolvers<number>();
 
@@ -52,9 +51,9 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
     if (options.verbose && error instanceof Error) process.stderr.write(`${error.stack}\n`);
   };
   const fail = (error: unknown) => {
-    if (error instanceof RaftLiteError && error.code === REMOVED) {
+    if (isRemoval(error)) {
       // Its removal was asked for, which is no failure.
-      output.write(terminalLine(process.stdout, `[Node ${options.id}] ${error.message}`, performance.now()));
+      writeText(`[Node ${options.id}] ${error.message}`);
       end(0);
       return;
     }
@@ -107,8 +106,7 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
 
   await Promise.race([starting, ended]).catch((error: unknown) => {
     // After exit code 1 a service manager would start a removed node again and again.
-    if (process.env.RAFT_SERVICE !== "1" || !(error instanceof RaftLiteError) || error.code !== REMOVED)
-      throw error;
+    if (process.env.RAFT_SERVICE !== "1" || !isRemoval(error)) throw error;
     fail(error);
   });
   const poll = setInterval(() => log.poll(systemClock.now()), POLL_MS);
@@ -116,4 +114,8 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
   clearInterval(poll);
   await output.flush(FLUSH_WITHIN_MS);
   return code;
+}
+
+function isRemoval(error: unknown): error is RaftLiteError {
+  return error instanceof RaftLiteError && error.code === REMOVED;
 }

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command, CommanderError } from "commander";
 import { isUsageError } from "../../shared/config/usage-error.ts";
 import { printable } from "../../shared/printable.ts";
@@ -12,10 +13,7 @@ const FLUSH_WITHIN_MS = 500;
 /** Runs this process's command line and ends the process with its exit code. */
 export async function runProgram(commands: readonly Command[]): Promise<never> {
   const code = await runCommandLine(process.argv.slice(2), commands);
-  await Promise.race([
-    Promise.all([drained(process.stdout), drained(process.stderr)]),
-    new Promise((resolve) => setTimeout(resolve, FLUSH_WITHIN_MS)),
-  ]);
+  await Promise.race([Promise.all([process.stdout, process.stderr].map(drained)), sleep(FLUSH_WITHIN_MS)]);
   // A connection or timer that is left must not keep the process alive.
   process.exit(code);
 }

@@ -26,17 +26,15 @@ export function restoreCommand(): Command {
       if (dataDir === "") throw usageError("--data-dir is empty");
       const portNumber = port === undefined ? DEFAULT_PORT : wholeNumber("--port", port, 1, 65535);
       const address = `http://${LOCAL_HOST}:${portNumber}`;
-      // What is not finished is removed at the exit.
+      // Unfinished files are removed at the exit.
       onStopSignals(() => process.exit(1));
       // Loaded now, so that the other commands start without it.
       const { restoreDirectory } = await import("../backup/restore-directory.ts");
       const { keys } = await restoreDirectory(file, { directory: dataDir, id, address });
       const portFlag = port === undefined ? [] : ["--port", port];
       const start = commandLine(["node", "--id", id, ...portFlag, "--data-dir", dataDir]);
-      const line =
-        keys === null
-          ? `Restored the state of a program: start that program as node ${id} with data directory ${quoted(dataDir)}`
-          : `Restored ${keys} keys. Start the new cluster with: ${start}`;
-      print([line]);
+      if (keys !== null) return print([`Restored ${keys} keys. Start the new cluster with: ${start}`]);
+      const advice = `start that program as node ${id} with data directory ${quoted(dataDir)}`;
+      print([`Restored the state of a program: ${advice}`]);
     });
 }

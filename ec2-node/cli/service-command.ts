@@ -26,12 +26,8 @@ export function serviceCommand(): Command {
       const options = readNodeOptions(flags, process.env);
       checkForService(options);
       command.setOptionValueWithSource("dataDir", options.dataDirectory, "cli");
-      const service = {
-        id: options.id,
-        user: readUser(flags.user),
-        ...program(),
-        ...passedOn(command, ofNode),
-      };
+      const user = readUser(flags.user);
+      const service = { id: options.id, user, ...program(), ...passedOn(command, ofNode) };
       process.stdout.write(unitText(service));
       for (const line of preparations(service)) process.stderr.write(`${line}\n`);
     });
@@ -65,10 +61,7 @@ function program(): Pick<Service, "node" | "script" | "libraries"> {
 }
 
 /** The flags that were given, with absolute paths. The node reads what its help calls `<file>`, and writes to a `<dir>`. */
-function passedOn(
-  command: Command,
-  options: readonly Option[],
-): Pick<Service, "flags" | "files" | "directories"> {
+function passedOn(command: Command, options: readonly Option[]) {
   const flags: string[] = [];
   const files: string[] = [];
   const directories: string[] = [];

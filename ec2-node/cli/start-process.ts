@@ -13,11 +13,9 @@ const STOP_WITHIN_MS = 2500;
 
 /** Runs a cluster on this machine until it is stopped. Resolves with the exit code. Throws when it cannot start. */
 export async function runStartProcess(options: StartOptions): Promise<number> {
-  const { nodes } = options;
-  await awaitFreePorts(
-    options.host,
-    nodes.map(({ port }) => port),
-  );
+  const { host, nodes } = options;
+  const ports = nodes.map(({ port }) => port);
+  await awaitFreePorts(host, ports);
   claimClusterDirectory(options.dataDirectory, nodes.length);
 
   const output = new LineOutput(process.stdout, OUTPUT_BUFFER_BYTES, (lines) => `${lines} lines dropped`);

@@ -4,12 +4,12 @@ import type { ClusterSummary, Finding, RecordingSummary, Verdict } from "../../s
 import { textTable } from "./text-table.ts";
 
 /** Longer than any record that a node writes. */
-const longestRecord = 4000;
+const LONGEST_RECORD = 4000;
 
 /** A verdict as text: the recordings, the gaps, the findings, and the verdict in the last line. */
 export function verdictText(verdict: Verdict): string[] {
   const { recordings, clusters, gaps, findings, findingCount, accepted } = verdict;
-  const lines = [...textTable([heading, ...recordings.map(rowOf)]), ...clusters.flatMap(clusterText)];
+  const lines = [...textTable([HEADING, ...recordings.map(rowOf)]), ...clusters.flatMap(clusterText)];
   if (gaps.length > 0) lines.push("", "Gaps, of which nothing is known:");
   for (const { message, path, line } of gaps) {
     lines.push(`  ${message}${path === null ? "" : ` (${path}:${line})`}`);
@@ -25,22 +25,13 @@ export function verdictText(verdict: Verdict): string[] {
   return lines.map(printable);
 }
 
-const heading = ["NODE", "STORE", "STARTS", "FROM", "TO", "RECORDS", "TERM", "LOG", "COMMIT", "ENDS"];
+const HEADING = ["NODE", "STORE", "STARTS", "FROM", "TO", "RECORDS", "TERM", "LOG", "COMMIT", "ENDS"];
 
 function rowOf(recording: RecordingSummary): string[] {
   const { node, store, firstBoot, lastBoot, from, to, records, term, last, commit, ended } = recording;
-  return [
-    node,
-    shortStore(store),
-    firstBoot === lastBoot ? String(firstBoot) : `${firstBoot}-${lastBoot}`,
-    timeText(from),
-    timeText(to),
-    String(records),
-    String(term),
-    String(last),
-    String(commit),
-    ended ?? "open",
-  ];
+  const starts = rangeText(firstBoot, lastBoot);
+  const span = [timeText(from), timeText(to)];
+  return [node, shortStore(store), starts, ...span, records, term, last, commit, ended ?? "open"].map(String);
 }
 
 /** A record written by hand may have any number there. */
@@ -67,7 +58,11 @@ function rangesText(numbers: readonly number[]): string {
     if (range !== undefined && range[1] + 1 === number) range[1] = number;
     else ranges.push([number, number]);
   }
-  return ranges.map(([first, last]) => (first === last ? String(first) : `${first}-${last}`)).join(", ");
+  return ranges.map(([first, last]) => rangeText(first, last)).join(", ");
+}
+
+function rangeText(first: number, last: number): string {
+  return first === last ? String(first) : `${first}-${last}`;
 }
 
 function findingText({ rule, message, records }: Finding): string[] {
@@ -75,7 +70,7 @@ function findingText({ rule, message, records }: Finding): string[] {
     `${rule}: ${message}`,
     ...records.flatMap(({ path, line, text }) => [
       `  ${path}:${line}`,
-      `    ${text.length > longestRecord ? `${text.slice(0, longestRecord)}…` : text}`,
+      `    ${text.length > LONGEST_RECORD ? `${text.slice(0, LONGEST_RECORD)}…` : text}`,
     ]),
   ];
 }

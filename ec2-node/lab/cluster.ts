@@ -29,7 +29,7 @@ export class LabCluster {
   electionMs = 0;
   /** A node that was cut off has kept its term. */
   hasPreVote = false;
-  /** What the first node that came back with less than it had has lost. */
+  /** The first loss of entries or of a term that a restart has shown. */
   loss: Violation | null = null;
   readonly #sender = new CommandSender();
   readonly #written: Write[] = [];
@@ -51,7 +51,7 @@ export class LabCluster {
     this.observer.journal.write(null, text);
   }
 
-  /** Resolves when they answer. */
+  /** Starts these nodes, and resolves with their first answers. */
   async start(ids: readonly string[]): Promise<readonly Sample[]> {
     this.did(`starts ${ids.join(", ")}`);
     await Promise.all(ids.map((id) => this.stage.start(id)));
@@ -76,7 +76,7 @@ export class LabCluster {
     this.observer.journal.change(id, { state: "Down" });
   }
 
-  /** The nodes are cut off until their first answer, which so shows what they have on their own disks. */
+  /** The nodes are cut off until their first answer, so it shows what they have on their own disks. */
   async restart(ids: readonly string[]): Promise<void> {
     const before = new Map(this.observer.last);
     await this.stage.isolate(ids);
@@ -96,14 +96,11 @@ export class LabCluster {
         `committed entries lost ${back} without ${lost.command}, which it had ${how}. Its log is ${logText(after.log ?? [])}`,
       );
     }
-    // A term that is shown may still be on its way to the disk. That of a committed write is not.
+    // A term in /status may still be on its way to the disk. The term of a committed write is on it.
     const term = Math.min(before.term ?? 0, this.#written.at(-1)?.leader.term ?? 0);
-    return (after.term ?? 0) < term
-      ? new Violation(
-          "survives-restart",
-          `term lost ${back}${inTerm(after.term)}, and was${inTerm(before.term)}`,
-        )
-      : null;
+    if ((after.term ?? 0) >= term) return null;
+    const evidence = `term lost ${back}${inTerm(after.term)}, and was${inTerm(before.term)}`;
+    return new Violation("survives-restart", evidence);
   }
 
   async isolate(ids: readonly string[]): Promise<void> {
@@ -134,23 +131,20 @@ export class LabCluster {
     }, limitMs);
     if (leader !== null) return leader;
     this.#checkPrintedLeaders(seen[0]?.term ?? null);
-    const what = seen.some(({ role }) => role === "Leader")
-      ? "no leader that the others follow"
-      : "no leader";
+    const hasLeader = seen.some(({ role }) => role === "Leader");
+    const what = hasLeader ? "no leader that the others follow" : "no leader";
     throw new Violation(
       "elects-leader",
       `${what} within ${seconds(limitMs)}: at ${seconds(this.now)} ${rolesText(seen)}`,
     );
   }
 
-  /** Two leaders of a term can make each other followers before the lab sees them. Then only their lines tell. */
+  /** Two leaders of a term can make each other followers before the lab sees them. Then only their log lines show it. */
   #checkPrintedLeaders(term: number | null): void {
     const claim = new RegExp(`(became|>|→) leader\\b.*\\bterm\\W*${term}\\b`, "i");
+    const lines = this.observer.journal.lines.filter(({ text }) => claim.test(text));
     const claims = IDS.flatMap(
-      (id) =>
-        this.observer.journal.lines.find(
-          (line) => line.id === id && line.text.startsWith(`[Node ${id}]`) && claim.test(line.text),
-        ) ?? [],
+      (id) => lines.find((line) => line.id === id && line.text.startsWith(`[Node ${id}]`)) ?? [],
     );
     if (claims.length < 2) return;
     const who = claims.map(({ id, atMs }) => `${id} at ${seconds(atMs)}`).join(", ");
@@ -171,7 +165,7 @@ export class LabCluster {
     return await this.#sender.send(this.stage.urlOf(id), command, this.observer.patienceMs / 2, query);
   }
 
-  /** Has the leader commit a write; through the next one, if it changes. null: the program has no route for commands. */
+  /** Has the leader commit a write, or the next leader after a change. null: the program has no route for commands. */
   async write(key: string, value: number): Promise<Write | null> {
     const command = this.command(key, value);
     const { patienceMs } = this.observer;
@@ -197,7 +191,7 @@ export class LabCluster {
     }
   }
 
-  /** The same for a scenario that is nothing without it. */
+  /** As `write`, but leaves the scenario out where the program takes no commands. */
   async neededWrite(key: string, value: number): Promise<Write> {
     const write = await this.write(key, value);
     if (write === null) throw new LeftOut("the program takes no commands");
@@ -244,9 +238,9 @@ export class LabCluster {
   /** A new leader cannot commit older entries before one of its own term (§5.4.2), and need not make one by itself. */
   #needsOwnEntry(leader: Sample): boolean {
     const last = this.#written.at(-1);
+    if (last === undefined || last.leader.term === leader.term) return false;
     const officeMs = this.now - this.observer.journal.phaseOf(leader.id).atMs;
-    const isCommitted = last !== undefined && this.callsCommitted(leader, last.command) === true;
-    return last !== undefined && last.leader.term !== leader.term && !isCommitted && officeMs > RETRY_MS;
+    return this.callsCommitted(leader, last.command) !== true && officeMs > RETRY_MS;
   }
 
   /** What is wrong if things stay as they are. */

@@ -1,7 +1,6 @@
-import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
 import type { JsonReply } from "../cli/http-json.ts";
-import { requestJson } from "../cli/http-json.ts";
+import { replyOrReason } from "../cli/http-json.ts";
 import { shortened } from "./words.ts";
 
 export interface CommandAnswer {
@@ -12,13 +11,8 @@ export interface CommandAnswer {
   readonly result?: unknown;
 }
 
-interface Dialect {
-  readonly path: string;
-  readonly fields: readonly string[];
-}
-
 /** Both names first: a program that reads only the other one may append an empty command without complaint. */
-const DIALECTS: readonly Dialect[] = ["/command", "/client", "/client_command"].flatMap((path) =>
+const DIALECTS = ["/command", "/client", "/client_command"].flatMap((path) =>
   [["cmd", "command"], ["cmd"], ["command"]].map((fields) => ({ path, fields })),
 );
 const NO_ROUTE = [404, 405, 501];
@@ -37,15 +31,8 @@ export class CommandSender {
     };
     for (const dialect of this.#dialects) {
       const body = Object.fromEntries(dialect.fields.map((field) => [field, command]));
-      let reply: JsonReply;
-      try {
-        reply = await requestJson(url + dialect.path + query, { body, timeoutMs });
-      } catch (error) {
-        return {
-          outcome: "failed",
-          text: String(error instanceof RaftLiteError ? error.details.reason : error),
-        };
-      }
+      const reply = await replyOrReason(url + dialect.path + query, { body, timeoutMs });
+      if (typeof reply === "string") return { outcome: "failed", text: reply };
       if (NO_ROUTE.includes(reply.status) && this.#dialects === DIALECTS) continue;
       const answer = readAnswer(reply);
       if (answer.outcome !== "failed") this.#dialects = [dialect];
@@ -69,7 +56,7 @@ export function readAnswer({ status, body }: JsonReply): CommandAnswer {
     fields.error ||
     /error|fail|time.?out|redirect|reject|unavailable|\bnot?[ _-]/i.test(words);
   if (status >= 300 || saysNo) return { outcome: "failed", text };
-  // The lab does not read an answer that is not JSON, so it takes none for a promise.
+  // The lab cannot read an answer that is not JSON, so such an answer does not count as a commit.
   const isOnlyTaken =
     status === 202 ||
     body === undefined ||

@@ -90,7 +90,7 @@ const followerFailure: Scenario = {
   },
 };
 
-/** A node that has lost entries gets them from the others, and the lab goes on. If it does not, the loss is the cause to name. */
+/** Restarts a node. Lost entries are no failure here if it catches up. If it does not, the loss is named as the cause. */
 async function comeBack(cluster: LabCluster, { isInMemory }: Program, id: string): Promise<Sample> {
   await cluster.restart([id]);
   return await cluster.converge().catch((error: unknown) => {
@@ -145,11 +145,7 @@ export const powerFailure: Scenario = {
 };
 
 function agreement({ log, commitIndex }: Sample): string {
-  const shown = [
-    log && `the log ${logText(log)}`,
-    commitIndex !== null && `commitIndex ${commitIndex}`,
-  ].filter(Boolean);
-  return shown.length === 0
-    ? "What the nodes hold cannot be seen."
-    : `All nodes show ${shown.join(" and ")}.`;
+  const shown = [log && `the log ${logText(log)}`, commitIndex !== null && `commitIndex ${commitIndex}`];
+  const text = shown.filter(Boolean).join(" and ");
+  return text === "" ? "What the nodes hold cannot be seen." : `All nodes show ${text}.`;
 }

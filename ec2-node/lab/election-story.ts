@@ -11,7 +11,7 @@ export function electedAt({ observer }: LabCluster, { id, term }: Sample): numbe
   return (observer.safety.leaders.get(term ?? -1) ?? observer.journal.phaseOf(id)).atMs;
 }
 
-/** Who won, why, and by whose votes. The last two come from the lines of the lab, where the program prints them. */
+/** Which node won, why, and by which votes. Cause and votes come from the course's log lines, if the program prints them. */
 export async function electionStory(
   { observer }: LabCluster,
   { id, term }: Sample,

@@ -30,22 +30,15 @@ export class Journal {
   readonly lines: Line[] = [];
   #beganAt: number | null = null;
 
-  /** Milliseconds since it was first asked. */
+  /** Milliseconds since the first call. */
   get now(): number {
     this.#beganAt ??= performance.now();
     return Math.round(performance.now() - this.#beganAt);
   }
 
   phaseOf(id: string): Phase {
-    return (
-      this.phases.findLast((phase) => phase.id === id) ?? {
-        id,
-        atMs: 0,
-        state: "Down",
-        term: null,
-        isCutOff: false,
-      }
-    );
+    const last = this.phases.findLast((phase) => phase.id === id);
+    return last ?? { id, atMs: 0, state: "Down", term: null, isCutOff: false };
   }
 
   change(id: string, change: Partial<Pick<Phase, "state" | "term" | "isCutOff">>): void {

@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { RaftLiteError } from "../../shared/errors.ts";
-import { requestJson } from "../cli/http-json.ts";
+import { replyOrReason } from "../cli/http-json.ts";
 import { Journal } from "./journal.ts";
 import { Violation } from "./rules.ts";
 import { Safety } from "./safety.ts";
@@ -62,13 +61,8 @@ export class Observer implements StageEvents {
 
   /** From now on the node has to answer. */
   watch(id: string, url: string): void {
-    const watch = {
-      url: `${url}/status`,
-      sinceMs: this.journal.now,
-      sample: null,
-      askedMs: -1,
-      problem: "no answer",
-    };
+    const sinceMs = this.journal.now;
+    const watch = { url: `${url}/status`, sinceMs, sample: null, askedMs: -1, problem: "no answer" };
     this.#watches.set(id, watch);
     this.#follow(id, watch).catch((error) => this.fail(error));
   }
@@ -97,8 +91,8 @@ export class Observer implements StageEvents {
   }
 
   /**
-   * Waits until `find` finds something in the newest answers of all watched nodes, none of them from before the call. null: it
-   * has not within `limitMs`, although all nodes answer. Throws the Violation that any answer, or the lack of one, shows meanwhile.
+   * Waits until `find` finds something in the newest answers of all watched nodes. Only answers asked for after this call
+   * count. null: nothing was found within `limitMs`. Throws a Violation for a wrong answer, or a missing one.
    */
   async until<Found>(
     find: (samples: readonly Sample[]) => Found | false | undefined,
@@ -142,16 +136,10 @@ export class Observer implements StageEvents {
 
 /** The status, or why there is none. */
 async function askStatus(url: string): Promise<Status | string> {
-  try {
-    const { status, body } = await requestJson(url, { timeoutMs: ASK_TIMEOUT_MS });
-    if (status !== 200) return `HTTP ${status}`;
-    if (body === undefined) return "the answer is not JSON";
-    return (
-      readLabStatus(body) ??
-      `no "state" is Follower, Candidate or Leader in ${shortened(JSON.stringify(body), 120)}`
-    );
-  } catch (error) {
-    if (error instanceof RaftLiteError) return String(error.details.reason);
-    throw error;
-  }
+  const reply = await replyOrReason(url, { timeoutMs: ASK_TIMEOUT_MS });
+  if (typeof reply === "string") return reply;
+  if (reply.status !== 200) return `HTTP ${reply.status}`;
+  if (reply.body === undefined) return "the answer is not JSON";
+  const shown = () => shortened(JSON.stringify(reply.body), 120);
+  return readLabStatus(reply.body) ?? `no "state" is Follower, Candidate or Leader in ${shown()}`;
 }

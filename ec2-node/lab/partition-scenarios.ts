@@ -97,10 +97,8 @@ function checkUncommitted(
 ): false {
   const { last } = cluster.observer;
   const alone = last.get(old.id)!;
-  checkPartition(
-    othersThan(old.id).map((id) => last.get(id)!),
-    command,
-  );
+  const others = othersThan(old.id).map((id) => last.get(id)!);
+  checkPartition(others, command);
   const claims = [
     cluster.callsCommitted(alone, command) && `raised its commitIndex to ${alone.commitIndex}`,
     answer?.outcome === "acknowledged" && `answered ${answer.text}`,
@@ -112,7 +110,7 @@ function checkUncommitted(
   );
 }
 
-/** No partition can be made with this program. */
+/** The program's nodes bypass the lab's links, so no partition can be made. */
 export class Bypassed extends LeftOut {}
 
 function checkPartition(otherSide: readonly Sample[], command: string): void {

@@ -75,7 +75,7 @@ function ownCommand(out: string): (place: NodePlace) => string {
   return (place) => `${program} ${flags(place)} --trace ${quoted(join(out, RECORDINGS, place.id))}`;
 }
 
-/** Finds out before the run whether the report can be written. No earlier one stays, which could be taken for this run's. */
+/** Checks before the run that the report can be written. Removes an earlier one, which could be taken for this run's. */
 function clearReport(out: string): void {
   inReportDirectory(out, () => {
     makeDirectory(out);

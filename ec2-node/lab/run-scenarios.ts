@@ -12,7 +12,7 @@ const LINES_PER_WRITER = 25;
 
 /**
  * Runs the scenarios, the plainest first, and gives each result as it comes. None is run after a failure: on a damaged cluster
- * they would fail for the same reason, and name another.
+ * the later ones would fail for the same reason, but name another rule.
  */
 export async function* runScenarios(
   cluster: LabCluster,
@@ -50,20 +50,15 @@ export async function* runScenarios(
         yield { ...resultOf("left out"), sentences: [`Left out, because ${error.message}.`] };
       } else if (error instanceof Violation) {
         hasFailed = true;
-        yield {
-          ...resultOf("failed"),
-          failure: { code: error.rule, evidence: error.message, ...RULES[error.rule] },
-        };
+        const failure = { code: error.rule, evidence: error.message, ...RULES[error.rule] };
+        yield { ...resultOf("failed"), failure };
       } else throw error;
     }
   }
 }
 
-function aftermath(
-  cluster: LabCluster,
-  { title, question }: Scenario,
-  fromMs: number,
-): Omit<ScenarioResult, "result" | "sentences" | "failure"> {
+/** The part of a result that does not depend on how the scenario ended. */
+function aftermath(cluster: LabCluster, { title, question }: Scenario, fromMs: number) {
   const all = cluster.observer.journal.lines.filter(({ atMs }) => atMs >= fromMs);
   // A node that prints a lot must not hide the last words of another.
   const kept = new Set(

@@ -85,7 +85,7 @@ export function lacks({ log, logStart }: Status, index: number, entry: Entry): b
   return log !== null && index >= logStart && (own?.term !== entry.term || own.cmd !== entry.cmd);
 }
 
-/** The index of the lab's `SET key=value` in a log, in whatever form the program keeps it; null: it is not there. */
+/** The index of the lab's `SET key=value` in a log, in any form that the program gives it; null: it is not there. */
 export function indexOf(status: Status, command: string): number | null {
   const [, key, value] = command.split(/[ =]/);
   const pattern = new RegExp(`\\b${key}\\b.*\\b${value}\\b`, "i");

@@ -1,3 +1,4 @@
+import { printable } from "../../shared/printable.ts";
 import type { Entry, Sample } from "./status.ts";
 
 /** A moment of the lab. */
@@ -11,6 +12,11 @@ export function duration(ms: number): string {
 
 export function shortened(text: string, length: number): string {
   return text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text;
+}
+
+/** Keeps a judged program's output from being read as HTML or SVG. */
+export function escapeHtml(text: string): string {
+  return printable(text).replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }
 
 export function inTerm(term: number | null): string {

@@ -5,11 +5,10 @@ import type { Tools } from "../../aws/tools.ts";
 import type { Wishes } from "../../aws/wanted.ts";
 import { onStopSignals } from "../stop-signals.ts";
 import { readDataGb, readInstanceType, readLines, readNodes, readSubnets, readWait } from "./flags.ts";
-import { loadCommands } from "./load-commands.ts";
 
 const DEFAULT_WAIT_SECONDS = 300;
 
-type Commands = Awaited<ReturnType<typeof loadCommands>>;
+type Commands = typeof import("../../aws/commands/commands.ts");
 type Name = Exclude<keyof Commands, "realTools">;
 type Options<Chosen extends Name> = Parameters<Commands[Chosen]>[0];
 
@@ -125,4 +124,24 @@ async function run<Chosen extends Name>(name: Chosen, options: Options<Chosen>):
     reject(new RaftLiteError("interrupted", message));
   });
   process.exitCode = await Promise.race([command(options, commands.realTools(stop.signal)), stopped]);
+}
+
+/**
+ * Loads the commands of `ec2` and the AWS SDK, an optional dependency that no other command loads. Throws `sdk-missing`
+ * where the SDK is not installed.
+ */
+async function loadCommands(): Promise<Commands> {
+  try {
+    return await import("../../aws/commands/commands.ts");
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const missing =
+      code === "ERR_MODULE_NOT_FOUND" ? /'(@(?:aws-sdk|smithy)\/[^/']+)/.exec(message)?.[1] : undefined;
+    if (missing === undefined) throw error;
+    throw new RaftLiteError(
+      "sdk-missing",
+      `the AWS SDK is not installed (${missing}): it is an optional dependency of raft-lite, so install without --omit=optional`,
+      { cause: error },
+    );
+  }
 }

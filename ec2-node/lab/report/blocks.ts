@@ -1,3 +1,4 @@
+import type { Line } from "../journal.ts";
 import { ASK_EVERY_MS } from "../observer.ts";
 import { logText, seconds } from "../words.ts";
 import { logsPicture, timelinePicture } from "./pictures.ts";
@@ -15,15 +16,8 @@ const text = (sentence: string): Block => ({ type: "text", text: sentence });
 const labelled = ([label, part]: [string, string]): Block => ({ type: "text", label, text: part });
 const table = (head: string[], rows: string[][]): Block => ({ type: "table", rows: [head, ...rows] });
 
-export function reportBlocks({
-  program,
-  date,
-  summary,
-  notes,
-  leaders,
-  scenarios,
-  timeline,
-}: LabResult): Block[] {
+export function reportBlocks(lab: LabResult): Block[] {
+  const { program, date, summary, notes, leaders, scenarios, timeline } = lab;
   return [
     { type: "heading", level: 1, text: "Raft lab report" },
     labelled(["Result", summary]),
@@ -68,15 +62,12 @@ function scenarioBlocks(scenario: ScenarioResult, number: number, timeline: LabR
     ...failureParts(failure).map(labelled),
     ...pictures.map((svg): Block => ({ type: "picture", svg })),
     table(["Node", "State", "Term", "commitIndex", "Log"], rows),
-    {
-      type: "lines",
-      isOpen: failure !== null,
-      lines: lines.map(
-        (line) =>
-          `${(line.atMs / 1000).toFixed(2).padStart(6)} s  ${(line.id ?? "lab").padEnd(3)}  ${line.text}`,
-      ),
-    },
+    { type: "lines", isOpen: failure !== null, lines: lines.map(lineText) },
   ];
+}
+
+function lineText({ atMs, id, text }: Line): string {
+  return `${(atMs / 1000).toFixed(2).padStart(6)} s  ${(id ?? "lab").padEnd(3)}  ${text}`;
 }
 
 export function failureParts(failure: Failure | null): [label: string, text: string][] {

@@ -1,6 +1,6 @@
 import { printable } from "../../../shared/printable.ts";
+import { escapeHtml } from "../words.ts";
 import type { Block } from "./blocks.ts";
-import { escapeHtml } from "./escape-html.ts";
 
 const LINES_TITLE = "What the lab did, and what the nodes printed";
 
@@ -16,7 +16,7 @@ th, td { padding: 3px 16px 3px 0; border-bottom: 1px solid #c9d3d8; vertical-ali
 pre { overflow-x: auto; font-size: 12px; }
 `;
 
-/** One file that needs no other. */
+/** A self-contained page. */
 export function toHtml(blocks: readonly Block[]): string {
   return `<!doctype html>
 <html lang="en">
@@ -45,7 +45,7 @@ function blockHtml(block: Block): string {
   }
 }
 
-/** The same without pictures. */
+/** The report without its pictures. */
 export function toMarkdown(blocks: readonly Block[]): string {
   return `${blocks.flatMap(blockMarkdown).join("\n\n")}\n`;
 }
@@ -58,11 +58,8 @@ function blockMarkdown(block: Block): string[] {
       return [`${block.label ? `**${block.label}:** ` : ""}${escapeMarkdown(block.text)}`];
     case "table": {
       const [head = [], ...rows] = block.rows;
-      return [
-        [head, head.map(() => "---"), ...rows]
-          .map((row) => `| ${row.map(escapeMarkdown).join(" | ")} |`)
-          .join("\n"),
-      ];
+      const all = [head, head.map(() => "---"), ...rows];
+      return [all.map((row) => `| ${row.map(escapeMarkdown).join(" | ")} |`).join("\n")];
     }
     case "picture":
       return [];

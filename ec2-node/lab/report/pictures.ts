@@ -1,10 +1,9 @@
 import type { Phase } from "../journal.ts";
 import { IDS } from "../stage/stage.ts";
-import { shortened } from "../words.ts";
-import { escapeHtml } from "./escape-html.ts";
+import { escapeHtml, shortened } from "../words.ts";
 import type { NodeResult } from "./result.ts";
 
-/** As on the page of a node, colour tells the term, and what a majority has agreed to is solid. */
+/** As on the page of a node, colour tells the term, and leaders and committed entries are solid. */
 const TERM_COLOURS = ["#66761a", "#2e6fb3", "#b0550f", "#54307c"];
 const GREY = "#4b5d67";
 const WIDTH = 880;
@@ -60,10 +59,8 @@ export function logsPicture(nodes: readonly NodeResult[]): string {
   const indexes = Array.from({ length: end - first }, (_, at) =>
     axisLabel(LEFT + at * column, `index ${first + at}`),
   );
-  return picture("The logs at the end. Filled entries are those that the node calls committed.", [
-    ...boxes,
-    ...indexes,
-  ]);
+  const caption = "The logs at the end. Filled entries are those that the node calls committed.";
+  return picture(caption, [...boxes, ...indexes]);
 }
 
 /** `names`: the first that fits is written. */

@@ -47,18 +47,14 @@ const ENVIRONMENT = {
 
 /** Nodes as Durable Objects under `wrangler dev`. Throws `no-wrangler` where it is not installed or does not start. */
 export async function openEdgeStage(scratch: string, events: StageEvents): Promise<Stage> {
-  const {
-    ports: [port],
-    release,
-  } = await reservePorts(1);
+  const { ports, release } = await reservePorts(1);
+  const port = ports[0]!;
   writeProject(scratch);
-  const wrangler = await startWrangler(scratch, port!, events);
+  const wrangler = await startWrangler(scratch, port, events);
   const urlOf = (id: string) => `http://${LOCAL_HOST}:${port}/${id}`;
   const cause = async (id: string, action: ChaosAction) => {
-    const reply = await requestJson(`${urlOf(id)}/chaos/${action}`, {
-      method: "POST",
-      timeoutMs: CHAOS_TIMEOUT_MS,
-    });
+    const request = { method: "POST", timeoutMs: CHAOS_TIMEOUT_MS } as const;
+    const reply = await requestJson(`${urlOf(id)}/chaos/${action}`, request);
     if (reply.status !== 200) throw failure(urlOf(id), reply);
   };
   return {
@@ -116,10 +112,8 @@ async function startWrangler(cwd: string, port: number, events: StageEvents): Pr
 function findWrangler(): string {
   try {
     const paths = [import.meta.dirname, process.cwd()];
-    return join(
-      dirname(createRequire(import.meta.url).resolve("wrangler/package.json", { paths })),
-      "bin/wrangler.js",
-    );
+    const manifest = createRequire(import.meta.url).resolve("wrangler/package.json", { paths });
+    return join(dirname(manifest), "bin/wrangler.js");
   } catch (cause) {
     throw new RaftLiteError("no-wrangler", "--edge needs wrangler: npm install --save-dev wrangler", {
       cause,

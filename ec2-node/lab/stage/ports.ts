@@ -13,9 +13,9 @@ export interface ReservedPorts {
 const FIRST = 10_240;
 
 /**
- * Takes `count` consecutive ports. They lie below those that the kernel hands out by itself, so that no
- * outgoing connection happens to sit on one while its node is down; and the UDP port of the same number is held as a
- * token, which keeps other labs and tests away and is gone with this process, however it ends.
+ * Takes `count` consecutive ports below the kernel's ephemeral ones, so that no outgoing connection takes one while its
+ * node is down. The UDP port of the same number is held as a token that keeps other labs and tests away. The token is
+ * freed when this process ends, also by a crash.
  */
 export async function reservePorts(count: number): Promise<ReservedPorts> {
   const end = firstEphemeralPort();

@@ -9,7 +9,7 @@ import type { Stage, StageEvents, Steering, Way } from "./stage.ts";
 import { IDS } from "./stage.ts";
 import type { NodePlace } from "./template.ts";
 
-/** Python prints into a pipe only now and then unless it is told otherwise. No call between nodes may go to a proxy. */
+/** Python buffers what it prints into a pipe unless it is told otherwise. No call between nodes may go to a proxy. */
 const ENVIRONMENT = {
   PYTHONUNBUFFERED: "1",
   PYTHONIOENCODING: "utf-8",
@@ -25,12 +25,8 @@ export async function openProcessStage(
 ): Promise<Stage> {
   const { ports, release } = await reservePorts(IDS.length ** 2);
   const portOf = (id: string) => ports[IDS.indexOf(id)]!;
-  const links = IDS.flatMap((from) => IDS.filter((to) => to !== from).map((to) => ({ from, to }))).map(
-    (way, at) => ({
-      ...way,
-      link: new Link(ports[IDS.length + at]!, portOf(way.to)),
-    }),
-  );
+  const pairs = IDS.flatMap((from) => IDS.filter((to) => to !== from).map((to) => ({ from, to })));
+  const links = pairs.map((way, at) => ({ ...way, link: new Link(ports[IDS.length + at]!, portOf(way.to)) }));
   const linkOf = (way: Way) => links.find(({ from, to }) => from === way[0] && to === way[1])!.link;
   const running = new Map<string, ShellRun>();
 
@@ -42,9 +38,8 @@ export async function openProcessStage(
       .filter(({ from }) => from === id)
       .map(({ to, link }) => ({ id: to, address: `${LOCAL_HOST}:${link.port}` }));
     const line = commandOf({ id, port: portOf(id), directory, peers });
-    const tree = runInShell(line, { env: { ...process.env, ...ENVIRONMENT } }, (text) =>
-      events.printed(id, text),
-    );
+    const env = { ...process.env, ...ENVIRONMENT };
+    const tree = runInShell(line, { env }, (text) => events.printed(id, text));
     running.set(id, tree);
     void tree.ended.then((how) => running.get(id) === tree && events.ended(id, how));
   }

@@ -23,7 +23,7 @@ export interface Stage {
   close(): Promise<void>;
 }
 
-/** What it takes to decide the order of events in an election. */
+/** Lets the lab decide the order of events in an election. */
 export interface Steering {
   /** Until the next `isolate`, calls pass on these ways alone. */
   openOnly(ways: readonly Way[]): void;
