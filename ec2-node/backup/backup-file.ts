@@ -14,7 +14,7 @@ const fromDisk: Open = (file) => createReadStream(file, { highWaterMark: READ_BY
 
 /**
  * The frames of a backup: a head, rows and an end. Throws `backup-unreadable`, `backup-damaged`, `backup-too-new` or `no-backup`.
- * Only when the last frame has come it is certain that the file is whole.
+ * The file is known to be whole only after the last frame.
  */
 export async function* readBackupFile(file: string, open: Open = fromDisk): AsyncGenerator<Frame, void> {
   const reader = new FrameReader();

@@ -11,7 +11,7 @@ import { hasKeys, inspectBackup, readBackupFile } from "./backup-file.ts";
 import { programState } from "./program-state.ts";
 import { withUnfinished } from "./unfinished.ts";
 
-/** In here the data is made. It gets its place in the data directory when it is complete. */
+/** The database is built in this subdirectory, and moved into the data directory when it is complete. */
 const UNFINISHED = "restore.unfinished";
 /** These may be in an empty directory. A file system of its own has `lost+found`. */
 const IGNORED = [UNFINISHED, "lost+found"];
@@ -63,14 +63,14 @@ function checkEmpty(directory: string): void {
   try {
     names = readdirSync(directory);
   } catch {
-    // It is made later, or that says what is wrong.
+    // The directory is made later, and that step reports what is wrong.
   }
   if (names.every((name) => IGNORED.includes(name))) return;
   const message = `${directory} is not empty: a backup is restored into an empty directory, or a new one`;
   throw new RaftLiteError("directory-not-empty", message);
 }
 
-/** The file is as it was written. So what is wrong was wrong in the node's data, or this release does not know it. */
+/** The file was verified before. So the node's data was already damaged, or this release does not know its form. */
 function explain(error: unknown, file: string): unknown {
   if (!(error instanceof RaftLiteError)) return error;
   const { code, message, details } = error;

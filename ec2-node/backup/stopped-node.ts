@@ -13,7 +13,7 @@ import { programState } from "./program-state.ts";
 import type { BackupSummary, WriteOptions } from "./write-backup.ts";
 import { writeBackup } from "./write-backup.ts";
 
-/** The tables of any node, whatever its state machine. */
+/** The tables that every node has, with any state machine. */
 const NODE_TABLES =
   /^(meta|hard_state|entries|sessions|sessions_sum|host_alarm|raft_\w+|incoming_\w+|sqlite_\w+)$/;
 
@@ -27,7 +27,7 @@ export async function backUpDirectory(
   directory: string,
   options: WriteOptions,
 ): Promise<BackupSummary> {
-  if (!isNodes(directory)) throw noNodeError(directory);
+  if (!holdsNode(directory)) throw noNodeError(directory);
   const storage = openStorage(directory);
   try {
     const log = LogStore.read(storage);
@@ -44,7 +44,7 @@ export async function backUpDirectory(
     const copy = applier.copyState()!;
     let keys: number | null = null;
     if (isStore) {
-      // In memory alone: the file gets the entries instead.
+      // Applied in memory only, to count the keys. The file gets the entries themselves.
       applyAll(log, applier);
       keys = 0;
       for (const _ of store.scanKeys("")) keys++;
@@ -60,14 +60,14 @@ export async function backUpDirectory(
   }
 }
 
-function isNodes(directory: string): boolean {
+function holdsNode(directory: string): boolean {
   return existsSync(join(directory, DATABASE_FILE));
 }
 
 /** `start` keeps the directories of all its nodes in one. */
 function noNodeError(directory: string): RaftLiteError {
   const names = existsSync(directory) && statSync(directory).isDirectory() ? readdirSync(directory) : [];
-  const below = names.map((name) => join(directory, name)).filter(isNodes);
+  const below = names.map((name) => join(directory, name)).filter(holdsNode);
   const hint = below.length === 0 ? "" : `: name one of ${below.join(", ")}`;
   return new RaftLiteError("no-data", `${directory} holds no node's data${hint}`);
 }

@@ -1,8 +1,8 @@
 import { rmSync } from "node:fs";
 
 /**
- * Does work that makes `path` and ends with giving it another name. What is still there afterwards, or when the process exits, is
- * removed.
+ * Runs work that makes `path` and renames it at the end. If `path` is still there afterwards, or when the process
+ * exits, it is removed.
  */
 export async function withUnfinished<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
   const remove = () => rmSync(path, { recursive: true, force: true });

@@ -23,8 +23,8 @@ export interface WriteOptions {
 }
 
 /**
- * Writes a backup to `file`. It gets that name only when all of it is durable and has been read again, so there is never half
- * of one under it. Throws errors of one line.
+ * Writes a backup to `file`. It gets that name only when all of it is durable and has been read again, so `file` never holds
+ * half a backup. Throws errors of one line.
  */
 export async function writeBackup(
   file: string,
@@ -49,8 +49,8 @@ export async function writeBackup(
 }
 
 /**
- * Throws `file-exists`. An empty file may be replaced: `mktemp` makes such ones. What is no file never is: root could put a file
- * in the place of `/dev/null`.
+ * Throws `file-exists`. An empty file may be replaced: `mktemp` makes such ones. Only ordinary files are replaced: root
+ * could otherwise put a file in the place of `/dev/null`.
  */
 function checkFree(file: string, replace: boolean): void {
   const found = lstatSync(file, { throwIfNoEntry: false });
@@ -62,16 +62,17 @@ function checkFree(file: string, replace: boolean): void {
   throw new RaftLiteError("file-exists", message);
 }
 
+const REASONS = new Map<string | undefined, string>([
+  ["ENOENT", "its directory does not exist"],
+  ["ENOSPC", "there is no room for it"],
+  ["EDQUOT", "there is no room for it"],
+  ["EACCES", "this user may not write there"],
+  ["EPERM", "this user may not write there"],
+]);
+
 function explain(error: unknown, file: string): unknown {
   const { code, message, syscall } = error as NodeJS.ErrnoException;
   if (error instanceof RaftLiteError || syscall === undefined) return error;
-  const reason =
-    code === "ENOENT"
-      ? "its directory does not exist"
-      : code === "ENOSPC" || code === "EDQUOT"
-        ? "there is no room for it"
-        : code === "EACCES" || code === "EPERM"
-          ? "this user may not write there"
-          : (code ?? message);
+  const reason = REASONS.get(code) ?? code ?? message;
   return new RaftLiteError("backup-not-written", `cannot write ${file}: ${reason}`, { cause: error });
 }

@@ -5,9 +5,9 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { RecordingFile } from "../../shared/recording/read-recording.ts";
 import { parseSegmentFileName } from "../../shared/recording/segment-name.ts";
 
-/** Recordings are looked for so deep: a cluster's directory holds those of its nodes, which hold the recordings. */
-const mostLevels = 5;
-const chunkBytes = 1 << 18;
+/** Depth of the search: a cluster's directory holds those of its nodes, which hold the recordings. */
+const MOST_LEVELS = 5;
+const CHUNK_BYTES = 1 << 18;
 
 /**
  * The files of all recordings in `paths`: single files, directories of recordings, or directories above them. A file that
@@ -47,7 +47,7 @@ async function filesIn(directory: string, level: number): Promise<string[]> {
   });
   for (const entry of entries) {
     const path = join(directory, entry.name);
-    if (entry.isDirectory() && level < mostLevels) found.push(...(await filesIn(path, level + 1)));
+    if (entry.isDirectory() && level < MOST_LEVELS) found.push(...(await filesIn(path, level + 1)));
     else if (entry.isFile() && parseSegmentFileName(entry.name) !== null) found.push(path);
   }
   return found;
@@ -55,7 +55,7 @@ async function filesIn(directory: string, level: number): Promise<string[]> {
 
 async function* bytesOf(path: string): AsyncIterable<Uint8Array> {
   try {
-    yield* createReadStream(path, { highWaterMark: chunkBytes }) as AsyncIterable<Uint8Array>;
+    yield* createReadStream(path, { highWaterMark: CHUNK_BYTES }) as AsyncIterable<Uint8Array>;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ENOENT") throw unreadable(path, error);
     const message = `${path} was removed while it should be read`;

@@ -5,10 +5,10 @@ import { placeOf } from "../../shared/recording/record-line.ts";
 import { parseSegmentFileName, segmentFileName, shortStore } from "../../shared/recording/segment-name.ts";
 
 /** So much of a file's end is searched for its last line. More than a whole file: a power failure may leave a long rest. */
-const tailBytes = 1 << 23;
+const TAIL_BYTES = 1 << 23;
 /** Each start leaves a file, however small. */
-const mostFiles = 256;
-const newline = 0x0a;
+const MOST_FILES = 256;
+const NEWLINE = 0x0a;
 
 /** The directory with the recording of one node; other files may lie there too. Nothing here blocks the event loop. */
 export class RecordingDirectory {
@@ -44,7 +44,7 @@ export class RecordingDirectory {
     const sizes = await Promise.all(segments.map(async (segment) => (await stat(this.fileOf(segment))).size));
     let total = sizes.reduce((sum, size) => sum + size, 0);
     for (const [at, segment] of segments.slice(0, -1).entries()) {
-      if (total <= bytes && segments.length - at <= mostFiles) break;
+      if (total <= bytes && segments.length - at <= MOST_FILES) break;
       await unlink(this.fileOf(segment));
       total -= sizes[at]!;
     }
@@ -66,11 +66,11 @@ export class RecordingDirectory {
     const file = await open(this.fileOf(segment), "r");
     try {
       const { size } = await file.stat();
-      const length = Math.min(size, tailBytes);
+      const length = Math.min(size, TAIL_BYTES);
       const { buffer } = await file.read(Buffer.alloc(length), 0, length, size - length);
-      const end = buffer.lastIndexOf(newline);
+      const end = buffer.lastIndexOf(NEWLINE);
       if (end <= 0) return null;
-      const start = buffer.lastIndexOf(newline, end - 1) + 1;
+      const start = buffer.lastIndexOf(NEWLINE, end - 1) + 1;
       return placeOf(buffer.subarray(start, end));
     } finally {
       await file.close();

@@ -76,7 +76,7 @@ function may(account: Account, right: number, path: string): boolean {
   return ((mode >> shift) & right) !== 0;
 }
 
-/** Those that exist, the nearest first. */
+/** The parent directories that exist, the nearest first. */
 function parentsOf(path: string): string[] {
   const parent = dirname(path);
   return parent === path ? [] : [...(existsSync(parent) ? [parent] : []), ...parentsOf(parent)];

@@ -32,12 +32,10 @@ export function unitText(service: Service): string {
   const { id, user, node, script, flags, directories } = service;
   checkPaths(service);
   const { readOnly, writable } = boundPaths(service);
+  const visible = directories.map(realPath).filter((path) => !isHidden(path));
   const changed: Record<string, readonly string[]> = {
     ReadWritePaths: [
-      ...settings(
-        "ReadWritePaths",
-        directories.map(realPath).filter((path) => !isHidden(path)),
-      ),
+      ...settings("ReadWritePaths", visible),
       ...settings("BindPaths", writable),
       ...settings("BindReadOnlyPaths", readOnly),
     ],
@@ -74,22 +72,16 @@ function checkPaths({ node, files, directories }: Service): void {
 }
 
 /**
- * The directories that the hardening would hide, and that are mounted for the service. A file that is mounted by itself would
- * stay the old one when it is replaced.
+ * The directories that the hardening would hide, and that are mounted for the service. Files are not mounted by themselves:
+ * after a replacement the service would still see the old file.
  */
-export function boundPaths({
-  node,
-  libraries,
-  files,
-  directories,
-}: Service): Record<"readOnly" | "writable", string[]> {
+export function boundPaths(service: Service): Record<"readOnly" | "writable", string[]> {
+  const { node, libraries, files, directories } = service;
   const withTargets = (paths: readonly string[]) => paths.flatMap((path) => [path, realPath(path)]);
   const writable = outermost(withTargets(directories).filter(isHidden));
   const read = [...withTargets(libraries), ...withTargets([node, ...files]).map(dirname)].filter(isHidden);
-  return {
-    writable,
-    readOnly: outermost(read).filter((path) => !writable.some((top) => isWithin(path, top))),
-  };
+  const readOnly = outermost(read).filter((path) => !writable.some((top) => isWithin(path, top)));
+  return { writable, readOnly };
 }
 
 export function isHidden(path: string): boolean {

@@ -14,24 +14,11 @@ import type { Issued } from "./issue.ts";
 import { createCa, issueCertificate } from "./issue.ts";
 import { badFile, certificatesOf, endOf, hostsOf, keyText, privateKeyOf, readPem } from "./pem-files.ts";
 
-export interface CertificateSet {
-  readonly certFile: string;
-  readonly keyFile: string;
-  readonly caFile: string;
-  readonly caKeyFile: string;
-  readonly hosts: readonly string[];
-  readonly isNewCa: boolean;
-}
-
 /**
- * Writes a new certificate and key into `directory`, under the CA that is there or a new one. No `wanted` hosts: those of the
- * certificate that is there. Throws usage errors and `bad-tls-file`.
+ * Writes a new certificate and key into `directory`, under the CA that is there or a new one. Without `wanted` hosts
+ * it keeps those of the old certificate. Throws usage errors and `bad-tls-file`.
  */
-export async function writeCertificates(
-  directory: string,
-  wanted: readonly string[],
-  days: number,
-): Promise<CertificateSet> {
+export async function writeCertificates(directory: string, wanted: readonly string[], days: number) {
   const certFile = join(directory, "node.pem");
   const keyFile = join(directory, "node-key.pem");
   const caFile = join(directory, "ca.pem");
@@ -53,10 +40,8 @@ export async function writeCertificates(
     replaceFile(keyFile, node.key, 0o600);
     replaceFile(certFile, node.cert, 0o644);
   } catch (error) {
-    throw badFile(
-      { name: `the directory ${directory}` },
-      `cannot be written (${(error as NodeJS.ErrnoException).code})`,
-    );
+    const { code } = error as NodeJS.ErrnoException;
+    throw badFile({ name: `the directory ${directory}` }, `cannot be written (${code})`);
   }
   return { certFile, keyFile, caFile, caKeyFile, hosts, isNewCa };
 }
@@ -73,7 +58,7 @@ function readCa(caFile: string, caKeyFile: string): Issued {
   return { cert: String(cert), key: keyText(key) };
 }
 
-/** A running node never reads half of it. */
+/** By a rename, so that a running node never reads half a file. */
 function replaceFile(path: string, text: string, mode: number): void {
   const incoming = `${path}.new`;
   rmSync(incoming, { force: true });

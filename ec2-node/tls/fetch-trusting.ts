@@ -7,15 +7,10 @@ import { sendRequest } from "./send-request.ts";
  */
 export async function fetchTrusting(ca: string[] | undefined, request: Request): Promise<Response> {
   const { url, method, signal } = request;
+  const headers = Object.fromEntries(request.headers);
   const body = Buffer.from(await request.arrayBuffer());
   // Without `rejectUnauthorized` a variable of the environment could turn the check off.
-  const options = {
-    method,
-    signal,
-    ca,
-    rejectUnauthorized: true,
-    headers: Object.fromEntries(request.headers),
-  };
+  const options = { method, signal, ca, headers, rejectUnauthorized: true };
   try {
     const reply = await sendRequest(url, options, body);
     const bytes = await readAll(reply);

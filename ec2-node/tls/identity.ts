@@ -14,7 +14,7 @@ export interface TlsFiles {
 export interface Identity {
   /** Options of node:tls. */
   readonly pem: { readonly cert: string; readonly key: string; readonly ca?: string[] };
-  /** The first end among the certificate and those that sign it, in milliseconds since 1970. */
+  /** The earliest expiry of the certificate and its signers, in milliseconds since 1970. */
   readonly endsAt: number;
   /** Why nodes with the same CA file will refuse this one; null: no reason is known. */
   readonly flaw: string | null;

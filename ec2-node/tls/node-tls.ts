@@ -38,7 +38,7 @@ export class NodeTls {
     }, READ_EVERY_MS).unref();
   }
 
-  /** For what may happen with every connection: the log shows it once a minute for each code and address. */
+  /** A refusal may happen with every connection, so the log shows it once a minute for each code and address. */
   tellRefusal(code: string, address: string, message: string): void {
     this.#report({ type: "refused", peer: null, address, code, message });
   }
@@ -55,7 +55,7 @@ export class NodeTls {
     try {
       const files = readTlsFiles(this.#settings);
       const text = JSON.stringify(files);
-      // The files are written one after the other, so they count when they were read twice.
+      // The files are written one after the other, so they count only after two equal reads.
       const isSteady = text === this.#readLast;
       this.#readLast = text;
       if (!isSteady || (text === this.#inForce && this.#complaint === "")) return;

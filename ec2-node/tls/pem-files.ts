@@ -41,10 +41,8 @@ function blocksOf(file: PemFile, label: "CERTIFICATE" | "PRIVATE KEY"): string[]
   const blocks = [...file.text.matchAll(BLOCKS)];
   const wanted = blocks.filter((block) => block[1]!.endsWith(label)).map(([text]) => text);
   if (wanted.length > 0) return wanted;
-  throw badFile(
-    file,
-    `holds no ${label.toLowerCase()}, but: ${blocks[0]?.[1]?.toLowerCase() ?? "other text"}`,
-  );
+  const other = blocks[0]?.[1]?.toLowerCase() ?? "other text";
+  throw badFile(file, `holds no ${label.toLowerCase()}, but: ${other}`);
 }
 
 /** At least one, in the order of the file. */
