@@ -37,7 +37,7 @@ describe("the archive", () => {
     expect([...bytes.subarray(4, 8), bytes[9]]).toEqual([0, 0, 0, 0, 255]);
   });
 
-  plainTest("is the same whoever makes it, where and when", async () => {
+  plainTest("is the same for any user, place and time of the build", async () => {
     const program = `
       process.umask(0o077);
       const { loadBundle } = await import(${JSON.stringify(join(CHECKOUT, "ec2-node/aws/bundle/load-bundle.ts"))});
@@ -48,7 +48,7 @@ describe("the archive", () => {
     expect(stdout.trim()).toBe((await loadBundle()).sha256);
   });
 
-  plainTest("holds what an instance needs, and nothing of whoever made it", () => {
+  plainTest("holds what an instance needs, and nothing of the user who built it", () => {
     const entries = listing.map((line) => line.split(/\s+/));
     expect(entries.map(([mode, owner, , date, , name]) => [mode, owner, date, name])).toEqual([
       ["-rw-r--r--", "0/0", "2000-01-01", "LICENSE"],
@@ -118,7 +118,7 @@ describe("its program", () => {
     expect(table).toMatchObject({ status: 0, stdout: expect.stringMatching(/^A +Leader/m), stderr: "" });
     running.signal("SIGTERM");
     expect(await running.ended()).toEqual({ code: 0, signal: null });
-    // Nobody stood between the signal and the node.
+    // No other process stood between the signal and the node.
     expect(running.stderr).toBe("");
     const verdict = spawnSync(program, ["verify", lab.folder("A")], { env, encoding: "utf8" });
     expect([verdict.status, verdict.stderr]).toEqual([0, ""]);

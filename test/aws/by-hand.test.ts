@@ -4,7 +4,7 @@ import type { Deployment } from "./support/deployment.ts";
 import { inventory } from "./support/inventory.ts";
 import { onCloud } from "./support/on-cloud.ts";
 
-/** What somebody has done at AWS's console. */
+/** What a user has done at AWS's console. */
 
 async function running(): Promise<Deployment> {
   const d = onCloud();

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { confirm } from "../../ec2-node/aws/confirm.ts";
 import { isUsageError } from "../../shared/config/usage-error.ts";
 
-/** Somebody at a terminal who types `keys`, and then hangs up if `ends`. */
+/** A user at a terminal who types `keys`, and then hangs up if `ends`. */
 async function answer(keys: string, ends = false): Promise<{ yes: boolean; shown: string }> {
   const input = Object.assign(new PassThrough(), { isTTY: true, setRawMode: () => {} });
   const output = new PassThrough();
@@ -40,7 +40,7 @@ describe("the question before anything is done", () => {
     expect((await answer("y", true)).yes).toBe(false);
   });
 
-  test("says to add --yes where nobody can be asked", async () => {
+  test("says to add --yes where there is no terminal", async () => {
     const error = await confirm("Create\nthese?", new PassThrough(), new PassThrough()).catch(
       (error) => error,
     );

@@ -215,7 +215,7 @@ describe("the doctor", () => {
       /not permitted: iam:SimulatePrincipalPolicy/,
     ],
     [
-      "nobody is there to be asked about",
+      "IAM cannot be asked about the caller",
       () =>
         clouds.sts.on(sts.GetCallerIdentityCommand).resolves({
           Account: "123456789012",
@@ -308,10 +308,10 @@ describe("the doctor", () => {
 });
 
 describe("the doctor without credentials", () => {
-  const nobody = refusal("CredentialsProviderError", "Could not load credentials from any providers");
+  const noCredentials = refusal("CredentialsProviderError", "Could not load credentials from any providers");
 
   test("says so, and prints the policy with what is to be filled in", async () => {
-    clouds.sts.on(sts.GetCallerIdentityCommand).rejects(nobody);
+    clouds.sts.on(sts.GetCallerIdentityCommand).rejects(noCredentials);
     const { code, stdout, lines } = await examine();
     expect(lines.get("credentials")?.verdict).toBe("FAILED");
     expect(lines.get("credentials")?.text).toMatch(/no AWS credentials were found: set AWS_PROFILE/);
@@ -321,7 +321,7 @@ describe("the doctor without credentials", () => {
   });
 
   test("prints the policy alone as well, and says on stderr what is to be filled in", async () => {
-    clouds.sts.on(sts.GetCallerIdentityCommand).rejects(nobody);
+    clouds.sts.on(sts.GetCallerIdentityCommand).rejects(noCredentials);
     const { code, stdout, stderr } = await examine({ policy: true, name: "demo" });
     expect(JSON.parse(stdout).Statement.length).toBeGreaterThan(10);
     expect(stdout).toContain("raft-lite-demo-us-east-1");

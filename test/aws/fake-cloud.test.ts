@@ -398,7 +398,7 @@ describe("what it tells", () => {
     ["ec2:CreateTags", { Resources: ["x"], Tags: [{ Key: "k", Value: "deadbeefdeadbeef" }] }],
     ["ec2:RunInstances", { UserData: Buffer.from("x deadbeefdeadbeef").toString("base64") }],
     ["ssm:SendCommand", { DocumentName: "d", Parameters: { commands: ["echo deadbeefdeadbeef"] } }],
-  ])("a secret that was sent in %s, whatever came of it", async (name, input) => {
+  ])("a secret that was sent in %s, even if the request failed", async (name, input) => {
     const cloud = new FakeCloud();
     await codeOf(
       call(cloud, "ssm:PutParameter", { Name: "/s", Value: "deadbeefdeadbeef", Type: "SecureString" }),

@@ -29,7 +29,7 @@ describe("nodes are placed", () => {
     ],
     ["where the instance type is offered", { offered: new Set(["1a", "1c", "1d"]) }, "A:1a B:1c C:1d"],
     [
-      "the same in whatever order AWS lists the subnets",
+      "the same in any order in which AWS lists the subnets",
       { subnets: subnets("1d", "1c", "1b", "1a") },
       "A:1a B:1b C:1c",
     ],

@@ -58,7 +58,7 @@ describe("progress where lines are all there is", () => {
   test("names what takes long every ten seconds, with what it is at", async () => {
     const { progress, text } = display();
     const waiting = progress.task("wait for a leader", async (note) => {
-      note("nobody answers yet");
+      note("no node answers yet");
       await sleep(15_000);
       note("C is behind");
       await sleep(10_000);
@@ -66,7 +66,7 @@ describe("progress where lines are all there is", () => {
     await settled(waiting);
     progress.close();
     expect(text().split("\n")).toEqual([
-      "   10.0 s  ... wait for a leader (nobody answers yet)",
+      "   10.0 s  ... wait for a leader (no node answers yet)",
       "   20.0 s  ... wait for a leader (C is behind)",
       "   25.0 s  wait for a leader (C is behind)",
       "",
@@ -93,7 +93,7 @@ describe("progress where lines are all there is", () => {
     expect(text()).toBe("    0.0 s  evil\\u001b[2J\\n (\\u0007)\nx\\u001b[31m\n");
   });
 
-  test("goes on when whoever read it has left", async () => {
+  test("goes on when its reader has left", async () => {
     const events = new EventEmitter();
     const stream = {
       write: () => events.emit("error", new Error("EPIPE")),
@@ -142,7 +142,7 @@ describe("progress on a terminal", () => {
     expect(screen(written).map((line) => line.at(-1))).toEqual(["a", "b", "c", "d", "e", "f"]);
   });
 
-  test("draws nothing while nothing runs, or while nobody reads", async () => {
+  test("draws nothing while nothing runs, or while the terminal takes no output", async () => {
     const { progress, written, stream } = display({ isTTY: true });
     await vi.advanceTimersByTimeAsync(1000);
     expect(written).toEqual([]);

@@ -87,7 +87,7 @@ async function insist(
   throw new Error(`not through after ${PATIENCE} runs:\n${said.slice(-2).join("\n----\n")}`);
 }
 
-describe("whatever the weather, the same cluster comes about and goes away", () => {
+describe("under any faults of AWS, the same cluster is made and destroyed", () => {
   test.each(Array.from({ length: RUNS }, (_, seed) => seed))("seed %i", async (seed) => {
     const random = new Random(seed, "weather");
     const d = roughDeployment(seed, random);
@@ -120,7 +120,7 @@ describe("whatever the weather, the same cluster comes about and goes away", () 
   });
 });
 
-/** What a node keeps whatever happens to its instance. */
+/** What a node keeps when its instance changes or ends. */
 function placesOf(d: Deployment): string[] {
   return d.nodes
     .nodes()

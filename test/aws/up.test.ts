@@ -38,7 +38,7 @@ describe("up", () => {
     expect(sources(d)).toEqual(["tcp 7000-7000 itself", "tcp 8000-8000 198.51.100.7/32"]);
   });
 
-  test("opens it to everybody where that is asked for, and says so", async () => {
+  test("opens it to all addresses where that is asked for, and says so", async () => {
     const d = onCloud();
     const { stdout } = await d.up({ clientCidr: "0.0.0.0/0,10.1.0.0/16" });
     expect(sources(d)).toEqual([
@@ -218,7 +218,7 @@ describe("up", () => {
     expect(changes(d)).toHaveLength(before);
   });
 
-  test("brings back what somebody has ended, stopped, closed or detached", async () => {
+  test("brings back what a user has ended, stopped, closed or detached", async () => {
     const d = onCloud();
     await d.up();
     const [a, b] = [...d.cloud.ec2.instances.all.values()];
@@ -239,7 +239,7 @@ describe("up", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("leaves alone, and tells of, rules that somebody else has made", async () => {
+  test("keeps rules that a user has added, and reports them", async () => {
     const d = onCloud();
     await d.up();
     const [group] = [...d.cloud.ec2.network.groups.values()].filter(({ name }) => name !== "default");

@@ -78,7 +78,7 @@ describe("replace", () => {
     expect((await again.replace("B")).code).toBe(0);
   });
 
-  test("does not wait for what nobody can see from here", async () => {
+  test("does not wait for nodes that cannot be reached from here", async () => {
     const d = await running();
     d.nodes.operator = "203.0.113.99";
     const started = d.cloud.world.now;
@@ -151,7 +151,7 @@ describe("update", () => {
     expect(installed(d)).toEqual(new Set([first]));
   });
 
-  test("without waiting for each node, the next one still waits until nobody is away", async () => {
+  test("without waiting for each node, the next one still waits until no node is away", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     expect(await d.update({ wait: 0 })).toMatchObject({ code: 0, error: null });
@@ -187,7 +187,7 @@ describe("update", () => {
     expect(installed(d)).toEqual(new Set([d.bundle.sha256]));
   });
 
-  test("does not undo what somebody else did while it asked", async () => {
+  test("does not undo what another run did while it asked", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     const parameter = d.cloud.ssm.parameters.get("/raft-lite/raft-lite/cluster")!;

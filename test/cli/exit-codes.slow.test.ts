@@ -84,7 +84,7 @@ describe("exit code 2, one line and the usage on stderr", () => {
 });
 
 describe("exit code 1, one line on stderr", () => {
-  /** Nobody listens there. */
+  /** No process listens on these ports. */
   let reserved: ReservedPorts;
   beforeAll(async () => {
     reserved = await reservePorts(2);

@@ -87,7 +87,7 @@ describe("the lab's lines, to the letter", () => {
     expect(log.lines).toEqual([line]);
   });
 
-  test("a candidacy has its line whatever its cause", () => {
+  test("a candidacy has its line for every cause", () => {
     const log = logOf("B");
     for (const cause of ["timeout", "peer-lost", "transfer"] as const) {
       log.report(0, { type: "candidate", term: 4, cause });

@@ -107,7 +107,7 @@ describe("what is no peer is refused by name", () => {
   });
 });
 
-test("whatever is typed is a list of peers or wrong usage", () => {
+test("any typed text is a list of peers or wrong usage", () => {
   const piece = fc.oneof(
     fc.string(),
     fc.string({ unit: "binary" }),

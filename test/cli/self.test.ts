@@ -24,7 +24,7 @@ describe("a list that names the node itself loses that entry", () => {
     ["localhost", "localhost:8000,h:2"],
     ["an address of this machine", "172.31.28.165:8000,h:2"],
     ["the wildcard address", "0.0.0.0:8000,h:2"],
-    ["nobody else", "localhost:8000"],
+    ["no other node", "localhost:8000"],
   ])("%s", (_name, list) => {
     expect(kept(list)).toEqual(list.includes(",") ? ["http://h:2"] : []);
   });

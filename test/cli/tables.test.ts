@@ -93,7 +93,7 @@ describe("a quorum", () => {
     ["a leader alone that still believes in itself", [leaderA(), away("B"), away("C")], false],
     ["two followers of a dead leader", [away("A"), said("B"), said("C")], false],
     [
-      "nobody leads",
+      "no node leads",
       [said("A", { leader: null }), said("B", { leader: null }), said("C", { leader: null })],
       false,
     ],
@@ -103,7 +103,7 @@ describe("a quorum", () => {
       [leaderA(), said("B", { state: "Leader", term: 4, leader: "B" }), said("C", { term: 4, leader: "B" })],
       true,
     ],
-    ["nobody answers", [away("A"), away("B"), away("C")], false],
+    ["no node answers", [away("A"), away("B"), away("C")], false],
     ["one follower asked, in touch with its leader", [said("B")], true],
     ["one follower asked, out of touch", [said("B", { healthy: false })], false],
   ])("%s: %#", (_name, reports, quorum) => {

@@ -191,14 +191,14 @@ describe("as people read it", () => {
     expect(text).toContain("  C left no record of start 3 (C-storeC-000002.ndjson:1)");
   });
 
-  test("more findings than anybody reads are counted", async () => {
+  test("findings beyond those that are shown are counted", async () => {
     const [a, b, c] = healthy();
     for (let round = 0; round < 150; round++) c.add({ event: "term", term: 1 });
     const text = await lines(a, b, c);
     expect(text.at(-1)).toBe("Refused: 150 findings, of which the first 20 are shown.");
   });
 
-  test("whatever stands in a file is safe to print, however long", () => {
+  test("any content of a file is safe to print, however long", () => {
     const verdict: Verdict = {
       accepted: false,
       recordings: [],

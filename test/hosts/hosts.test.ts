@@ -58,7 +58,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     });
   });
 
-  test("clients reach their port and peers theirs, and nobody the other's", async () => {
+  test("clients reach their port and peers theirs, and neither reaches the other's", async () => {
     explain();
     const { vpc } = stage;
     const [a, b] = cluster.nodes as [HostNode, HostNode];
@@ -147,7 +147,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect(await cut.get("cut")).toBe("1");
   });
 
-  test("a follower that hears nothing of its leader disturbs nobody", async () => {
+  test("a follower that hears nothing of its leader disturbs no other node", async () => {
     explain();
     const leader = await cluster.leader();
     const [deaf, other] = cluster.others(leader) as [HostNode, HostNode];

@@ -68,7 +68,7 @@ describe.skipIf(reason !== null)("a host", () => {
       expect(own.hasFileSystem()).toBe(true);
       expect(foreign.hasFileSystem()).toBe(false);
       expect(host.read("/etc/fstab").match(/ \/var\/lib\/raft-lite ext4 [a-z,]*nofail/g)).toHaveLength(1);
-      // Once more, as somebody would do by hand: nothing is lost, and nothing is there twice.
+      // Once more, as a user would do by hand: nothing is lost, and nothing is there twice.
       const before = host.read("/etc/fstab");
       expect(await boot(host, own, 20)).toMatchObject({ code: 0 });
       expect(host.read("/etc/fstab")).toBe(before);

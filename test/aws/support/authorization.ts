@@ -78,7 +78,7 @@ export function questionsOf(call: Call, account: string, region: string, cluster
     case "service-quotas":
       return [ask(`arn:aws:servicequotas:${region}:${account}:ec2/${call.input.QuotaCode}`)];
     case "sts":
-      // Everybody may ask who he is.
+      // Every caller may ask for its own identity.
       return [];
   }
 }

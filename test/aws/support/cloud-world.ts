@@ -81,7 +81,7 @@ export class CloudWorld {
     this.pace = { ...USUAL_PACE, ...options.pace };
   }
 
-  /** While something happens late, because nobody looked, the time at which it was due. */
+  /** The present time. While an event runs late, because no request came earlier, it is the time at which that was due. */
   get now(): number {
     return this.#due ?? this.clock.now();
   }
@@ -257,7 +257,7 @@ export class CloudWorld {
   }
 
   /**
-   * One page. It is small, whatever was asked for, as AWS reserves the right to: a caller that forgets the rest is seen.
+   * One page. It is small even if more was asked for, as AWS allows itself. This exposes a caller that reads one page only.
    */
   page<Item>(
     items: readonly Item[],

@@ -100,7 +100,7 @@ export class Deployment {
     return this.#run((tools) => status({ ...COMMON, ...options }, tools));
   }
 
-  /** The program died a while ago: somebody types the line again. */
+  /** The program died a while ago: the user types the line again. */
   comeBack(afterMs = 60_000): void {
     this.cloud.restart();
     this.cloud.world.clock.pass(afterMs);

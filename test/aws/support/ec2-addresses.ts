@@ -66,7 +66,7 @@ export class Addresses {
           throw refusal("ec2", "AddressLimitExceeded", "The maximum number of addresses has been reached.");
         }
         this.#given += 1;
-        // TEST-NET-3: nobody's.
+        // TEST-NET-3: no real host has these.
         const made: Address = {
           ...this.#world.resource("eipalloc", tags),
           address: `203.0.113.${this.#given % 254}`,

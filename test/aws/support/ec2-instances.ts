@@ -73,7 +73,7 @@ export class Instances {
     });
   }
 
-  /** As somebody does at the console. */
+  /** As a user does at the console. */
   stop(instance: Instance): void {
     instance.state = "stopped";
   }

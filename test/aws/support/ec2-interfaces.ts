@@ -31,7 +31,7 @@ export interface Interface extends Resource {
 /** Elastic network interfaces: made before the instances that they outlive. */
 export class Interfaces {
   readonly all = new Map<string, Interface>();
-  /** The public address of an interface, set by whoever keeps those. */
+  /** The public address of an interface, set by the model of the addresses. */
   publicOf: (id: string) => { address: string; allocationId: string; associationId: string } | null = () =>
     null;
   onDelete: (id: string) => void = () => {};

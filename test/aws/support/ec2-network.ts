@@ -51,7 +51,7 @@ export class Network {
   readonly vpcs = new Map<string, Vpc>();
   readonly subnets = new Map<string, Subnet>();
   readonly groups = new Map<string, Group>();
-  /** What keeps a group from being deleted: set by whoever has interfaces. */
+  /** What keeps a group from being deleted: set by the model of the interfaces. */
   usersOf: (groupId: string) => readonly string[] = () => [];
 
   readonly #world: CloudWorld;
@@ -98,7 +98,7 @@ export class Network {
     return this.#world.find(this.subnets, id, "subnet", "InvalidSubnetID");
   }
 
-  /** What was there before anybody came is seen at once, and nobody's tag is on it. */
+  /** A resource that the account starts with is seen at once, and has no tags. */
   #own(prefix: string): Resource {
     return { ...this.#world.resource(prefix, new Map()), seenFrom: 0, tagsFrom: 0 };
   }

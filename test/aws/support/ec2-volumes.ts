@@ -38,7 +38,7 @@ export interface Volume extends Resource {
 /** Block storage. A volume never leaves its zone. */
 export class Volumes {
   readonly all = new Map<string, Volume>();
-  /** Set by whoever has instances. */
+  /** Set by the model of the instances. */
   instance: (id: string) => Instance = () => {
     throw new Error("no instances yet");
   };

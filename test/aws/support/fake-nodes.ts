@@ -44,7 +44,7 @@ interface Node {
 export class FakeNodes {
   /** Where the operator sits: an address of TEST-NET-2. */
   operator = "198.51.100.7";
-  /** Ids of nodes that never come up, whatever is there. */
+  /** Ids of nodes that never come up, even with all their resources. */
   readonly broken = new Set<string>();
   /** Ids of nodes that never lead. */
   readonly followers = new Set<string>();
@@ -127,7 +127,7 @@ export class FakeNodes {
     return { status, healthy: isMember && leader !== undefined };
   }
 
-  /** As curl prints it that asks the node on its own instance. */
+  /** What curl prints when it asks the node on the node's own instance. */
   #answers(instance: Instance, line: string): CommandOutcome {
     const nodes = this.nodes();
     const node = nodes.find((one) => one.instance === instance);

@@ -35,7 +35,7 @@ const POLICIES_LIMIT = 10_240;
 
 export class IamRoles {
   readonly all = new Map<string, Role>();
-  /** Set by whoever keeps the profiles. */
+  /** Set by the model of the profiles. */
   profilesOf: (role: string) => readonly string[] = () => [];
 
   readonly #world: CloudWorld;

@@ -105,7 +105,7 @@ export function sameRule(one: IngressRule, other: IngressRule): boolean {
   );
 }
 
-/** EC2 cuts host bits off; the model refuses them, since nobody means them. */
+/** EC2 cuts host bits off; the model refuses them, since no caller sets them on purpose. */
 function checkCidr(cidr: string | undefined): string {
   const [, a, b, c, d, length] = /^(\d+)\.(\d+)\.(\d+)\.(\d+)\/(\d+)$/.exec(cidr ?? "") ?? [];
   const octets = [a, b, c, d].map(Number);

@@ -2,7 +2,7 @@ import { gunzipSync } from "node:zlib";
 import { NODE_TAG } from "../../../ec2-node/aws/names.ts";
 import type { FakeCloud } from "./fake-cloud.ts";
 
-/** Something that exists and that somebody would have to pay for or clean up. */
+/** A resource that the user would have to pay for or clean up. */
 export interface Existing {
   readonly kind: string;
   readonly id: string;
@@ -77,7 +77,7 @@ export function untagged(cloud: FakeCloud, tag: string, value: string): string[]
     .map(({ kind, id }) => `${kind} ${id}`);
 }
 
-/** Everything that lets somebody in from outside a group: `group protocol from-to source`. */
+/** All rules that admit traffic from outside a group: `group protocol from-to source`. */
 export function ingress(cloud: FakeCloud): string[] {
   return [...cloud.ec2.network.groups.values()].flatMap(({ name, rules }) =>
     rules.map(

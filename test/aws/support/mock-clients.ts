@@ -21,7 +21,7 @@ interface Command {
 }
 
 /**
- * Puts a fake cloud behind every client of the SDK in this process, whoever makes it. Returns what takes it away again.
+ * Puts a fake cloud behind every client of the SDK in this process, also the product's own. `restore` undoes it.
  * Nothing goes out: an operation that the cloud does not model is refused. A library that mocks would keep every call,
  * which takes longer than all the rest of some thousand runs.
  */

@@ -12,7 +12,7 @@ import { ListBucketsCommand, S3Client } from "@aws-sdk/client-s3";
 import { paginateDescribeParameters, SSMClient } from "@aws-sdk/client-ssm";
 import { NODE_TAG } from "../../../ec2-node/aws/names.ts";
 
-/** All that an account holds, by kind and node, whoever made it. Default networks and their groups are left out. */
+/** All that an account holds, by kind and node, with or without our tags. Default networks and their groups are left out. */
 export async function contents(endpoint: string): Promise<string[]> {
   const settings = { endpoint, region: "us-east-1", credentials: { accessKeyId: "x", secretAccessKey: "x" } };
   const ec2 = { client: new EC2Client(settings) };

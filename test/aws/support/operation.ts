@@ -14,7 +14,7 @@ export type Operations = Readonly<Record<string, Operation>>;
 
 /**
  * One operation of a service. `required`: what its documentation requires; `optional`: everything else that the model
- * heeds. An input with any other key is refused, so that nothing is sent that nobody looks at.
+ * heeds. An input with any other key is refused, so that the model ignores nothing that is sent.
  */
 export function operation<Input extends object, Output extends object>(
   required: readonly (keyof Input & string)[],
@@ -27,7 +27,7 @@ export function operation<Input extends object, Output extends object>(
 const isAbsent = (value: unknown): boolean =>
   value === undefined || value === null || (Array.isArray(value) && value.length === 0);
 
-/** Throws what the service answers to an input that lacks something, and `NotModelled` for keys nobody knows. */
+/** Throws what the service answers to an input that lacks something, and `NotModelled` for keys that the model does not know. */
 export function checkInput(
   service: ServiceName,
   name: string,

@@ -17,7 +17,7 @@ export function readLaunch(input: RunInstancesCommandInput, world: CloudWorld, c
   const image = catalogue.images.find(({ id }) => id === imageId);
   if (image === undefined)
     throw refusal("ec2", "InvalidAMIID.NotFound", `The image id '[${imageId}]' does not exist`);
-  // Without one, EC2 takes an old type that nobody means.
+  // Without one, EC2 takes an old type that no caller wants.
   if (type === undefined)
     throw refusal("ec2", "MissingParameter", "The request must contain the parameter InstanceType");
   const facts = catalogue.types.get(type);

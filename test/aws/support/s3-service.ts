@@ -34,7 +34,7 @@ export class S3Service {
     };
   }
 
-  /** One of somebody else's, or one that was there before. */
+  /** A bucket of another account, or one that was there before. */
   addBucket(name: string, owner: string, region = this.#world.region): Bucket {
     const made: Bucket = { name, owner, region, seenFrom: 0, objects: new Map(), tags: null, isClosed: true };
     this.buckets.set(name, made);

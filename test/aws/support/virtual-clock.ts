@@ -8,7 +8,7 @@ interface Sleeper {
 const LATEST_MS = 48 * 3_600_000;
 
 /**
- * Time that passes only while everybody waits for it: as soon as nothing else is to be done, it jumps to the earliest
+ * Time that passes only while all tasks wait for it: as soon as nothing else is to be done, it jumps to the earliest
  * sleeper. Milliseconds since the epoch.
  */
 export class VirtualClock {
@@ -43,12 +43,12 @@ export class VirtualClock {
     });
   }
 
-  /** Lets time pass while nobody sleeps. */
+  /** Lets time pass while no task sleeps. */
   pass(ms: number): void {
     this.#now += ms;
   }
 
-  /** Whoever sleeps is woken by `reason`: the program that slept has died. */
+  /** All sleepers are woken by `reason`: the program that slept has died. */
   kill(reason: Error): void {
     for (const sleeper of this.#sleepers.splice(0)) sleeper.kill(reason);
   }
@@ -56,7 +56,7 @@ export class VirtualClock {
   #pump(): void {
     if (this.#isPumping) return;
     this.#isPumping = true;
-    // After all promises that are ready, so that whoever can go on without time does.
+    // After all promises that are ready, so that tasks that need no time go on first.
     setImmediate(() => {
       this.#isPumping = false;
       if (this.#holds > 0) return;

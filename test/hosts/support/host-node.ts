@@ -48,7 +48,7 @@ export class HostNode extends TestNode {
     return Number(await this.host.insist("systemctl", "show", "--property=MainPID", "--value", "raft-lite"));
   }
 
-  /** kill -9, and nobody starts it again. */
+  /** kill -9, and it is not started again. */
   override async kill(): Promise<void> {
     await this.host.insist("systemctl", "kill", "--signal=KILL", "raft-lite");
     await this.host.insist("systemctl", "stop", "raft-lite");

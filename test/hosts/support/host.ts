@@ -13,7 +13,7 @@ import type { NetworkInterface } from "./vpc.ts";
 
 const BY_ID = "/dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-/** Nobody waits ten minutes for what is not going to come. */
+/** A test must not wait ten minutes for something that will not come. */
 const PATIENCE_SECONDS = "20";
 
 export interface Outcome {

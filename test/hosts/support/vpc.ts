@@ -17,10 +17,10 @@ export async function run(command: string, ...args: string[]): Promise<string> {
 }
 
 const PREFIX_BITS = 20;
-/** Of whoever sends commands: within the network, and in no security group. */
+/** Of the client that sends commands: within the network, and in no security group. */
 const CLIENT_ADDRESS = "172.31.31.10";
 
-/** A network of hosts with addresses that nobody outside of it has, and one client in it. */
+/** A network of hosts with addresses that no machine outside of it has, and one client in it. */
 export class Vpc {
   readonly #lab: Lab;
   readonly #switch: Running;
@@ -94,7 +94,7 @@ export class Vpc {
     near.pipe(far).pipe(near);
   }
 
-  /** What the client's curl says to a POST: the status, 000 where nobody answers. */
+  /** What the client's curl says to a POST: the status, 000 where no server answers. */
   async statusAtClient(url: string): Promise<string> {
     const words = [
       "--silent",
@@ -143,7 +143,7 @@ export class NetworkInterface {
     return this.#lab.run(name, program!, [...words, command, ...args]);
   }
 
-  /** Pulls the plug at the switch: nothing comes and nothing goes, and nobody is told. */
+  /** Pulls the plug at the switch: nothing comes and nothing goes, and neither side is told. */
   cut(): Promise<void> {
     return this.#setLink("down");
   }
