@@ -97,6 +97,15 @@ test("certs renews under the same CA, and never replaces one", async () => {
   expect([readFileSync(set.caFile, "utf8")]).toEqual(before.pem.ca);
 });
 
+test("certs makes missing parent directories", async () => {
+  const set = await writeCertificates(`${lab.directory}/above/between/certs`, ["a"], 30);
+  expect(identityOf(readTlsFiles(set)).flaw).toBeNull();
+});
+
+test.runIf(process.platform === "linux")("certs fails where the file system takes no new name", async () => {
+  await expect(writeCertificates("/proc/raft-lite/x", ["a"], 30)).rejects.toThrow("cannot be written");
+});
+
 test("an address keeps its port over TLS", () => {
   expect(["http://a", "http://a:443", "http://[::1]:1/B"].map(httpsAddress)).toEqual([
     "https://a:80",
