@@ -1,6 +1,6 @@
 import type { Entry } from "./entry.ts";
 import { badInput } from "./errors.ts";
-import type { Connection, Send } from "./exchange.ts";
+import type { Send } from "./exchange.ts";
 import type { Lock } from "./held-lock.ts";
 import { checkCount, checkFetch, checkMs, checkToken, nodeUrls } from "./input.ts";
 import type { LockOptions } from "./lock.ts";
@@ -9,14 +9,13 @@ import type { KnownNode } from "./nodes.ts";
 import { Nodes } from "./nodes.ts";
 import type { CommandResult, Executed, Health, NodeStatus, TypedCommand } from "./observe.ts";
 import { commandCall, executeCall, healthCall, leaderCall, membersCall, statusCall } from "./observe.ts";
-import type { Call, Terms } from "./perform.ts";
+import type { Call, Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 import { getCall, keysCall, listCall } from "./reads.ts";
-import type { Caller } from "./session.ts";
 import type { TxnOperation, TxnResult } from "./txn.ts";
 import { txnCall } from "./txn.ts";
 import type { Change } from "./update.ts";
-import { Update } from "./update.ts";
+import { update } from "./update.ts";
 import type { Watch, WatchedKey, WatchedPrefix, WatchOptions } from "./watch.ts";
 import { watchKey, watchPrefix } from "./watch.ts";
 import type { BatchResult, Operation, WriteResult } from "./writes.ts";
@@ -81,21 +80,21 @@ export function createClient(options: ClientOptions): Client {
  * `timeoutMs` is over.
  */
 export class Client {
-  readonly #connection: Connection;
-  readonly #timeoutMs: number;
+  /** Without `retryUnknown`, because locks and updates must know the outcome of their writes. */
+  readonly #caller: Caller;
   readonly #retryUnknown: boolean;
 
   constructor({ nodes, token, fetch, timeoutMs, retryUnknown = false }: ClientOptions) {
     checkToken(token);
     checkMs("timeoutMs", timeoutMs);
     checkFetch(fetch);
-    this.#connection = {
+    this.#caller = {
       nodes: new Nodes(nodeUrls(nodes)),
       // Looked up at each request, because programs replace the global fetch.
       send: fetch ?? ((request) => globalThis.fetch(request)),
       headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+      timeoutMs: timeoutMs ?? DEFAULT_TIMEOUT_MS,
     };
-    this.#timeoutMs = timeoutMs ?? DEFAULT_TIMEOUT_MS;
     this.#retryUnknown = retryUnknown;
   }
 
@@ -136,8 +135,8 @@ export class Client {
   ): Watch<WatchedKey> | Watch<WatchedPrefix> {
     checkCount("from", options.from);
     checkMs("waitMs", options.waitMs, LONGEST_WAIT_MS);
-    const terms = { ...this.#caller(), options };
-    return typeof subject === "string" ? watchKey(terms, subject) : watchPrefix(terms, subject?.prefix);
+    if (typeof subject === "string") return watchKey(this.#caller, subject, options);
+    return watchPrefix(this.#caller, subject?.prefix, options);
   }
 
   /** Stores a value. `ok` is false only when `cas` did not match. */
@@ -178,8 +177,7 @@ export class Client {
    * made once or not at all, and after any other error not at all.
    */
   async update(key: string, change: Change, options: CallOptions = {}): Promise<Entry | null> {
-    checkMs("timeoutMs", options.timeoutMs);
-    return await new Update(this.#caller(options.timeoutMs), key, change, options.signal).run();
+    return await update(this.#callerFor(options), key, change, options.signal);
   }
 
   /**
@@ -187,12 +185,12 @@ export class Client {
    * `lock-taken` when the lock is still taken after `timeoutMs`.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    return await new Acquisition(this.#caller(), name, options).wait(false);
+    return await new Acquisition(this.#caller, name, options).wait(false);
   }
 
   /** As `lock`, but resolves with null when the lock is taken. */
   async tryLock(name: string, options: LockOptions = {}): Promise<Lock | null> {
-    return await new Acquisition(this.#caller(), name, options).once();
+    return await new Acquisition(this.#caller, name, options).once();
   }
 
   /**
@@ -205,7 +203,7 @@ export class Client {
     lead: (lock: Lock) => Result | Promise<Result>,
     options: LockOptions = {},
   ): Promise<Result> {
-    return await elect(this.#caller(), name, lead, options);
+    return await elect(this.#caller, name, lead, options);
   }
 
   /** A command of your own state machine, with the type of its result: `execute(counter.commands.add(5))`. */
@@ -244,25 +242,21 @@ export class Client {
     return await this.#perform(membersCall(), options);
   }
 
-  #caller(timeoutMs = this.#timeoutMs): Caller {
-    return { connection: this.#connection, timeoutMs };
+  #callerFor({ timeoutMs = this.#caller.timeoutMs }: CallOptions): Caller {
+    checkMs("timeoutMs", timeoutMs);
+    return { ...this.#caller, timeoutMs };
   }
 
   #node({ node: url }: NodeOptions): KnownNode | null {
     if (url === undefined) return null;
     const [wanted] = nodeUrls([url]);
-    const found = this.#connection.nodes.all.find((node) => node.url === wanted);
+    const found = this.#caller.nodes.all.find((node) => node.url === wanted);
     if (found === undefined) throw badInput("bad-nodes", `${wanted} is none of this client's nodes`);
     return found;
   }
 
-  async #perform<Value>(call: Call<Value>, options: WriteOptions): Promise<Value> {
-    checkMs("timeoutMs", options.timeoutMs);
-    const terms: Terms = {
-      timeoutMs: options.timeoutMs ?? this.#timeoutMs,
-      signal: options.signal,
-      retryUnknown: options.retryUnknown ?? this.#retryUnknown,
-    };
-    return await perform(this.#connection, call, terms);
+  #perform<Value>(call: Call<Value>, options: WriteOptions): Promise<Value> {
+    const retryUnknown = options.retryUnknown ?? this.#retryUnknown;
+    return perform({ ...this.#callerFor(options), retryUnknown }, call, options.signal);
   }
 }

@@ -65,24 +65,16 @@ export function readEntries(rows: unknown): Entry[] | null {
 }
 
 function readEntry(row: unknown): Entry | null {
-  const { Key: key, Value, Flags, CreateIndex: createIndex, ModifyIndex: modifyIndex } = members(row);
+  const { Key: key, Value, Flags, Session } = members(row);
+  const { CreateIndex: createIndex, ModifyIndex: modifyIndex, LockIndex: lockIndex = 0 } = members(row);
   // Consul writes null for an empty value.
-  const value = Value === null ? new Uint8Array() : typeof Value === "string" ? fromBase64(Value) : null;
-  if (typeof key !== "string" || value === null) return null;
-  const { Session, LockIndex: lockIndex = 0 } = members(row);
-  const session = typeof Session === "string" ? Session : null;
+  const bytes = Value === null ? new Uint8Array() : typeof Value === "string" ? fromBase64(Value) : null;
+  const value = bytes as Uint8Array<ArrayBuffer> | null;
   const exactFlags = readFlags(Flags);
-  if (exactFlags === null || !isCount(lockIndex) || !isCount(createIndex) || !isCount(modifyIndex))
-    return null;
-  return new Entry({
-    key,
-    value: value as Uint8Array<ArrayBuffer>,
-    exactFlags,
-    createIndex,
-    modifyIndex,
-    session,
-    lockIndex,
-  });
+  if (typeof key !== "string" || value === null || exactFlags === null) return null;
+  if (!isCount(lockIndex) || !isCount(createIndex) || !isCount(modifyIndex)) return null;
+  const session = typeof Session === "string" ? Session : null;
+  return new Entry({ key, value, exactFlags, createIndex, modifyIndex, session, lockIndex });
 }
 
 export function isSameEntry(a: Entry, b: Entry): boolean {

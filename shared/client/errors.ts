@@ -62,14 +62,14 @@ export class UnknownOutcomeError extends ClientError {
   }
 }
 
-/** An error for input that is refused before a request is sent. */
-export function badInput(code: string, message: string, status: 400 | 413 = 400): ClientError {
-  return new ClientError(code, message, "none", { status });
+/** An error of a call that has changed nothing, made by the client itself. */
+export function notDone(status: number, code: string, message: string, cause?: unknown): ClientError {
+  return new ClientError(code, message, "none", { status, cause });
 }
 
-/** An error of a call whose time is over, and that has changed nothing. */
-export function timedOut(message: string): ClientError {
-  return new ClientError("timeout", message, "none", { status: 503 });
+/** An error for input that is refused before a request is sent. */
+export function badInput(code: string, message: string, status: 400 | 413 = 400): ClientError {
+  return notDone(status, code, message);
 }
 
 /** Whether the same call may succeed later. */

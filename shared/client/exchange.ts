@@ -58,17 +58,13 @@ export async function exchange(
 ): Promise<Exchanged> {
   if (limit.reason !== null) return { type: "over" };
   const patience = new Limit(patienceMs, limit.signal);
-  const { signal } = patience;
-  const givenUp = new Promise<Exchanged>((resolve) => {
-    signal.addEventListener("abort", () =>
-      resolve({ type: patience.reason === "timeout" ? "late" : "over" }),
-    );
-  });
+  const givenUp = patience.whenOver();
   try {
-    const init = { method, body: body ?? null, redirect: "manual", signal } as const;
+    const init = { method, body: body ?? null, redirect: "manual", signal: patience.signal } as const;
     const allHeaders = { ...connection.headers, ...headers };
     const request = new Request(url + target, { ...NOT_CACHED, ...init, headers: allHeaders });
-    return await Promise.race([givenUp, received(connection.send, request, patience)]);
+    const exchanged = await Promise.race([givenUp, received(connection.send, request, patience)]);
+    return exchanged ?? { type: patience.reason === "timeout" ? "late" : "over" };
   } finally {
     patience.dispose();
   }

@@ -1,8 +1,9 @@
 import { LOCK_KEYS } from "../own-keys.ts";
-import { ClientError } from "./errors.ts";
+import { notDone } from "./errors.ts";
 import { sleep } from "./limit.ts";
-import type { Caller } from "./session.ts";
-import { ask, destroySession, renewSession, repeatable } from "./session.ts";
+import type { Caller } from "./perform.ts";
+import { perform } from "./perform.ts";
+import { destroySession, renewSession, repeatable } from "./session.ts";
 import type { TxnOperation } from "./txn.ts";
 import { txnCall } from "./txn.ts";
 import { watchKey } from "./watch.ts";
@@ -62,7 +63,7 @@ export async function giveUp(caller: Caller, keys: readonly string[], session: s
   for (let round = 0; round < keys.length && held.length > 0; round++) {
     const checks = held.map((key): TxnOperation => ({ verb: "check-session", key, session }));
     const call = txnCall([...checks, ...held.map((key): TxnOperation => ({ verb: "delete", key }))]);
-    const result = await ask(caller, repeatable(call, "the lock was not released")).catch(() => null);
+    const result = await perform(caller, repeatable(call, "the lock was not released")).catch(() => null);
     if (result === null || result.ok) break;
     held = held.filter((_, at) => !result.errors.some(({ operation }) => operation === at));
   }
@@ -140,7 +141,7 @@ export function holdLock(caller: Caller, acquired: Acquired, end: AbortControlle
   }
 
   async function watchHolder(): Promise<void> {
-    for await (const { entry } of watchKey({ ...caller, options: { signal, waitMs: periodMs } }, name))
+    for await (const { entry } of watchKey(caller, name, { signal, waitMs: periodMs }))
       if (entry?.session !== session)
         return lose("its key was deleted or released, or its session has ended");
   }
@@ -150,9 +151,6 @@ export function holdLock(caller: Caller, acquired: Acquired, end: AbortControlle
   }
 
   function finish(code: string, what: string, cause?: unknown): void {
-    if (signal.aborted) return;
-    end.abort(
-      new ClientError(code, `the lock ${JSON.stringify(name)} ${what}`, "none", { status: 409, cause }),
-    );
+    if (!signal.aborted) end.abort(notDone(409, code, `the lock ${JSON.stringify(name)} ${what}`, cause));
   }
 }

@@ -35,6 +35,11 @@ export class Limit {
 
   readonly abort = (): void => this.#end("aborted");
 
+  /** Resolves when `signal` fires. To be called once, before that. */
+  whenOver(): Promise<undefined> {
+    return new Promise((resolve) => this.signal.addEventListener("abort", () => resolve(undefined)));
+  }
+
   /** From now on only an abort ends the call. */
   stopTimer(): void {
     clearTimeout(this.#timer);
@@ -55,8 +60,7 @@ export class Limit {
 
 /** Resolves after `ms`, or when the signal fires. */
 export async function sleep(ms: number, signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return;
-  await new Promise((resolve) => new Limit(ms, signal).signal.addEventListener("abort", resolve));
+  if (!signal.aborted) await new Limit(ms, signal).whenOver();
 }
 
 /** The pause after `round` earlier ones. Partly random, so that clients that lost the same node do not all return at once. */

@@ -1,12 +1,13 @@
-import { badInput, ClientError, isTemporary, timedOut } from "./errors.ts";
+import { badInput, ClientError, isTemporary, notDone } from "./errors.ts";
 import type { Lease, Lock } from "./held-lock.ts";
 import { giveUp, holdLock, keysOfLock, renewalPeriodMs, stopwatch } from "./held-lock.ts";
 import { checkKey, checkMs, checkPath } from "./input.ts";
 import { backoffMs, Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
+import type { Caller } from "./perform.ts";
+import { perform } from "./perform.ts";
 import { getCall } from "./reads.ts";
-import type { Caller, SessionTerms } from "./session.ts";
+import type { SessionTerms } from "./session.ts";
 import {
-  ask,
   createSession,
   LONGEST_TTL_MS,
   renewSession,
@@ -92,8 +93,8 @@ export class Acquisition {
       if (error !== this.#limit.signal.reason) throw error;
       const what = `the lock ${JSON.stringify(this.#name)}`;
       const within = `within ${this.#options.timeoutMs} ms`;
-      if (this.#taken === null) throw timedOut(`no answer about ${what} ${within}`);
-      throw new ClientError("lock-taken", `${what} did not become free ${within}`, "none", { status: 409 });
+      if (this.#taken === null) throw notDone(503, "timeout", `no answer about ${what} ${within}`);
+      throw notDone(409, "lock-taken", `${what} did not become free ${within}`);
     } finally {
       this.#limit.dispose();
       const keys = this.#mayHold ? keysOfLock(this.#name) : [];
@@ -128,7 +129,7 @@ export class Acquisition {
     const caller = { ...this.#caller, timeoutMs: this.#caller.timeoutMs + Math.ceil(holdMs) };
     for (let index = 0; ; ) {
       const call = getCall(this.#taken, false, index === 0 ? undefined : { index, holdMs });
-      const found = await ask(caller, call, this.#limit.signal);
+      const found = await perform(caller, call, this.#limit.signal);
       const holder = found.rows[0]?.session ?? null;
       if (holder === null || holder === this.#lease?.session) return index > 0;
       index = found.index;
@@ -141,13 +142,10 @@ export class Acquisition {
     const keys = keysOfLock(this.#name);
     for (;;) {
       const lease = await this.#freshLease();
-      const call = txnCall(keys.map((key) => ({ verb: "lock", key, value, session: lease.session })));
+      const txn = txnCall(keys.map((key) => ({ verb: "lock", key, value, session: lease.session })));
+      const call = repeatable(txn, "the lock was not acquired");
       this.#mayHold = true;
-      const { ok, token, errors } = await ask(
-        this.#caller,
-        repeatable(call, "the lock was not acquired"),
-        this.#limit.signal,
-      );
+      const { ok, token, errors } = await perform(this.#caller, call, this.#limit.signal);
       this.#mayHold = ok;
       const [refusal] = errors;
       if (refusal?.message.startsWith("invalid session")) this.#lease = null;
@@ -155,9 +153,7 @@ export class Acquisition {
         this.#taken = keys[refusal.operation] ?? this.#name;
         return null;
       } else if (token === undefined) {
-        throw new ClientError("no-node", "the answer lacks the header raft-lock-token", "none", {
-          status: 502,
-        });
+        throw notDone(502, "no-node", "the answer lacks the header raft-lock-token");
       } else if (lease.ageMs() < ttlMs - renewalPeriodMs(ttlMs)) {
         return holdLock(this.#caller, { ...lease, name: this.#name, token, ttlMs }, this.end);
       }
@@ -172,10 +168,8 @@ export class Acquisition {
     if (old !== null && old.ageMs() < renewalPeriodMs(this.#terms.ttlMs)) return old;
     const ageMs = stopwatch();
     const isAlive = old !== null && (await renewSession(this.#caller, old.session, signal));
-    this.#lease = {
-      ageMs,
-      session: isAlive ? old.session : await createSession(this.#caller, this.#terms, signal),
-    };
+    const session = isAlive ? old.session : await createSession(this.#caller, this.#terms, signal);
+    this.#lease = { ageMs, session };
     return this.#lease;
   }
 }

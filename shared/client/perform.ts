@@ -26,16 +26,16 @@ export interface Call<Value> {
   readonly holdMs?: number;
   /** What the message of an error begins with, where "read" and "write" would mislead. */
   readonly failure?: string;
+  /** Send one request only. */
+  readonly isOnce?: boolean;
   /** null for a reply that does not answer this call. */
   readonly read: (reply: Reply) => Answer<Value> | null;
 }
 
-export interface Terms {
+/** A client's connection, and the terms for each single call. */
+export interface Caller extends Connection {
   readonly timeoutMs: number;
-  readonly signal: AbortSignal | undefined;
-  readonly retryUnknown: boolean;
-  /** Send one request only. */
-  readonly isOnce?: boolean;
+  readonly retryUnknown?: boolean;
 }
 
 /** The longest wait that a node accepts (`?timeout=`). */
@@ -53,12 +53,13 @@ const KEPT_ATTEMPTS = 20;
  * UnknownOutcomeError when it may have changed something, and with ClientError otherwise.
  */
 export async function perform<Value>(
-  connection: Connection,
+  caller: Caller,
   call: Call<Value>,
-  terms: Terms,
+  signal?: AbortSignal,
 ): Promise<Value> {
-  terms.signal?.throwIfAborted();
-  const limit = new Limit(terms.timeoutMs, terms.signal);
+  signal?.throwIfAborted();
+  const { nodes, timeoutMs, retryUnknown = false } = caller;
+  const limit = new Limit(timeoutMs, signal);
   const attempts: Attempt[] = [];
   /** The nodes asked since the last pause. */
   const tried = new Set<KnownNode>();
@@ -68,9 +69,7 @@ export async function perform<Value>(
   let last: Verdict | null = null;
 
   try {
-    if (call.ask === "leader" && connection.nodes.beginSearch(performance.now())) {
-      await searchLeader(connection, limit);
-    }
+    if (call.ask === "leader" && nodes.beginSearch(performance.now())) await searchLeader(caller, limit);
     for (;;) {
       const node = await nextNode();
       if (node === null) throw ended(last);
@@ -89,25 +88,23 @@ export async function perform<Value>(
 
   /** The next node to ask, after a pause if one is needed; null when there is no time left. */
   async function nextNode(): Promise<KnownNode | null> {
-    const { ask } = call;
     if (last !== null && last.pauseMs > 0) await sleep(last.pauseMs, limit.signal);
-    let node = pick(ask);
+    let node = pick(call);
     if (node === null) {
       await sleep(backoffMs(rounds++), limit.signal);
       tried.clear();
-      node = pick(ask);
+      node = pick(call);
     }
     return limit.reason === null ? node : null;
   }
 
-  function pick(ask: Preference | KnownNode): KnownNode | null {
-    if (typeof ask === "string") return connection.nodes.pick(tried, ask, performance.now());
+  function pick({ ask }: Call<Value>): KnownNode | null {
+    if (typeof ask === "string") return nodes.pick(tried, ask, performance.now());
     return tried.has(ask) ? null : ask;
   }
 
   /** Resolves with null when there is no answer and another request may be sent. */
   async function ask(node: KnownNode): Promise<Answer<Value> | null> {
-    const { nodes } = connection;
     const { message, safety, holdMs = 0, read } = call;
     // Half of the time that is left, so that a node without a majority leaves time for the others.
     const longestMs = safety === "read" ? READ_PATIENCE_MS : LONGEST_NODE_WAIT_MS;
@@ -116,8 +113,7 @@ export async function perform<Value>(
     const target = `${message.target}${message.target.includes("?") ? "&" : "?"}timeout=${waitMs}`;
     tried.add(node);
     const startedAt = performance.now();
-    const sent = { ...message, target };
-    const exchanged = await exchange(connection, node.url, sent, patienceMs, limit);
+    const exchanged = await exchange(caller, node.url, { ...message, target }, patienceMs, limit);
     if (exchanged.type === "over") {
       const outcome = safety === "read" ? "none" : "unknown";
       note({ node: node.url, status: null, said: "no answer until then", outcome });
@@ -130,15 +126,14 @@ export async function perform<Value>(
       return answer;
     }
     const now = performance.now();
-    const verdict = judge(exchanged, safety, terms.retryUnknown, patienceMs);
+    const verdict = judge(exchanged, safety, retryUnknown, patienceMs);
     last = verdict;
     const { outcome, said } = verdict;
     note({ node: node.url, status: verdict.replyStatus, said, outcome });
     if (verdict.nodeFailed) nodes.recordFailure(node, now - startedAt, now);
     if (typeof verdict.details.leader === "string") nodes.recordLeaderId(verdict.details.leader, now);
     // A pause that is longer than the time left would be in vain.
-    const isLast = !verdict.again || terms.isOnce === true;
-    if (isLast || verdict.pauseMs >= limit.remainingMs) throw error("", verdict);
+    if (!verdict.again || call.isOnce || verdict.pauseMs >= limit.remainingMs) throw error("", verdict);
     return null;
   }
 
@@ -150,7 +145,6 @@ export async function perform<Value>(
 
   /** The error when the time is over or the call was aborted. `last`: the verdict before the pause when it ended. */
   function ended(last: Verdict | null): unknown {
-    const { signal, timeoutMs } = terms;
     if (limit.reason === "aborted") {
       if (!isUnknown) return signal?.reason;
       return error(": the call was aborted", { code: "aborted", cause: signal?.reason });

@@ -53,17 +53,13 @@ function readCall<Row>(
   stale: boolean,
   hold?: Hold,
 ): Call<Found<Row>> {
-  const query = [
-    ...parameters,
-    ...(stale ? ["stale"] : []),
-    ...(hold ? [`index=${hold.index}`, `wait=${Math.round(hold.holdMs)}ms`] : []),
-  ].join("&");
+  const query = [...parameters];
+  if (stale) query.push("stale");
+  if (hold) query.push(`index=${hold.index}`, `wait=${Math.round(hold.holdMs)}ms`);
+  // The key is one segment with encoded slashes, because a URL would change "//", "/../" and a slash at the end.
+  const path = `/v1/kv/${encodeURIComponent(key)}`;
   return {
-    // The key is one segment with encoded slashes, because a URL would change "//", "/../" and a slash at the end.
-    message: {
-      method: "GET",
-      target: `/v1/kv/${encodeURIComponent(key)}${query === "" ? "" : `?${query}`}`,
-    },
+    message: { method: "GET", target: query.length === 0 ? path : `${path}?${query.join("&")}` },
     safety: "read",
     // Requests that wait are spread over all nodes, so that a failure of the leader does not end all of them.
     ask: stale || hold ? "anyone" : "leader",

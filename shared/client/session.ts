@@ -1,6 +1,5 @@
 import { members, parseJson } from "../json.ts";
-import type { Connection } from "./exchange.ts";
-import type { Call } from "./perform.ts";
+import type { Call, Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 
 /** Sessions, on which locks and updates stand. The keys of a session are deleted when it ends. */
@@ -11,24 +10,10 @@ export const LONGEST_TTL_MS = 86_400_000;
 /** How long a call that is over may go on, so that it leaves no session behind. */
 export const TIDY_MS = 2_000;
 
-/** A client's connection, and the time for each single call. */
-export interface Caller {
-  readonly connection: Connection;
-  readonly timeoutMs: number;
-}
-
 export interface SessionTerms {
   readonly name: string;
   readonly ttlMs: number;
   readonly lockDelayMs: number;
-}
-
-export function ask<Value>(
-  { connection, timeoutMs }: Caller,
-  call: Call<Value>,
-  signal?: AbortSignal,
-): Promise<Value> {
-  return perform(connection, call, { timeoutMs, signal, retryUnknown: false });
 }
 
 /** A write that is sent again like a read, because further copies do no harm. */
@@ -63,7 +48,7 @@ export async function createSession(
   };
   signal.addEventListener("abort", onAbort);
   try {
-    return await ask(caller, call, late.signal);
+    return await perform(caller, call, late.signal);
   } finally {
     signal.removeEventListener("abort", onAbort);
     clearTimeout(grace);
@@ -76,19 +61,17 @@ export function renewSession(caller: Caller, id: string, signal: AbortSignal): P
     if (headers.get("raft-code") === "session-not-found") return { value: false };
     return status === 200 && members(members(parseJson(body))[0]).ID === id ? { value: true } : null;
   });
-  return ask(caller, call, signal);
+  return perform(caller, call, signal);
 }
 
 /** Never rejects: a session that cannot be destroyed ends by its TTL. */
-export async function destroySession({ connection }: Caller, id: string): Promise<void> {
+export async function destroySession(caller: Caller, id: string): Promise<void> {
   const call = sessionCall(`destroy/${id}`, "", ({ status }) => (status === 200 ? { value: true } : null));
-  await ask({ connection, timeoutMs: TIDY_MS }, call).catch(() => undefined);
+  await perform({ ...caller, timeoutMs: TIDY_MS }, call).catch(() => undefined);
 }
 
 function sessionCall<Value>(path: string, body: string, read: Call<Value>["read"]): Call<Value> {
   const message = { method: "PUT", target: `/v1/session/${path}`, body } as const;
-  return repeatable(
-    { message, safety: "write", ask: "leader", read },
-    `could not ${path.split("/")[0]} a session`,
-  );
+  const failure = `could not ${path.split("/")[0]} a session`;
+  return repeatable({ message, safety: "write", ask: "leader", read }, failure);
 }

@@ -1,18 +1,12 @@
 import { RECEIPT_KEYS } from "../own-keys.ts";
 import { Entry, isSameBytes } from "./entry.ts";
-import { badInput, ClientError, timedOut, UnknownOutcomeError } from "./errors.ts";
+import { badInput, ClientError, notDone, UnknownOutcomeError } from "./errors.ts";
 import { bytesOf, checkKey } from "./input.ts";
 import { Limit, sleep } from "./limit.ts";
+import type { Caller } from "./perform.ts";
+import { perform } from "./perform.ts";
 import { getCall } from "./reads.ts";
-import type { Caller } from "./session.ts";
-import {
-  ask,
-  createSession,
-  destroySession,
-  LONGEST_TTL_MS,
-  repeatable,
-  SHORTEST_TTL_MS,
-} from "./session.ts";
+import { createSession, destroySession, LONGEST_TTL_MS, repeatable, SHORTEST_TTL_MS } from "./session.ts";
 import type { TxnOperation } from "./txn.ts";
 import { txnCall } from "./txn.ts";
 
@@ -31,137 +25,108 @@ const LONGEST_PAUSE_MS = 250;
  *
  * Receipts belong to a session. Its end deletes them, also after a crash, and refuses all writes that are still under way.
  */
-export class Update {
-  readonly #caller: Caller;
-  readonly #key: string;
-  readonly #change: Change;
-  readonly #signal: AbortSignal | undefined;
-  readonly #limit: Limit;
-  /** Resolves when the time is over or the call is aborted. */
-  readonly #over: Promise<undefined>;
-  #session = "";
+export async function update(
+  caller: Caller,
+  key: string,
+  change: Change,
+  signal: AbortSignal | undefined,
+): Promise<Entry | null> {
+  checkKey(key);
+  if (typeof change !== "function") throw badInput("bad-change", "change is not a function");
+  const limit = new Limit(caller.timeoutMs, signal);
+  const over = limit.whenOver();
+  let session = "";
 
-  constructor(caller: Caller, key: string, change: Change, signal: AbortSignal | undefined) {
-    checkKey(key);
-    if (typeof change !== "function") throw badInput("bad-change", "change is not a function");
-    this.#caller = caller;
-    this.#key = key;
-    this.#change = change;
-    this.#signal = signal;
-    this.#limit = new Limit(caller.timeoutMs, signal);
-    this.#over = new Promise((resolve) =>
-      this.#limit.signal.addEventListener("abort", () => resolve(undefined)),
+  try {
+    const ttlMs = Math.min(LONGEST_TTL_MS, Math.max(SHORTEST_TTL_MS, caller.timeoutMs));
+    session = await createSession(
+      inTime(),
+      { name: "update", ttlMs, lockDelayMs: 0 },
+      signal ?? limit.signal,
     );
-  }
-
-  async run(): Promise<Entry | null> {
-    try {
-      const ttlMs = Math.min(LONGEST_TTL_MS, Math.max(SHORTEST_TTL_MS, this.#caller.timeoutMs));
-      const terms = { name: "update", ttlMs, lockDelayMs: 0 };
-      this.#session = await createSession(this.#inTime(), terms, this.#signal ?? this.#limit.signal);
-      for (let round = 0; ; round++) {
-        const after = await this.#attempt(`${RECEIPT_KEYS}${this.#session}/${round}`);
-        if (after !== undefined) return after;
-        await sleep(
-          Math.random() * Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** round),
-          this.#limit.signal,
-        );
-      }
-    } finally {
-      this.#limit.dispose();
-      if (this.#session !== "") await destroySession(this.#caller, this.#session);
+    for (let round = 0; ; round++) {
+      const after = await attempt(`${RECEIPT_KEYS}${session}/${round}`);
+      if (after !== undefined) return after;
+      await sleep(Math.random() * Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** round), limit.signal);
     }
+  } finally {
+    limit.dispose();
+    if (session !== "") await destroySession(caller, session);
   }
 
   /** Resolves with undefined when the write was not carried out, and never will be. */
-  async #attempt(receipt: string): Promise<Entry | null | undefined> {
-    const key = this.#key;
-    const before = await this.#get(key);
+  async function attempt(receipt: string): Promise<Entry | null | undefined> {
+    const before = await get(key);
     // A copy, because `change` may alter the bytes in place.
     const old = before?.value.slice();
-    const changed = await Promise.race([this.#change(before), this.#over]);
+    const changed = await Promise.race([change(before), over]);
     // Throws if the limit has won the race.
-    this.#inTime();
+    inTime();
     if (changed === undefined || (changed === null && before === null)) return before;
     if (changed === null)
-      return (await this.#write(before, { verb: "delete", key }, receipt)) === null ? undefined : null;
+      return (await write(before, { verb: "delete", key }, receipt)) === null ? undefined : null;
     const value = bytesOf(changed);
     if (old !== undefined && isSameBytes(old, value)) return before;
-    const { exactFlags = 0n, session = null, createIndex } = before ?? {};
-    const modifyIndex = await this.#write(before, { verb: "set", key, value, flags: exactFlags }, receipt);
+    const { exactFlags = 0n, session: holder = null } = before ?? {};
+    const modifyIndex = await write(before, { verb: "set", key, value, flags: exactFlags }, receipt);
     if (modifyIndex === null) return undefined;
-    return new Entry({
-      key,
-      value,
-      exactFlags,
-      session,
-      lockIndex: 0,
-      createIndex: createIndex ?? modifyIndex,
-      modifyIndex,
-    });
+    const createIndex = before?.createIndex ?? modifyIndex;
+    return new Entry({ key, value, exactFlags, session: holder, lockIndex: 0, createIndex, modifyIndex });
   }
 
   /** Resolves with the index of the write; null: it was not carried out, and never will be. */
-  async #write(before: Entry | null, write: TxnOperation, receipt: string): Promise<number | null> {
-    const key = this.#key;
-    const claim = this.#claim(receipt, "written");
+  async function write(before: Entry | null, step: TxnOperation, receipt: string): Promise<number | null> {
+    const claim = claimOf(receipt, "written");
     const unchanged: TxnOperation =
       before === null
         ? { verb: "check-not-exists", key }
         : { verb: "check-index", key, index: before.modifyIndex };
     try {
-      const { ok, entries, errors } = await ask(
-        this.#inTime(),
-        txnCall([...claim, unchanged, write]),
-        this.#signal,
-      );
+      const { ok, entries, errors } = await perform(inTime(), txnCall([...claim, unchanged, step]), signal);
       if (ok) return entries[0]!.modifyIndex;
       // A proxy may have sent two copies. An index never comes back, so both are refused; but absence may come back.
       if (before !== null && errors.every(({ operation }) => operation >= claim.length)) return null;
     } catch (error) {
       if (!(error instanceof UnknownOutcomeError)) throw error;
     }
-    return await this.#settle(receipt);
+    return await settle(receipt);
   }
 
-  async #settle(receipt: string): Promise<number | null> {
-    const unknown = (code: string, why: string, cause?: unknown) => {
-      const attempts = cause instanceof ClientError ? cause.attempts : [];
-      return new UnknownOutcomeError(code, `the update was made once or not at all: ${why}`, {
-        status: 503,
-        attempts,
-        cause,
-      });
-    };
+  async function settle(receipt: string): Promise<number | null> {
     let found: Entry | null;
     try {
-      const call = repeatable(txnCall(this.#claim(receipt, "void")), "its receipt could not be read");
-      if ((await ask(this.#inTime(), call, this.#signal)).ok) return null;
-      found = await this.#get(receipt);
+      const call = repeatable(txnCall(claimOf(receipt, "void")), "its receipt could not be read");
+      if ((await perform(inTime(), call, signal)).ok) return null;
+      found = await get(receipt);
     } catch (cause) {
-      if (this.#signal?.aborted) throw unknown("aborted", "the call was aborted", cause);
-      throw cause instanceof ClientError ? unknown(cause.code, cause.message, cause) : cause;
+      if (signal?.aborted) throw unknownOutcome("aborted", "the call was aborted", cause);
+      throw cause instanceof ClientError ? unknownOutcome(cause.code, cause.message, cause) : cause;
     }
-    if (found === null) throw unknown("unsettled", "its session has ended, and with it the receipt");
+    if (found === null) throw unknownOutcome("unsettled", "its session has ended, and with it the receipt");
     return found.text() === "written" ? found.modifyIndex : null;
   }
 
-  #claim(key: string, value: "written" | "void"): TxnOperation[] {
+  function claimOf(receipt: string, value: "written" | "void"): TxnOperation[] {
     return [
-      { verb: "check-not-exists", key },
-      { verb: "lock", key, value, session: this.#session },
+      { verb: "check-not-exists", key: receipt },
+      { verb: "lock", key: receipt, value, session },
     ];
   }
 
-  async #get(key: string): Promise<Entry | null> {
-    return (await ask(this.#inTime(), getCall(key), this.#signal)).rows[0] ?? null;
+  async function get(name: string): Promise<Entry | null> {
+    return (await perform(inTime(), getCall(name), signal)).rows[0] ?? null;
   }
 
   /** The caller, with the time that is left. Throws when there is none. */
-  #inTime(): Caller {
-    this.#signal?.throwIfAborted();
-    const timeoutMs = Math.ceil(this.#limit.remainingMs);
-    if (timeoutMs > 0) return { ...this.#caller, timeoutMs };
-    throw timedOut(`the update did not finish within ${this.#caller.timeoutMs} ms`);
+  function inTime(): Caller {
+    signal?.throwIfAborted();
+    const timeoutMs = Math.ceil(limit.remainingMs);
+    if (timeoutMs > 0) return { ...caller, timeoutMs };
+    throw notDone(503, "timeout", `the update did not finish within ${caller.timeoutMs} ms`);
   }
+}
+
+function unknownOutcome(code: string, why: string, cause?: unknown): UnknownOutcomeError {
+  const options = { status: 503, attempts: cause instanceof ClientError ? cause.attempts : [], cause };
+  return new UnknownOutcomeError(code, `the update was made once or not at all: ${why}`, options);
 }

@@ -31,7 +31,7 @@ export interface Verdict {
   /** HTTP status of the reply; null without one. */
   readonly replyStatus: number | null;
   readonly details: Readonly<Record<string, unknown>>;
-  readonly cause: unknown;
+  readonly cause?: unknown;
 }
 
 export type Unanswered = Exclude<Exchanged, { type: "over" }>;
@@ -50,18 +50,15 @@ export function judge(
     exchanged.type === "reply" ? judgeReply(exchanged.reply) : judgeSilence(exchanged, patienceMs);
   // A read may be `applied` too, because it may be a command of the program's own state machine.
   const outcome = safety === "read" && found.outcome !== "applied" ? "none" : found.outcome;
-  return {
-    ...found,
-    outcome,
-    again: found.again && (outcome === "none" || safety === "guarded-write" || retryUnknown),
-  };
+  const mayRepeat = outcome === "none" || safety === "guarded-write" || retryUnknown;
+  return { ...found, outcome, again: found.again && mayRepeat };
 }
 
 function judgeSilence(exchanged: Exclude<Unanswered, { type: "reply" }>, patienceMs: number): Verdict {
   const silence = { again: true, pauseMs: 0, nodeFailed: true, status: 503, replyStatus: null, details: {} };
   if (exchanged.type === "late") {
     const said = `no answer within ${Math.round(patienceMs)} ms`;
-    return { ...silence, outcome: "unknown", code: "timeout", said, cause: undefined };
+    return { ...silence, outcome: "unknown", code: "timeout", said };
   }
   const { cause } = exchanged;
   const outcome = exchanged.type === "unsent" ? "none" : "unknown";
@@ -82,18 +79,17 @@ function judgeReply({ status, headers, body }: Reply): Verdict {
     said: isNode ? `${status} ${wordsOf(detail, code)}` : `HTTP ${status}, which is no answer of a node`,
     replyStatus: status,
     details: isNode ? details(said) : {},
-    cause: undefined,
   };
   // By docs/http.md a node has certainly not carried out a request that it answers with 4xx. But a 408 may come from a
   // proxy that waited for a node in vain.
   if (status >= 400 && status < 500 && (isNode || status !== 408)) {
     return { ...reply, outcome: "none", again: status === 429 || code === "not-leader" };
   }
-  // The cluster's disks are full (507): it is the same at every node, and does not pass soon.
-  if (isNode && status === 507) return { ...reply, nodeFailed: false, outcome: "none", again: false };
+  // Full disks are the same at every node, and stay full for a while.
+  const isFull = isNode && status === 507;
   // Consul's words for a wrong request, such as `invalid session`, come with 500.
-  if (status === 500 && headers.get("raft-outcome") === "none")
-    return { ...reply, nodeFailed: false, outcome: "none", again: false };
+  const isWrong = status === 500 && headers.get("raft-outcome") === "none";
+  if (isFull || isWrong) return { ...reply, nodeFailed: false, outcome: "none", again: false };
   if (isApplied) return { ...reply, outcome: "applied", again: false };
   // Only a node's own reply tells the outcome. A proxy does not know whether the node behind it has carried out the
   // write.
@@ -104,9 +100,8 @@ function judgeReply({ status, headers, body }: Reply): Verdict {
 /** Sessions and transactions answer errors in text, with code and outcome in headers. null for any other reply. */
 function textProblem(headers: Headers, body: Uint8Array): Readonly<Record<string, unknown>> | null {
   const code = headers.get("raft-code");
-  return code === null
-    ? null
-    : { code, outcome: headers.get("raft-outcome"), detail: new TextDecoder().decode(body) };
+  if (code === null) return null;
+  return { code, outcome: headers.get("raft-outcome"), detail: new TextDecoder().decode(body) };
 }
 
 /** Cut and made printable, because it becomes part of an error's message and any server may have sent it. */

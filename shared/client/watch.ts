@@ -3,10 +3,10 @@ import { isSameEntry } from "./entry.ts";
 import { ClientError, isTemporary } from "./errors.ts";
 import { backoffMs, sleep } from "./limit.ts";
 import type { KnownNode } from "./nodes.ts";
+import type { Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 import type { Found } from "./reads.ts";
 import { getCall, listCall } from "./reads.ts";
-import type { Caller } from "./session.ts";
 
 export interface WatchOptions {
   /** Begin with the changes after this index, and not with the present state. */
@@ -45,10 +45,6 @@ export interface WatchedPrefix {
   readonly index: number;
 }
 
-interface WatchTerms extends Caller {
-  readonly options: WatchOptions;
-}
-
 /** Less than the 60 s after which many proxies close a connection without traffic. */
 const DEFAULT_WAIT_MS = 30_000;
 const FIRST_PAUSE_MS = 50;
@@ -68,12 +64,12 @@ interface Heard {
   readonly isEarly: boolean;
 }
 
-export function watchKey(terms: WatchTerms, key: string): Watch<WatchedKey> {
-  return watch(terms, getCall, key, ({ rows, index }) => ({ entry: rows[0] ?? null, index }));
+export function watchKey(caller: Caller, key: string, options: WatchOptions): Watch<WatchedKey> {
+  return watch(caller, options, getCall, key, ({ rows, index }) => ({ entry: rows[0] ?? null, index }));
 }
 
-export function watchPrefix(terms: WatchTerms, prefix: string): Watch<WatchedPrefix> {
-  return watch(terms, listCall, prefix, ({ rows, index }) => ({ entries: rows, index }));
+export function watchPrefix(caller: Caller, prefix: string, options: WatchOptions): Watch<WatchedPrefix> {
+  return watch(caller, options, listCall, prefix, ({ rows, index }) => ({ entries: rows, index }));
 }
 
 /**
@@ -85,12 +81,12 @@ export function watchPrefix(terms: WatchTerms, prefix: string): Watch<WatchedPre
  * changes.
  */
 function watch<Shown>(
-  terms: WatchTerms,
+  caller: Caller,
+  options: WatchOptions,
   callFor: typeof listCall,
   path: string,
   show: (found: Found<Entry>) => Shown,
 ): Watch<Shown> {
-  const { connection, options } = terms;
   const stop = new AbortController();
   const holdMs = options.waitMs ?? DEFAULT_WAIT_MS;
   /** The newest state; null before the first. */
@@ -145,14 +141,13 @@ function watch<Shown>(
     // A node that this watch has not asked yet is first asked for the present state. If it hangs, that shows soon, and
     // not only after the long wait of a held request.
     const hold = node === null || index === undefined ? undefined : { index, holdMs };
-    node ??= connection.nodes.pick(new Set(), "anyone", performance.now())!;
-    const call = { ...callFor(path, false, hold), ask: node };
-    const timeoutMs = terms.timeoutMs + (hold?.holdMs ?? 0);
+    node ??= caller.nodes.pick(new Set(), "anyone", performance.now())!;
+    const call = { ...callFor(path, false, hold), ask: node, isOnce: true };
+    const timeoutMs = caller.timeoutMs + (hold?.holdMs ?? 0);
     const { signal } = stop;
     const startedAt = performance.now();
     try {
-      const once = { timeoutMs, signal, retryUnknown: false, isOnce: true };
-      const found = await perform(connection, call, once);
+      const found = await perform({ ...caller, timeoutMs }, call, signal);
       if (hasFailed) options.onReconnect?.();
       hasFailed = false;
       const wasHeld = hold !== undefined;

@@ -89,12 +89,8 @@ function encode(operation: Operation): object {
     const { put, value, flags } = operation;
     checkKey(put);
     checkValue(value);
-    return {
-      put,
-      ...(typeof value === "string" ? { value } : { base64: toBase64(value) }),
-      cas,
-      flags: flagDigits(flags),
-    };
+    const stored = typeof value === "string" ? { value } : { base64: toBase64(value) };
+    return { put, ...stored, cas, flags: flagDigits(flags) };
   }
   const { delete: key, recurse = false } = operation;
   if (!recurse) checkKey(key);
