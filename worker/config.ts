@@ -1,4 +1,5 @@
 import { baseUrl } from "../shared/config/base-url.ts";
+import { listItems } from "../shared/config/lists.ts";
 import { readHostNames, readOrigins } from "../shared/config/page-settings.ts";
 import { readElectionPriority, readQuiesceAfter } from "../shared/config/participation.ts";
 import { LEAST_QUOTA_BYTES, readSize } from "../shared/config/sizes.ts";
@@ -6,6 +7,7 @@ import { parseTimings } from "../shared/config/timings.ts";
 import { usageError } from "../shared/config/usage-error.ts";
 import { RaftLiteError } from "../shared/errors.ts";
 import { parseSecrets, parseTokens } from "../shared/http/access/credentials.ts";
+import { httpError } from "../shared/http/http-error.ts";
 import { nodeIdProblem } from "../shared/ids.ts";
 import type { Timings } from "../shared/node/defaults.ts";
 import { printable } from "../shared/printable.ts";
@@ -107,11 +109,8 @@ export function readConfig(settings: Settings): Config {
 export function badConfiguration(message: string): RaftLiteError {
   // Every client sees the message, so it must not show a name and password in a URL.
   const withoutCredentials = message.replace(/[^\s"=/,]+@/g, "…@");
-  return new RaftLiteError("bad-configuration", printable(withoutCredentials), {
-    status: 500,
-    // The cluster does not run, so a write has certainly not been carried out.
-    details: { outcome: "none" },
-  });
+  // The cluster does not run, so a write has certainly not been carried out.
+  return httpError(500, "bad-configuration", printable(withoutCredentials), { outcome: "none" });
 }
 
 function parse(settings: Settings): Config {
@@ -233,11 +232,9 @@ function parseLocations(text: string): Map<string, Location> {
 /** `ID=WORD` with commas or spaces between. */
 function parsePairs(name: string, text: string, example: string): Map<string, string> {
   const pairs = new Map<string, string>();
-  for (const piece of text.split(/[\s,]+/).filter((part) => part !== "")) {
+  for (const piece of listItems([text])) {
     const [, id, value] = /^([^=]*)=(.*)$/.exec(piece) ?? [];
-    if (id === undefined || value === undefined || id === "" || value === "") {
-      throw usageError(`${name}: "${piece}" is not ID=VALUE: ${example}`);
-    }
+    if (!id || !value) throw usageError(`${name}: "${piece}" is not ID=VALUE: ${example}`);
     if (pairs.has(id)) throw usageError(`${name} names node ${id} twice`);
     pairs.set(id, value);
   }

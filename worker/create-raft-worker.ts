@@ -1,18 +1,16 @@
 import { usageError } from "../shared/config/usage-error.ts";
 import { RaftLiteError } from "../shared/errors.ts";
 import { isFromBrowser } from "../shared/http/browser-request.ts";
-import { webHost } from "../shared/http/host.ts";
-import { problemReply } from "../shared/http/reply.ts";
 import { isRouteSegment } from "../shared/ids.ts";
-import type { Config, ConfiguredNode } from "./config.ts";
+import type { ConfiguredNode } from "./config.ts";
 import { badConfiguration } from "./config.ts";
 import { DEFAULT_BINDING } from "./defaults.ts";
-import { drain } from "./drain.ts";
+import { refuse } from "./drain.ts";
 import { Front } from "./front.ts";
 import { PATH_HEADER } from "./headers.ts";
 import { checkBinding, loadEnvironment } from "./load-environment.ts";
 import { withoutPage } from "./page-rules.ts";
-import type { ObjectNamespace, StubOptions } from "./platform.ts";
+import type { StubOptions } from "./platform.ts";
 
 export interface RaftWorkerOptions<Binding extends string = string> {
   /** Name of the binding of the cluster's objects in wrangler.toml; `RAFT` unless given. */
@@ -86,18 +84,19 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
     const environment = loadEnvironment(env, binding);
     if (environment instanceof RaftLiteError) return environment;
     const { config, objects } = environment;
-    const problem = ambiguous(config, routes);
-    if (problem !== null) return problem;
-    const call = (node: ConfiguredNode, request: Request) => ask(objects, node, request, path);
+    const ambiguous = config.nodes.find(({ id }) => routes.includes(id));
+    if (ambiguous !== undefined) return namedLikeRoute(ambiguous);
+    const call = (node: ConfiguredNode, request: Request) =>
+      node.url === null
+        ? stubOf(objects, node).fetch(withPath(request, path))
+        : askElsewhere(node.url, request);
     return new Front(config, call, { path, routes });
   }
 
   return {
     async fetch(request, env) {
       const front = frontOf(env);
-      if (front instanceof Front) return await front.handle(request);
-      await drain(request);
-      return problemReply(webHost, front);
+      return await (front instanceof Front ? front.handle(request) : refuse(request, front));
     },
     async call(env, method, { retryUnknown = false } = {}) {
       const front = frontOf(env);
@@ -108,21 +107,11 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
   };
 }
 
-function ask(
-  objects: ObjectNamespace,
-  { id, url, location }: ConfiguredNode,
-  request: Request,
-  path: string,
-): Promise<Response> {
-  if (url !== null) {
-    // Redirects are not followed: a node sends none, and the client's token must not go to another server.
-    const headers = isFromBrowser(request.headers) ? withoutPage(request) : request.headers;
-    return fetch(
-      request.url.replace(/^[a-z]+:\/\/[^/]+/i, url),
-      new Request(request, { redirect: "manual", headers }),
-    );
-  }
-  return stubOf(objects, { id, location }).fetch(withPath(request, path));
+function askElsewhere(url: string, request: Request): Promise<Response> {
+  const headers = isFromBrowser(request.headers) ? withoutPage(request) : request.headers;
+  const target = request.url.replace(/^[a-z]+:\/\/[^/]+/i, url);
+  // Redirects are not followed: a node sends none, and the client's token must not go to another server.
+  return fetch(target, new Request(request, { redirect: "manual", headers }));
 }
 
 /** Tells the object the Worker's path. A header of that name from the client is replaced. */
@@ -135,7 +124,7 @@ function withPath(request: Request, path: string): Request {
 
 function stubOf<Stub>(
   objects: { getByName(name: string, options?: StubOptions): Stub },
-  { id, location }: Pick<ConfiguredNode, "id" | "location">,
+  { id, location }: ConfiguredNode,
 ): Stub {
   return objects.getByName(id, location === null ? { retry } : { retry, locationHint: location });
 }
@@ -161,9 +150,7 @@ function checkRoutes(routes: unknown): void {
   }
 }
 
-function ambiguous({ nodes }: Config, routes: readonly string[]): RaftLiteError | null {
-  const node = nodes.find(({ id }) => routes.includes(id));
-  if (node === undefined) return null;
+function namedLikeRoute(node: ConfiguredNode): RaftLiteError {
   const error = badConfiguration(
     `RAFT_NODES: "${node.id}" is a route of this Worker (createRaftWorker, routes), so no node can have that name`,
   );

@@ -24,9 +24,8 @@ export function disagreements(
   const members = [{ id: self, address: raft.address }, ...raft.peers];
   const ids = members.map(({ id }) => id);
   if (raft.clusterId === null || ids.includes(null)) return [];
-  const listed = new Set<NodeId | null>(nodes.map(({ id }) => id));
   const missing = members.flatMap(({ id, address }): Disagreement[] => {
-    if (id === null || listed.has(id)) return [];
+    if (id === null || nodes.some((node) => node.id === id)) return [];
     const entry = `${id}=${addresses.objectAt(address) === null ? address : "do"}`;
     const message =
       `RAFT_NODES does not name node ${id}, which is a member, at ${address}: it stays one, name it again ` +

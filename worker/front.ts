@@ -4,12 +4,11 @@ import { CLIENT_BODY_LIMIT_BYTES } from "../shared/http/limits.ts";
 import { behindPageRules } from "../shared/http/page-gate.ts";
 import { PAGE_HTML } from "../shared/http/page-html.ts";
 import { asksForPage, pageUnless } from "../shared/http/page-reply.ts";
-import { problemReply, unexpected } from "../shared/http/reply.ts";
 import { isRouteSegment } from "../shared/ids.ts";
 import { members } from "../shared/json.ts";
 import type { Config, ConfiguredNode } from "./config.ts";
 import { badConfiguration } from "./config.ts";
-import { drain } from "./drain.ts";
+import { drain, refuse } from "./drain.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER } from "./headers.ts";
 import { pageRulesOf } from "./page-rules.ts";
 
@@ -143,10 +142,12 @@ export class Front {
         return result;
       } catch (error) {
         failure = error;
-        const { isIdle, askOthers } = judgeMethodFailure(error);
+        const isIdle = IDLE_CODES.includes(members(error).code);
         if (isIdle) this.#idle.add(node.id);
-        if (askOthers !== "no" && this.#leader === node.id) this.#leader = null;
-        if (askOthers === "no" || (askOthers === "ifRepeatable" && !isRepeatable)) break;
+        const askOthers = isIdle ? "yes" : mayAskOthers(error);
+        if (askOthers === "no") break;
+        if (this.#leader === node.id) this.#leader = null;
+        if (askOthers === "ifRepeatable" && !isRepeatable) break;
       }
     }
     throw failure;
@@ -166,11 +167,6 @@ export class Front {
     };
     return turned.sort((a, b) => rank(a) - rank(b));
   }
-}
-
-async function refuse(request: Request, error: unknown): Promise<Response> {
-  await drain(request);
-  return problemReply(webHost, error instanceof RaftLiteError ? error : unexpected(error));
 }
 
 /** The request without `path` at the beginning of its own. Throws `unknown-route` for a request of another path. */
@@ -208,37 +204,26 @@ function isRead({ method }: Request): boolean {
 
 function unreachable(id: string, cause: unknown): RaftLiteError {
   const message = `node ${id} does not answer, or died while it did; it may have carried out what it was asked`;
-  return new RaftLiteError("node-unreachable", message, {
-    status: 503,
-    details: { outcome: "unknown" },
-    cause,
-  });
+  const details = { outcome: "unknown" };
+  return new RaftLiteError("node-unreachable", message, { status: 503, details, cause });
 }
 
-/** What a failed call of a program's own method means for the next one. */
-interface MethodFailure {
-  /** The node did not run, or is no member, so other nodes should be asked first from now on. */
-  readonly isIdle: boolean;
-  /** Whether another node may be asked; `ifRepeatable`: only when the call may be carried out twice. */
-  readonly askOthers: "yes" | "ifRepeatable" | "no";
-}
-
+/** The node did not run, or is no member, so other nodes should be asked first from now on. */
 const IDLE_CODES: readonly unknown[] = ["stopped", "failed", "opening", "unknown-node", "not-a-member"];
 
 /**
- * Judges an error that came by RPC. Such an error has lost its class, but not its properties: `code`, `status` and
+ * Whether another node may be asked after a program's own method has failed; `ifRepeatable`: only when the call may be
+ * carried out twice. An error that came by RPC has lost its class, but not its properties: `code`, `status` and
  * `details` of a RaftLiteError; `remote` when the method threw it, and not the platform; `overloaded` when the object
  * must not be called again now (developers.cloudflare.com, "Durable Objects", "Error handling").
  */
-function judgeMethodFailure(error: unknown): MethodFailure {
+function mayAskOthers(error: unknown): "yes" | "ifRepeatable" | "no" {
   const { code, status, details, remote, overloaded } = members(error);
-  const isIdle = IDLE_CODES.includes(code);
-  if (isIdle) return { isIdle, askOthers: "yes" };
   if (typeof code !== "string" || typeof status !== "number") {
     // The program's own errors would be the same at every node. The platform's do not say how far the method came.
-    return { isIdle, askOthers: remote === true || overloaded === true ? "no" : "ifRepeatable" };
+    return remote === true || overloaded === true ? "no" : "ifRepeatable";
   }
   const { outcome, applied } = members(details);
-  if (status < 500 || applied === true) return { isIdle, askOthers: "no" };
-  return { isIdle, askOthers: outcome === "none" ? "yes" : "ifRepeatable" };
+  if (status < 500 || applied === true) return "no";
+  return outcome === "none" ? "yes" : "ifRepeatable";
 }

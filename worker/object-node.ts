@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../shared/errors.ts";
 import { webHost } from "../shared/http/host.ts";
+import { httpError } from "../shared/http/http-error.ts";
 import { problemReply } from "../shared/http/reply.ts";
 import type { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
 import { REMOVED } from "../shared/node/peers/peer-refusals.ts";
@@ -113,10 +114,7 @@ export class ObjectNode<Machine extends StateMachine> {
     // A member stays one when RAFT_NODES no longer names it. An object that has never been a node has no tables.
     const isNode =
       listed === undefined ? existingTables(this.#state.storage.sql).size > 0 : listed.url === null;
-    if (!isNode) {
-      const message = `RAFT_NODES has no object of the name "${id}"`;
-      return new RaftLiteError("unknown-node", message, { status: 404 });
-    }
+    if (!isNode) return httpError(404, "unknown-node", `RAFT_NODES has no object of the name "${id}"`);
     if (this.#has(STOPPED)) return this.#stopped();
     return this.#removal ?? failures.refusal(this.#key, Date.now());
   }
@@ -151,16 +149,20 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   /** Never rejects. */
-  async #open(environment: Environment, quiet: boolean): Promise<void> {
-    const { config } = environment;
+  async #open({ config, objects }: Environment, quiet: boolean): Promise<void> {
     const { createMachine, fetch } = this.#options;
+    const addresses = new Addresses(config);
+    const stubOf = (id: string) => {
+      const locationHint = config.nodes.find((node) => node.id === id)?.location;
+      return objects.getByName(id, { retry: { maxRetries: 0 }, ...(locationHint && { locationHint }) });
+    };
     try {
       const running = await openNode({
         id: this.#id,
         config,
-        addresses: new Addresses(config),
+        addresses,
         storage: this.#state.storage,
-        transport: this.#transport(environment),
+        transport: new PeerTransport({ addresses, secret: config.secret, stubOf }),
         stateMachine: createMachine(),
         fetch,
         quiet,
@@ -207,18 +209,6 @@ export class ObjectNode<Machine extends StateMachine> {
     const restMs = failures.record(this.#key, refusal, Date.now());
     console.error(`[Node ${this.#id}] ${errorLine(error)} ${nextAttempt(restMs)}`);
     return refusal;
-  }
-
-  #transport({ config, objects }: Environment): PeerTransport {
-    return new PeerTransport({
-      addresses: new Addresses(config),
-      secret: config.secret,
-      stubOf: (id) => {
-        const locationHint = config.nodes.find((node) => node.id === id)?.location ?? undefined;
-        const retry = { maxRetries: 0 };
-        return objects.getByName(id, locationHint === undefined ? { retry } : { retry, locationHint });
-      },
-    });
   }
 
   /** The storage failed, or a rule of Raft did not hold. The object ends, and after a rest starts from its storage. */
@@ -354,8 +344,7 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   #unavailable(code: string, why: string, more: object = {}): RaftLiteError {
-    const details = { outcome: "none", ...more };
-    return new RaftLiteError(code, `node ${this.#id} ${why}`, { status: 503, details });
+    return httpError(503, code, `node ${this.#id} ${why}`, { outcome: "none", ...more });
   }
 }
 

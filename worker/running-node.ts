@@ -123,12 +123,9 @@ export async function openNode<Machine extends StateMachine>(
     embedded,
     start() {
       node.start();
-      const now = host.clock.now();
-      lines.report({ now, trace: { type: "started", port: null } });
-      for (const { id: peer, address: where, message } of differences(node.status(0).raft)) {
-        const code = "members-differ";
-        lines.report({ now, trace: { type: "refused", peer, address: where, code, message } });
-      }
+      lines.report({ now: host.clock.now(), trace: { type: "started", port: null } });
+      for (const { id: peer, address: where, message } of differences(node.status(0).raft))
+        reportRefusal(peer, where, "members-differ", message);
     },
     handle(request, path) {
       const workerUrl = new URL(request.url).origin + path;
@@ -137,6 +134,10 @@ export async function openNode<Machine extends StateMachine>(
     },
   };
 
+  function reportRefusal(peer: string | null, where: string | null, code: string, message: string): void {
+    lines.report({ now: host.clock.now(), trace: { type: "refused", peer, address: where, code, message } });
+  }
+
   function createHandlerFor(workerUrl: string, workerPath: string): Handler {
     const show = (text: string) => addresses.shown(text, workerUrl);
     const problemsOf = (raft: NodeStatus["raft"]) => differences(raft).map(({ message }) => message);
@@ -144,13 +145,9 @@ export async function openNode<Machine extends StateMachine>(
     return createHandler(presented(node, show, problemsOf), store, {
       secret: config.secret,
       token: config.token,
-      onForbidden: (token, message) =>
-        lines.report({
-          now: host.clock.now(),
-          trace: { type: "refused", peer: null, address: `token ${token}`, code: "forbidden", message },
-        }),
+      onForbidden: (token, message) => reportRefusal(null, `token ${token}`, "forbidden", message),
       closesRaftRoutes: true,
-      // The Worker in front has looked at them (front.ts).
+      // The Worker in front has applied the rules for web pages (front.ts).
       pages: false,
       host: drainingHost,
       facts: { chaos: config.chaos ? CHAOS_ACTIONS : [], workerPath },
