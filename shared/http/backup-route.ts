@@ -5,7 +5,7 @@ import { httpError } from "./http-error.ts";
 import type { Pacer } from "./pacer.ts";
 import { flag, requestOptions } from "./parameters.ts";
 
-/** A client that takes nothing for so long is given up, because the log cannot be shortened before it has everything. */
+/** A client that reads nothing for this time is given up, because the log cannot be shortened during a backup. */
 const PATIENCE_MS = 30_000;
 /** A piece has at least so many bytes, unless it is the last one. */
 const PIECE_BYTES = 128 << 10;
@@ -46,7 +46,7 @@ function bodyOf(backup: Backup, pacer: Pacer): ReadableStream<Uint8Array> {
         await pacer.turn();
         const piece = takePiece(backup, pacer);
         if (piece.length > 0) {
-          // One for each call: the client is not seen to take what is left of several.
+          // One piece for each `pull`. With several in the queue, the client's progress would not be seen.
           controller.enqueue(piece);
           waitForClient(controller);
         } else {

@@ -3,8 +3,8 @@ import type { HttpRequest } from "./request.ts";
 type SenderHeaders = HttpRequest["headers"];
 
 /**
- * Whether a browser sent a request with these headers. curl, proxies' own checks and programs send none of what is
- * looked for here, or send it together with what no browser does.
+ * Whether a browser sent a request with these headers. curl, health checks of proxies and programs either send none of
+ * the headers checked here, or also send one that no browser sends.
  */
 export function isFromBrowser(headers: SenderHeaders): boolean {
   return isMarked(headers) || isUnmarkedBrowser(headers);
@@ -16,10 +16,10 @@ export function isMarked(headers: SenderHeaders): boolean {
 }
 
 /**
- * To a name in the network, over plain HTTP, browsers send a GET of the same origin without `Origin` and without any
- * `Sec-Fetch` header: the very request by which a page reads a node after DNS rebinding. It is known by
- * `Accept-Language`, which a page can change but not leave out. Two runtimes' fetch sends that too, and shows itself by
- * what no page can set: Node's by `Sec-Fetch-Mode`, Deno's by its `Accept-Encoding`.
+ * Over plain HTTP, browsers send a same-origin GET to a host name without `Origin` and without any `Sec-Fetch` header.
+ * A page reads a node by exactly such a request after DNS rebinding. It is recognised by `Accept-Language`, which a page
+ * can change but not leave out. The fetch of Node and of Deno sends that header too. They are recognised by headers that
+ * no page can set: Node's by `Sec-Fetch-Mode`, Deno's by its `Accept-Encoding`.
  */
 export function isUnmarkedBrowser(headers: SenderHeaders): boolean {
   return (

@@ -5,8 +5,7 @@ import { showValue } from "../store/results.ts";
 import { clientCommand } from "./client-command.ts";
 import type { HttpContext, NodeContext, RoutedRequest, RouteHandler } from "./context.ts";
 import { withBody } from "./context.ts";
-import { httpError } from "./http-error.ts";
-import { bodyText, kindOf, parseObject } from "./json.ts";
+import { badField, bodyText, kindOf, parseObject } from "./json.ts";
 import { jsonReply } from "./reply.ts";
 
 /** POST /command: the lab's route. A GET is a linearizable read and leaves no entry; all else is committed first. */
@@ -27,9 +26,7 @@ export function textCommandRoute(
   context: NodeContext,
   acceptText: (text: string) => Uint8Array,
 ): RouteHandler {
-  return textRoute(context, async (request) => {
-    return acceptText(await commandText(context, request, '{"cmd":"..."}'));
-  });
+  return textRoute(context, (request) => commandText(context, request, '{"cmd":"..."}').then(acceptText));
 }
 
 function textRoute(context: NodeContext, prepare: Parameters<typeof clientCommand>[2]): RouteHandler {
@@ -53,8 +50,4 @@ async function commandText(context: NodeContext, request: RoutedRequest, example
   const command = body[name];
   if (typeof command === "string") return command;
   throw badField(`the field "${name}" must be a string, not ${kindOf(command)}; send e.g. ${example}`);
-}
-
-function badField(message: string) {
-  return httpError(400, "bad-field", message);
 }

@@ -24,8 +24,8 @@ export interface HttpHost {
    */
   sentPath?(request: HttpRequest): string | undefined;
   /**
-   * The path of a request without a query of which the host knows that the URL class would change nothing in it;
-   * undefined for any other.
+   * The path of a request that has no query, if the host knows that the URL class would leave the path unchanged;
+   * undefined for any other request.
    */
   plainPath?(request: HttpRequest): string | undefined;
   /** The host knows already that no browser sent the request (browser-request.ts). */
@@ -38,7 +38,7 @@ export interface HttpHost {
   callerOf?(request: HttpRequest): string | undefined;
 }
 
-/** What is left of a body that was refused, in the middle of it. */
+/** Reads the rest of a body that was refused half way. */
 export type BodyReader = ReadableStreamDefaultReader<Uint8Array>;
 
 /** Fetch's own objects. `discard` gets what is left of a body that is too large; a refusal waits for it. */

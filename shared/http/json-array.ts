@@ -1,6 +1,6 @@
 import type { Pacer } from "./pacer.ts";
 
-/** A piece is about this long, in characters: what is on its way stays small, however long the whole gets. */
+/** A piece is about this long, in characters, which keeps the buffers small even for a very long array. */
 export const PIECE_LENGTH = 128 * 1024;
 const PIECE_STEPS = 256;
 /** To make so many characters takes about as long as a step. */

@@ -21,10 +21,15 @@ export function parseValue(text: string, example: string): unknown {
 /** The same for a JSON object. */
 export function parseObject(text: string, example: string): Readonly<Record<string, unknown>> {
   const value = parseValue(text, example);
-  if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    throw malformed(`the request body is ${kindOf(value)}, not a JSON object; send e.g. ${example}`);
-  }
-  return value as Record<string, unknown>;
+  if (kindOf(value) === "an object") return value as Record<string, unknown>;
+  throw malformed(`the request body is ${kindOf(value)}, not a JSON object; send e.g. ${example}`);
+}
+
+/** The same for an array. */
+export function parseArray(text: string, example: string): readonly unknown[] {
+  const value = parseValue(text, example);
+  if (Array.isArray(value)) return value;
+  throw malformed(`the request body is ${kindOf(value)}, not an array; send e.g. ${example}`);
 }
 
 /** `a number`, `null`, …: for messages. */
@@ -33,6 +38,10 @@ export function kindOf(value: unknown): string {
   if (typeof value === "bigint") return "a number";
   if (Array.isArray(value)) return "an array";
   return typeof value === "object" ? "an object" : `a ${typeof value}`;
+}
+
+export function badField(message: string): Error {
+  return httpError(400, "bad-field", message);
 }
 
 function malformed(message: string): Error {

@@ -1,4 +1,5 @@
 import { checkKey } from "../store/keys.ts";
+import { showValue } from "../store/results.ts";
 import type { Access } from "./access/access.ts";
 import type { HttpContext, RouteHandler, StoreReader } from "./context.ts";
 import { idleSteps, jsonArrayBody } from "./json-array.ts";
@@ -12,8 +13,6 @@ const MOST_SEARCHED = 10_000;
 const MOST_VALUE_BYTES = 8192;
 /** A value may have a megabyte, so others get a turn after a few. */
 const STEPS_PER_VALUE = 32;
-
-const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** GET /v1/observe/keys?search=TEXT: a few keys with their values, as this node has applied them. It wakes no quiet cluster. */
 export function keySearchRoute({ store, host, pacer }: HttpContext): RouteHandler {
@@ -39,14 +38,10 @@ function* previews(store: StoreReader, search: string, access: Access): Generato
       continue;
     }
     const { value, flags, exactFlags, modifyRevision: modifyIndex } = stored;
-    yield jsonText({
-      key,
-      value: textOf(value),
-      bytes: value.length,
-      flags,
-      exactFlags,
-      modifyIndex,
-    } satisfies FoundKey);
+    const shown = value.length > MOST_VALUE_BYTES ? null : showValue(value);
+    const text = typeof shown === "string" ? shown : null;
+    const preview: FoundKey = { key, value: text, bytes: value.length, flags, exactFlags, modifyIndex };
+    yield jsonText(preview);
     yield* idleSteps(STEPS_PER_VALUE);
   }
 }
@@ -64,13 +59,5 @@ function* candidates(store: StoreReader, search: string, { rights }: Access): Ge
   for (const prefix of readable) {
     for (const key of store.scanKeys(prefix))
       yield !key.startsWith(search) && key.toLowerCase().includes(lower) ? key : null;
-  }
-}
-
-function textOf(value: Uint8Array): string | null {
-  try {
-    return value.length > MOST_VALUE_BYTES ? null : decoder.decode(value);
-  } catch {
-    return null;
   }
 }

@@ -86,7 +86,7 @@ function stepsToSend(body: Found["body"] | undefined): number {
   return 8 + (body instanceof Uint8Array ? Math.floor(body.length / 2048) : 0);
 }
 
-/** No generator: one that waits for the client to go on would keep the row that it has given last. */
+/** Not a generator, because that would keep its last row in memory while it waits for the client. */
 function rows({ store }: HttpContext, prefix: string): JsonItems {
   const found = store.scan(prefix);
   return {
@@ -110,7 +110,7 @@ function* keys({ store }: HttpContext, prefix: string, separator: string): Gener
   for (const key of store.scanKeys(prefix)) {
     const at = separator === "" ? -1 : key.indexOf(separator, prefix.length);
     const part = at < 0 ? key : key.slice(0, at + separator.length);
-    // Keys that are cut alike stand side by side.
+    // Keys are sorted, so equal parts follow each other.
     yield part === last ? null : jsonText(part);
     last = part;
   }

@@ -10,8 +10,8 @@ type ReadOperation = Operation | TextPut;
 type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * Reads the body of POST /v1/kv. Throws `bad-json` and `bad-field` 400; of an operation's own faults `details.operation`
- * is its position, from 0. What keys, numbers and counts may be is for `encodeOperations` to judge.
+ * Reads the body of POST /v1/kv. Throws `bad-json` and `bad-field` 400; for a fault in one operation,
+ * `details.operation` is its position, from 0. `encodeOperations` checks the limits of keys, numbers and counts.
  */
 export function parseBatch(text: string): Batch<ReadOperation> {
   const body = parseObject(text, EXAMPLE);
@@ -77,7 +77,7 @@ function value(fields: Fields, position: number): string | Uint8Array {
   return bytes;
 }
 
-/** Fields that mean something elsewhere: to leave one out silently would do something else than was meant. */
+/** Refuses fields of the other kind of operation. To ignore one would do something that the client did not mean. */
 function refuse(fields: Fields, names: readonly string[], type: string, position: number): void {
   for (const name of names) {
     if (fields[name] !== undefined) {

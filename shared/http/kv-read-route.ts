@@ -35,7 +35,7 @@ export interface ReadContext extends Pick<HttpContext, "store"> {
   readonly node: Pick<NodeApi, "read" | "wait" | "undecided" | "firstIndex">;
 }
 
-/** Waits until the store may be looked at, for what was asked. Whether it was held back until a change. */
+/** Waits until the store may be read for this request. Resolves with whether it had to wait for a change. */
 export async function untilReadable(
   context: ReadContext,
   asked: ReadRequest,

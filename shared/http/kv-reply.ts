@@ -59,7 +59,7 @@ export function indexHeaders(index: number): Headers {
 /** Without a leader the age of an answer is unknown. A client that bounds it must not take it for fresh. */
 const NO_CONTACT_MS = 2 ** 31 - 1;
 
-/** By these a client judges how old the answer to a `?stale` read may be. Any other was confirmed by the leader. */
+/** These headers tell a client how old the answer to a `?stale` read may be. The leader has confirmed any other read. */
 export function readHeaders({ node }: HttpContext, index: number, isStale = false): Headers {
   const contactMs = isStale && node.leaderContactMs ? node.leaderContactMs() : 0;
   return {

@@ -8,7 +8,7 @@ import { seenLocks } from "./look-locks.ts";
 import { badValue, parameter } from "./parameters.ts";
 import { freshReply, jsonText } from "./reply.ts";
 
-/** The page asks five times a second, so an answer is small whatever clients write. */
+/** The page asks five times a second, so an answer stays small even when clients write long commands. */
 const LOG_LINES = 50;
 const COMMAND_LENGTH = 200;
 const STEPS_PER_LINE = 32;
@@ -30,9 +30,8 @@ export function lookRoute(
     const observed = node.observe?.({ run: parameter(request, "run") ?? "", number: Number(after) });
     const { log, ...status } = node.picture?.(LOG_LINES) ?? node.status(LOG_LINES);
     const { lastIndex, durableIndex, commitIndex } = status.raft;
-    const logMark = [observed?.run, status.term, status.logStart, lastIndex, durableIndex, commitIndex].join(
-      ".",
-    );
+    const marks = [observed?.run, status.term, status.logStart, lastIndex, durableIndex, commitIndex];
+    const logMark = marks.join(".");
     const locks =
       status.state === "Leader" && store?.hasLocks ? seenLocks(node, store, request.access) : null;
     const look: Omit<Look, "log"> = {
@@ -73,11 +72,7 @@ async function relay({ node, host }: NodeContext, id: string, request: RoutedReq
     const value = request.headers.get(name);
     if (value !== null) headers.set(name, value);
   }
-  const init: RequestInit = {
-    headers,
-    redirect: "manual",
-    signal: AbortSignal.timeout(RELAY_TIMEOUT_MS),
-  };
+  const init: RequestInit = { headers, redirect: "manual", signal: AbortSignal.timeout(RELAY_TIMEOUT_MS) };
   const ask = async (path: string) => {
     const reply = await (host.askMember?.(peer.address, path, init) ?? fetch(peer.address + path, init));
     return { status: reply.status, text: await reply.text() };

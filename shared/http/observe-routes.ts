@@ -52,17 +52,12 @@ export function healthRoute({ node, host }: NodeContext, certificateEndsAt?: () 
   return () => {
     const health = node.health();
     const warning = certificateWarning(certificateEndsAt?.());
-    if (health.healthy) {
-      return jsonReply(host, {
-        ok: true,
-        node: node.id,
-        ...(health.quiet && { quiet: true }),
-        ...(health.diskFull && { diskFull: true }),
-        ...warning,
-      });
+    if (!health.healthy) {
+      const { reason } = health;
+      throw httpError(503, "unhealthy", reason, { node: node.id, reason, ...warning });
     }
-    const { reason } = health;
-    throw httpError(503, "unhealthy", reason, { node: node.id, reason, ...warning });
+    const notes = { ...(health.quiet && { quiet: true }), ...(health.diskFull && { diskFull: true }) };
+    return jsonReply(host, { ok: true, node: node.id, ...notes, ...warning });
   };
 }
 

@@ -13,7 +13,8 @@ export function asksForPage({ method, headers }: HttpRequest, path: string): boo
  * without a token, which it then asks for, and for a node that does not run.
  */
 export function pageUnless(reply: Response, host: HttpHost, html: string): Response {
-  if (![401, 404, 503].includes(reply.status) || !isProblem(reply)) return reply;
+  if (![401, 404, 503].includes(reply.status)) return reply;
+  if (reply.headers.get("content-type") !== PROBLEM_TYPE) return reply;
   const headers = {
     "content-type": "text/html; charset=utf-8",
     // The other rules stand in the page itself, with the hashes of its script and style.
@@ -22,8 +23,4 @@ export function pageUnless(reply: Response, host: HttpHost, html: string): Respo
     vary: "accept",
   };
   return host.respond(html, { status: 200, headers });
-}
-
-function isProblem({ headers }: Response): boolean {
-  return headers.get("content-type") === PROBLEM_TYPE;
 }

@@ -35,7 +35,7 @@ const flagText: SettingText = (setting, value) => `--${setting} ${value}`;
 
 /**
  * Decides about a browser's request. Returns the origin of a page of another site that may ask, and needs CORS headers to
- * read the answer; null for a request that needs none: of a program, of the node's own page, or a link that someone
+ * read the answer; null for a request that needs none: of a program, of the node's own page, or a link that the user
  * followed. Throws `cross-site` (403) for all others.
  */
 export function admitPage(request: HttpRequest, rules: PageRules): string | null {
@@ -82,14 +82,9 @@ function isMember(origin: string, host: URL, members: readonly URL[]): boolean {
   const page = parsed(origin);
   if (page === null) return false;
   const isHere = isLoopback(page.hostname) || page.hostname === host.hostname;
-  return members.some(
-    (member) =>
-      member.origin === page.origin ||
-      (isHere &&
-        isLoopback(member.hostname) &&
-        member.protocol === page.protocol &&
-        member.port === page.port),
-  );
+  const isSameListener = ({ hostname, protocol, port }: URL) =>
+    isLoopback(hostname) && protocol === page.protocol && port === page.port;
+  return members.some((member) => member.origin === page.origin || (isHere && isSameListener(member)));
 }
 
 function isLoopback(hostname: string): boolean {

@@ -18,7 +18,7 @@ export class Access {
     this.#onForbidden = onForbidden;
   }
 
-  /** Of a prefix it tells whether all keys under it are allowed. The second key of a lock has the rights of the lock's name. */
+  /** For a prefix: whether all keys under it are allowed. The second key of a lock has the rights of the lock's name. */
   may(verb: "read" | "write", key: string): boolean {
     if (this.rights.hasAll) return true;
     return this.rights[verb].some((prefix) => key.startsWith(prefix) || key.startsWith(LOCK_KEYS + prefix));
@@ -41,7 +41,7 @@ export class Access {
     return this.rights.hasAll || (owner === this.rights.name && this.rights.write.length > 0);
   }
 
-  /** The log has keys and values of all programs. */
+  /** Hides the commands unless the caller may read all keys, because the log has keys and values of all programs. */
   *visible(log: Iterable<LogLine>): Generator<LogLine, void> {
     if (this.may("read", "")) yield* log;
     else for (const { term } of log) yield { term, cmd: "(hidden)" };

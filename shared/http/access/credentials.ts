@@ -1,4 +1,5 @@
 import { httpError } from "../http-error.ts";
+import { percentDecoded } from "../percent-decoded.ts";
 
 /** Secrets and tokens as people write them: the text of a file or of a variable. No error shows any part of it. */
 
@@ -26,7 +27,7 @@ const WORD = /^[\x21-\x7e]+$/;
 /** A text with two words on a line is a list of tokens. */
 const LIST = /\S[ \t]+\S/;
 const RIGHT = /^(read|write):(.*)$/;
-/** A line with the two in each other's places is refused by this, and its secret is not logged as a name. */
+/** Names are shorter than secrets. So a line that swaps the two is refused, and its secret is not logged as a name. */
 const LONGEST_NAME = 24;
 const SHORTEST_SECRET = 25;
 const HOW = 'use e.g. the output of "openssl rand -hex 32"';
@@ -87,11 +88,9 @@ function prefixOf(where: string, right: string): string {
   if (!prefix) throw bad(`${where} must be read:PREFIX or write:PREFIX, with * for all keys; or "all" alone`);
   if (/\*.|,/.test(prefix))
     throw bad(`${where} is one prefix, not a pattern or a list: write * as %2A, and a comma as %2C`);
-  try {
-    return decodeURIComponent(prefix.replace(/\*$/, "")).toWellFormed();
-  } catch {
-    throw bad(`${where} has malformed percent-encoding: write % as %25`);
-  }
+  const decoded = percentDecoded(prefix.replace(/\*$/, ""));
+  if (decoded === null) throw bad(`${where} has malformed percent-encoding: write % as %25`);
+  return decoded.toWellFormed();
 }
 
 /**

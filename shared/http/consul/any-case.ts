@@ -1,5 +1,4 @@
-import { httpError } from "../http-error.ts";
-import { kindOf } from "../json.ts";
+import { badField, kindOf } from "../json.ts";
 
 /** The fields of a JSON object as Consul reads them: names in any letter case, and null as if it were left out. */
 export class AnyCase {
@@ -8,8 +7,7 @@ export class AnyCase {
 
   /** `what` names the object in errors. All methods throw `bad-field` 400. */
   constructor(value: unknown, what: string) {
-    if (kindOf(value) !== "an object")
-      throw httpError(400, "bad-field", `${what} must be an object, not ${kindOf(value)}`);
+    if (kindOf(value) !== "an object") throw badField(`${what} must be an object, not ${kindOf(value)}`);
     this.#fields = new Map(
       Object.entries(value as object).map(([name, field]) => [name.toLowerCase(), field]),
     );
@@ -36,6 +34,6 @@ export class AnyCase {
   }
 
   wrong(name: string, expected: string): Error {
-    return httpError(400, "bad-field", `"${name}" of ${this.#what} must be ${expected}`);
+    return badField(`"${name}" of ${this.#what} must be ${expected}`);
   }
 }

@@ -45,11 +45,8 @@ export function consulRoutes(context: LockContext): ConsulRoute[] {
 function inDatacenter(route: RouteHandler): RouteHandler {
   return (request) => {
     if ((parameter(request, "dc") || DATACENTER) === DATACENTER) return route(request);
-    throw httpError(
-      500,
-      "unknown-datacenter",
-      `No path to datacenter: there is only ${DATACENTER}; leave out dc`,
-    );
+    const message = `No path to datacenter: there is only ${DATACENTER}; leave out dc`;
+    throw httpError(500, "unknown-datacenter", message);
   };
 }
 

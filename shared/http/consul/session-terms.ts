@@ -18,13 +18,7 @@ export const NS_PER_MS = 1e6;
 export function parseSessionTerms(body: string, node: NodeApi): Omit<SessionTerms, "id" | "owner"> {
   const json = body.trim() === "" ? null : parseValue(body, '{"TTL":"15s"}');
   const fields = new AnyCase(json ?? {}, "the session");
-  const behavior = fields.text("Behavior") || "release";
-  if (behavior !== "release" && behavior !== "delete")
-    throw httpError(
-      500,
-      "bad-behavior",
-      `Invalid Behavior setting ${quote(behavior)}: it is "release" or "delete"`,
-    );
+  const behavior = behaviorOf(fields);
   refuseChecks(fields);
   return {
     name: fields.text("Name", MAX_SESSION_TEXT),
@@ -35,14 +29,18 @@ export function parseSessionTerms(body: string, node: NodeApi): Omit<SessionTerm
   };
 }
 
+function behaviorOf(fields: AnyCase): SessionTerms["behavior"] {
+  const behavior = fields.text("Behavior") || "release";
+  if (behavior === "release" || behavior === "delete") return behavior;
+  const message = `Invalid Behavior setting ${quote(behavior)}: it is "release" or "delete"`;
+  throw httpError(500, "bad-behavior", message);
+}
+
 function nodeOf(fields: AnyCase, node: NodeApi): string {
   const name = fields.text("Node", MAX_SESSION_TEXT) || node.id;
   if (name === node.id || node.status(0).raft.peers.some(({ id }) => id === name)) return name;
-  throw httpError(
-    500,
-    "unknown-member",
-    `Missing node registration: ${quote(name)} is no member; leave out Node`,
-  );
+  const message = `Missing node registration: ${quote(name)} is no member; leave out Node`;
+  throw httpError(500, "unknown-member", message);
 }
 
 function ttlOf(text: string): Pick<SessionTerms, "ttl" | "ttlMs"> {
@@ -68,10 +66,7 @@ function refuseChecks(fields: AnyCase): void {
     const checks = fields.get(name) ?? [];
     if (!Array.isArray(checks)) throw fields.wrong(name, "an array");
     if (checks.every((check) => check === "serfHealth")) continue;
-    throw httpError(
-      500,
-      "no-checks",
-      "Missing check registration: there are no health checks here; give the session a TTL",
-    );
+    const message = "Missing check registration: there are no health checks here; give the session a TTL";
+    throw httpError(500, "no-checks", message);
   }
 }

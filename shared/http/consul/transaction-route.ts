@@ -17,7 +17,7 @@ import { clientCommand } from "../client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
 import { httpError } from "../http-error.ts";
-import { bodyText, kindOf, parseValue } from "../json.ts";
+import { badField, bodyText, parseArray } from "../json.ts";
 import { jsonArrayBody } from "../json-array.ts";
 import { currentIndex } from "../kv-index.ts";
 import { isStaleRead } from "../kv-parameters.ts";
@@ -102,19 +102,11 @@ async function answer(
 }
 
 function parseSteps(text: string): Step[] {
-  const list = parseValue(text, EXAMPLE);
-  if (!Array.isArray(list))
-    throw httpError(
-      400,
-      "bad-json",
-      `the request body is ${kindOf(list)}, not an array; send e.g. ${EXAMPLE}`,
-    );
-  if (list.length > MAX_STEPS)
-    throw httpError(
-      413,
-      "transaction-too-large",
-      `Transaction contains too many operations (${list.length} > ${MAX_STEPS})`,
-    );
+  const list = parseArray(text, EXAMPLE);
+  if (list.length > MAX_STEPS) {
+    const message = `Transaction contains too many operations (${list.length} > ${MAX_STEPS})`;
+    throw httpError(413, "transaction-too-large", message);
+  }
   const steps = list.map(parseStep);
   checkSteps(steps);
   return steps;
@@ -123,30 +115,21 @@ function parseSteps(text: string): Step[] {
 function parseStep(operation: unknown, position: number): Step {
   const what = `operation ${position}`;
   const kv = new AnyCase(operation, what).get("KV");
-  if (kv === undefined)
-    throw httpError(400, "bad-field", `${what} has no "KV": there are no nodes, services and checks here`);
+  if (kv === undefined) throw badField(`${what} has no "KV": there are no nodes, services and checks here`);
   const fields = new AnyCase(kv, what);
   const name = fields.text("Verb");
   const verb = VERBS.find((known) => known === name);
-  if (verb === undefined)
-    throw httpError(
-      400,
-      "unknown-verb",
-      `unknown KV verb ${quote(name)} in ${what}: the verbs are ${VERBS.join(", ")}`,
-    );
+  if (verb === undefined) {
+    const message = `unknown KV verb ${quote(name)} in ${what}: the verbs are ${VERBS.join(", ")}`;
+    throw httpError(400, "unknown-verb", message);
+  }
   const value = fromBase64(fields.text("Value"));
   if (value === null) throw fields.wrong("Value", "base64");
   const flags = parseFlags(fields.digits("Flags") || "0");
   if (flags === null) throw fields.wrong("Flags", FLAGS_RANGE);
-  const index = fields.digits("Index") || "0";
-  if (!/^\d+$/.test(index)) throw fields.wrong("Index", "a whole number from 0");
+  const digits = fields.digits("Index") || "0";
+  if (!/^\d+$/.test(digits)) throw fields.wrong("Index", "a whole number from 0");
+  const index = Math.min(Number(digits), Number.MAX_SAFE_INTEGER);
   const session = fields.text("Session", 64).toLowerCase();
-  return {
-    verb,
-    key: fields.text("Key"),
-    value,
-    ...flags,
-    index: Math.min(Number(index), Number.MAX_SAFE_INTEGER),
-    session,
-  };
+  return { verb, key: fields.text("Key"), value, ...flags, index, session };
 }
