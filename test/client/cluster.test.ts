@@ -125,7 +125,7 @@ test("commands, and what can be seen of the cluster", async () => {
   );
 });
 
-test("writes go to the leader, to the next one when it has crashed, and are there", async () => {
+test("writes go to the leader, and after its crash to the next one, and none is lost", async () => {
   const { world, client, get, asked } = await surroundings();
   const first = world.leader;
   await get(client.put("x", "1"));
@@ -139,11 +139,11 @@ test("writes go to the leader, to the next one when it has crashed, and are ther
   expect(world.leader).not.toBe(first);
 });
 
-test("a write that nobody confirms is unknown, one that nobody took is not executed", async () => {
+test("a write that no majority confirms is unknown, one that no leader took is not executed", async () => {
   const { world, client, get } = await surroundings();
   await get(client.put("x", "1"));
   await world.until(() => world.machines.every((machine) => machine.store.get("x") !== null));
-  // The leader appends it and reaches nobody.
+  // The leader appends it and reaches no follower.
   world.isolate(world.leader);
   await expect(get(client.put("x", "2", { timeoutMs: 1_000 }))).rejects.toMatchObject({
     outcome: "unknown",

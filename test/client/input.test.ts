@@ -238,7 +238,7 @@ describe("what is sent", () => {
     });
   });
 
-  test("no cache may answer, and no redirection is followed: a token goes where it was given to", async () => {
+  test("no cache may answer, and no redirect is followed, so the token goes only to the given nodes", async () => {
     const seen: Request[] = [];
     const fetch = async (request: Request): Promise<Response> => {
       seen.push(request);

@@ -59,7 +59,7 @@ test("a single node is not searched for", async () => {
   expect(network.seen).toHaveLength(1);
 });
 
-test("the search ends when the leader has answered, and lets go of those that have not", async () => {
+test("the search ends when the leader has answered, and aborts the requests to the other nodes", async () => {
   const { client, network } = scripted(
     (request) =>
       request.path === "/status" && request.node === B ? silent(request) : led({ url: C })(request),
@@ -159,7 +159,7 @@ test("a refusal that names the leader is believed", async () => {
   }
 });
 
-test("a reply that names a leader that is none of ours: nobody is preferred any more", async () => {
+test("after a reply names a leader that the client does not list, no node is preferred", async () => {
   const { client, network } = scripted(
     led({ url: B }, (request) =>
       request.path === "/command"
@@ -195,14 +195,14 @@ test("once a leader was found, the next search does not wait long", async () => 
   await pass(100_000);
   leader.url = B;
   await pass(31_000);
-  // The leader is known now; somebody says that it leads no more.
+  // The leader is known now; a node says that it leads no more.
   const before = searches.length;
   await success(client.command("SET x=5"));
   await pass(2_500);
   expect(searches.length).toBeGreaterThan(before);
 });
 
-test("whoever is away at the search is not given the write, where nobody tells whether one was sent", async () => {
+test("a node that is down at the search gets no write, where fetch does not tell whether one was sent", async () => {
   for (let i = 0; i < 20; i++) {
     const { client, network } = scripted(
       (request) => (request.node === A ? broken(request) : led({ url: "" })(request)),
@@ -245,7 +245,7 @@ test("a leader that has failed us is left alone for a while, though others still
   expect(network.asked.slice(1, 3).sort()).toEqual([B, C]);
 });
 
-test("a leader of whom nothing was heard for half a minute is asked for again", async () => {
+test("the leader is searched again when no reply has named it for half a minute", async () => {
   const leader = { url: A };
   const { client, network } = scripted(led(leader), { nodes });
   await success(client.put("x", "5"));

@@ -28,7 +28,7 @@ useVirtualTimeInEachTest();
 const put = (client: Client) => client.put("x", "5");
 
 describe("time", () => {
-  test("a call ends when its time is up, and says what everybody said", async () => {
+  test("a call ends when its time is up, and says what each node said", async () => {
     const { client } = scripted(
       ({ node, path, ...rest }) =>
         (node === A ? refused : problem(503, "no-leader", { outcome: "none" }))({ node, path, ...rest }),
@@ -98,7 +98,7 @@ describe("time", () => {
       { timeoutMs: 60_000 },
     );
     const { attempts } = (await failure(put(client))) as ClientError;
-    // The newest are kept, for whoever reads the error.
+    // The newest are kept, for the reader of the error.
     expect(attempts).toHaveLength(20);
     const pauses = times.slice(1).map((time, at) => time - times[at]!);
     expect(pauses[0]).toBeLessThanOrEqual(25);
@@ -113,7 +113,7 @@ describe("time", () => {
     expect(await failure(put(client))).toMatchObject({ code: "timeout", outcome: "unknown" });
   });
 
-  test("a body that does not come to its end is let go of with the call, whatever fetch knows of signals", async () => {
+  test("a body that never ends is cancelled with the call, even if fetch ignores signals", async () => {
     let cancelled = false;
     const body = new ReadableStream({
       start: (controller) => controller.enqueue(new Uint8Array(10)),
@@ -127,7 +127,7 @@ describe("time", () => {
     expect(cancelled).toBe(true);
   });
 
-  test("an answer that comes when nobody waits for it any more is thrown away, body and all", async () => {
+  test("an answer that comes after the call has ended is thrown away with its body", async () => {
     let cancelled = false;
     const body = new ReadableStream({
       cancel: () => {
@@ -182,7 +182,7 @@ describe("a signal", () => {
     expect(error).toBeInstanceOf(UnknownOutcomeError);
   });
 
-  test("between two requests of which none can have done anything: its reason", async () => {
+  test("between two requests that have changed nothing: rejects with its reason", async () => {
     const { client, network } = scripted(problem(429, "overloaded"));
     const controller = new AbortController();
     const writing = settle(client.put("x", "5", { signal: controller.signal }));
@@ -192,7 +192,7 @@ describe("a signal", () => {
     expect(await writing).toEqual({ error: reason });
   });
 
-  test("is let go of when the call has ended, however it ended", async () => {
+  test("has no listener left when the call has ended, in any way", async () => {
     const { signal } = new AbortController();
     for (const script of [
       () => written(9),
@@ -207,7 +207,7 @@ describe("a signal", () => {
   });
 });
 
-test("nothing that goes wrong late is an unhandled rejection", async () => {
+test("a failure after the end of the call is no unhandled rejection", async () => {
   const unhandled: unknown[] = [];
   const listen = (error: unknown) => unhandled.push(error);
   process.on("unhandledRejection", listen);

@@ -36,7 +36,7 @@ async function errorOf(url: string, init: RequestInit = { method: "POST", body: 
   throw new Error("it was answered");
 }
 
-test("nobody listens: it was never sent", async () => {
+test("no server listens: the request was never sent", async () => {
   const { url, server } = await serve(() => undefined);
   server.close();
   await once(server, "close");
@@ -79,7 +79,7 @@ describe.each(breaks)("a node that has the request and %s", (_name, breakOff) =>
           socket.write(answer);
           return;
         }
-        // As when a process is killed: whoever tries again is refused.
+        // As when a process is killed: a second connection is refused.
         close();
         breakOff(socket);
       });

@@ -20,8 +20,8 @@ import {
 } from "./support.ts";
 
 /**
- * Whatever the network does to a write and whoever writes beside it: it takes effect once at most, and what its caller
- * is told of it is true, also for what arrives long after.
+ * A write takes effect once at most, under any fault of the network and beside other writers. The outcome that its
+ * caller is told is true, also when a request arrives much later.
  */
 
 beforeEach(useVirtualTime);
@@ -36,7 +36,7 @@ type Heard = "answer" | "refused" | "broken" | "silence" | "none" | "unknown" | 
 interface Fate {
   readonly carried: Carried;
   readonly heard: Heard;
-  /** What somebody else does to the key before the request arrives. */
+  /** What another client does to the key before the request arrives. */
   readonly other: "nothing" | "put" | "delete";
   readonly delayMs: number;
 }
@@ -190,7 +190,7 @@ test("with retryUnknown it may take effect twice, and its caller is told the tru
   );
 });
 
-test("the rules are not kept by refusing everything: most writes get through", async () => {
+test("most writes get through, so the rules are not kept by refusing everything", async () => {
   let done = 0;
   await fc.assert(
     fc.asyncProperty(names, fates, async (write, fates) => {

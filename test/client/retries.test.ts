@@ -49,9 +49,9 @@ const unknown: readonly [string, Script][] = [
   ["a broken connection", broken],
   ["503 with outcome unknown", problem(503, "timeout", { outcome: "unknown" })],
   ["500 that says nothing of the outcome", problem(500, "internal")],
-  ["503 of somebody who is no node", htmlAt(503)],
+  ["503 of a server that is no node", htmlAt(503)],
   ["502 of a proxy", htmlAt(502)],
-  ["an outcome in somebody else's JSON", () => json({ outcome: "none" }, 503)],
+  ["an outcome in the JSON of another server", () => json({ outcome: "none" }, 503)],
   ["408 of a proxy", htmlAt(408)],
   ["no answer in time", silent],
 ];
@@ -78,7 +78,7 @@ describe("a write", () => {
     expect(network.calls).toHaveLength(1);
   });
 
-  test.each(unknown)("%s: is sent again by whoever asks for that", async (_name, first) => {
+  test.each(unknown)("%s: is sent again with retryUnknown", async (_name, first) => {
     const { client, network } = scripted(inTurn(first, () => written(9)));
     expect(await success(client.put("x", "5", { retryUnknown: true }))).toMatchObject({ ok: true });
     expect(network.calls).toHaveLength(2);
@@ -154,7 +154,7 @@ describe("a write", () => {
     expect(network.calls).toHaveLength(1);
   });
 
-  test("an unknown outcome stays one, whatever comes after it", async () => {
+  test("an unknown outcome stays unknown after any later reply", async () => {
     const never = problem(503, "no-leader", { outcome: "none" });
     for (const later of [never, refused, problem(400, "bad-thing"), problem(429, "overloaded")]) {
       const { client } = scripted(inTurn(broken, later));
@@ -219,7 +219,7 @@ describe("a write that compares with an index", () => {
   const cases: readonly [string, boolean, (client: Client) => Promise<unknown>][] = [
     ["a put with cas 7", true, (client) => client.put("x", "5", { cas: 7 })],
     ["a delete with cas 7", true, (client) => client.delete("x", { cas: 7 })],
-    // It may have been created, and deleted by somebody, and would be created once more.
+    // It may have been created, and deleted by another client, and would be created once more.
     ["a put with cas 0", false, (client) => client.put("x", "5", { cas: 0 })],
     ["a delete with cas 0", false, (client) => client.delete("x", { cas: 0 })],
     ["a delete", false, (client) => client.delete("x")],
@@ -344,7 +344,7 @@ describe("a read", () => {
   });
 });
 
-test("whatever a node says, a message is one line", async () => {
+test("a message is one line, even if the node's text is not", async () => {
   const { client } = scripted(
     problem(400, "bad-thing", { detail: "no\r\n\u001b[31mERROR\u2028all is lost" }),
   );
@@ -354,7 +354,7 @@ test("whatever a node says, a message is one line", async () => {
   expect(attempts).toMatchObject([{ said: words }]);
 });
 
-/** Searches for the leader find nobody; calls go to the script. */
+/** Searches find no leader; calls go to the script. */
 function onlyCalls(script: Script): Script {
   return (request) => (request.path === "/status" ? status("N") : script(request));
 }

@@ -34,7 +34,7 @@ export class ScriptedNetwork {
 
   readonly fetch = async (request: Request): Promise<Response> => {
     const node = this.#nodes.find((url) => request.url.startsWith(`${url}/`));
-    if (node === undefined) throw new Error(`nobody is at ${request.url}`);
+    if (node === undefined) throw new Error(`no node is at ${request.url}`);
     const { pathname, searchParams } = new URL(request.url);
     const seen = {
       node,
@@ -113,7 +113,7 @@ export function status(node: string, state = "Follower", term = 1, leader: strin
 
 // ---- what networks do ----
 
-/** As Node's fetch rejects where nobody listens: nothing was sent. */
+/** As Node's fetch rejects where no server listens: nothing was sent. */
 export const refused: Script = () => {
   const cause = Object.assign(new Error("connect ECONNREFUSED"), {
     code: "ECONNREFUSED",
@@ -122,7 +122,7 @@ export const refused: Script = () => {
   throw new TypeError("fetch failed", { cause });
 };
 
-/** As Node's fetch rejects when a connection breaks: nobody knows what has arrived. */
+/** As Node's fetch rejects when a connection breaks: it is unknown what has arrived. */
 export const broken: Script = () => {
   throw new TypeError("fetch failed", {
     cause: Object.assign(new Error("other side closed"), { code: "UND_ERR_SOCKET" }),
@@ -139,7 +139,7 @@ export function useVirtualTime(): void {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
 }
 
-/** For every test of a file. Whatever happened in it: no timer is left that would keep a process or a request alive. */
+/** For every test of a file. No test may leave a timer that would keep a process or a request alive. */
 export function useVirtualTimeInEachTest(): void {
   beforeEach(useVirtualTime);
   afterEach(() => {

@@ -29,7 +29,7 @@ import { follow, OneKey, pass, texts } from "./watch-support.ts";
 useVirtualTimeInEachTest();
 
 describe("what goes wrong", () => {
-  test("nodes that fail: the watch goes on at another, from where it was, and tells whoever wants to know", async () => {
+  test("nodes that fail: the watch goes on at another, from where it was, and tells its callbacks", async () => {
     const store = new OneKey();
     store.set("1");
     const errors: ClientError[] = [];
@@ -253,7 +253,7 @@ describe("how it ends", () => {
     await watch.stop();
   });
 
-  test("a watch that nobody reads asks nothing", async () => {
+  test("a watch without a reader asks nothing", async () => {
     const { client, network } = scripted(() => absent(1));
     const controller = new AbortController();
     const states = client.watch("x", { signal: controller.signal });

@@ -18,7 +18,7 @@ export class OneKey {
     this.release();
   }
 
-  /** Something else than the key has changed: nobody is told. */
+  /** Another key has changed: no waiting read is answered. */
   other(): void {
     this.index++;
   }

@@ -92,7 +92,7 @@ test("the runtime killed again and again while commands go in", async ({ lab }) 
   expect(await watch.verdict()).toBeNull();
 });
 
-test("whoever has been stopped stays so in the next runtime, and is not called back by the others", async ({
+test("a stopped node stays stopped in the next runtime, and calls of its peers do not start it", async ({
   lab,
 }) => {
   const edge = await MiniflareEdge.open(lab);

@@ -9,7 +9,7 @@ import { countsOf, difference, total } from "./support/object-counts.ts";
 /** What a command costs where calls and rows are billed. */
 
 const entry = "test/worker/support/counting-worker.ts";
-/** Nobody is elected, and hardly anybody beats, while it is counted. */
+/** No election and hardly a heartbeat falls into the time that is counted. */
 const STEADY = { RAFT_HEARTBEAT: "1000", RAFT_ELECTION_TIMEOUT: "3000-3500" };
 
 test.for([
@@ -75,7 +75,7 @@ test.concurrent("heartbeats write nothing", async ({ lab }) => {
   }
 });
 
-test.concurrent("an object that has a timer is awake all the time, whoever else is there", async ({
+test.concurrent("an object that has a timer is awake all the time, also beside other objects", async ({
   lab,
 }) => {
   // Nothing is due for longer than the test takes: most of the time only timers are pending.

@@ -11,7 +11,7 @@ const runs = Number(process.env.FUZZ_RUNS ?? 1);
 const seed = Number(process.env.FUZZ_SEED ?? 1);
 const path = process.env.FUZZ_PATH;
 
-/** Nobody is elected because a machine stood still for a second or two, and no route is there that others have not. */
+/** A machine that stands still for a second or two causes no election. No route is added to those of other hosts. */
 const UNDISTURBED = { RAFT_ELECTION_TIMEOUT: "3000-3500", RAFT_HEARTBEAT: "100", RAFT_CHAOS: "0" };
 
 /** With a secret: without one the nodes' routes are closed, and there would be little to find on them. */

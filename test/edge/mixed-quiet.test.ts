@@ -14,7 +14,7 @@ import { countsOf, difference } from "./support/object-counts.ts";
 const IDLE_MS = 5_000;
 const entry = "test/worker/support/counting-worker.ts";
 
-/** Nobody may be deposed because the machine stood still. */
+/** A machine that stands still must not depose the leader. */
 const PATIENT = { RAFT_ELECTION_TIMEOUT: "1500-2500" };
 
 /** Objects that would never go quiet by themselves, and leave the office to a process that asks them to. */
@@ -34,7 +34,7 @@ async function open(lab: Lab, options: MixedOptions, leaders: string): Promise<M
   return mixed;
 }
 
-/** Nothing at all goes between nodes, of whatever kind, and no alarm is set. */
+/** Nothing at all goes between nodes, objects or processes, and no alarm is set. */
 async function expectSilence({ edge, wires, cluster }: MixedCluster): Promise<void> {
   await allQuiet(cluster);
   // What was said last may be on its way.
@@ -66,7 +66,7 @@ test.concurrent.for([
     const { term } = await leader.status();
     await leader.insist("SET x=0");
     await expectSilence(mixed);
-    // Whoever is asked, an object or a process, wakes all it takes, and nobody stands for election.
+    // The node that is asked, an object or a process, wakes the nodes it needs. No node stands for election.
     for (const node of cluster.nodes) {
       await allQuiet(cluster);
       expect((await post(`${node.url}/command`, { cmd: `SET x=${node.id}` })).status).toBe(200);

@@ -92,7 +92,7 @@ test.concurrent.for([
       await until(line, () => node.lines.some((one) => one.startsWith(line)));
       expect(count(node.lines, / is no node | refuses /)).toBe(1);
     }
-    // Where it sends callers nobody goes, least of all with the secret.
+    // No node follows its redirect, so the secret does not go there.
     expect([...strangers]).toEqual(["/raft"]);
     server.closeAllConnections();
     await new Promise((resolve) => server.close(resolve));
@@ -139,7 +139,7 @@ test.concurrent("RAFT_NODES without a member, and with one more: the members sta
       const lines = edge.lines.slice(said).filter((line) => line.startsWith(`[Node ${id}] RAFT_NODES `));
       expect(lines).toEqual([expect.stringContaining(says)]);
     }
-    // Two of three are a majority, and one is not, whatever RAFT_NODES says.
+    // Two of three are a majority, and one is not, regardless of RAFT_NODES.
     await b!.kill();
     await a!.insist("SET two=1");
     await c.kill();

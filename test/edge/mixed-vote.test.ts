@@ -9,12 +9,12 @@ import { MixedCluster } from "./support/mixed-cluster.ts";
 const EDGE_VOTE = {
   objects: "A",
   processes: "BC",
-  // Nobody may be deposed because the machine stood still.
+  // A machine that stands still must not depose the leader.
   vars: { RAFT_ELECTION_PRIORITY: "low", RAFT_ELECTION_TIMEOUT: "1500-2500" },
   words: STEADY,
 } as const;
 
-/** All that run follow a machine, whoever may have led before. */
+/** Waits until all running nodes follow a machine. An object may have led before. */
 function machineThatLeads({ cluster }: MixedCluster): Promise<LabNode> {
   return until("a machine leads", async () => {
     const leader = await cluster.leader();
@@ -64,7 +64,7 @@ test.concurrent("the object leads where only it has what was written, and hands 
   expect(await machineThatLeads(mixed)).toBe(behind);
 });
 
-test.concurrent("with both machines gone the object serves nobody, and with one of them it does", async ({
+test.concurrent("with both machines gone the object serves no client, and with one of them it does", async ({
   lab,
 }) => {
   const mixed = await MixedCluster.open(lab, EDGE_VOTE);

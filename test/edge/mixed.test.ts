@@ -52,7 +52,7 @@ test.concurrent.for(MEMBERS)("the lab: objects $objects, processes $processes", 
   await expectLab(await MixedCluster.open(lab, { ...members, ...NEAR }));
 });
 
-test("everybody names the leader by the address at which clients reach it", async ({ lab }) => {
+test("every node names the leader by the address at which clients reach it", async ({ lab }) => {
   const { cluster, edge } = await MixedCluster.open(lab, { ...MEMBERS[0], ...NEAR });
   const leader = await cluster.leader();
   for (const node of cluster.nodes) {

@@ -49,7 +49,7 @@ test("the example: a state machine, routes and methods of its own, under a path 
   for (const path of ["/elsewhere", "/tally", "/rafting", "/A/status"]) {
     expect(await call(`${origin}${path}`)).toMatchObject({ status: 404, text: "POST /visit" });
   }
-  // Whoever asks is shown addresses at which they can be reached.
+  // A client is shown addresses at which it can reach the nodes.
   const peers = ["A", "B", "C"].map((id) => `${host}/raft/${id}`);
   for (const url of [edge.url, follower!.url]) {
     const { text } = await call(`${url}/v1/status/peers`, { headers: { "raft-lite-path": "/nowhere" } });

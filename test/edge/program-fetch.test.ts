@@ -6,7 +6,7 @@ import { isFromBrowser } from "../../shared/http/browser-request.ts";
 import { test } from "../process/support/lab.ts";
 import { startMiniflare } from "./support/start-miniflare.ts";
 
-/** What programs' fetch really sends is never taken for a browser's request, whatever else they ask. */
+/** No request that the fetch of a real runtime sends is taken for a browser's request. */
 
 const WORKER = `export default {
   async fetch(request) {

@@ -7,7 +7,7 @@ import { MiniflareEdge } from "./support/miniflare-edge.ts";
 import type { ObjectCounts } from "./support/object-counts.ts";
 import { countsOf, difference, quietCounts } from "./support/object-counts.ts";
 
-/** What a cluster of objects does that nobody needs: nothing. Counted around the objects, not by the nodes. */
+/** A cluster of objects without clients does nothing. Counted around the objects, not by the nodes. */
 
 const entry = "test/worker/support/counting-worker.ts";
 /** The host's defaults, and a cluster that goes quiet sooner. */
@@ -15,13 +15,13 @@ const CALM = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000", RAFT_Q
 /** From a request to a sleeping cluster to its answer: one heartbeat and one election timeout. */
 const WITHIN = "timeout=4500";
 
-/** What nobody does in silence; being awake is what an object's time in memory is billed for. */
+/** What no object does in a quiet cluster. An object is billed for the time that it is awake. */
 const IDLE = ["requests", "calls", "alarmsSet", "alarmsRung", "rowsWritten", "awakeMs", "isAwake"] as const;
 
 const of = (counts: Map<string, ObjectCounts>, name: keyof ObjectCounts) =>
   [...counts.values()].map((count) => count[name]);
 
-test.concurrent("a minute in which nobody comes: not a call, not an alarm, nobody in memory; then an answer in time", {
+test.concurrent("a minute without clients: no call, no alarm, no object in memory; then an answer in time", {
   timeout: 240_000,
 }, async ({ lab }) => {
   const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
@@ -35,7 +35,7 @@ test.concurrent("a minute in which nobody comes: not a call, not an alarm, nobod
     expect(of(idle, name), name).toEqual([0, 0, 0]);
   }
 
-  // To look at a node brings it into memory, and wakes nobody.
+  // To look at a node brings it into memory, and wakes no node.
   for (const { url } of edge.cluster.nodes) {
     const health = await call(`${url}/health`);
     expect([health.status, JSON.parse(health.text)]).toMatchObject([200, { ok: true, quiet: true }]);
@@ -55,14 +55,14 @@ test.concurrent("a minute in which nobody comes: not a call, not an alarm, nobod
   for (const node of edge.cluster.nodes) expect(await node.get("x")).toBe("2");
   await edge.cluster.leader();
   expect((await other!.status()).term).toBe(term + 1);
-  // And to sleep again. A new runtime finds a quiet cluster, and whoever asks it who leads wakes it.
+  // The cluster becomes quiet again. A new runtime finds it so, and a request for the leader wakes it.
   await quietCounts(edge);
   await edge.restart();
   expect(JSON.parse((await call(`${edge.url}/v1/status/leader`)).text)).toBe("");
   await edge.cluster.leader();
 });
 
-test.concurrent("a leader that is taken out of a quiet cluster is replaced, though nobody asks for anything", async ({
+test.concurrent("a leader that is taken out of a quiet cluster is replaced, though no client sends a request", async ({
   lab,
 }) => {
   const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
@@ -99,7 +99,7 @@ test.concurrent("an object that loses its memory while it is needed comes back a
   await leader.insist("SET x=1");
   const counts = await countsOf(edge);
   await call(`${leader.url}/chaos/crash`, { method: "POST" });
-  await until("it is there again, with nobody calling", async () => {
+  await until("it is there again, without a call", async () => {
     const { constructions } = (await countsOf(edge)).get(leader.id)!;
     return constructions > counts.get(leader.id)!.constructions;
   });

@@ -18,7 +18,7 @@ function expectProblem(reply: Reply, status: number, code: string): Record<strin
   return problem;
 }
 
-/** A vote that would depose anybody. */
+/** A vote that would depose any leader. */
 const ATTACK = JSON.stringify({
   ...{ clusterId: null, storeId: "0".repeat(32), term: 999, candidateId: "B", leaderId: "B" },
   ...{ lastLogIndex: 999, lastLogTerm: 999, prevLogIndex: 0, prevLogTerm: 0, leaderCommit: 0, entries: [] },
@@ -38,7 +38,7 @@ describe.each([
   };
 
   beforeAll(async () => {
-    // Nobody may be elected anew because the machine stood still.
+    // A machine that stands still must not cause an election.
     const steady = { RAFT_ELECTION_TIMEOUT: "3000-3500" };
     edge = await MiniflareEdge.open(lab, { vars: { ...steady, ...(secret && { RAFT_SECRET: secret }) } });
     await (await edge.cluster.leader()).insist("SET x=5");
@@ -71,7 +71,7 @@ describe.each([
     },
   );
 
-  plain("names that nobody has", async () => {
+  plain("names that no node has", async () => {
     await expectUntouched(async () => {
       for (const path of ["/D/status", "/a/status", "/D", "/AA/command", "/nowhere", "/%41/status"]) {
         const problem = expectProblem(await call(`${edge.url}${path}`), 404, "unknown-node");
@@ -117,7 +117,7 @@ describe.each([
   });
 });
 
-test("a stopped object hears out what it does not want before it says so", async ({ lab }) => {
+test("a stopped object reads the whole body before it refuses the request", async ({ lab }) => {
   const { url } = await MiniflareEdge.open(lab);
   expect((await post(`${url}/A/chaos/stop`, {})).status).toBe(200);
   const body = new Uint8Array(30 << 20);
@@ -140,7 +140,7 @@ test.for([
   ["RAFT_NODES", "A=do,B=https://b.example", /RAFT_SECRET/],
   ["RAFT_LOCATIONS", "A=mars", /RAFT_LOCATIONS.*mars.*weur/],
   ["RAFT_HEARTBEAT", "soon", /RAFT_HEARTBEAT.*soon/],
-] as const)("%s of %s is named to whoever asks, and in the log", async ([name, value, words], { lab }) => {
+] as const)("%s of %s is named to every client, and in the log", async ([name, value, words], { lab }) => {
   const edge = await MiniflareEdge.open(lab, { vars: { [name]: value } });
   for (const path of ["/status", "/A/status", "/health"]) {
     const problem = expectProblem(await call(`${edge.url}${path}`), 500, "bad-configuration");

@@ -22,7 +22,7 @@ async function begin(node: EdgeNode): Promise<{ readonly end: Promise<Reply | Er
   return { end };
 }
 
-test("an object that dies or is stopped leaves nobody waiting", async ({ lab }) => {
+test("an object that dies or is stopped leaves no client waiting", async ({ lab }) => {
   const edge = await MiniflareEdge.open(lab, { vars: STEADY_VARS });
   await (await edge.cluster.leader()).insist("SET x=5");
   for (const what of ["crash", "kill"] as const) {

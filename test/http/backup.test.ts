@@ -51,7 +51,7 @@ describe.each(FACES)("GET /v1/backup over %s", (_name, open) => {
   });
 });
 
-test("is made as the client reads, and given up when that takes nothing for 30 s", async () => {
+test("is made as the client reads, and given up when the client reads nothing for 30 s", async () => {
   vi.useFakeTimers();
   try {
     const node = nodeWith(1000);

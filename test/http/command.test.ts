@@ -124,7 +124,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     expect(node.asked).toEqual([]);
   });
 
-  test("shows what was expected to whoever sent nothing", async () => {
+  test("answers an empty body with an example", async () => {
     expect((await post("")).body.detail).toBe('the request body is empty; send e.g. {"cmd":"SET x=5"}');
   });
 

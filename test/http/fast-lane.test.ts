@@ -181,7 +181,7 @@ test("what is not HTTP is refused as ever", async () => {
   expect(await raw.end()).toMatch(/^HTTP\/1\.1 400 /);
 });
 
-test("a client that has said all it will say still gets its answer, and the connection ends", async () => {
+test("a client that has closed its sending side still gets its answer, and the connection ends", async () => {
   const { node, asked } = slowNode();
   const raw = dial(await serve(node));
   raw.send(command("SET x=1"));
@@ -191,7 +191,7 @@ test("a client that has said all it will say still gets its answer, and the conn
   expect(await raw.end()).toMatch(/"result":"SET x=1"\}$/);
 });
 
-test("a client that goes away takes nobody along", async () => {
+test("a client that goes away does not disturb other clients", async () => {
   const { node, asked } = slowNode();
   const server = await serve(node);
   const raw = dial(server);
@@ -240,7 +240,7 @@ describe("when the server closes", () => {
   });
 });
 
-test("a client that does not read its answers is not asked for more", async () => {
+test("no more requests are read from a client that does not read its answers", async () => {
   const large = "x".repeat(1 << 20);
   let asked = 0;
   const node = fakeNode({

@@ -95,7 +95,7 @@ describe("a JSON array in pieces", () => {
     expect(made).toBe(256);
   });
 
-  test("breaks off where its items do: nobody takes half of it for the whole", async () => {
+  test("breaks off when its items fail, so that no client takes a part for the whole", async () => {
     function* items(): JsonItems {
       for (let i = 0; i < 300; i++) yield "1";
       throw new Error("the disk is gone");
@@ -110,7 +110,7 @@ describe("a pacer", () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
-  /** Whatever can run before the next task has run. */
+  /** Resolves when all that can run before the next task has run. */
   const thisTask = async () => {
     for (let i = 0; i < 100; i++) await Promise.resolve();
   };

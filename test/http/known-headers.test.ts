@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import type { LaneHead } from "../../ec2-node/http/lane-request.ts";
 import { KnownHeaders, readHead } from "../../ec2-node/http/lane-request.ts";
 
-/** Headers that a connection has brought before are read another way. Nobody can tell by what is found. */
+/** Headers that a connection has brought before are read another way. The result must be the same. */
 
 const HEADERS = "host: n\r\ncontent-length: 3\r\naccept: */*\r\n";
 const HEADERS_WITHOUT_BODY = "host: n\r\naccept: */*\r\n";

@@ -40,7 +40,7 @@ describe.each(FACES)("blocking reads over %s", (_name, open) => {
   describe("answer at once", () => {
     test.each([
       ["/x", "without an index"],
-      ["/x?wait=5m", "without an index, whatever the wait"],
+      ["/x?wait=5m", "without an index, even with a wait"],
       ["/x?index=0", "0 means not to wait"],
       ["/x?index=1", "changed after it"],
       ["/x?index=5", "above the current index"],
@@ -54,7 +54,7 @@ describe.each(FACES)("blocking reads over %s", (_name, open) => {
       expect(kv.solo.waits.counters.started).toBe(0);
     });
 
-    test("after a restore: whatever the index in the old cluster was, and not for the new one", async () => {
+    test("after a restore: for any index of the old cluster, and not for one of the new", async () => {
       Object.assign(kv.solo.api, { firstIndex: 1000 });
       for (const index of [1, 4, 5, 999]) {
         expect(await kv.get(`/x?index=${index}`)).toMatchObject({ status: 200, index: 1000 });
@@ -200,7 +200,7 @@ describe.each(FACES)("blocking reads over %s", (_name, open) => {
     expect(kv.solo.waits.counters.started).toBe(0);
   });
 
-  test("?stale waits without asking anybody", async () => {
+  test("?stale waits without asking the leader", async () => {
     const reply = await blocked("/x?stale&index=4");
     expect(kv.solo.api.asked).toEqual([]);
     kv.solo.bench.command("SET x=new");
@@ -247,7 +247,7 @@ describe.each(FACES)("blocking reads over %s", (_name, open) => {
   });
 });
 
-test("a client that goes away frees what it waited with, by the signal of its request", async () => {
+test("the wait of a client that goes away is ended by the signal of its request", async () => {
   const solo = new SoloNode();
   solo.bench.command("SET x=1");
   const handler = createHandler(solo.api, solo.bench.store);

@@ -114,7 +114,7 @@ describe("blocking reads", () => {
     expect(next.value).toMatchObject({ status: 200, index });
   });
 
-  test("a new leader releases them; who asks again misses nothing", async () => {
+  test("a new leader releases them; a client that asks again misses nothing", async () => {
     const world = await cluster();
     const [one] = followers(world);
     const { index } = await put(world, one, "/x", "1");

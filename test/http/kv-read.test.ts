@@ -63,7 +63,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/x")).index).toBe(1);
     });
 
-    test("nobody keeps a copy of what may change", async () => {
+    test("no cache may keep an answer", async () => {
       await kv.put("/x");
       expect((await kv.get("/x")).headers.get("cache-control")).toBe("no-store");
       expect((await kv.get("/none")).headers.get("cache-control")).toBe("no-store");
@@ -77,7 +77,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
   });
 
   describe("?raw", () => {
-    test("the bytes, whatever they are", async () => {
+    test("the bytes, of any value", async () => {
       const value = Uint8Array.from({ length: 256 }, (_, i) => i);
       await kv.put("/x", value);
       const reply = await kv.face.call("GET", "/v1/kv/x?raw");
@@ -235,7 +235,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/x")).body).toMatchObject([{ Value: btoa("new"), ModifyIndex: 2 }]);
     });
 
-    test.each(["?stale", "?stale=1", "?stale=True"])("%s asks nobody", async (query) => {
+    test.each(["?stale", "?stale=1", "?stale=True"])("%s does not ask the leader", async (query) => {
       await kv.put("/x");
       kv.solo.api.asked.length = 0;
       expect((await kv.get(`/x${query}`)).status).toBe(200);

@@ -10,7 +10,7 @@ import { PlainResponse } from "../../ec2-node/http/plain-response.ts";
 import { UnreadAnswers } from "../../ec2-node/http/unread-answers.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** How long a connection of the fast lane lives, and what it costs, whatever its client does. */
+/** How long a connection of the fast lane lives, and what it costs, for any behaviour of its client. */
 
 const GET = "GET /v1/kv/x HTTP/1.1\r\nhost: n\r\n\r\n";
 const LONG_MS = 60_000;
@@ -153,7 +153,7 @@ test("what comes behind the last answer is dropped, however much", async () => {
   await expect.poll(() => client.socket.writableLength, { timeout: 20_000 }).toBe(0);
 });
 
-test("what a connection leaves with stays what it was, whatever comes on others before it is read", async () => {
+test("the unread bytes of a connection that leaves the lane are not changed by other connections", async () => {
   const left: Socket[] = [];
   const { dial } = await serve({
     leave: (socket) => {
@@ -173,7 +173,7 @@ test("what a connection leaves with stays what it was, whatever comes on others 
   await expect.poll(() => Buffer.concat(pieces).toString(), { timeout: 20_000 }).toBe(odd);
 });
 
-test("a client that has read its answer after all may wait for the next one for as long as it takes", async () => {
+test("a client that has read its answer late may wait for the next one without a time limit", async () => {
   const { sockets, dial } = await serve({}, "x".repeat(8 << 20));
   const client = dial();
   client.socket.pause();
@@ -196,7 +196,7 @@ test("a last answer is read to its end, however slowly", async () => {
   expect(received.slice(received.indexOf("\r\n\r\n") + 4).length).toBe(body.length);
 });
 
-test("an empty line behind a body is no end of the conversation", async () => {
+test("an empty line after a body does not end the connection", async () => {
   const { dial } = await serve({ leave: (socket) => socket.end("left") });
   const client = dial();
   client.send("PUT /v1/kv/x HTTP/1.1\r\nhost: n\r\ncontent-length: 1\r\n\r\nv\r\n");
@@ -206,7 +206,7 @@ test("an empty line behind a body is no end of the conversation", async () => {
   await client.receive(/left$/);
 });
 
-test("a body stays what it was, whatever comes on other connections meanwhile", async () => {
+test("a body is not changed by what arrives on other connections meanwhile", async () => {
   const asked: LaneRequest[] = [];
   let answer = (): void => undefined;
   const mayAnswer = new Promise<void>((resolve) => {

@@ -139,7 +139,7 @@ describe("on the wire", () => {
     expect(await raw.receive(/"result":"OK"/)).toContain("HTTP/1.1 200 ");
   });
 
-  test("who wants the connection closed still reads the refusal", async () => {
+  test("a client that asks to close the connection still reads the refusal", async () => {
     const raw = await dial();
     raw.send(head(`content-length: ${8_000_000}`, "connection: close"));
     for (let i = 0; i < 8; i++) raw.send(new Uint8Array(1_000_000));

@@ -141,7 +141,7 @@ describe.each(FACES)("%s", (_name, openFace) => {
     expect(asked).toEqual([]);
   });
 
-  test("programs are answered as ever, whatever host they name, and get no new header", async () => {
+  test("programs are answered under any host name, and get no new header", async () => {
     const { face } = await open();
     for (const headers of [{}, HOST, { host: "anything.example" }]) {
       const reply = await face.call("PUT", "/v1/kv/x", "5", headers);

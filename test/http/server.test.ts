@@ -222,7 +222,7 @@ describe("what comes behind a request and is none", () => {
     const server = await serve(node);
     const client = new RawClient(server.port);
     client.send(`PUT /v1/kv/x HTTP/1.1\r\nhost: x\r\ncontent-length: 3\r\n${header}\r\nvalue`);
-    // A reply to the rest would be here by now: it needs nobody.
+    // A reply to the rest would be here by now: it waits for no other node.
     const witness = new RawClient(server.port);
     witness.send("nonsense\r\n\r\n");
     await witness.end();

@@ -6,7 +6,7 @@ import { listen } from "../../ec2-node/http/server.ts";
 import { UnreadAnswers } from "../../ec2-node/http/unread-answers.ts";
 import { RawClient } from "./raw-client.ts";
 
-/** More than the kernel keeps for a connection that nobody reads. */
+/** More than the kernel keeps for a connection that its client does not read. */
 const LARGE = new Uint8Array(16_000_000).fill(0x20);
 let piecesMade = 0;
 const FORMS = {
@@ -59,7 +59,7 @@ async function statusOf(path: string): Promise<number> {
 /** Resolves when large answers are refused. */
 const areRefused = () => eventually(() => statusOf("/v1/kv/same")).toBe(429);
 
-test("of long answers that nobody reads no more is made, and no other is begun", async () => {
+test("long answers that clients do not read are not continued, and no other is begun", async () => {
   await serve(false, 60_000);
   piecesMade = 0;
   askAndLeave("/v1/kv/pieces", 8);
@@ -77,7 +77,7 @@ test("of long answers that nobody reads no more is made, and no other is begun",
 describe.each([
   ["the fast lane", true],
   ["node:http", false],
-])("answers that nobody reads, by %s", (_name, hasFastLane) => {
+])("answers that clients do not read, by %s", (_name, hasFastLane) => {
   test("large ones are refused then, small ones given", async () => {
     await serve(hasFastLane, 60_000);
     askAndLeave("/v1/kv/whole", 4);

@@ -37,7 +37,7 @@ describe.each(RUNTIMES)("base64 with %s", (_name, prepare) => {
   });
   afterEach(() => vi.unstubAllGlobals());
 
-  test("gives what everybody else gives, and takes it back", () => {
+  test("gives what other encoders give, and decodes it again", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const text = base64.toBase64(new Uint8Array(bytes));

@@ -63,7 +63,7 @@ function nodeUnder<Result>(
 
 const bearer = (credential: string) => ({ authorization: `Bearer ${credential}` });
 
-it("the addresses that a client is shown are none that he has named", async () => {
+it("the addresses that a client is shown do not come from its own request", async () => {
   await leaderOf();
   const before = await ask("/A/v1/status/peers");
   const headers = { "raft-lite-path": "/elsewhere" };
@@ -73,7 +73,7 @@ it("the addresses that a client is shown are none that he has named", async () =
 });
 
 describe("a secret", () => {
-  it("lets in those who know it, and nobody else", async () => {
+  it("lets in only the callers that know it", async () => {
     await nodeUnder("guarded", { RAFT_SECRET: "s3cret", RAFT_CHAOS: "1" }, async (ask) => {
       for (const route of RAFT_ROUTES) {
         for (const headers of [{}, bearer("guess")]) {
@@ -134,7 +134,7 @@ describe("a token", () => {
 });
 
 describe("a node elsewhere that sends the client on", () => {
-  it.each(["/C/command", "/command"])("gets nobody's token passed on: %s", async (path) => {
+  it.each(["/C/command", "/command"])("gets no client's token passed on: %s", async (path) => {
     const fetching = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response("moved"));
     const stopped = {
       fetch: async () => new Response("stopped", { headers: { [NOT_RUNNING_HEADER]: "1" } }),
@@ -180,7 +180,7 @@ describe("chaos", () => {
 describe("a bad configuration", () => {
   const settings = { RAFT_NODES: "A=mars" };
 
-  it("is what the Worker answers to everyone", async () => {
+  it("is what the Worker answers to every request", async () => {
     const worker = createRaftWorker();
     const env = { ...settings, RAFT: testEnv.RAFT };
     for (const path of ["/", "/A/status", "/status", "/X"]) {

@@ -87,7 +87,7 @@ describe("the alarm", () => {
     expect(await alarmOf("C")).not.toBeNull();
   });
 
-  it("brings a crashed node back with nobody calling", async () => {
+  it("brings a crashed node back without a call", async () => {
     // Its peers call it as long as they run.
     for (const id of ["B", "C"]) await ask(`/${id}/chaos/stop`, { method: "POST" });
     const log = vi.spyOn(console, "log");

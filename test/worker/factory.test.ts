@@ -40,11 +40,11 @@ describe("options that cannot be are refused in one line", () => {
   });
 });
 
-it("a path of several steps, and the routes of nodes' own names, are well", () => {
+it("a path of several segments, and the program's own routes, are accepted", () => {
   for (const path of ["", "/raft", "/a/b-c/d.e~f"]) createRaftWorker({ path, routes: ["tally", "x.json"] });
 });
 
-it("a node that is called as a route is a bad configuration", async () => {
+it("a node with the name of a route is a bad configuration", async () => {
   const said = vi.spyOn(console, "error").mockImplementation(() => undefined);
   const worker = createRaftWorker({ routes: ["B"] });
   const reply = await worker.fetch(new Request("http://h/A/status"), { RAFT: testEnv.RAFT });

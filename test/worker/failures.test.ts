@@ -119,7 +119,7 @@ describe("an object", () => {
     expect((await ask("alone", "/status")).status).toBe(200);
   });
 
-  it.concurrent("that could not be opened is opened again after a while, by whoever calls it then", async () => {
+  it.concurrent("that could not be opened is opened again after a while, by the next call", async () => {
     const faults = faultsOf("unreadable");
     faults.failing = /SELECT.*FROM hard_state|CREATE TABLE/s;
     expect(await put("unreadable")).toEqual({ status: 503, code: "failed", outcome: "none" });
@@ -148,12 +148,12 @@ describe("an object", () => {
     await answers("full");
   });
 
-  it.concurrent("that is killed over its opening, without a word, is not opened again and again", async () => {
+  it.concurrent("that is killed silently while it opens is not opened again and again", async () => {
     const faults = faultsOf("killed");
     faults.isKilledBySync = true;
     const calls = await hammer("killed", 2.5 * FIRST_REST_MS);
     expect(calls).toBeGreaterThan(10);
-    // The first time, once more because that may happen to anybody, and after a rest of twice the shortest.
+    // The first time, once more because the first failure is forgiven, and after a rest of twice the shortest.
     expect(faults.openings).toBeGreaterThanOrEqual(2);
     expect(faults.openings).toBeLessThanOrEqual(3);
     expect(await refusal("killed")).toMatchObject({ code: "failed", outcome: "none" });
@@ -181,7 +181,7 @@ describe("an object", () => {
     await answers("slow");
   });
 
-  it("whose rest somebody does not want to wait for is started at once", async () => {
+  it("that rests is started at once by chaos/start", async () => {
     const faults = faultsOf("urgent");
     faults.failing = /CREATE TABLE/;
     expect((await put("urgent")).code).toBe("failed");

@@ -39,7 +39,7 @@ it("an object opens tables of the first release whole", async () => {
       config,
       addresses: new Addresses(config),
       storage,
-      transport: { post: () => Promise.reject(new Error("there is nobody")) },
+      transport: { post: () => Promise.reject(new Error("there is no peer")) },
       stateMachine: new KeyValueStore(),
       fetch: undefined,
       quiet: false,

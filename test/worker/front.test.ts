@@ -177,7 +177,7 @@ describe("the Worker in front", () => {
     expect(reply.status).toBe(503);
     expect(await reply.json()).toMatchObject({ ok: false, code: "node-unreachable", outcome: "unknown" });
     expect(fresh.asked).toEqual(["A POST /command hi"]);
-    // What is asked of one node is asked of nobody else.
+    // A request that names a node goes to no other node.
     expect((await post("/A/command")).status).toBe(503);
     expect(asked.slice(before)).toEqual(["A POST /command {}"]);
   });

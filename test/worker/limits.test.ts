@@ -81,7 +81,7 @@ describe("what is too large", () => {
     }
   });
 
-  it("is heard out beyond any limit of ours: a reply that comes before is lost with its connection", async () => {
+  it("is read to its end beyond our limits, because an earlier reply is lost with its connection", async () => {
     let sent = 0;
     let isCancelled = false;
     const body = new ReadableStream<Uint8Array>({

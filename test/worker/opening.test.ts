@@ -32,7 +32,7 @@ it("others have their turn while a long log is verified", async () => {
       config,
       addresses: new Addresses(config),
       storage,
-      transport: { post: () => Promise.reject(new Error("there is nobody")) },
+      transport: { post: () => Promise.reject(new Error("there is no peer")) },
       stateMachine: new KeyValueStore(),
       fetch: undefined,
       quiet: false,

@@ -7,7 +7,7 @@ import { storageChecks } from "../storage/storage-conformance.ts";
 import { testEnv } from "./support/cluster.ts";
 
 /**
- * The suite of the storage port inside an object, on `ctx.storage` as it is. Nobody can restart an object from within:
+ * The suite of the storage port inside an object, on `ctx.storage` as it is. A test cannot restart an object from within:
  * here a restart finds the same storage; lab.test.ts evicts and kills.
  */
 describe("ctx.storage", () => {

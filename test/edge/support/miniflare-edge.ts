@@ -58,7 +58,7 @@ export class MiniflareEdge implements EdgeHost {
     this.cluster = new Cluster(ids.map((id) => new EdgeNode(this, id)));
   }
 
-  /** A Worker that runs. Its objects begin to live when somebody calls them. */
+  /** A Worker that runs. Its objects begin to live at their first call. */
   static async open(lab: Lab, options: Partial<EdgeOptions> = {}): Promise<MiniflareEdge> {
     const [port] = await lab.ports(1);
     const edge = new MiniflareEdge(port!, lab.folder(`edge-${port}`), {
@@ -105,7 +105,7 @@ export class MiniflareEdge implements EdgeHost {
     });
   }
 
-  /** Ends the runtime at once, whatever it is doing. */
+  /** Ends the runtime at once, also in the middle of its work. */
   async stop(): Promise<void> {
     const miniflare = this.#miniflare;
     this.#miniflare = null;

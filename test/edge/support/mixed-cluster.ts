@@ -15,7 +15,7 @@ export interface MixedOptions {
   readonly objects: string;
   /** Ids of the nodes that are processes. */
   readonly processes: string;
-  /** Calls between a process and anybody else go through wires, which can be cut, delayed and counted. */
+  /** Calls between a process and any other node go through wires, which can be cut, delayed and counted. */
   readonly wired?: boolean;
   readonly vars?: Readonly<Record<string, string>>;
   /** Further words of each process's command line. */
@@ -83,7 +83,7 @@ export class MixedCluster {
     return new MixedCluster(edge, nodes, wires);
   }
 
-  /** Those that end at a node; at an object, whatever ends at its Worker. */
+  /** The wires that end at a node; for an object, all that end at its Worker. */
   wiresOf({ id }: TestNode): readonly TcpProxy[] {
     return this.#wires.filter(({ ends }) => ends.includes(id)).map(({ proxy }) => proxy);
   }

@@ -20,7 +20,7 @@ export function settingsOf(name: string): Settings {
   const names = namesOf([...ids], Number(run), token);
   return {
     RAFT_NODES: names.map((one) => `${one}=do`).join(","),
-    // Nobody is elected because a machine stood still for a second or two.
+    // A machine that stands still for a second or two causes no election.
     RAFT_HEARTBEAT: "200",
     RAFT_ELECTION_TIMEOUT: "3000-3500",
     RAFT_SECRET: SECRET,
