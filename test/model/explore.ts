@@ -20,7 +20,7 @@ import { NumberSet } from "./number-set.ts";
 import type { Facts, History } from "./promises.ts";
 import { broken, factsOf, firstHistory, historyAfter } from "./promises.ts";
 
-/** What is tried out, and how far. Whatever fits into these bounds is visited, in every order. */
+/** What is tried out, and how far. Everything within these bounds is visited, in every order. */
 export interface Bounds {
   /** How A, B and C stand at the beginning, and D where members change. */
   readonly openings: readonly [Opening, Opening, Opening, ...([] | [Opening])];

@@ -17,7 +17,7 @@ const still: Bounds = {
   preVotes: false,
   linkCapacity: 1,
 };
-/** Figure 8 before step (c): A and C each led and wrote an entry that nobody else has. */
+/** Figure 8 before step (c): A and C each led and wrote an entry that no other node has. */
 const figure8: Bounds["openings"] = [
   { term: 3, votedFor: null, log: [1, 2] },
   { term: 3, votedFor: "C", log: [1] },

@@ -46,7 +46,7 @@ const events: RaftEvent[] = [
 ];
 
 describe.each(Object.entries(makers))("a %s", (_role, make) => {
-  test.each(events)("and its copy go their own ways: $type", (event) => {
+  test.each(events)("and its clone are independent, and react alike: $type", (event) => {
     const node = make();
     const copy = node.core.clone();
     const before = node.core.encode();
@@ -114,7 +114,7 @@ test("a hash has 53 bits, and texts that differ little differ in it", () => {
   expect(hashes.size).toBe(20_000);
 });
 
-test("what is handed out is not touched by what comes later", () => {
+test("work that was handed out is not changed by later events", () => {
   const node = leader();
   const { persist, send } = node.propose();
   const text = JSON.stringify({ persist, send });

@@ -158,7 +158,7 @@ test("a probe that is lost waits for a sign of life", () => {
   expect(progress).toMatchObject({ state: "probe", paused: true, nextIndex: 10 });
 });
 
-test("a stretch without progress begins with the first message and with every advance", () => {
+test("the time without progress is counted from the first message and from every advance", () => {
   const progress = replicate();
   recordSent(progress, 10, 1, 50);
   recordSent(progress, 11, 1, 60);
@@ -170,7 +170,7 @@ test("a stretch without progress begins with the first message and with every ad
 });
 
 /** A follower that holds what the leader's messages brought, over a network that loses, repeats and reorders. */
-test("whatever happens to messages, progress never passes the follower and reaches it when they get through", () => {
+test("with lost and reordered messages, progress never passes the follower, and reaches it once they get through", () => {
   const event = fc.record({
     kind: fc.constantFrom("send", "send", "deliver", "deliver", "answer", "answer", "lose", "lost", "beat"),
     pick: fc.nat(5),

@@ -225,7 +225,7 @@ test("a configuration is in effect on append, and is rolled back with its entry"
   expect(node.view.configurationIndex).toBe(1);
 });
 
-test("a whole log that goes away takes the configuration with it; what was discovered stands in again", () => {
+test("when the whole log is replaced, its configuration goes and the discovered one applies again", () => {
   const node = empty(configurationOf(["N", "A"]));
   const mine = {
     index: 1,

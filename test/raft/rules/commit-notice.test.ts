@@ -17,13 +17,13 @@ function commitOne(node: Solo): ReturnType<Solo["step"]> {
 
 const appends = (work: ReturnType<Solo["step"]>, to: string) => sent(work, "AppendEntries", to);
 
-test("without patience a commit is told at once", () => {
+test("without a delay for commit notices, a commit is announced at once", () => {
   const node = leader();
   expect(appends(commitOne(node), "A")).toMatchObject([{ leaderCommit: node.view.lastIndex }]);
 });
 
-describe("with patience", () => {
-  test("news that goes out late does not make a leader think that it slept", () => {
+describe("with a delay for commit notices", () => {
+  test("a commit notice that goes out late does not count as a late wake of the leader", () => {
     const node = patient();
     node.timeout();
     commitOne(node);
@@ -34,7 +34,7 @@ describe("with patience", () => {
     expect(appends(work, "A")).toHaveLength(1);
   });
 
-  test("a commit rides on the next entries", () => {
+  test("a commit is announced with the next entries", () => {
     const node = patient();
     node.timeout();
     expect(commitOne(node).send).toEqual([]);
@@ -44,7 +44,7 @@ describe("with patience", () => {
     expect(appends(work, "A")).toMatchObject([{ leaderCommit: committed, range: { first: committed + 1 } }]);
   });
 
-  test("or is told by itself when it has waited long enough, and once", () => {
+  test("without new entries, a commit is announced once, after the delay", () => {
     const node = patient();
     node.timeout();
     const at = node.now;
@@ -80,7 +80,7 @@ describe("with patience", () => {
     expect(appends(next, "A")).toMatchObject([{ round: (appends(work, "A")[0]?.round ?? 0) + 1 }]);
   });
 
-  test("a follower whose client waits for the entry is told at once, and nobody else", () => {
+  test("only the follower whose client waits for the entry is told at once", () => {
     const node = patient();
     node.timeout();
     node.step({ type: "propose", proposals: [{ size: 1 }], awaitedBy: "A" });

@@ -10,7 +10,7 @@ test("a node starts as a follower that knows no leader", () => {
   expect(new Solo({ term: 4 }).view).toMatchObject({ role: "Follower", term: 4, leader: null });
 });
 
-test("a time-out raises the term, votes for itself and asks everybody else", () => {
+test("after a time-out a node raises the term, votes for itself and asks all other voters", () => {
   const node = new Solo({ log: [1, 2], term: 2 });
   node.timeout();
   const work = node.receive(preVoteReply("A", 3, true));
@@ -91,7 +91,7 @@ test("a write that completes before the vote's own does not count for it", () =>
 
 describe("a voter", () => {
   test.each([
-    ["nobody yet", null, true],
+    ["no candidate yet", null, true],
     ["the same candidate", "A", true],
     ["another", "B", false],
   ])("that has voted for %s", (_whom, votedFor, granted) => {
@@ -110,14 +110,14 @@ describe("a voter", () => {
     expect(held(work, "RequestVoteResponse")).toHaveLength(1);
   });
 
-  test("that is stopped in between votes once: the second asks in vain", () => {
+  test("votes once even before its vote is durable: the second candidate is refused", () => {
     const node = new Solo();
     node.receive(requestVote("A", 2, [1, 1]));
     const work = node.receive(requestVote("B", 2, [1, 1]));
     expect(held(work, "RequestVoteResponse")).toMatchObject([{ to: "B", voteGranted: false }]);
   });
 
-  test("starts its patience anew when it grants, and not when it refuses in its own term", () => {
+  test("resets its election timer when it grants, and not when it refuses in its own term", () => {
     const node = new Solo({ log: [1, 1], term: 1 });
     const { deadline } = node.work;
     node.sleep(100);
@@ -125,7 +125,7 @@ describe("a voter", () => {
     expect(node.receive(requestVote("A", 1, [2, 1])).deadline).toBeGreaterThanOrEqual(600);
   });
 
-  // Paper 5.4.1: the later last term wins, whatever the lengths; within one term the longer log.
+  // Paper 5.4.1: the later last term wins, regardless of length; within one term the longer log wins.
   test.each([
     [[1, 1], [2, 1], true],
     [[1, 1], [1, 1], false],

@@ -54,7 +54,7 @@ describe("a log that begins with another founding of the same term", () => {
     expect(answersOf(node)).toMatchObject([{ success: true, matchIndex: 0 }]);
   });
 
-  test("commits nothing by the other's word before it has given way", () => {
+  test("ignores the leader's commit index until it has been replaced", () => {
     const node = follower([1, 1]);
     node.receive(fromA([1, 1], [], { leaderCommit: 1 }));
     node.receive(fromA([0, 0], [], { leaderCommit: 1 }));
@@ -83,7 +83,7 @@ describe("a log stays", () => {
   });
 });
 
-test("an empty log takes whatever is founded", () => {
+test("an empty log accepts any founding entry", () => {
   const node = new Solo({ log: [] });
   node.receive(fromA([0, 0], [founding(theirs)]));
   expect(clusterIdOf(node)).toBe(theirs);

@@ -3,7 +3,7 @@ import { ack } from "../support/messages.ts";
 import type { Solo } from "../support/solo.ts";
 import { leader, sent } from "../support/solo.ts";
 
-/** The cluster's level rises when nobody who still takes part would misread what comes then. */
+/** The cluster's level rises when every member that still takes part can read the entries of the new level. */
 
 const patienceMs = 600_000;
 const raise = (node: Solo, ...knownBy: readonly string[]) =>
@@ -20,7 +20,7 @@ function beat(node: Solo, ms: number, ...alive: readonly string[]): void {
   }
 }
 
-test("once all members know it", () => {
+test("the level rises once all members know it", () => {
   const node = leader();
   raise(node, "A");
   expect(levelOf(node)).toBe(undefined);
@@ -31,7 +31,7 @@ test("once all members know it", () => {
   expect(node.view.lastIndex).toBe(lastIndex);
 });
 
-test("and so does the version of the state machine, which keeps the level", () => {
+test("the state machine's version rises once all members know it, and the level is kept", () => {
   const node = leader();
   raise(node, "A", "B");
   node.persist();
@@ -44,7 +44,7 @@ test("and so does the version of the state machine, which keeps the level", () =
   expect(node.view.configuration).toMatchObject({ level: 2, stateMachineVersion: 3 });
 });
 
-test("not while an earlier change of the configuration is uncommitted, nor by a follower", () => {
+test("the level does not rise before the leader's first commit, or during a hand-over", () => {
   const fresh = leader({}, false);
   raise(fresh, "A", "B");
   expect(levelOf(fresh)).toBe(undefined);
@@ -54,7 +54,7 @@ test("not while an earlier change of the configuration is uncommitted, nor by a 
   expect(levelOf(node)).toBe(undefined);
 });
 
-test("a member that is dead for good does not keep it down, one that was heard lately does", () => {
+test("a member that is long dead does not keep the level down; one that was heard lately does", () => {
   const node = leader();
   beat(node, patienceMs - 1000, "A");
   raise(node, "A");

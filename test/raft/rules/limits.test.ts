@@ -113,7 +113,7 @@ describe("what is lost", () => {
     expect(node.now - since).toBeLessThanOrEqual(1100);
   });
 
-  test("is not what a slow follower is still acknowledging", () => {
+  test("does not include entries that a slow follower is still acknowledging", () => {
     const node = leader({ settings: { maxInflightMessages: 99 } });
     for (let i = 0; i < 40; i++) node.propose();
     for (let i = 0; i < 30; i++) {
@@ -141,7 +141,7 @@ describe("proposals", () => {
     expect(node.result.accepted).toBe(true);
   });
 
-  test("of this term count, the tail of an earlier one does not, coming or going", () => {
+  test("of this term count toward the limit; entries of an earlier term neither use nor free room", () => {
     const node = leader({ log: Array.from({ length: 40 }, () => 1), term: 1, commit: 1, settings }, false);
     node.propose(11);
     node.receive(ack("A", 2, 41));
@@ -177,7 +177,7 @@ describe("proposals", () => {
     expect(node.result).toMatchObject({ accepted: true, first: 3 });
   });
 
-  test("are refused by whoever does not lead", () => {
+  test("are refused by a node that is not the leader", () => {
     const node = leader();
     for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();
     node.propose();

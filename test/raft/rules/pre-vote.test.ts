@@ -19,7 +19,7 @@ test("asking changes neither term nor vote, here and at the voter (rule 12)", ()
   ).toMatchObject([{ to: "B", voteGranted: true }]);
 });
 
-test("a pre-vote leaves the voter's patience as it is", () => {
+test("a pre-vote does not reset the voter's election timer", () => {
   const voter = new Solo();
   const { deadline } = voter.work;
   voter.sleep(100);
@@ -65,7 +65,7 @@ test("a pre-candidate is a follower still: it grants votes and follows a leader 
   expect(node.view).toMatchObject({ role: "Follower", term: 1, leader: "B" });
 });
 
-test("a leader does not answer for another while it is in office, not even in a later term", () => {
+test("a leader refuses pre-votes and votes, even for a later term", () => {
   const node = leader();
   const work = node.receive(requestVote("A", 9, [9, 9], { preVote: true }), requestVote("A", 9, [9, 9]));
   expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: false }, { voteGranted: false }]);
@@ -91,7 +91,7 @@ test.each([false, true])(
   },
 );
 
-test("a candidate that the leader sent is heard at once (thesis 3.10)", () => {
+test("a candidate of a leadership transfer gets a vote at once (thesis 3.10)", () => {
   const node = new Solo();
   node.receive(append("A", 1, [1, 1]));
   node.receive(requestVote("B", 2, [1, 1], { leadershipTransfer: true }));

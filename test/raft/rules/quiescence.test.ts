@@ -37,7 +37,7 @@ function agree(node: Solo, asked: Solo["work"], ...ids: readonly string[]): void
   }
 }
 
-describe("a leader asks for silence", () => {
+describe("a leader asks to go quiet", () => {
   test("when nothing has come for so long, with a heartbeat", () => {
     const node = idleLeader();
     const work = node.timeout();
@@ -50,7 +50,7 @@ describe("a leader asks for silence", () => {
     expect(node.work).toMatchObject({ send: [], deadline: Number.POSITIVE_INFINITY });
   });
 
-  test("and never where it was not told to", () => {
+  test("never when that is not configured", () => {
     const node = leader();
     beat(node, 3_600_000);
     expect(node.view.quiet).toBe(false);
@@ -106,7 +106,7 @@ describe("a leader asks for silence", () => {
     expect(node.now - since).toBeGreaterThanOrEqual(quiesceAfterMs - 100);
   });
 
-  test("for longer than a heartbeat, if need be: answers may take so long", () => {
+  test("for longer than a heartbeat if needed, because answers may take that long", () => {
     const node = idleLeader();
     const first = node.timeout();
     const second = node.timeout();
@@ -115,7 +115,7 @@ describe("a leader asks for silence", () => {
     expect(node.view.quiet).toBe(true);
   });
 
-  test("not for so long that those who agreed are missed: then all are woken", () => {
+  test("for less than an election timeout: then it wakes the followers that agreed", () => {
     const node = idleLeader();
     const since = node.now;
     agree(node, node.timeout(), "A");
@@ -224,7 +224,7 @@ describe("a follower goes quiet", () => {
     node.persist();
   }
 
-  test("and holds nobody for alive then, once it has asked", () => {
+  test("and, once woken, grants a pre-vote only after it has asked its leader in vain", () => {
     const node = follower();
     node.receive(request(2, 1));
     node.sleep(10_000);
@@ -237,7 +237,7 @@ describe("a follower goes quiet", () => {
     expect(sent(second, "RequestVoteResponse")).toMatchObject([{ voteGranted: true }]);
   });
 
-  test("and believes a leader at once that asks for votes itself", () => {
+  test("and grants a pre-vote at once when its own leader asks for it", () => {
     const node = follower();
     node.receive(request(2, 1));
     const work = node.receive(requestVote("A", 3, [2, 1], { preVote: true }));
@@ -286,7 +286,7 @@ describe("a quiet leader", () => {
     expect(node.receive(refusal).deadline).toBeLessThan(Number.POSITIVE_INFINITY);
   });
 
-  test("refuses who would depose it, and lets itself be heard", () => {
+  test("refuses a pre-vote, and sends heartbeats", () => {
     const node = quietLeader();
     const work = node.receive(requestVote("A", node.view.term + 1, [2, 1], { preVote: true }));
     expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: false }]);

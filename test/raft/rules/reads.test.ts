@@ -35,7 +35,7 @@ test("acknowledgements of what was sent before the read do not confirm it (rule 
   expect(node.receive(ack("A", 2, 2, { round: 3 })).reads).toHaveLength(1);
 });
 
-test("nor do those that come in beside it, before its round has left", () => {
+test("acknowledgements in the same turn as the read, before its round has left, do not confirm it", () => {
   const node = leader();
   const round = 9;
   const event = (from: string) => ({ type: "message", message: ack(from, 2, 2, { round }) }) as const;
@@ -106,7 +106,7 @@ test("a deposed leader refuses what it had not confirmed, its followers' reads i
   expect(sent(work, "ReadIndexResponse")).toMatchObject([{ to: "B", readId: 5, readIndex: null }]);
 });
 
-test("so does one that lost its majority", () => {
+test("a leader that lost its majority refuses the reads that it had not confirmed", () => {
   const node = leader();
   node.step(read(1));
   for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();

@@ -6,7 +6,7 @@ import { held, leader, Solo, sent, spans } from "../support/solo.ts";
 /** Log replication, paper 5.3. */
 
 describe("a leader", () => {
-  test("begins its term with an entry, sent at once to everybody behind its last one", () => {
+  test("begins its term with a new entry after its last one, sent at once to every follower", () => {
     const node = leader({ log: [1, 1], term: 1 }, false);
     expect(node.view).toMatchObject({ lastIndex: 3, role: "Leader", leader: "N" });
   });
@@ -22,7 +22,7 @@ describe("a leader", () => {
     ]);
   });
 
-  test("sends an empty append to everybody with every heartbeat", () => {
+  test("sends an empty append to every follower with every heartbeat", () => {
     const node = leader();
     const at = node.now;
     const work = node.timeout();
@@ -57,7 +57,7 @@ describe("a leader", () => {
     expect(node.view.peers[0]).toMatchObject({ matchIndex: 5, nextIndex: 6 });
   });
 
-  test("believes no match beyond its own log", () => {
+  test("ignores a match index beyond its own log", () => {
     const node = leader({}, false);
     node.receive(ack("A", 2, 99), ack("B", 2, 99));
     expect(node.view).toMatchObject({ commitIndex: 0, role: "Leader" });
@@ -70,7 +70,7 @@ describe("a leader", () => {
     expect(node.view.peers[0]?.matchIndex).toBe(5);
   });
 
-  test("knows how far every follower has its log, and elsewhere there is nobody to send it to", () => {
+  test("knows the index that all followers have reached; on other nodes it is the last index", () => {
     const node = leader();
     node.propose(3);
     node.receive(ack("A", 2, 5));
@@ -162,7 +162,7 @@ describe("a follower", () => {
     expect(node.view.lastIndex).toBe(5);
   });
 
-  test("ignores whoever disagrees with what is committed (leader completeness, paper 5.4)", () => {
+  test("ignores a leader that contradicts committed entries (leader completeness, paper 5.4)", () => {
     for (const message of [
       append("A", 3, [1, 1], entriesOf([7], 2)),
       append("A", 3, [2, 2], entriesOf([3], 3)),
@@ -185,7 +185,7 @@ describe("a follower", () => {
     expect(node.core.encode()).toBe(before);
   });
 
-  test("starts its patience anew with every message of its leader, refused ones too", () => {
+  test("resets its election timer with every message of its leader, refused ones too", () => {
     const node = follower();
     node.sleep(400);
     expect(node.receive(append("A", 2, [9, 2])).deadline).toBeGreaterThanOrEqual(900);

@@ -71,7 +71,7 @@ describe("the leader's announced heartbeat", () => {
     expect(node.core.electionTimeoutMs()).toBe(least);
   });
 
-  test("is what the leader sends, and what its own patience follows", () => {
+  test("is sent by the leader, and sets the leader's own election timeout", () => {
     const node = leader({ settings: { heartbeatMs: 400 } });
     expect(sent(node.timeout(), "AppendEntries")[0]).toMatchObject({ heartbeatMs: 400 });
     expect(node.core.electionTimeoutMs()).toBe(1200);
@@ -79,7 +79,7 @@ describe("the leader's announced heartbeat", () => {
 });
 
 describe("a leader that hears", () => {
-  test("nobody steps down after the least election timeout, no sooner", () => {
+  test("no follower steps down after the least election timeout, no sooner", () => {
     const node = leader();
     const since = node.now;
     for (let i = 0; i < 10 && node.view.role === "Leader"; i++) node.timeout();
@@ -87,7 +87,7 @@ describe("a leader that hears", () => {
     expect(node.work.trace).toContainEqual({ type: "stepped-down", term: 2, cause: "no-quorum" });
   });
 
-  test("one of two stays, whatever it says", () => {
+  test("one of two followers stays leader, even if that follower acknowledges nothing", () => {
     const node = leader();
     for (let i = 0; i < 30; i++) {
       node.timeout();
@@ -96,7 +96,7 @@ describe("a leader that hears", () => {
     expect(node.view.role).toBe("Leader");
   });
 
-  test("one of four steps down", () => {
+  test("one of four followers steps down", () => {
     const node = leader({ peers: ["A", "B", "C", "D"] });
     for (let i = 0; i < 6; i++) {
       node.receive(ack("A", 2, 2));
@@ -105,13 +105,13 @@ describe("a leader that hears", () => {
     expect(node.view.role).toBe("Follower");
   });
 
-  test("nobody because there is nobody stays", () => {
+  test("no follower because it has none stays leader", () => {
     const node = leader({ peers: [] });
     for (let i = 0; i < 30; i++) node.timeout();
     expect(node.view.role).toBe("Leader");
   });
 
-  test("a majority knows when it last did", () => {
+  test("a majority records the time of that contact", () => {
     const node = leader();
     const heard = node.now;
     node.timeout();
@@ -147,7 +147,7 @@ describe("a lost leader", () => {
     expect(tries).toBeGreaterThan(15);
   });
 
-  test("that speaks again was not lost", () => {
+  test("that sends again is followed, with the normal election timeout", () => {
     const node = follower();
     node.step(lost);
     expect(node.receive(append("A", 1, [1, 1])).deadline).toBeGreaterThanOrEqual(500);
@@ -156,7 +156,7 @@ describe("a lost leader", () => {
     expect(node.work.deadline - node.now).toBeGreaterThanOrEqual(500);
   });
 
-  test("frees the vote of whoever saw it", () => {
+  test("no longer keeps the follower that saw the loss from granting a pre-vote", () => {
     const node = follower();
     node.step(lost);
     node.receive(requestVote("B", 2, [1, 1], { preVote: true }));
@@ -175,14 +175,14 @@ describe("a lost leader", () => {
       node.timeout();
       const work = node.receive(requestVote(rival, 2, last, { preVote: true }));
       expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: granted }]);
-      // Whoever grants leaves the other the time to be elected, and would not be elected beside it.
+      // A node that grants waits long enough for the rival to be elected, and does not become a candidate itself.
       if (granted) expect(work.deadline - node.now).toBeGreaterThanOrEqual(20);
       node.receive(preVoteReply("B", 2, true));
       expect(node.view.role).toBe(granted ? "Follower" : "Candidate");
     }
   });
 
-  test("is nobody's precedence for longer than an election timeout", () => {
+  test("gives the lower id precedence for no longer than an election timeout", () => {
     const node = follower();
     node.step(lost);
     node.timeout();
@@ -192,7 +192,7 @@ describe("a lost leader", () => {
     expect(node.work.trace).toContainEqual({ type: "vote-granted", term: 2, to: "Z", preVote: true });
   });
 
-  test("is not any other peer, nor anybody at a leader", () => {
+  test("is not assumed when another peer is lost, or when the node itself leads", () => {
     const node = follower();
     const before = node.core.encode();
     node.step({ type: "peer-lost", peer: "B" });
@@ -227,7 +227,7 @@ describe("a deadline served late by more than a heartbeat", () => {
     expect(sent(node.step({ type: "deadline" }), "RequestVote")).toHaveLength(2);
   });
 
-  test("does not depose a leader for the time it slept, and makes it look around at once", () => {
+  test("does not depose a leader for the time it slept, and makes it send heartbeats at once", () => {
     const node = leader();
     node.now += 60_000;
     const work = node.step({ type: "deadline" });
@@ -235,7 +235,7 @@ describe("a deadline served late by more than a heartbeat", () => {
     expect(sent(work, "AppendEntries")).toHaveLength(2);
   });
 
-  test("does not keep a leader that hears nobody in office for ever", () => {
+  test("does not keep a leader that hears no follower in office for ever", () => {
     const node = leader();
     for (let i = 0; i < 12; i++) {
       node.now = node.work.deadline + 150;
@@ -254,7 +254,7 @@ describe("a deadline served late by more than a heartbeat", () => {
   });
 });
 
-test("time that seems to go back stands still", () => {
+test("a clock that goes back is treated as standing still", () => {
   const node = new Solo();
   node.sleep(400);
   node.receive(append("A", 1, [1, 1]));

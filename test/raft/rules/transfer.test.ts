@@ -8,7 +8,7 @@ import { leader, Solo, sent } from "../support/solo.ts";
 const transfer = (to?: string): RaftEvent =>
   to === undefined ? { type: "transfer" } : { type: "transfer", to };
 
-test("an up-to-date target is told at once, any other when it is", () => {
+test("an up-to-date target gets TimeoutNow at once, any other when it has caught up", () => {
   const node = leader();
   expect(node.step(transfer("A")).send).toMatchObject([{ type: "TimeoutNow", to: "A", term: 2 }]);
   const behind = leader();
@@ -49,7 +49,7 @@ test("a second request changes nothing", () => {
   expect(node.step(transfer("B")).trace).toEqual([]);
 });
 
-test("without a name it goes to whoever is furthest along", () => {
+test("without a named target, leadership goes to the follower that is furthest along", () => {
   const node = leader();
   node.propose();
   node.receive(ack("B", 2, 3));
@@ -66,7 +66,7 @@ test.each(["X", "N"])(
   },
 );
 
-test("a target that has been silent for an election timeout is none", () => {
+test("no hand-over starts to a target that has not answered for an election timeout", () => {
   const node = leader({ peers: ["A", "B", "C", "D"] });
   for (let i = 0; i < 5; i++) {
     node.timeout();
@@ -83,7 +83,7 @@ test("a leader that hands over and is deposed says whether the order had left", 
   expect(node.receive(append("B", 3, [2, 2])).trace).toContainEqual({ type: "transfer-aborted", to: "A" });
 });
 
-test("the ordered one stands at once, without a pre-vote, and says who sent it", () => {
+test("after TimeoutNow the target stands at once, without a pre-vote, and marks its requests as a transfer", () => {
   const node = new Solo();
   node.receive(append("A", 1, [1, 1]));
   const work = node.receive({ type: "TimeoutNow", from: "A", to: "N", term: 1 });
@@ -98,14 +98,14 @@ test.each([
   ["of another than its leader", "B", 1],
   ["of an earlier term", "A", 0],
   ["of a term that it has not heard of from its leader", "A", 2],
-])("an order %s moves nobody", (_what, from, term) => {
+])("a TimeoutNow %s is ignored", (_what, from, term) => {
   const node = new Solo();
   node.receive(append("A", 1, [1, 1]));
   expect(node.receive({ type: "TimeoutNow", from, to: "N", term }).send).toEqual([]);
   expect(node.view).toMatchObject({ role: "Follower", term: 1, leader: "A" });
 });
 
-test("the old leader itself votes for whom it sent", () => {
+test("the old leader votes for the target of its hand-over", () => {
   const node = leader();
   node.step(transfer("A"));
   const work = node.receive(requestVote("A", 3, [2, 2], { leadershipTransfer: true }));
@@ -121,7 +121,7 @@ test("a leader whose disk stops hands over without waiting for the last entries,
   expect(node.result).toEqual({ accepted: false, reason: "stalled" });
 });
 
-test("nobody takes over from a stopped disk: the leader steps down at the end of the hand-over", () => {
+test("a leader with a stopped disk steps down at the end of the hand-over if no follower takes over", () => {
   const node = leader();
   node.propose();
   node.step({ type: "storage-stalled" });
@@ -179,7 +179,7 @@ function requestVoteAnswer(from: string) {
 describe("a leader of low priority", () => {
   const settings = { electionPriority: "low" } as const;
 
-  test("hands over under load, too: whoever holds what was committed a heartbeat ago has caught up", () => {
+  test("hands over under load, too: a follower that holds what was committed a heartbeat ago has caught up", () => {
     const node = leader({ settings });
     let work = node.work;
     for (let beat = 0; beat < 3 && sent(work, "TimeoutNow").length === 0; beat++) {
@@ -195,7 +195,7 @@ describe("a leader of low priority", () => {
     expect(work.trace).toContainEqual({ type: "transfer-started", to: "B" });
   });
 
-  test("and to nobody who is further behind, or gives way as well", () => {
+  test("does not hand over to a follower that is further behind, or has low priority too", () => {
     const node = leader({ settings });
     for (let beat = 0; beat < 5; beat++) {
       node.propose(5);
@@ -207,7 +207,7 @@ describe("a leader of low priority", () => {
   });
 });
 
-test("of two that are as far along the one hands over to that is not there for the quorum alone", () => {
+test("of two followers that are equally far along, the one without low priority is chosen", () => {
   const node = leader();
   node.receive(ack("A", node.view.term, node.view.lastIndex, { lowPriority: true }));
   node.receive(ack("B", node.view.term, node.view.lastIndex));

@@ -112,7 +112,7 @@ function firstMismatch(one: readonly Entry[], other: readonly Entry[]): number {
   return 0;
 }
 
-/** What may not go back from one moment to the next: terms, commit, and the log of whoever leads. */
+/** What may not go back from one moment to the next: terms, commit, and a leader's log. */
 export function regressions(before: readonly Observed[], after: readonly Observed[]): Violation[] {
   const found: Violation[] = [];
   for (const [i, now] of after.entries()) {

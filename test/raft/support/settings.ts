@@ -12,7 +12,7 @@ export function settingsFor(id: NodeId, overrides: SettingOverrides = {}): RaftS
   return { id, storeId: `store-${id}`, ...rest, ...overrides };
 }
 
-/** A configuration of these members; a name in `open` stands for a listed address that nobody has heard. */
+/** A configuration of these members; a name in `open` stands for a listed address that has never answered. */
 export function configurationOf(
   ids: readonly NodeId[],
   open: readonly string[] = [],

@@ -96,7 +96,7 @@ export class Solo {
   }
 }
 
-/** A candidate that has its own vote and nobody else's. */
+/** A candidate that has only its own vote. */
 export function candidate(options: SoloOptions = {}): Solo {
   const solo = new Solo(options);
   solo.timeout();
@@ -109,7 +109,7 @@ export function candidate(options: SoloOptions = {}): Solo {
   return solo;
 }
 
-/** A leader whose first entry is durable with it and, if `settled`, with everybody. */
+/** A leader whose first entry is durable on its own disk and, if `settled`, on every follower's. */
 export function leader(options: SoloOptions = {}, settled = true): Solo {
   const peers = options.peers ?? ["A", "B"];
   const solo = candidate(options);

@@ -142,7 +142,7 @@ export class Stage {
       };
       this.#cluster.step(to, { type: "message", message });
     },
-    /** `forge A>B vote term 9`: a request for a vote that somebody makes by hand, in the name of A. */
+    /** `forge A>B vote term 9`: a forged request for a vote, in the name of A. */
     forge: ([link = "", kind, ...words]) => {
       const [from = "", to = ""] = link.split(">");
       const { log } = this.#cluster.machine(to);
@@ -164,7 +164,7 @@ export class Stage {
     },
     /** `settle`: all messages, and all that follow from them. */
     settle: () => this.#cluster.settle() as undefined,
-    /** `cut A>B B>A` one way each; `cut A` from and to everybody. */
+    /** `cut A>B B>A` one way each; `cut A` from and to all other nodes. */
     cut: (words) => {
       for (const link of words.flatMap((word) => this.#links(word))) this.#cluster.cut.add(link);
     },
@@ -195,7 +195,7 @@ export class Stage {
     transfer: ([id = "", to]) => {
       this.#cluster.step(id, to === undefined ? { type: "transfer" } : { type: "transfer", to });
     },
-    /** `call A`: somebody counts on A's cluster. */
+    /** `call A`: a client needs the cluster and wakes A. */
     call: ([id = ""]) => {
       this.#cluster.step(id, { type: "wake" });
     },
