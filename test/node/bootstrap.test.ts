@@ -55,18 +55,21 @@ test("a member that missed the very first entry helps to elect", async () => {
 test.each([
   [503, '{"code":"stopped","detail":"this node has been stopped"}'],
   [502, "<html>bad gateway</html>"],
-])("a listed address that answers %i keeps nobody from founding a cluster", async (status, body) => {
-  const [world, A, B, C] = three();
-  world.fate = (_call, to) => (to === C ? { reply: { status, body } } : "arrives");
-  await start(world, A, B);
-  await world.answer(A.execute("SET x=1"));
-  expect(A.raft.problem).toBe(null);
-});
+])(
+  "a listed address that answers %i does not keep the others from founding a cluster",
+  async (status, body) => {
+    const [world, A, B, C] = three();
+    world.fate = (_call, to) => (to === C ? { reply: { status, body } } : "arrives");
+    await start(world, A, B);
+    await world.answer(A.execute("SET x=1"));
+    expect(A.raft.problem).toBe(null);
+  },
+);
 
-test("a lone first entry gives way to another founding of the same term", async () => {
+test("a first entry that reached no peer is replaced by another founding of the same term", async () => {
   const [world, ...machines] = three();
   for (const machine of machines) await machine.start();
-  // Whoever stands first leads by one other's vote, and its first entry reaches nobody.
+  // The first candidate wins with one other node's vote, and its first entry reaches no peer.
   const [founder, voter, third] = await (async () => {
     let pair: [Machine, Machine] | undefined;
     world.fate = ({ from, body }, to) => {
@@ -118,7 +121,7 @@ test("a node with acknowledged commands never gives its log up for a cluster tha
   expect(A.raft.problem).toContain("refuses this node");
 });
 
-test("a node that holds a client's command is a member, whatever its list says later", async () => {
+test("a node that holds a client's command stays a member when its peer list changes later", async () => {
   const [world, A, B, C] = three();
   await A.start();
   const command = A.execute("SET x=1", { timeoutMs: 60_000 });
@@ -171,7 +174,7 @@ test("a node under a new id at a member's address does not take the place of ano
   expect([...names(), world.leader.id].sort()).toEqual(["A", "B", "C", "D", "E"]);
 });
 
-test("a directory that is wiped before there is a cluster is refused every time by whoever found it before", async () => {
+test("a directory that is wiped before there is a cluster is refused every time by a peer that found it before", async () => {
   const [world, A, B] = three();
   await A.start();
   await B.start();

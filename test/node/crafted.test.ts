@@ -5,7 +5,7 @@ import type { Machine } from "./support/machine.ts";
 import type { World } from "./support/world.ts";
 import { cluster, isCaughtUp } from "./support/world.ts";
 
-/** Messages that no node of ours would send, from somebody who knows the cluster's id. */
+/** Messages that no node of ours would send, from a caller that knows the cluster's id. */
 
 let world: World;
 let leader: Machine;
@@ -28,7 +28,7 @@ beforeEach(async () => {
   last = node.raft.lastIndex;
 });
 
-/** Nothing has come of it: no term, no entry, no leader, and nobody has died of it. */
+/** The message had no effect: no new term, entry or leader, and no node has failed. */
 async function expectUnmoved(): Promise<void> {
   await world.run(3000);
   for (const machine of world.machines) {
@@ -68,7 +68,7 @@ describe.each<[string, () => Fields]>([
   ["entries of no term", () => append(other, 7, [0, 0], [noop(0)])],
   ["entries of a later term than the message", () => append(other, 7, [last, term], [noop(8)])],
   ["an entry before the first", () => append(other, 7, [0, 5], [noop(7)])],
-  ["a configuration of nobody", () => append(other, term + 1, [last, term], [founding(null, [])])],
+  ["a configuration without members", () => append(other, term + 1, [last, term], [founding(null, [])])],
   [
     "a configuration without names",
     () => append(other, term + 1, [last, term], [founding("c", [{ id: null, address: "http://a" }])]),
@@ -141,7 +141,7 @@ describe.each<[string, () => Fields]>([
   });
 });
 
-test("a leap of terms moves nobody, after a restart of all neither", async () => {
+test("a huge term in a vote request is not adopted, even after all nodes restart", async () => {
   for (const machine of world.machines) exchangeAs(other, machine, [vote({ term: 2 ** 47 })]);
   await world.run(100);
   for (const machine of world.machines) {
@@ -160,7 +160,7 @@ test("a forward of a boot that has not been yet takes nothing from the node's ow
   await world.answer(leader.execute("SET y=1"));
 });
 
-test("whoever calls under another's id with another data directory is refused", async () => {
+test("a caller with a member's id and another data directory is refused", async () => {
   const reply = exchangeAs(other, node, [vote({ term: term + 1 })], { storeId: "elsewhere" });
   await world.run(1);
   expect(reply.value.status).toBe(403);
@@ -168,7 +168,7 @@ test("whoever calls under another's id with another data directory is refused", 
   await expectUnmoved();
 });
 
-test("whoever calls for another cluster is refused", async () => {
+test("a caller from another cluster is refused", async () => {
   const reply = exchangeAs(other, node, [vote({ term: term + 1 })], { clusterId: "elsewhere" });
   await world.run(1);
   expect(reply.value.status).toBe(403);
@@ -176,14 +176,14 @@ test("whoever calls for another cluster is refused", async () => {
   await expectUnmoved();
 });
 
-test("whoever calls for no cluster is answered with this one's, unheard", async () => {
+test("a caller without a cluster is told this cluster's id, and its messages are ignored", async () => {
   const reply = exchangeAs(other, node, [vote({ term: term + 1 })], { clusterId: null });
   await world.run(1);
   expect(bodyOf(reply)).toMatchObject({ clusterId: node.raft.clusterId, messages: [] });
   await expectUnmoved();
 });
 
-test("a stranger does not tell a node where it is", async () => {
+test("an unknown caller cannot change the node's own address", async () => {
   const { address } = node.raft;
   exchangeAs(other, node, [], { id: "Z", storeId: "z", to: "http://evil" });
   await world.run(10);

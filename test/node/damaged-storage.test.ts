@@ -13,7 +13,7 @@ async function stop(world: World, machine: Machine): Promise<void> {
   machine.crash();
 }
 
-test("sessions that are not what was written stop a start: commands would be passed over", async () => {
+test("damaged sessions stop a start, because commands would be skipped", async () => {
   const world = await cluster();
   const [client, other] = world.followers as [Machine, Machine];
   await world.answer(client.execute("SET a=1"));
@@ -55,7 +55,7 @@ test("a store that has applied entries and belongs to no cluster stops a start: 
   await expect(machine.start()).rejects.toThrow("table meta, key=clusterId: the row is missing");
 });
 
-test("starts that are not what was written end the node when a peer asks for one: it is no older copy", async () => {
+test("a damaged record of starts ends the node when a peer asks for one, and is not taken for an older copy", async () => {
   const world = await cluster();
   const [machine] = world.followers as [Machine];
   machine.crash();
@@ -85,7 +85,7 @@ test("a read that finds damage ends the node, and gives no value", async () => {
   expect(machine.node.health().healthy).toBe(false);
 });
 
-test("what a release without checksums has written in between gets them at the next start, and is held to them", async () => {
+test("rows written by a release without checksums get checksums at the next start, and are checked from then on", async () => {
   const world = await cluster(["A"]);
   const [machine] = world.machines as [Machine];
   for (const key of ["a", "b"]) await world.answer(machine.execute(`SET ${key}=1`));

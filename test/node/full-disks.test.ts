@@ -212,7 +212,7 @@ test("a command that may still arrive is not reported as refused for certain", a
   expect(await outcomeOf(world, node, "SET x=1")).toMatchObject(refused);
 });
 
-test("/health, /status and /metrics show it", async () => {
+test("/health, /status and /metrics show a full disk", async () => {
   const world = await cluster();
   const { node } = world.leader;
   expect(node.health()).toEqual({ healthy: true });

@@ -55,7 +55,7 @@ describe("entries that the core hands over", () => {
     expect(indexes(tail.read(1, 4, everything))).toEqual([1, 2, 3, 4]);
   });
 
-  test("have times that never fall, whatever the clock says", () => {
+  test("have times that never fall, even when the clock goes back", () => {
     save(commandEntry(1));
     const tail = new LogTail(store);
     const earlier = tail.read(1, 1, everything)[0]?.data.time;
@@ -153,7 +153,7 @@ describe("old entries", () => {
     expect(tail.read(1, 1000, everything).map(textOf)).toEqual(entries.map(textOf));
   });
 
-  test("are not asked for the place of the one that follows them", () => {
+  test("are not read from storage to find the ordinal of the entry that follows them", () => {
     const tail = new LogTail(store);
     inBoth(tail, 10, 100_000);
     tail.evict(5, 10);
@@ -227,7 +227,7 @@ describe("clients' commands", () => {
     }
   });
 
-  test("beyond the last entry are those up to it", () => {
+  test("asked for up to an index beyond the log end at the last entry", () => {
     const tail = large(2, 4);
     expect(tail.ordinalAfter(9)).toBe(4);
     expect(indexes(tail.commandsUpTo(9, 2))).toEqual([3, 4]);

@@ -48,7 +48,7 @@ const ALL_OTHERS_REPLACED: [Step[], number] = [
   21,
 ];
 
-test("whatever members do, acknowledged writes stay, and all members agree in the end", async () => {
+test("under random membership changes, acknowledged writes stay and all members agree in the end", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 8, maxLength: 30 }), fc.nat(), async (steps, seed) => {
       const world = await cluster(["A", "B", "C"], { seed, compaction });

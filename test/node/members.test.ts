@@ -213,7 +213,7 @@ test("a removed name that comes again with an empty disk does not wake a quiet c
   expect(rest.flatMap((machine) => machine.eventsOf("awake"))).toEqual([]);
 });
 
-test("without a leader the members are not told, and a removal may still come", async () => {
+test("without a leader, listing members fails with outcome none and a removal with outcome unknown", async () => {
   const world = await cluster();
   const [one, ...others] = world.machines as [Machine, Machine, Machine];
   for (const machine of others) machine.crash();
@@ -248,7 +248,7 @@ test("a node asks again when the entry that took it in is lost with its leader",
   await untilVoters(world, "A", "B", "C", "D");
 });
 
-test("a removed node that still answers is no problem of those that list it", async () => {
+test("a removed node that still answers is not reported as a problem by the nodes that list it", async () => {
   const world = await cluster();
   const [gone, stays] = world.followers as [Machine, Machine];
   world.fate = ({ from }) => (from === gone ? "lost" : "arrives");

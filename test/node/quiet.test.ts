@@ -29,7 +29,7 @@ test("an hour goes by without a call or a turn", async () => {
   expect(world.machines.map((machine) => machine.turns)).toEqual(turns);
 });
 
-test("those who look at it do not wake it; whoever asks for the leader's own answer does", async () => {
+test("health, status and metrics do not wake a quiet cluster; a request that only the leader may answer does", async () => {
   const world = await quietCluster();
   const [follower] = world.followers as [Machine];
   for (const { node } of world.machines) {
@@ -45,7 +45,7 @@ test("those who look at it do not wake it; whoever asks for the leader's own ans
   await world.until(() => !world.machines.some(isQuiet));
 });
 
-test("nodes that lost their memory are woken by who asks them for the leader, and know one then", async () => {
+test("asking evicted nodes for the leader wakes them, and they then know one", async () => {
   const world = await quietCluster();
   await evict(...world.machines);
   const [first] = world.machines as [Machine];
@@ -78,7 +78,7 @@ describe("clients that take no forwarding find a leader", () => {
   });
 });
 
-test("a client comes to a follower without memory: a leader that has its own stays", async () => {
+test("a command at an evicted follower does not depose a leader that kept its memory", async () => {
   for (const ids of [
     ["A", "B", "C"],
     ["A", "B", "C", "D", "E"],
@@ -92,7 +92,7 @@ test("a client comes to a follower without memory: a leader that has its own sta
   }
 });
 
-test("a member that takes longer to answer than a heartbeat keeps nobody awake", async () => {
+test("a member that takes longer to answer than a heartbeat does not keep the cluster awake", async () => {
   const world = await cluster(undefined, { limits });
   const [far] = world.followers as [Machine];
   world.fate = ({ from }, to) => (from === far || to === far ? { afterMs: 150 } : "arrives");
@@ -103,7 +103,7 @@ test("a member that takes longer to answer than a heartbeat keeps nobody awake",
   expect(world.leader.status.term).toBe(term);
 });
 
-test("a stranger for whom there is no place may knock, and wakes nobody", async () => {
+test("calls from a node that has no slot do not wake the cluster", async () => {
   const world = await quietCluster();
   const [gone] = world.followers as [Machine];
   gone.crash();

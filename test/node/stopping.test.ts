@@ -45,7 +45,7 @@ test("what comes while the last write is under way is refused at once", async ()
   await world.answer(stopped, withinMs);
 });
 
-test("what comes right after a stop has begun is refused at once where nobody is to take over", async () => {
+test("a command right after a stop has begun is refused at once when there is no hand-over", async () => {
   const world = await cluster();
   const [node] = world.followers as [Machine];
   world.isolate(node);
@@ -67,7 +67,7 @@ test("clients of a leader that cannot finish are told that the outcome is unknow
   expect(waiting.error).toMatchObject({ code: "stopping", details: { outcome: "unknown" } });
 });
 
-test("a node that waits for its end rests meanwhile", async () => {
+test("a node that waits to stop does not busy-loop", async () => {
   const world = await cluster();
   const { leader } = world;
   world.isolate(leader);
@@ -78,7 +78,7 @@ test("a node that waits for its end rests meanwhile", async () => {
   expect(leader.turns).toBeLessThan(100);
 });
 
-test("a node that has stopped refuses everybody", async () => {
+test("a node that has stopped refuses clients and peers", async () => {
   const world = await cluster();
   const [node] = world.followers as [Machine];
   await world.answer(new Waiting(node.node.stop()));

@@ -7,7 +7,7 @@ import { cluster } from "./support/world.ts";
 
 /** What meets in one turn of the loop: each keeps its meaning. */
 
-/** A follower that hears nobody but the test, which speaks for the others. */
+/** A follower that receives messages only from the test, which speaks for its peers. */
 async function cutOff(): Promise<{ world: World; node: Machine; leader: Machine; other: Machine }> {
   const world = await cluster();
   const { leader } = world;

@@ -5,7 +5,7 @@ import type { Machine } from "./support/machine.ts";
 import { evict, quietCluster } from "./support/quiet.ts";
 import type { World } from "./support/world.ts";
 
-/** A cluster that is quiet answers soon, whatever befell it meanwhile. */
+/** A quiet cluster answers soon, also after faults that happened while it was quiet. */
 
 describe("from waking to an answer it takes", () => {
   const ids = ["A", "B", "C", "D", "E"];

@@ -98,7 +98,7 @@ describe("group commit", () => {
   });
 });
 
-test("nothing is written for nothing, unless asked to", async () => {
+test("with nothing to write there is no write, unless one is forced", async () => {
   writer.start(0);
   expect(syncs).toEqual([]);
   flushApplied.mockImplementation(() => storage.sql.exec("CREATE TABLE applied (x)"));
@@ -133,7 +133,7 @@ describe("a failure", () => {
     expect(failures).toHaveLength(1);
   });
 
-  test("of a state machine takes the entries along", () => {
+  test("of a state machine rolls back the entries of the same write", () => {
     flushApplied.mockImplementation(() => {
       throw new Error("no");
     });

@@ -115,7 +115,7 @@ test.each([200, 550])(
   },
 );
 
-describe("a read that took too long is refused, and nothing came of it", () => {
+describe("a read that took too long is refused with outcome none", () => {
   test.each<[string, string | null, () => void]>([
     ["no-leader", null, () => {}],
     ["timeout", "A", () => reads.start(0)],

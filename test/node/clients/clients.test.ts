@@ -52,7 +52,7 @@ test("a read sees what was acknowledged before it anywhere", async () => {
   }
 });
 
-test("without a majority nothing is promised", async () => {
+test("without a majority, commands and reads time out", async () => {
   const world = await cluster();
   const { leader } = world;
   world.isolate(leader);
@@ -95,7 +95,7 @@ test("a command outlives its leader", async () => {
   expect(node.log).toHaveLength(10);
 });
 
-test("more than a node can keep waiting is refused", async () => {
+test("commands beyond the number that a node can keep waiting are refused", async () => {
   const world = await cluster();
   const { leader } = world;
   world.isolate(leader);
@@ -105,7 +105,7 @@ test("more than a node can keep waiting is refused", async () => {
   expect(commands.at(-2)?.isPending).toBe(true);
 });
 
-test("nor more bytes than its host has room for", async () => {
+test("commands beyond the host's limit of waiting bytes are refused", async () => {
   const world = await cluster();
   const { leader } = world;
   leader.maxWaitingBytes = 100;

@@ -36,6 +36,6 @@ test("a new leader looks for commands in what is not applied yet", () => {
   expect(rangesOfNewLeader(90, 80, 100)).toEqual([[91, 100]]);
 });
 
-test("one whose state machine is replaying its log does not look through all that is replayed", () => {
+test("a new leader whose state machine is replaying the log does not search the replayed entries", () => {
   expect(rangesOfNewLeader(10, 90, 100)).toEqual([[91, 100]]);
 });

@@ -79,7 +79,7 @@ describe("a command", () => {
     expect(commands).toMatchObject({ count: 0, bytes: 0, hasUnsent: false });
   });
 
-  test("of another node, or of an earlier start of this one, answers nobody", async () => {
+  test("of another node, or of an earlier start of this one, answers no waiting client", async () => {
     const waiting = add();
     commands.complete(commandEntry(1, { from: origin(1, { boot: boot - 1 }) }), "L", "x");
     commands.complete(commandEntry(1, { from: origin(1, { boot, node: "M" }) }), "L", "x");
@@ -178,7 +178,7 @@ describe("a command goes again", () => {
     expect(unsent()).toEqual([1, 2]);
   });
 
-  test("and what came after the leader changed is not looked at with every entry that is applied", () => {
+  test("without scanning, for every applied entry, the commands that came after the leader changed", () => {
     answer(send(), 1, appended(1, 8), appended(2, 9));
     commands.recordLeaderChange();
     for (let more = 0; more < 100; more++) add();
@@ -202,7 +202,7 @@ describe("a command goes again", () => {
     expect(commands.hasUnsent).toBe(false);
   });
 
-  test("by no word on another start of this node or on an older call", () => {
+  test("not because of an answer to another start of this node or to an older call", () => {
     const first = send(0);
     commands.retry(1000);
     const second = send(1000);
@@ -256,7 +256,7 @@ describe("a command whose time is over", () => {
   test.each<["none" | "unknown", string, Step[]]>([
     ["none", "was never sent", []],
     ["unknown", "is under way", [sends]],
-    ["none", "found nobody listening", [sends, fails(true)]],
+    ["none", "found no listener", [sends, fails(true)]],
     ["unknown", "was sent and may have arrived", [sends, fails(false)]],
     ["none", "was refused", [sends, answers(refused(1))]],
     ["unknown", "is in a leader's log", [sends, answers(appended(1, 5))]],
@@ -305,14 +305,14 @@ describe("a command whose time is over", () => {
     expect(commands).toMatchObject({ count: 0, bytes: 0, hasUnsent: false });
   });
 
-  test("is told where no leader is known", async () => {
+  test("is refused with no-leader when no leader is known", async () => {
     const waiting = add({ deadline: 1000 });
     commands.expire(1000, null);
     await settled();
     expect(waiting.error).toMatchObject({ code: "no-leader", status: 503, details: { outcome: "none" } });
   });
 
-  test("says nothing is certain unless every call is known to have come to nothing", async () => {
+  test("has outcome none only if every call is known to have had no effect", async () => {
     const ends = ["open", "lost", "never arrived", "refused", "appended", "applied"] as const;
     await fc.assert(
       fc.asyncProperty(
@@ -349,7 +349,7 @@ describe("a command whose time is over", () => {
 });
 
 describe("refusing many at once", () => {
-  test("all are told what is certain of each", async () => {
+  test("a command that was sent gets outcome unknown, an unsent one outcome none", async () => {
     const sent = add();
     send();
     const waiting = add();
@@ -360,7 +360,7 @@ describe("refusing many at once", () => {
     expect(commands.count).toBe(0);
   });
 
-  test("those that must not be sent on are only those that wait to be sent", async () => {
+  test("a command that must not be forwarded is refused only while it waits to be sent", async () => {
     const staying = add({ forward: false });
     const proposed = commands.takeUnsent(everything)[0] as PendingCommand;
     commands.recordProposed(proposed, 5, 1);
@@ -400,7 +400,7 @@ test("when all are answered nothing is due any more, however long they would hav
   expect(commands.deadline).toBe(everything);
 });
 
-test("what clients gave up is let go, though nobody leads and others wait", async () => {
+test("expired commands are freed, also while there is no leader and other commands wait", async () => {
   setFlagsFromString("--expose-gc");
   const collect = runInNewContext("gc") as () => void;
   const givenUp: WeakRef<Uint8Array>[] = [];

@@ -12,13 +12,13 @@ class Item implements Due {
   }
 }
 
-test("an empty queue is due never", () => {
+test("an empty queue is never due", () => {
   const queue = new DeadlineQueue<Item>();
   expect(queue.deadline).toBe(Number.POSITIVE_INFINITY);
   expect(queue.takeDue(Number.MAX_VALUE)).toBeUndefined();
 });
 
-test("what is not in it can be removed in vain", () => {
+test("removing an item that is not in the queue does nothing", () => {
   const queue = new DeadlineQueue<Item>();
   const [one, other] = [new Item(1), new Item(2)];
   queue.add(one);
@@ -28,7 +28,7 @@ test("what is not in it can be removed in vain", () => {
   expect(queue.size).toBe(0);
 });
 
-test("it holds what a sorted list would, whatever is added, removed and taken", () => {
+test("the queue matches a sorted list after any sequence of add, remove and take", () => {
   const action = fc.oneof(
     {
       weight: 30,

@@ -69,7 +69,7 @@ describe("execute", () => {
 });
 
 describe("read", () => {
-  test("looks when the node says that it may, and not before", async () => {
+  test("reads the state only after the node has confirmed the read", async () => {
     let release = () => {};
     const { embedded: it } = embedded(machine, {
       read: () =>
@@ -94,7 +94,7 @@ describe("read", () => {
 });
 
 describe("readStale", () => {
-  test("looks at what is here, and asks nobody", async () => {
+  test("reads the local state and sends no request to the node", async () => {
     const { node, embedded: it } = embedded({ ...machine, value: 3 });
     expect(await it.readStale(({ value }) => value)).toBe(3);
     expect(node.asked).toEqual([]);

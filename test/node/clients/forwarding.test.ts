@@ -57,7 +57,7 @@ test("small commands share a call", async () => {
   expect(calls).toBeLessThan(5);
 });
 
-test("what is wrong with one message says nothing of who refused it", async () => {
+test("a 413 for one forward is retried, and is not reported as a problem of the peer", async () => {
   const world = await cluster();
   const node = world.followers[0] as Machine;
   let refused = 0;
@@ -180,7 +180,7 @@ test("a command that a new leader inherits and is asked for again is in its log 
   const { leader } = world;
   const [node, heir] = world.followers as [Machine, Machine];
   world.part(leader, node);
-  // What the heir acknowledges gets lost: it has the command, and nobody knows.
+  // The heir's acknowledgements get lost: it has the command, and no other node knows that.
   world.cut.add(`${heir.id}>${leader.id}`);
   world.cut.delete(`${node.id}>${leader.id}`);
   const waiting = node.execute("SET x=1", { timeoutMs: 20_000 });

@@ -46,7 +46,7 @@ test("holds what a Map would hold", () => {
   );
 });
 
-test("one that stays while a hundred thousand pass it is found, and so is the lowest after it", () => {
+test("an old sequence is still found after 100,000 later ones came and went, and so is the next lowest", () => {
   const map = new SequenceMap<string>();
   map.set(5, "stays");
   for (let sequence = 6; sequence < 100_000; sequence++) {
@@ -59,7 +59,7 @@ test("one that stays while a hundred thousand pass it is found, and so is the lo
   expect(map.size).toBe(20);
 });
 
-test("a rush of thousands comes and goes, and what comes after it is found", () => {
+test("after bursts of 10,000 sequences are added and taken, a new one is found", () => {
   const map = new SequenceMap<number>();
   for (let rush = 0; rush < 3; rush++) {
     for (let at = 0; at < 10_000; at++) map.set(rush * 10_000 + at, at);
@@ -75,7 +75,7 @@ test("refuses numbers that are not sequences", () => {
   expect(() => new SequenceMap().set(-1, 0)).toThrow("sequences are not negative");
 });
 
-test("to take out the first of many in a row, few are looked at", () => {
+test("taking the first of many consecutive sequences looks at few others", () => {
   const looks = vi.spyOn(Math, "imul");
   const map = new SequenceMap<number>();
   for (let sequence = 0; sequence < 16_000; sequence++) map.set(sequence, sequence);

@@ -76,7 +76,7 @@ test("what was applied is written within about a second, also when nothing follo
   expect(node.store.get("x")).not.toBeNull();
 });
 
-test("and within the same time under a small load that never pauses", async () => {
+test("what was applied is written within about a second under a small, steady load too", async () => {
   const world = await cluster();
   const [node] = world.followers as [Machine];
   const indexes: number[] = [];

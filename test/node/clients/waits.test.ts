@@ -34,7 +34,7 @@ test("subscribes at once: what changes from then on is not missed", async () => 
   expect(one.value).toBe("woken");
 });
 
-test("a state machine that wakes while it is subscribed to is heard", async () => {
+test("a wake-up during the call that subscribes is not missed", async () => {
   const one = new Waiting(
     waits.add(
       (wake) => {
@@ -99,7 +99,7 @@ describe("whichever way it ends", () => {
     ["timeout", () => waits.expire(100)],
     ["leader-change", () => waits.endAll("leader-change")],
     ["aborted", (abort: AbortController) => abort.abort()],
-  ] as const)("%s: nobody holds on to it, and it ends once", async (end, bringAbout) => {
+  ] as const)("%s: the wait is unsubscribed, and ends only once", async (end, bringAbout) => {
     const abort = new AbortController();
     const one = wait({ signal: abort.signal });
     const [wake] = wakes;

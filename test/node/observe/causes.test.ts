@@ -66,7 +66,7 @@ describe("a candidacy that no time-out caused has a line before it that says wha
     expect(causeOf(leader)).toBe(`[Node ${leader.id}] No leader was found after the quiet time`);
   });
 
-  test("a time-out needs none", async () => {
+  test("a candidacy after a time-out has no such line", async () => {
     const world = await cluster();
     const { leader } = world;
     for (const machine of world.machines) machine.events = [];
@@ -129,7 +129,7 @@ describe("a node without a majority", () => {
   });
 });
 
-test("what /status names as the problem stands in the error of who finds no leader", async () => {
+test("the no-leader error includes the problem that /status names", async () => {
   const world = new World(["A", "B", "C"]);
   const [A, B] = world.machines as [Machine, Machine];
   B.peers = ["A"];
@@ -144,7 +144,7 @@ test("what /status names as the problem stands in the error of who finds no lead
   });
 });
 
-test("a quiet cluster waits for nobody", async () => {
+test("a quiet cluster does not report that it waits for a peer", async () => {
   const world = await cluster(["A", "B", "C"], { limits: { quiesceAfterMs: 1_000 } });
   await world.until(() => world.machines.every(({ node }) => node.isQuiet));
   for (const machine of world.machines) machine.events = [];

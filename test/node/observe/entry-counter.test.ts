@@ -17,7 +17,7 @@ function counted(machine: Machine, step: EntryStep): number[] {
     .flatMap(({ count, ordinal }) => Array.from({ length: count }, (_, at) => ordinal - count + 1 + at));
 }
 
-test("a counter is asked of the very commands that are told of otherwise", async () => {
+test("the entry counter counts exactly the commands that events report", async () => {
   const world = await cluster();
   const commands = world.machines.flatMap((machine) =>
     Array.from({ length: 30 }, (_, at) => machine.execute(`SET ${machine.id}${at}=1`)),
@@ -42,7 +42,7 @@ test("a counter is asked of the very commands that are told of otherwise", async
   }
 });
 
-test("whoever counts commands hears of everything else alone", async () => {
+test("with an entry counter, the steps of commands are counted and only other events are reported", async () => {
   const world = await cluster();
   for (const machine of world.machines) {
     machine.countsEntries = true;

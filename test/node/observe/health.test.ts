@@ -5,7 +5,7 @@ import { cluster } from "../support/world.ts";
 
 const slow = { heartbeatMs: 1500, electionTimeoutMinMs: 4500, electionTimeoutMaxMs: 9000 };
 
-test("followers of a leader that beats slowly are as patient as it asks them to be", async () => {
+test("followers stay healthy under a leader that announces a slow heartbeat", async () => {
   const world = await cluster(["A", "B", "C"], { timings: { A: slow } });
   const A = world.machine("A");
   const others = world.machines.filter((machine) => machine !== A);
@@ -23,7 +23,7 @@ test("a follower is well until its leader has been silent for as long as any ele
   const [node] = world.followers as [Machine];
   world.isolate(node);
   await world.run(800);
-  // Its own pre-vote has made it forget the leader, perhaps; by now nobody says that it is well.
+  // Its own pre-vote may have made it forget the leader already; after this wait it is unhealthy in any case.
   await world.run(400);
   expect(node.node.health()).toEqual({ healthy: false, reason: "no leader is known" });
 });

@@ -21,8 +21,8 @@ describe("a committed command", () => {
   test.each([
     ["is counted and an event, when the counter wants it shown", true, false, 1, 1],
     ["is only counted, when the counter wants no more", true, true, 1, 0],
-    ["is counted where nobody listens to events", false, false, 1, 0],
-    ["is an event where nobody counts", true, null, 0, 1],
+    ["is counted when there is no event listener", false, false, 1, 0],
+    ["is an event when there is no counter", true, null, 0, 1],
   ])("%s", (_name, listens, answer, asked, told) => {
     const counted: unknown[] = [];
     const events: NodeEvent[] = [];

@@ -33,7 +33,7 @@ describe("the stand-in for a configuration", () => {
     });
   });
 
-  test("waits until nobody is silent any more since another was found: it may be one node at two addresses", () => {
+  test("waits until silent addresses are asked again after a peer was found: one node may have two addresses", () => {
     const directory = directoryOf(listOf("A", "B"));
     const before = directory.discoveries;
     directory.recordSilence(a);
@@ -59,13 +59,13 @@ describe("the stand-in for a configuration", () => {
     expect(directoryOf([]).provisional()?.slots).toEqual([{ id: "N", storeId: storeOf("N"), address: n }]);
   });
 
-  test("names nobody with whom something is wrong", () => {
+  test("leaves out a peer that has a problem", () => {
     const directory = find(directoryOf(listOf("A")), "A");
     directory.recordAnswer(a, introduction("A", { storeId: "wiped" }));
     expect(directory.provisional()?.slots.map(({ id }) => id)).toEqual(["N", null]);
   });
 
-  test("is none for a node that has a cluster, or whose list shows one", () => {
+  test("is null for a node that has a cluster, or that found a listed peer with one", () => {
     const bound = find(directoryOf(listOf("A"), { clusterId: "cluster" }), "A");
     expect(bound.provisional()).toBe(null);
     const late = find(directoryOf(listOf("A", "B")), "A");
@@ -74,7 +74,7 @@ describe("the stand-in for a configuration", () => {
     expect(late.addressesToAsk()).toEqual([b]);
   });
 
-  test("tells who is a member while there is no other", () => {
+  test("decides who is a member while there is no real configuration", () => {
     const directory = find(directoryOf(listOf("A", "B")), "A");
     expect(directory.isMember("A")).toBe(false);
     directory.recordSilence(b);
@@ -102,13 +102,13 @@ describe("a claimant", () => {
     expect(directory.claimant()).toBe(null);
   });
 
-  test("is nobody with whom something is wrong", () => {
+  test("is never a peer that has a problem", () => {
     const directory = withOpen("B");
     directory.recordAnswer(b, introduction("B", { storeId: "wiped" }));
     expect(directory.claimant()).toBe(null);
   });
 
-  test("is nobody who came to a member's address: the open slot is not its", () => {
+  test("is never a new node at a member's address: the open slot belongs to another address", () => {
     const directory = withOpen();
     directory.recordAnswer(a, introduction("X"));
     expect(directory.claimant()).toBe(null);
@@ -137,7 +137,7 @@ describe("one that does not say how many nodes it counts, as it has not looked a
     expect(directory.isUnsettled(b)).toBe(false);
   });
 
-  test("gets its place at its own call, once that says so, if it is the one that was found", () => {
+  test("gets its slot when it calls with its count, if it has the data directory that was found", () => {
     const directory = find(directoryOf(listOf("A", "B")), "A");
     directory.recordAnswer(b, introduction("B"));
     directory.recordCall(introduction("B", { size: 3, storeId: "another" }), n);
@@ -153,13 +153,13 @@ describe("one that does not say how many nodes it counts, as it has not looked a
     expect(directory.claimant()).toBe(null);
     expect(directory.recordAnswer(b, introduction("B", { size: 2 }))?.code).toBe("peer-lists-differ");
     expect(directory.claimant()).toBe(null);
-    // It will not count otherwise before somebody mends it.
+    // Its count will not change until an operator corrects its list.
     expect(directory.isUnsettled(b)).toBe(false);
     find(directory, "B");
     expect(directory.claimant()?.id).toBe("B");
   });
 
-  test("is no different from one whose count was not comparable yet, and turns out to be another", () => {
+  test("is treated like a peer whose count could not be compared yet and later turns out to differ", () => {
     const directory = directoryOf(listOf("A", "B"));
     expect(directory.recordAnswer(b, introduction("B", { size: 2 }))).toBe(null);
     find(directory, "A");
@@ -168,7 +168,7 @@ describe("one that does not say how many nodes it counts, as it has not looked a
     expect(directory.recordAnswer(b, introduction("B", { size: 2 }))?.code).toBe("peer-lists-differ");
   });
 
-  test("is settled once it belongs to the cluster: who is bound counts by the log", () => {
+  test("is settled once it belongs to the cluster: a bound node takes its count from the log", () => {
     const directory = directoryOf(listOf("A", "B"), { clusterId: "cluster" });
     directory.setConfiguration(configurationOf(["N", "A"], ["B"]));
     directory.recordAnswer(b, introduction("B", { clusterId: "cluster" }));
@@ -188,7 +188,7 @@ describe("where a member is reached", () => {
     expect(directory.addressOf("C")).toBe(null);
   });
 
-  test("a listed address that names it does too, before anybody was found there", () => {
+  test("a listed address with its id wins too, even before a node was found there", () => {
     const directory = directoryOf([{ address: "http://by-proxy", id: "A" }]);
     directory.setConfiguration(configurationOf(["N", "A"]));
     expect(directory.addressOf("A")).toBe("http://by-proxy");
@@ -251,7 +251,7 @@ describe("this node's own address", () => {
     expect(told.advertisedAddress).toBe("http://told");
   });
 
-  test("is what nobody says whom this node has not found", () => {
+  test("is not taken from a caller that this node has not found", () => {
     const directory = directoryOf(listOf("A"));
     directory.recordCall(introduction("Z"), "http://evil");
     directory.recordCall(introduction("A"), "http://as-seen-by-a");
@@ -260,7 +260,7 @@ describe("this node's own address", () => {
     expect(directory.advertisedAddress).toBe("http://as-seen-by-a");
   });
 
-  test("is what nobody says who only knows the cluster's name", () => {
+  test("is not taken from a caller that only knows the cluster's id", () => {
     const directory = directoryOf(listOf("A"), { clusterId: "cluster" });
     directory.setConfiguration(configurationOf(["N", "A"]));
     directory.recordCall(introduction("Z", { clusterId: "cluster" }), "http://evil");
@@ -269,14 +269,14 @@ describe("this node's own address", () => {
     expect(directory.advertisedAddress).toBe("http://as-seen-by-a");
   });
 
-  test("is nothing that is no address", () => {
+  test("is not taken from a text that is not an address", () => {
     const directory = find(directoryOf(listOf("A")), "A");
     directory.recordCall(introduction("A"), "");
     directory.recordCall(introduction("A"), "not an address");
     expect(directory.advertisedAddress).toBe(n);
   });
 
-  test("does not fill the memory with what strangers say", () => {
+  test("as reported by unknown callers is kept for a limited number of them", () => {
     const directory = directoryOf(listOf("A"));
     for (let i = 0; i < 32; i++) directory.recordCall(introduction(`Z${i}`), "http://evil");
     directory.recordCall(introduction("A"), "http://as-seen-by-a");
@@ -294,7 +294,7 @@ describe("this node's own address", () => {
 });
 
 describe("who is heard", () => {
-  test("before there is a cluster: whoever was found, once all have been looked for", () => {
+  test("before there is a cluster: the peers that were found, once all addresses have been tried", () => {
     const directory = find(directoryOf(listOf("A", "B")), "A");
     expect(directory.hears(introduction("A"))).toBe(false);
     directory.recordSilence(b);
@@ -310,7 +310,7 @@ describe("who is heard", () => {
     expect(directory.hears(introduction("B"))).toBe(false);
   });
 
-  test("in a cluster: whoever is of it", () => {
+  test("in a cluster: every peer with this cluster's id", () => {
     const directory = find(directoryOf(listOf("A"), { clusterId: "cluster" }), "A");
     expect(directory.hears(introduction("A"))).toBe(false);
     expect(directory.hears(introduction("A", { clusterId: "elsewhere" }))).toBe(false);
@@ -337,7 +337,7 @@ describe("the cluster's name", () => {
 });
 
 describe("whom to ask", () => {
-  test("is every address where nobody was found, or where something is wrong or not yet settled", () => {
+  test("is every address where no peer was found, or whose peer has a problem or is not yet settled", () => {
     const directory = find(directoryOf(listOf("A", "B")), "A");
     expect(directory.addressesToAsk()).toEqual([b]);
     directory.setConfiguration(configurationOf(["N", "B"], ["C"]));
@@ -387,7 +387,7 @@ describe("the cluster's level", () => {
     }
   });
 
-  test("may rise to what the members know that were heard, by what they said last", () => {
+  test("may rise to the level known by the members that were heard, going by their last introduction", () => {
     const directory = bound();
     expect(directory.levels.next()).toEqual({ level: KNOWN_LEVEL, knownBy: ["N"] });
     directory.adopt(introduction("A", members));

@@ -73,7 +73,7 @@ describe.each<[string, string, () => PeerDirectory, Introduction]>([
     },
     introduction("A", { size: 5 }),
   ],
-])("%s: whoever %s", (code, _what, make, other) => {
+])("%s: a peer that %s", (code, _what, make, other) => {
   test("is refused where it is found, every time", () => {
     const directory = make();
     for (let i = 0; i < 3; i++) expect(found(directory, a, other)).toBe(code);
@@ -95,7 +95,7 @@ describe.each<[string, string, () => PeerDirectory, Introduction]>([
     expect(byAnswer).toContain(a);
   });
 
-  test("does not lend its address, its vote or its place", () => {
+  test("gets no slot, and its cluster id is not adopted", () => {
     const directory = make();
     directory.recordAnswer(a, other);
     expect(directory.claimant()).toBe(null);
@@ -134,13 +134,13 @@ describe("what the list itself says", () => {
     expect(directory.provisional()).toBe(null);
     expect(called(directory, introduction("A"))).toBe("peer-list-wrong");
     expect(directory.problem()).toContain("list it once");
-    // Somebody else has been put there meanwhile.
+    // Another node runs at that address now.
     expect(found(directory, b, introduction("B", { size: 3 }))).toBe(null);
     expect(called(directory, introduction("A"))).toBe(null);
     expect(directory.provisional()?.slots.map(({ id }) => id)).toEqual(["N", "A", "B"]);
   });
 
-  test("one node at two addresses does not put a member out", () => {
+  test("one node at two addresses is still heard if it is a member", () => {
     const directory = directoryOf(listOf("A", "B"), { clusterId: "cluster" });
     directory.setConfiguration(configurationOf(["N", "A", "B"]));
     const A = introduction("A", { clusterId: "cluster" });
@@ -158,7 +158,7 @@ describe("the size of the cluster", () => {
     return directory;
   };
 
-  test("of nobody is compared before the own list is known", () => {
+  test("is not compared with a caller's until this node has tried its whole list", () => {
     const directory = directoryOf(listOf("A", "B"));
     directory.recordSilence(a);
     expect(directory.introduction()).not.toHaveProperty("size");
@@ -180,7 +180,7 @@ describe("the size of the cluster", () => {
     expect(directory.addressesToAsk()).not.toContain(c);
   });
 
-  test("is the log's, once it has one, and is not announced by who is bound", () => {
+  test("comes from the log once there is one, and a bound node does not announce it", () => {
     const directory = known(["A"]);
     directory.setConfiguration(configurationOf(["N", "A"], ["B"]));
     expect(directory.clusterSize()).toBe(3);
@@ -205,7 +205,7 @@ describe("a problem", () => {
     }
   });
 
-  test("is also what the other side says", () => {
+  test("is also reported when a listed peer refuses this node", () => {
     const directory = directoryOf(listOf("A", "B"));
     directory.recordRefusedBy(a, { code: "status-401", message: "A refuses this node" });
     expect(directory.problem()).toBe("A refuses this node");
@@ -214,7 +214,7 @@ describe("a problem", () => {
     expect(directory.problem()).toBe(null);
   });
 
-  test("does not make a node forget who was found there", () => {
+  test("does not make a node forget the peer that it found at that address", () => {
     const directory = directoryOf(listOf("A"));
     directory.recordAnswer(a, introduction("A"));
     directory.recordRefusedBy(a, { code: "status-401", message: "no" });

@@ -113,7 +113,7 @@ describe("an answer", () => {
     const { leader } = world;
     const [node, other] = world.followers as [Machine, Machine];
     if (peers !== null) {
-      // Later starts may list nobody: then the addresses are the log's.
+      // A later start may have an empty peer list: the addresses then come from the log.
       leader.peers = peers;
       leader.crash();
       await leader.start();
@@ -143,7 +143,7 @@ describe("an answer", () => {
     ["is no JSON", "<html>hello</html>"],
     ["is none of a node", '{"ok":true}'],
     ["holds a message that no node sends", '{"clusterId":null,"id":"B","storeId":"s","messages":[5]}'],
-  ])("that %s makes a problem of who gave it, until a node is there", async (_what, body) => {
+  ])("that %s is reported as a problem of that address, until a node answers there", async (_what, body) => {
     const world = new World(["A", "B"]);
     const [A, B] = world.machines as [Machine, Machine];
     world.fate = (_call, to) => (to === B ? { reply: { status: 200, body } } : "arrives");
@@ -161,7 +161,7 @@ describe("an answer", () => {
     [403, "raft-routes-closed", "set a secret first"],
     [404, "not-found", "no such route"],
   ])(
-    "of %i to whoever only asks who is there is a problem, in the other's words",
+    "of %i to a call that only asks who is there is reported as a problem, with the peer's detail",
     async (status, code, detail) => {
       const world = new World(["A", "B"]);
       const [A, B] = world.machines as [Machine, Machine];
@@ -189,7 +189,7 @@ test("a caller that expects another data directory here is refused, and nothing 
   expect(node.status.term).toBe(term);
 });
 
-describe("an address where nobody answers", () => {
+describe("an address that does not answer", () => {
   test("is asked again and again, more seldom each time, once a second in the end", async () => {
     const world = new World(["A", "B"]);
     const [A] = world.machines as [Machine];
@@ -204,7 +204,7 @@ describe("an address where nobody answers", () => {
     expect(pauses.slice(0, 6)).toEqual([200, 400, 800, 1000, 1000, 1000]);
   });
 
-  test("is asked at once when somebody calls from where nobody was", async () => {
+  test("is asked at once when a peer that was not found yet calls", async () => {
     const world = new World(["A", "B", "C"]);
     const [A, B, C] = world.machines as [Machine, Machine, Machine];
     await A.start();
@@ -218,7 +218,7 @@ describe("an address where nobody answers", () => {
   });
 });
 
-test("whoever calls under a name that nobody knows is answered and forgotten", async () => {
+test("a caller with an unknown id is answered and forgotten", async () => {
   const world = await cluster();
   const [node, other] = world.followers as [Machine, Machine];
   const { term, raft } = node.status;

@@ -39,7 +39,7 @@ describe("a member that comes back at another address", () => {
     for (const node of [moved, other]) await world.answer(node.execute(`SET ${node.id}=1`));
   });
 
-  test("may have taken another's place, who took its own", async () => {
+  test("may have swapped addresses with another member", async () => {
     const world = await cluster();
     const [one, two] = world.followers as [Machine, Machine];
     const { leader } = world;
@@ -54,7 +54,7 @@ describe("a member that comes back at another address", () => {
   });
 });
 
-test("a caller's word alone sends no message elsewhere", async () => {
+test("no message goes to an address that a caller announced until the member answers there", async () => {
   const world = await cluster();
   const { leader } = world;
   const [lost, other] = world.followers as [Machine, Machine];
@@ -135,7 +135,7 @@ describe("the address that a member announces", () => {
     expect(directory.addressesToAsk()).toEqual([]);
   });
 
-  test("leads around no cut: it counts only where the member said something else when it was reached", () => {
+  test("does not bypass a cut link: it counts only if it differs from the one announced at the last contact", () => {
     const { directory, B, asked } = missing("http://10.0.0.7:9003");
     directory.recordAnswer("http://10.0.0.7:9003", B(":8003"));
     expect(asked(":8003", "10.0.0.7")).toEqual([]);

@@ -36,7 +36,7 @@ describe("a node that finds no place", () => {
     expect(world.leader.raft.problem).toBe(null);
   });
 
-  test("has nothing more to do, nor have the members with it", async () => {
+  test("goes quiet, and no more calls pass between it and the members", async () => {
     const { world, D } = await withOneMore();
     await world.run(1_000);
     expect(D.node.isQuiet).toBe(true);
@@ -51,7 +51,7 @@ describe("a node that finds no place", () => {
     expect(D.turns).toBe(turns);
   });
 
-  test("founds no other cluster with its like", async () => {
+  test("does not found another cluster with a second such node", async () => {
     const { world, D } = await withOneMore(["A", "E"]);
     const E = world.add("E", ["A", "D"]);
     await E.start();

@@ -55,7 +55,7 @@ describe("lanes", () => {
     expect(made.take("entries")).toEqual([entries(7, 1)]);
   });
 
-  test("an idle lane has nothing to say and nobody to wait for", () => {
+  test("a lane is idle when it has no message to send and no call under way", () => {
     const made = link();
     expect(made.isIdle("control")).toBe(true);
     expect(made.take("control")).toEqual([]);
@@ -158,7 +158,7 @@ describe("the reply to a call of the peer", () => {
     expect(made.slots).toEqual([]);
   });
 
-  test("of the entries' lane is preferred by acknowledgements, of the other by all else", () => {
+  test("carries acknowledgements on the entries lane, and other answers on the control lane", () => {
     const made = link();
     const control = open(made, "control");
     const other = open(made, "entries");
@@ -170,7 +170,7 @@ describe("the reply to a call of the peer", () => {
     expect(other.sent).toEqual([[acknowledged]]);
   });
 
-  test("of either lane is better than a call of one's own", () => {
+  test("on either lane is used rather than a new call", () => {
     const made = link();
     const { slot, sent } = open(made, "control");
     made.add(acknowledged, false);
@@ -179,7 +179,7 @@ describe("the reply to a call of the peer", () => {
     expect(made.take("control")).toEqual([]);
   });
 
-  test("that is held for the disk takes what waited for it, and lets through nothing early", () => {
+  test("that is held for the disk takes the messages that waited for the disk, and sends none early", () => {
     const made = link();
     const held = open(made, "entries");
     held.slot.waitsFor = 3;

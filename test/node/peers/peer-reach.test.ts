@@ -32,7 +32,7 @@ describe("a peer that is not reached", () => {
     await world.until(() => said(leader).length > 1);
     expect(said(leader)).toEqual([unreached, `[Node ${leader.id}] Reached ${id} again at ${address}`]);
     expect(leader.raft.peers.find((peer) => peer.id === id)).not.toHaveProperty("problem");
-    // A follower calls nobody.
+    // A follower calls no peer.
     expect(said(other)).toEqual([]);
   });
 
@@ -58,7 +58,7 @@ describe("a peer that is not reached", () => {
     expect(said(A)).toEqual(["[Node A] Cannot reach a peer: http://c.example refuses connections"]);
   });
 
-  test("is not made of calls that fail now and then", async () => {
+  test("is not reported when calls only fail now and then", async () => {
     const world = await cluster();
     const { leader } = world;
     const [lost] = world.followers as [Machine];

@@ -47,7 +47,7 @@ const byType: [SingleMessageType, Json][] = [
   ["TimeoutNow", { clusterId: "cluster", term: 7, leaderId: "A" }],
 ];
 
-test("a vote is asked for in the paper's words, and answered in them", async () => {
+test("RequestVote and its answer use the paper's field names", async () => {
   const { heard, send } = listening([voteReply("N", 8, true)]);
   const { status, peer, body } = await send("RequestVote", vote);
   expect(heard).toMatchObject([{ type: "RequestVote", from: "A", to: "N", term: 8, candidateId: "A" }]);
@@ -64,7 +64,7 @@ test("a vote is asked for in the paper's words, and answered in them", async () 
   });
 });
 
-test("so are entries", async () => {
+test("AppendEntries and its answer use the paper's field names", async () => {
   const { heard, send } = listening([ack("N", 8, 4)]);
   const entries = [{ term: 8, kind: "command", time: 1, cmd: "SET x=1" }];
   const { body } = await send("AppendEntries", { ...append, entries });
@@ -120,7 +120,7 @@ describe.each(byType)("%s", (type, fields) => {
     expect(heard).toEqual([]);
   });
 
-  test("for no cluster is answered with this one's, unheard", async () => {
+  test("without a cluster id is answered with this cluster's id, and otherwise ignored", async () => {
     const { heard, send } = listening([ack("N", 8, 4)]);
     const { status, peer, body } = await send(type, { ...fields, clusterId: null });
     expect({ status, peer }).toEqual({ status: 200, peer: null });
@@ -129,7 +129,7 @@ describe.each(byType)("%s", (type, fields) => {
     expect(heard).toEqual([]);
   });
 
-  test("is not heard by a node that has no cluster yet, whatever it says", async () => {
+  test("is ignored by a node that has no cluster yet, with or without a cluster id", async () => {
     for (const clusterId of [null, "cluster"]) {
       const { heard, send } = listening([], null);
       const { status } = await send(type, { ...fields, clusterId });

@@ -22,7 +22,7 @@ test("a follower behind a slow link catches up with what was written while it wa
   await world.until(() => isCaughtUp(world, slow));
   expect(slow.log.length).toBe(20);
   expect(world.leaders).toEqual([leader]);
-  // At first nobody knows how slow the link is.
+  // At first the leader does not know how slow the link is.
   expect(lost).toBeLessThan(10);
 });
 

@@ -94,7 +94,7 @@ test("commands are applied in the order of the log, up to what is committed and 
   expect(applier).toMatchObject({ applied: 5, appliedTerm: 2 });
 });
 
-test("a command that came twice takes effect once, and its second entry is told to nobody", () => {
+test("a command that came twice takes effect once, and its second entry is not reported", () => {
   const from = origin(1);
   append(
     commandEntry(1, { from, text: "one" }),
@@ -201,7 +201,7 @@ describe("a state machine that keeps nothing", () => {
     expect(applier).toMatchObject({ applied: 3, isBehind: false, isDirty: false });
   });
 
-  test("is told of nobody's command for a second time", () => {
+  test("does not report a command's result again when the log is replayed", () => {
     bootMemory(storage.crash(() => 0, "none"));
     applier.commitTo(4);
     applySome();
@@ -275,7 +275,7 @@ describe("state, sessions and applied index", () => {
     expect(notebook.written).toEqual(["one", "two"]);
   });
 
-  test("wait until it is worth it, by their number", () => {
+  test("are written once enough entries have been applied", () => {
     boot(storage, new Notebook(), 3);
     for (const [commit, written] of [
       [2, []],
@@ -289,7 +289,7 @@ describe("state, sessions and applied index", () => {
     }
   });
 
-  test("or by their size", () => {
+  test("are written once enough bytes have been applied", () => {
     append({ ...commandEntry(4), size: 2 << 20 });
     applier.commitTo(3);
     applySome();

@@ -29,7 +29,7 @@ test("a command that came too early is refused for ever, by the program that kno
   }
 });
 
-test("from the place on where the log says that all members know it, it is carried out", () => {
+test("a command is carried out from the entry on that says that all members know it", () => {
   const version = new CommonVersion(newer.create(), undefined);
   version.follow(secondLevel);
   expect(version.apply(entry("double"))).toMatchObject({ refused: "unknown-command", status: 400 });
@@ -47,7 +47,7 @@ test("a program that is older than the log admits nothing more", () => {
   expect(new CommonVersion(older.create(), secondVersion).problem).toBe(version.problem);
 });
 
-test("nor does one that lacks a command of the log", () => {
+test("a program that lacks a command of the log admits nothing more", () => {
   const version = new CommonVersion(older.create(), secondLevel);
   expect(version.admits(entry("double"))).toBe(false);
   expect(version.problem).toBe('it does not know the command "double" at Raft index 7');

@@ -124,7 +124,7 @@ describe("what cannot be carried out is a result, and changes nothing", () => {
   });
 });
 
-test("an argument may be nested as deep as anybody writes one", () => {
+test("an argument may be nested 100 levels deep", () => {
   const argument = JSON.parse(`${"[".repeat(100)}${"]".repeat(100)}`);
   expect(definition.create().apply(entryOf(text(`stamp ${JSON.stringify(argument)}`)))).toMatchObject({
     what: argument,

@@ -73,7 +73,7 @@ class Model {
   }
 }
 
-test("it agrees with a set of everything, whatever comes in whatever order, and so does what is stored of it", () => {
+test("sessions match a set of all commands for any commands in any order, in memory and as stored", () => {
   fc.assert(
     fc.property(history, fc.nat(120), (origins, flushAfter) => {
       const storage = new CrashingStorage();

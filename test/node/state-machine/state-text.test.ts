@@ -33,7 +33,7 @@ describe("a state comes back as it was", () => {
     expect(back(state)).toStrictEqual(state);
   });
 
-  test("whatever is put into whatever", () => {
+  test("for randomly nested values", () => {
     const values = fc.anything({
       withBigInt: true,
       withDate: true,
@@ -51,7 +51,7 @@ describe("a state comes back as it was", () => {
   });
 });
 
-test("what was one object at two places is one again", () => {
+test("an object that is referenced twice comes back as one object", () => {
   const task = { done: false };
   const date = new Date(0);
   const state = { byId: new Map([["a", task]]), queue: [task], dates: [date, date] };
@@ -104,7 +104,7 @@ test("a large state comes in parts", () => {
   expect(stateFromText(parts.join(""))).toEqual(state);
 });
 
-test("the form of what is stored is for good", () => {
+test("the stored format does not change", () => {
   const stored =
     '{"a":[1,{"$undefined":true},{"$number":"-0"},{"$bigint":"12"},{"$date":5},{"$bytes":"AAE="}],' +
     '"b":{"$map":["k",{"$set":[{"$same":1}]}]},"c":{"$bare":{"$$$d":{"$same":0}}}}';

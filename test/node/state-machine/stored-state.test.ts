@@ -212,7 +212,7 @@ describe("the state of a state machine in memory", () => {
     expect(process.machine.state).toEqual(replayedState(process));
   });
 
-  test("that cannot be stored is not, and that is said once", async () => {
+  test("that cannot be stored is skipped, and that is reported once", async () => {
     await run('keep "x"', ...Array(enough).fill(add(1)));
     await run(...Array(enough).fill(add(1)));
     expect(process.complaints).toEqual(["state.x.later is a function"]);
@@ -245,7 +245,7 @@ describe("the state of a state machine in memory", () => {
 describe("a program that has changed", () => {
   const commands = { add: (state: { count: number }, by: number) => (state.count += by) };
 
-  test("finds the first values in fields that are new", async () => {
+  test("gets the initial values for fields that are new", async () => {
     await run(...Array(enough).fill(add(1)));
     const next = defineStateMachine({ initial: () => ({ ...initial(), count: 5, tags: ["new"] }), commands });
     const { machine } = new Process(process.storage, next.create());
@@ -271,7 +271,7 @@ describe("a program that has changed", () => {
     expect(second.machine.state).toEqual(Object.assign(new Tally(), { count: 8000 }));
   });
 
-  test("and takes no state back does not start once the log is shortened", async () => {
+  test("and cannot restore a state does not start once the log is shortened", async () => {
     await run(...Array(enough).fill(add(1)));
     const start = () => new Process(process.storage.copy(), withoutSnapshot(book.create()));
     expect(start().replayed).toBe(enough);

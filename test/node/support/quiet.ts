@@ -12,7 +12,7 @@ export async function quietCluster(ids?: readonly string[], options: WorldOption
   return world;
 }
 
-/** All lose their memory, as objects do that nobody uses. */
+/** The machines lose their memory, as idle Durable Objects do. */
 export async function evict(...machines: readonly Machine[]): Promise<void> {
   for (const machine of machines) {
     machine.crash();

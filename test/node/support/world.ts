@@ -177,7 +177,7 @@ export class World implements Surroundings {
   }
 }
 
-/** A cluster in which everybody is a member and knows it. */
+/** A cluster in which every node is a member and knows it. */
 export async function cluster(
   ids: readonly string[] = ["A", "B", "C"],
   options: WorldOptions = {},

@@ -92,7 +92,7 @@ test("what stands in other memory before and after it does not matter", () => {
   );
 });
 
-test("a part of it is refused, or is the messages that it holds whole", () => {
+test("a truncated exchange is refused, or gives only its complete messages", () => {
   fc.assert(
     fc.property(anyExchange, fc.nat(), (exchange, cut) => {
       const bytes = packed(exchange);
@@ -103,7 +103,7 @@ test("a part of it is refused, or is the messages that it holds whole", () => {
   );
 });
 
-test("whatever is changed in it, it is read or refused", () => {
+test("an exchange with any bytes changed is either read or refused", () => {
   fc.assert(
     fc.property(
       anyExchange,
@@ -118,13 +118,13 @@ test("whatever is changed in it, it is read or refused", () => {
   );
 });
 
-test("who speaks is read anew when it differs in a byte, whatever was read before", () => {
+test("a head that differs in one byte from the cached heads is parsed anew", () => {
   const known = new KnownHeads();
   const others = Array.from({ length: 40 }, (_, at) => ({ ...head, storeId: `s${at}` }));
   for (const other of [head, ...others, head, ...others.reverse()]) {
     expect(unpackRequest(packExchange(other, []), "N", known)).toEqual({ ...other, messages: [] });
   }
-  // The bytes that were read first are the reader's no longer.
+  // The reader must not rely on the buffer of an earlier request.
   const bytes = packExchange(head, []);
   unpackRequest(bytes, "N", known);
   bytes.fill(0, 5);
@@ -132,7 +132,7 @@ test("who speaks is read anew when it differs in a byte, whatever was read befor
   expect(() => unpackRequest(bytes, "N", known)).toThrow(RaftLiteError);
 });
 
-test("what a stranger has blown up is read, and not remembered", () => {
+test("an oversized head is read, and not cached", () => {
   const known = new KnownHeads();
   const large = { ...head, remark: "x".repeat(100_000) };
   const bytesOf = (one: typeof head) => new TextEncoder().encode(JSON.stringify(one));

@@ -72,7 +72,7 @@ test("a text command can be read in an exchange", () => {
   expect(JSON.parse(text)).toMatchObject({ messages: [{ commands: [{ cmd: 'SET x="größer"' }] }] });
 });
 
-// ---- whatever is wrong is named ----
+// ---- every fault is named ----
 
 const vote: Json = { type: "RequestVote", term: 2, candidateId: "A", lastLogIndex: 3, lastLogTerm: 1 };
 const append: Json = {
@@ -210,7 +210,7 @@ describe.each(shapes)("%s", (_name, good, carry, required, optional) => {
   });
 });
 
-test("a result with an outcome that is not known is no word on its command; the others count", () => {
+test("a result with an unrecognised outcome is dropped; the other results count", () => {
   const results = [
     { sequence: 1, outcome: "postponed", reason: "not-leader" },
     { sequence: 2, outcome: "refused", reason: "overloaded" },
@@ -237,7 +237,7 @@ describe("what fits no rule of the log", () => {
     ["a term before index 1", /only index 0/, { prevLogIndex: 0, prevLogTerm: 1 }],
     ["no term before a later one", /only index 0/, { prevLogIndex: 3, prevLogTerm: 0 }],
     ["a heartbeat a minute apart", /"heartbeatMs" is above 60000/, { heartbeatMs: 60_001 }],
-    ["a term that nobody reaches", /"term" is above/, { term: 2 ** 48 + 1 }],
+    ["a term too large to be reached", /"term" is above/, { term: 2 ** 48 + 1 }],
     ["another's name", /"leaderId" names Z, but the message comes from A/, { leaderId: "Z" }],
     [
       "a member named twice",
@@ -245,7 +245,7 @@ describe("what fits no rule of the log", () => {
       { entries: [{ ...founding, configuration: { clusterId: "c", slots: [slot, slot] } }] },
     ],
     [
-      "a configuration of nobody",
+      "a configuration without members",
       /names each member once/,
       { entries: [{ ...founding, configuration: { clusterId: "c", slots: [] } }] },
     ],
