@@ -48,7 +48,7 @@ describe("CrashingStorage", () => {
     expect(numbers(storage.crash(() => 0, "none"))).toEqual([1]);
   });
 
-  it("answers nothing to what is left of the crashed machine", async () => {
+  it("refuses every call to the crashed storage, and never finishes its pending sync", async () => {
     const storage = start();
     write(storage, 1);
     let told = false;
@@ -137,7 +137,7 @@ describe("CrashingStorage", () => {
     expect(numbers(storage.crash(() => 0.99))).toEqual([1]);
   });
 
-  it("replays a long history, bound memory and all", async () => {
+  it("replays a long history, even if the buffer of a bound parameter is reused", async () => {
     let storage = start();
     const memory = new Uint8Array(1);
     for (let n = 1; n <= 5000; n++) {

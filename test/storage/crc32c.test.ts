@@ -66,7 +66,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("of a body is the same, however long it is, and whatever came before", () => {
+  it("of a body equals the plain crc32c, for any length and any initial value", () => {
     for (const length of [0, 1, 2047, 2048, 2049, 4096, 27_501, 100_000]) {
       const body = new Uint8Array(length).map((_, index) => (index * 131) >> 3);
       for (const before of [0, 1, 12_345, 0x80000000, 0xffffffff]) {

@@ -166,7 +166,7 @@ describe("kill -9", () => {
       await storage.close();
     }));
 
-  it("keeps data that was written and never synced, and the lock of nobody", () =>
+  it("leaves a directory that opens again, with unsynced data and no stale lock", () =>
     withDirectory(async (directory) => {
       const writer = await startWriter(directory);
       await writer.next();

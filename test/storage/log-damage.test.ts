@@ -18,7 +18,7 @@ async function flipBit(path: string, at: number): Promise<void> {
   await file.close();
 }
 
-it("a bit that flips in the write-ahead log takes away nothing that follows without a word", () =>
+it("a flipped bit in the write-ahead log never silently drops the transactions after it", () =>
   withDirectory(async (directory) => {
     const source = join(directory, "source");
     const storage = openNodeStorage(source);

@@ -57,7 +57,7 @@ export interface ModelStorage {
   readonly unsynced: number | null;
   /**
    * Ends the node. What was not synced is a number of transactions, of which so many are kept as `share`, 0 … 1, says;
-   * all of them where nobody can cut the power.
+   * all of them if the storage cannot simulate a power cut.
    */
   crash(share: number): ModelStorage;
 }

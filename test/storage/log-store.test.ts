@@ -154,7 +154,7 @@ describe("LogStore.open", () => {
 });
 
 describe("LogStore.append", () => {
-  it("counts commands, whatever stands between them", () => {
+  it("counts only commands, not the entries between them", () => {
     const { log, storage } = openA();
     const written = append(
       { storage, log },

@@ -99,7 +99,7 @@ describe("sync", () => {
     }, syncs);
   });
 
-  it("never runs beside another, at whatever moment of the other's end it is asked for", async () => {
+  it("never runs beside another sync, even when requested just as that one ends", async () => {
     for (let ticks = 0; ticks < 12; ticks++) {
       const syncs = new HeldSyncs();
       await opened(async (_, storage) => {
@@ -181,7 +181,7 @@ describe("a checkpoint", () => {
     }, syncs);
   });
 
-  it("stands a transaction that writes nothing right after it", () => {
+  it("is not disturbed by a transaction right after it that writes nothing", () => {
     const syncs = new HeldSyncs();
     return opened(async (_, storage) => {
       const { sync } = await untilCheckpoint(storage, syncs);
@@ -306,7 +306,7 @@ describe("free space", () => {
     return steps;
   };
 
-  it("is given back in steps, but for as much as is used", () =>
+  it("is given back in steps, except for as much as is in use", () =>
     withDirectory(async (directory) => {
       const storage = openNodeStorage(directory, { ...SHORT_WAL, keptFreeBytes: 100_000 });
       fill(storage);

@@ -220,7 +220,7 @@ class Machine {
 
   #restart(): NodeStorage {
     const directory = this.#nextDirectory();
-    // What the dead process still had under way will not be told to anyone.
+    // Operations that the dead process still had under way never report their result.
     this.#abandoned.push(...this.#held.splice(0));
     this.#synced = null;
     this.#disk = this.#disk.killInto(directory);

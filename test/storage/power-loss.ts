@@ -19,7 +19,7 @@ interface LostPage {
 interface RecordedFile {
   /** null until the process that has the file open now has shown it. */
   readonly file: SyncedFile | null;
-  /** What it holds for whoever reads it. The versions below are what the disk has, or is given with the next sync. */
+  /** The content that a read returns. The versions below are what the disk has, or is given with the next sync. */
   shown: Uint8Array;
   /** By number. */
   readonly lost: Map<number, LostPage>;
@@ -136,7 +136,7 @@ export class PowerLossDisk implements FileSyncs {
     readSync(file.fd, content, 0, content.length, 0);
     const name = basename(file.path);
     const known = this.#files.get(name);
-    // A file that nobody knows was made, and synced, by SQLite itself; on a disk that fails nothing of it is there.
+    // An unknown file was made and synced by SQLite itself; on a failing disk none of its content is there.
     const isThere = this.#options.fails?.() !== true;
     const durable = known?.durable ?? { number: 0, content: isThere ? content : new Uint8Array(0) };
     const recorded: RecordedFile =

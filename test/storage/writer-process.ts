@@ -9,7 +9,7 @@ import { SHORT_WAL } from "./support.ts";
 /**
  * Appends to the data directory that is named and prints the last durable index after every sync, beginning with what
  * it found. With `fail` as second word: one entry, then a sync that fails, then the process runs out of work, or ends by
- * an error that nobody catches (`fail and throw`). `fail at once`: the first sync of the start fails already.
+ * an uncaught error (`fail and throw`). `fail at once`: the first sync of the start fails already.
  */
 const [directory, mode] = process.argv.slice(2) as [string, string | undefined];
 const print = (line: string | number): void => void writeSync(1, `${line}\n`);

@@ -101,7 +101,7 @@ test("an entry that is damaged after the start gives no value, and the node hear
   expect(failures).toHaveLength(2);
 });
 
-test("keys that are written and read by turns keep their sums, whatever their order", () => {
+test("keys that are written and read by turns keep their checksums, in any key order", () => {
   const bench = new Bench({ dirtyKeys: 50, dirtyChanges: 200, keysPerFlush: 20 });
   const present = new Set<string>();
   for (let round = 0; round < 120; round++) {

@@ -159,7 +159,7 @@ test("records that were taken back are not held, and take no room", () => {
   expect(next.keyOffset).toBe(keyOffset);
 });
 
-test("a record that was taken back is found as it was, whatever takes its place in memory", () => {
+test("a record that was rolled back is found unchanged, also after its memory is reused", () => {
   const bench = new Bench({ dirtyKeys: 4, dirtyChanges: 1000, keysPerFlush: 2 });
   const keys = names(12);
   // The table has an older state of the first one, which is in memory since a generation before.
@@ -185,7 +185,7 @@ test("a record that was taken back is found as it was, whatever takes its place 
   expect(bench.store.get(keys[8]!)).toMatchObject({ version: 1 });
 });
 
-test("keys are found by their bytes, whatever is in them", () => {
+test("keys with any characters are found by their bytes", () => {
   const bench = new Bench({ dirtyKeys: 10_000, dirtyChanges: 100_000, keysPerFlush: 1 });
   const ascii = "0123456789".repeat(52);
   const keys = [
@@ -397,7 +397,7 @@ test.each([
     bench.operations(puts(["k1"], "not in the table of keys"));
     bench.flush();
     bench.storage.database.exec(damage);
-    // Whoever believes it takes the table's states for the newest.
+    // A store that trusted this row would take the table's states for the newest.
     expect(() => bench.crash()).toThrow(`table keys_written, id=1: ${says}`);
   },
 );

@@ -19,7 +19,7 @@ const HASHES = [0, 1, -1, -2, 0x7fff_ffff, -0x8000_0000];
 const hashOf = (key: string) => HASHES[utf8(key).reduce((sum, byte) => sum + byte, 0) % HASHES.length]!;
 
 describe("the index", () => {
-  test("holds what a map holds, whatever collides", () => {
+  test("holds what a map holds, also when hashes collide", () => {
     const key = fc.oneof(
       fc.string({ unit: fc.constantFrom("a", "b", "\0", "ö"), minLength: 1, maxLength: 3 }),
       fc.nat(2000).map((number) => `key-${number}`),
@@ -94,7 +94,7 @@ describe("a hash", () => {
     expect(new Set(drawn).size).toBeGreaterThan(1);
   });
 
-  test("spreads keys that are counted", () => {
+  test("spreads consecutively numbered keys evenly", () => {
     for (let seed = 1; seed <= 40; seed++) {
       const hash = new KeyHash(weights(seed));
       const used = new Set<number>();
@@ -118,7 +118,7 @@ describe("the bytes of keys", () => {
     return record;
   };
 
-  test("lie one behind the other, whatever their length", () => {
+  test("are stored one after the other, for keys of any length", () => {
     const index = new KeyIndex();
     const records = Array.from({ length: 200 }, (_, number) =>
       added(index, `${number}-`.repeat(1 + (number % 100)).slice(0, MAX_KEY_BYTES)),

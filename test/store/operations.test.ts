@@ -109,7 +109,7 @@ describe("the encoding", () => {
     );
   });
 
-  test("stays what it is while others are made, of whatever length", () => {
+  test("of one list is not changed by encoding others, of any length", () => {
     const lists = Array.from({ length: 300 }, (_, number) =>
       put(`key-${number}`, "v".repeat((37 * number) % 1500)),
     );

@@ -85,7 +85,7 @@ test("hundreds of prefixes of which one is not UTF-8 are refused, and end no nod
   expect(keysOf(bench)).toEqual(["a/1", "a/2", "a/3", "a/4", "b"]);
 });
 
-test("each of several prefixes that one entry deletes has changed what lies above it", () => {
+test("an entry that deletes several prefixes counts as a change under each of their parent prefixes", () => {
   const bench = filled(0);
   bench.operations([put("c/d/1", "v"), put("c/d/2", "v")]);
   bench.operations([all, del("c/d/", { recurse: true })]);
@@ -95,7 +95,7 @@ test("each of several prefixes that one entry deletes has changed what lies abov
   }
 });
 
-test("what was deleted before the last deletion is not read to tell when that was", () => {
+test("finding the last change under a prefix does not read the keys of earlier deletions", () => {
   const bench = filled(0);
   bench.operations(Array.from({ length: 2000 }, (_, i) => put(`a/old/${i}`, "v")));
   rest(bench);
@@ -139,7 +139,7 @@ test.each(["scan", "scanKeys"] as const)("a list that is given up holds no delet
   expect(pending(bench)).toBe(0);
 });
 
-test("who waits for a key or a prefix is woken where there was something, and only there", () => {
+test("a subscriber to a key or a prefix is woken only if a key of it was deleted", () => {
   const bench = filled();
   const woken: string[] = [];
   for (const name of ["a/2", "a/5", "b"]) bench.store.onChange(name, () => woken.push(name));
@@ -150,7 +150,7 @@ test("who waits for a key or a prefix is woken where there was something, and on
   expect([...new Set(woken)].sort()).toEqual(["*", "a/*", "a/2", "a/3*"]);
 });
 
-test("who is woken may wait again at once, for the next change", () => {
+test("a woken subscriber may subscribe again at once, for the next change", () => {
   const bench = filled();
   const woken: string[] = [];
   const wait = (name: string, subscribe: "onChange" | "onChangeUnder") => {

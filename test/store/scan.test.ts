@@ -18,7 +18,7 @@ describe("a scan shows the keys as they were when it was asked for", () => {
   test.each([
     ["in memory", () => undefined],
     ["in the tables", () => bench.flush()],
-  ])("%s, over several pages, whatever happens meanwhile", (_where, settle) => {
+  ])("%s, over several pages, while keys are changed, deleted and added", (_where, settle) => {
     fill(1000);
     settle();
     const scan = bench.store.scan("k");
@@ -198,7 +198,7 @@ test("a list is not overtaken by one key whose change is rolled back again and a
   expect(scan.isBrokenOff).toBe(false);
 });
 
-test("whether a prefix has changed is not asked of rows that tell nothing, nor of old changes", () => {
+test("hasChangedUnder needs few queries, also with many unrelated rows and old changes", () => {
   const keys = Array.from({ length: 1000 }, (_, i) => put(`k${i}`, "v"));
   bench.operations([put("quiet", "v")]); // 1
   for (let i = 0; i < 30; i++) bench.operations(keys);

@@ -13,7 +13,7 @@ describe("subscriptions", () => {
   const onKey = (key: string) => subscriptions.toKey(key, () => woken.push(`=${key}`));
   const onPrefix = (prefix: string) => subscriptions.toPrefix(prefix, () => woken.push(`${prefix}*`));
 
-  test("a change wakes who waits for its key or a prefix of it, and nobody else", () => {
+  test("a change wakes only the subscribers to its key or to a prefix of it", () => {
     for (const key of ["a", "a/b", "a/bc", ""]) onKey(key);
     for (const prefix of ["", "a", "a/", "a/b", "a/bc", "b"]) onPrefix(prefix);
     subscriptions.notify("a/b");
@@ -27,7 +27,7 @@ describe("subscriptions", () => {
     expect(woken).toEqual([]);
   });
 
-  test("the same function may wait twice, and goes one by one", () => {
+  test("the same function may subscribe twice, and each subscription is cancelled separately", () => {
     const wake = () => woken.push("!");
     const cancel = [subscriptions.toKey("k", wake), subscriptions.toKey("k", wake)];
     subscriptions.notify("k");
@@ -36,7 +36,7 @@ describe("subscriptions", () => {
     expect(woken).toHaveLength(3);
   });
 
-  test("who is woken may go, or come again for the next change", () => {
+  test("a woken subscriber may cancel, or subscribe again for the next change", () => {
     const cancel = subscriptions.toKey("k", () => {
       woken.push("first");
       cancel();
@@ -49,7 +49,7 @@ describe("subscriptions", () => {
     expect(woken).toEqual(["first", "=k", "=k", "=k"]);
   });
 
-  test("what was taken back is never woken, in any order of coming and going", () => {
+  test("a cancelled subscription is never woken, in any order of subscribing and cancelling", () => {
     const name = fc.constantFrom("", "a", "ab", "abc", "b", "ba");
     const step = fc.oneof(
       fc.record({ do: fc.constantFrom("key" as const, "prefix" as const), name }),
@@ -146,13 +146,16 @@ describe("a store wakes", () => {
     expect(seen).toEqual(["2", "3", "2"]);
   });
 
-  test.each(["", "\ud800", "k".repeat(513)])("nobody for the key %j", (key) => {
-    expect(() => bench.store.onChange(key, () => undefined)).toThrow();
-    if (key !== "") expect(() => bench.store.onChangeUnder(key, () => undefined)).toThrow();
-  });
+  test.each(["", "\ud800", "k".repeat(513)])(
+    "no subscriber for the invalid key %j: subscribing throws",
+    (key) => {
+      expect(() => bench.store.onChange(key, () => undefined)).toThrow();
+      if (key !== "") expect(() => bench.store.onChangeUnder(key, () => undefined)).toThrow();
+    },
+  );
 });
 
-test("a change among 5,000 who wait looks at nobody but those who wait for it", () => {
+test("with 5,000 subscribers, a change visits only those that wait for it", () => {
   const bench = new Bench();
   let woken = 0;
   for (let i = 0; i < 2500; i++) {

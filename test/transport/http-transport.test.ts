@@ -134,7 +134,7 @@ describe("HttpTransport", () => {
     expect(requests).toBe(2);
   });
 
-  test("a redirect is a reply: nobody else is called", async () => {
+  test("a redirect is returned as a reply and not followed", async () => {
     let called = 0;
     const other = await stage.http((_req, res) => {
       called++;

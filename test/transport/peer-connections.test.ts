@@ -46,7 +46,7 @@ describe("connections of a peer", () => {
     return transport;
   }
 
-  test("the end of a peer's only connection is told, once", async () => {
+  test("the end of a peer's only connection is reported, once", async () => {
     const { address, closed, someClosed } = await setUp();
     const peer = dial();
     await peer.post(address, "B", LONG_MS);
@@ -57,7 +57,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["B"]);
   });
 
-  test("a connection among several is not", async () => {
+  test("the end of one of a peer's several connections is not reported", async () => {
     const { address, closed, someClosed } = await setUp();
     const [first, second, other] = [dial(), dial(), dial()];
     await first.post(address, "B", LONG_MS);
@@ -74,7 +74,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["C", "B"]);
   });
 
-  test("a connection that speaks for two peers is a proxy's, and those without a peer are nobody's", async () => {
+  test("the end of a proxy's connection (two peers on it) or of one without a peer is not reported", async () => {
     const { address, closed, someClosed } = await setUp();
     const [proxy, stranger, peer] = [dial(), dial(), dial()];
     for (const name of ["B", "C", "B"]) await proxy.post(address, name, LONG_MS);
@@ -88,7 +88,7 @@ describe("connections of a peer", () => {
     expect(closed).toEqual(["D"]);
   });
 
-  test("a node that closes itself reports nobody", async () => {
+  test("a node that closes its own connections reports no peer", async () => {
     const { address, connections, closed } = await setUp();
     await dial().post(address, "B", LONG_MS);
     connections.close();

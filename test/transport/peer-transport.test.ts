@@ -59,7 +59,7 @@ class Stage {
     return server;
   }
 
-  /** Somebody who speaks HTTP and no streams, as a Durable Object or a proxy. */
+  /** A server that speaks HTTP and no streams, like a Durable Object or a proxy. */
   async plain(serve: (req: IncomingMessage, res: ServerResponse) => void): Promise<string> {
     const server = createServer((req, res) => {
       if (req.method === "POST") serve(req, res);
@@ -163,7 +163,7 @@ describe("a stream", () => {
     expect(stage.heard).toHaveLength(1);
   });
 
-  test("is not given to whoever lacks the secret, who hears so over plain HTTP", async () => {
+  test("is not given to a caller without the secret, which gets 401 over plain HTTP", async () => {
     const { url } = await stage.node(echo, "right");
     expect((await stage.transport("wrong").post(url, "{}", LONG_MS)).status).toBe(401);
     expect((await stage.transport().post(url, "{}", LONG_MS)).status).toBe(401);
@@ -197,7 +197,7 @@ describe("a stream", () => {
     server.close().closeAllConnections();
   });
 
-  test("is done without where something on the way swallows the question", async () => {
+  test("gives way to plain POSTs when the upgrade request gets no answer", async () => {
     const asked: string[] = [];
     const server = createServer((req, res) => {
       asked.push(req.method ?? "");
@@ -210,14 +210,14 @@ describe("a stream", () => {
       for (let call = 0; call < 3; call++) {
         expect(await transport.post(address, "{}", 2_000)).toMatchObject({ status: 200, body: "{}" });
       }
-      // node:http counts an upgrade that nobody takes over as a request.
+      // node:http counts an upgrade without a handler as a request.
       expect(asked).toEqual(["GET", "POST", "POST", "POST"]);
     } finally {
       server.close().closeAllConnections();
     }
   });
 
-  test("is not asked for behind a path prefix, where a node process does not stand itself", async () => {
+  test("is not asked for at an address with a path prefix, which is never a node process itself", async () => {
     const methods: (string | undefined)[] = [];
     const url = await stage.plain((req, res) => {
       methods.push(`${req.method} ${req.url}`);
@@ -304,7 +304,7 @@ describe("a stream", () => {
     expect((await transport.post(url, "next", LONG_MS)).body).toBe("next");
   });
 
-  test("every call has its own time, whatever those before it had", async () => {
+  test("every call has its own timeout, independent of earlier calls", async () => {
     const never = new Promise<never>(() => undefined);
     const { url } = await stage.node(async (body) => (body === "silence" ? never : { status: 200, body }));
     const transport = stage.transport();
@@ -389,7 +389,7 @@ describe("a stream", () => {
   });
 
   test.each([
-    ["a reply that nobody asked for", () => Buffer.concat([encodeFrame(200, "a"), encodeFrame(200, "b")])],
+    ["a reply without a call", () => Buffer.concat([encodeFrame(200, "a"), encodeFrame(200, "b")])],
     ["a reply without end", () => Buffer.from([255, 255, 255, 255, 0, 200, 0])],
   ])("%s: broken, or not used again", async (_what, reply) => {
     const url = await stage.tcp((socket) => {
@@ -411,7 +411,7 @@ describe("a stream", () => {
   });
 });
 
-test("an upgrade that nobody takes over leaves the connection as it is", async () => {
+test("an upgrade without a handler leaves the connection as it is", async () => {
   const server = await listen({
     host: "127.0.0.1",
     port: 0,

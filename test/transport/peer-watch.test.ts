@@ -46,7 +46,7 @@ describe("peer lost", () => {
     expect(lost).toEqual(["B"]);
   });
 
-  test("one that drops every redial is not dying", async () => {
+  test("a peer that drops every redial is not reported as lost", async () => {
     const { peers, dialled, lost } = watch();
     const done = peers.connectionClosed("B");
     for (let redial = 0; redial < 4; redial++) {
@@ -82,7 +82,7 @@ describe("peer lost", () => {
     ["another leader", { id: "C", term: 4, address: "http://10.0.0.3:8002" }],
     ["the same one in a later term", { ...LEADER, term: 4 }],
     ["none", null],
-  ])("%s by the time the redial is refused: old news", async (_what, later) => {
+  ])("%s by the time the redial is refused: no loss is reported", async (_what, later) => {
     const { peers, dialled, lost, world } = watch();
     const done = peers.connectionClosed("B");
     world.leader = later;

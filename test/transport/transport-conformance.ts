@@ -9,7 +9,7 @@ export interface TransportHarness {
   peer(answer: (body: string) => Promise<TransportReply>): Promise<string>;
   /** The address of a peer that takes every exchange in and hangs up instead of answering. */
   hangingUp(): Promise<string>;
-  /** An address where nobody listens, on a machine that says so. */
+  /** An address without a listener, on a machine that refuses the connection. */
   nobody(): Promise<string>;
   close(): Promise<void>;
 }
@@ -63,7 +63,7 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
       expect(await transport.post(address, "{}", LONG_MS)).toEqual({ status, body: '{"code":"x"}' });
     });
 
-    test("nobody there: refused", async () => {
+    test("no listener: refused", async () => {
       const { transport, nobody } = await setUp();
       expect(await failure(transport.post(await nobody(), "{}", LONG_MS))).toBe("refused");
     });
