@@ -6,7 +6,7 @@ import { billOf, MONTH_SECONDS, monthOf, monthOfCycles, OBJECT_GB } from "../../
 
 const NOTHING: Usage = { workerRequests: 0, objectRequests: 0, gbSeconds: 0, rowsWritten: 0 };
 
-test("nothing costs nothing", () => {
+test("zero usage costs nothing", () => {
   expect(billOf(NOTHING)).toEqual({ beyondIncluded: 0, roundedUp: 0, fromZero: 0 });
 });
 
@@ -32,7 +32,7 @@ test("each item has its own price and its own part of the plan", () => {
   expect(million("rowsWritten", 52.5)).toEqual({ beyondIncluded: 2.5, roundedUp: 3, fromZero: 52.5 });
 });
 
-test("what is not used of one item pays for no other", () => {
+test("the unused allowance of one item does not pay for another", () => {
   const month = { workerRequests: 0, objectRequests: 0, gbSeconds: 400_000, rowsWritten: 51e6 };
   expect(billOf(month)).toEqual({ beyondIncluded: 1, roundedUp: 1, fromZero: 56 });
 });
@@ -53,7 +53,7 @@ test("a month of what was used in a minute, and of one cycle an hour", () => {
   });
 });
 
-test("a cluster that is not asleep again in time is another load", () => {
+test("a cycle is refused if the cluster is not quiet again before the next one", () => {
   const usage = { ...NOTHING, objectRequests: 10 };
   expect(() => monthOfCycles(usage, 61, 60)).toThrow("61 s to fall silent again is not asleep 60 s later");
 });

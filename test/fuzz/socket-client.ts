@@ -5,7 +5,7 @@ import type { Reply, SentRequest } from "./portable/request.ts";
 /** workerd closes a connection that has been idle for 5 s. */
 const KEPT_MS = 2000;
 
-/** One connection, and one request on it at a time: exactly the bytes it is given, whatever they mean. */
+/** One connection with one request at a time. Sends exactly the bytes it is given, valid or not. */
 export class SocketClient {
   readonly #socket: Socket;
   #received = Buffer.alloc(0);
@@ -20,7 +20,7 @@ export class SocketClient {
       this.#received = Buffer.concat([this.#received, chunk]);
       this.#wake();
     });
-    // Whoever refuses a body before it has come may reset the connection after the answer.
+    // A server that refuses a body before it has arrived may reset the connection after the answer.
     this.#socket.on("error", () => undefined);
     this.#socket.on("close", () => {
       this.#ended = true;

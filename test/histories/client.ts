@@ -82,7 +82,7 @@ export class HttpClient {
     };
     const reply = await call(`${node.url}${path}`, options).catch((error: NodeJS.ErrnoException) => error);
     if (!(reply instanceof Error)) return readReply(operation, asked, reply);
-    // Nobody listened: each call has a connection of its own, and nothing of this one was ever sent.
+    // A refused connection means that nothing of this call was sent: each call has a connection of its own.
     return { type: reply.code === "ECONNREFUSED" ? "none" : "unknown" };
   }
 }

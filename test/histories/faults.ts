@@ -69,7 +69,7 @@ export class Faults<Node extends TestNode> {
       // Some begin while the last one still goes on.
       if (random.chance(0.8)) await strike;
       else open.push(strike);
-      // Whoever waits for it hears of an error, later.
+      // An error is reported later, where the strike is awaited.
       strike.catch(() => undefined);
     }
     await Promise.all(open);

@@ -138,7 +138,7 @@ describe("a reply", () => {
     );
   });
 
-  test("that is none: certain when it says so, else not", () => {
+  test("that is an error: the outcome is none if the reply shows that, otherwise unknown", () => {
     const one = each(put("x", "v1"));
     expect(heard(one, false, 503, { code: "timeout", outcome: "none" })).toEqual({ type: "none" });
     expect(heard(one, false, 429, { code: "overloaded" })).toEqual({ type: "none" });
@@ -169,8 +169,8 @@ describe("a reply", () => {
     ["a read with index 0", read("x"), false, 200, [row], "0"],
     ["no rows and no 404", read("a/"), false, 200, [], "7"],
     ["a row that was changed before it was made", read("a/1"), false, 200, [{ ...row, CreateIndex: 6 }], "7"],
-    ["a row with somebody's flags", read("a/1"), false, 200, [{ ...row, Flags: 1 }], "7"],
-  ])("that must not be is an error: %s", (_, operation, isShort, status, body, index) => {
+    ["a row with unexpected flags", read("a/1"), false, 200, [{ ...row, Flags: 1 }], "7"],
+  ])("that breaks the API's contract throws: %s", (_, operation, isShort, status, body, index) => {
     expect(() => heard(operation, isShort, status, body, index)).toThrow(/ was answered with /);
   });
 });

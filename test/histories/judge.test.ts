@@ -46,7 +46,7 @@ function busy(...last: readonly Line[]): StoreCall[] {
   return history([...lines, ...last]);
 }
 
-test("a history that is true and worth something passes", async () => {
+test("a linearizable history with enough operations, overlap and leader changes passes", async () => {
   const { code, stdout } = await judge(
     "true",
     recorded(busy([1200, 1201, read("a/1"), found(301, "a/1=v299@301")])),
@@ -57,7 +57,7 @@ test("a history that is true and worth something passes", async () => {
   expect(code).toBe(0);
 });
 
-test("a lost write is refused, and said to be", async () => {
+test("a history with a lost write is refused, and the output names the read", async () => {
   const { code, stdout } = await judge("lost", recorded(busy([1200, 1201, read("a/1"), found(301)])));
   expect(code).toBe(1);
   expect(stdout).toMatch(/NOT LINEARIZABLE\nREAD a\/1 of client 600 at A was answered with \[\] at 301/);

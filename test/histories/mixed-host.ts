@@ -24,7 +24,7 @@ const DISTANCES = [
   { delayMs: 100, heartbeat: "300", election: "900-1800" },
 ] as const;
 
-/** Whoever is silent for longer has lost its office. */
+/** A leader that is silent for longer than this has lost its leadership. */
 const LONGEST_ELECTION_MS = 1800;
 
 /** While a link is slow, each way: more than any heartbeat here allows for. */

@@ -11,7 +11,7 @@ type Strike = Fault<EdgeNode>["strike"];
 
 /** What can befall a node that is a Durable Object. */
 export interface ObjectStrikes {
-  /** It hears and tells nobody for a while. */
+  /** The node receives and sends nothing for a while. */
   readonly stop: Strike;
   /** Its memory goes; nothing is done to it before `forMs` after it has come back. */
   readonly crash: Strike;
@@ -25,7 +25,7 @@ export function objectStrikes(edge: MiniflareEdge, watch: PromiseWatch, runs: Ru
   const insist = (what: string, node: EdgeNode, act: () => Promise<void>) => {
     return until(`${what} of ${node.id}`, () => act().then(() => true as const));
   };
-  // Deaths come one by one, or nobody could say which of two it was that a node has come back from.
+  // One crash at a time: otherwise it is unclear which of two crashes a node has come back from.
   const inTurn = oneByOne<EdgeNode>();
   return {
     async stop(node, forMs) {
@@ -41,7 +41,7 @@ export function objectStrikes(edge: MiniflareEdge, watch: PromiseWatch, runs: Ru
       runs.ending(node);
       await watch.look(node);
       const boot = await until(`${node.id} runs`, () => node.boot());
-      // It dies a while after it has said yes, in the midst of whatever it does then.
+      // The node dies a while after it has confirmed the request, in the middle of its work.
       await insist("the crash", node, () => node.crash());
       await node.bootAfter(boot);
       await watch.look(node);

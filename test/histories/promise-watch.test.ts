@@ -34,12 +34,12 @@ test.each([
   ["a term that goes back", promise(3, "B"), promise(2, "B")],
   ["a vote for another", promise(3, "B"), promise(3, "C")],
   ["a vote forgotten", promise(3, "B"), promise(3, null)],
-])("%s is told", async (_what, before, after) => {
+])("%s is reported", async (_what, before, after) => {
   const told = await verdictOn([before, after]);
   expect(told).toContain(`A had promised ${JSON.stringify(before)}, then ${JSON.stringify(after)}`);
 });
 
-test("two leaders of one term are told", async () => {
+test("two leaders of one term are reported", async () => {
   const lines = ["[Node A] Became Leader (term 3)", "[Node B] Became Leader (term 3)"];
   expect(await verdictOn([promise(3, "A")], lines)).toContain("term 3 had the leaders A and B");
 });

@@ -1,7 +1,7 @@
 import type { StoreCall, StoreOperation } from "../../sim/store/operation.ts";
 import type { CallOutcome } from "./http-call.ts";
 
-/** A call with the time at which it happened, for whoever reads the history: milliseconds since its beginning. */
+/** A call with its time, for people who read the history: milliseconds since the history began. */
 export interface RecordedCall extends StoreCall {
   readonly invokedMs: number;
   readonly endedMs: number;

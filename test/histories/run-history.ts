@@ -114,7 +114,7 @@ async function use(
   }
   await running;
   await cluster.leader();
-  // Whatever was lost is missed now, at every node.
+  // Read at every node, so that any lost write shows now.
   const patient = new HttpClient(count, ground, random.fork("patient client"));
   for (const node of cluster.nodes) {
     for (const operation of readsOfAll(shape)) {

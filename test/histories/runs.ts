@@ -7,7 +7,7 @@ export class Runs {
   readonly #ending = new Map<TestNode, number>();
   #alone = 0;
 
-  /** From 1; while nobody can know it, a number of its own for each who asks. */
+  /** Counts from 1. While the node may be ending, its run is unknown and each call gets a number of its own. */
   of(node: TestNode): number {
     return (this.#ending.get(node) ?? 0) > 0 ? this.alone() : (this.#runs.get(node) ?? 1);
   }

@@ -4,7 +4,7 @@ import { refusedImports } from "../../scripts/import-rules.ts";
 const value = (specifier: string) => `import { a } from "${specifier}";`;
 const type = (specifier: string) => `import type { A } from "${specifier}";`;
 
-describe("every arrow that may be drawn", () => {
+describe("allowed imports", () => {
   test.each([
     ["shared/raft/raft.ts", value("./quorum.ts")],
     ["shared/raft/quorum/joint.ts", value("../types.ts")],
@@ -47,11 +47,11 @@ describe("every arrow that may be drawn", () => {
   });
 });
 
-describe("every arrow that may not", () => {
+describe("forbidden imports", () => {
   test.each([
     // Who runs a node does without AWS.
     ["ec2-node/main.ts", value("@aws-sdk/client-ec2"), "ec2-node may not import @aws-sdk/client-ec2"],
-    // The core knows nobody.
+    // The core imports no other part.
     ["shared/raft/raft.ts", value("../storage/log.ts"), "shared/raft may not import shared/storage/log.ts"],
     ["shared/raft/raft.ts", type("../node/ports.ts"), "shared/raft may not import shared/node/ports.ts"],
     ["shared/raft/raft.ts", value("itty-router"), "shared/raft may not import itty-router"],
@@ -90,7 +90,7 @@ describe("every arrow that may not", () => {
         [file, type("../../worker/node.ts"), "may not import worker/node.ts"],
         [file, type("../../sim/clock.ts"), "may not import sim/clock.ts"],
       ]),
-    // The package's entries only name what is elsewhere, nobody within uses them, and examples see nothing else.
+    // The package's entries only re-export, no internal module imports them, and examples import nothing else.
     ["exports/main.ts", value("itty-router"), "may not import itty-router"],
     ["shared/node/node.ts", type("../../exports/node.ts"), "may not import exports/node.ts"],
     ["ec2-node/main.ts", value("../exports/node-host.ts"), "may not import exports/node-host.ts"],
@@ -100,7 +100,7 @@ describe("every arrow that may not", () => {
     ["examples/tally.ts", value("cloudflare:workers"), "may not import cloudflare:workers"],
     ["examples/worker/main.ts", value("../../worker/main.ts"), "may not import worker/main.ts"],
     ["examples/tally.ts", value("srvx"), "may not import srvx"],
-    // The hosts do not know one another, and nobody but tests knows the simulator.
+    // The hosts do not import one another, and only tests import the simulator.
     ["ec2-node/main.ts", value("../worker/node.ts"), "may not import worker/node.ts"],
     ["ec2-node/main.ts", value("../sim/main.ts"), "may not import sim/main.ts"],
     ["ec2-node/main.ts", value("cloudflare:workers"), "may not import cloudflare:workers"],
@@ -125,12 +125,12 @@ describe("every way to write an import is seen", () => {
     expect(refusedImports("shared/raft/raft.ts", source)).toHaveLength(1);
   });
 
-  test("a computed one is refused where rooms are closed", () => {
+  test("a computed import is refused in folders with restricted imports", () => {
     expect(refusedImports("shared/http/handler.ts", "await import(name);")).toHaveLength(1);
     expect(refusedImports("ec2-node/main.ts", "await import(name);")).toEqual([]);
   });
 
-  test("text that only looks like one is not", () => {
+  test("import text in a comment or a string is ignored", () => {
     const source = `// import { a } from "node:fs";\nconst b = 'import { a } from "node:fs"';\n`;
     expect(refusedImports("shared/raft/raft.ts", source)).toEqual([]);
   });

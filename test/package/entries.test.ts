@@ -64,7 +64,7 @@ describe("importing an entry brings along no more than it needs", () => {
   test.each([
     ["raft-lite/core", "shared/raft/"],
     ["raft-lite/client", "shared/client/"],
-  ])("%s is its own room and leaves", (name, room) => {
+  ])("%s imports only its own folder and the files directly in shared/", (name, room) => {
     const [entry, ...rest] = load(files[name]!).files;
     expect(entry).toBe(files[name]);
     expect(rest.filter((file) => !file.startsWith(room) && !/^shared\/[^/]+$/.test(file))).toEqual([]);

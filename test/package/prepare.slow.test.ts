@@ -33,7 +33,9 @@ const prepare = (from: string) => {
   return existsSync(join(clone, "dist/exports/main.js"));
 };
 
-test("a checkout is not built by npm ci, a clone for another program is", { timeout: 120_000 }, () => {
+test("npm ci does not build a checkout, but a clone installed for another program is built", {
+  timeout: 120_000,
+}, () => {
   expect(prepare(clone)).toBe(false);
   expect(prepare(directory)).toBe(true);
 });

@@ -10,7 +10,7 @@ import { Lab, STEADY } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import type { Status } from "./support/test-node.ts";
 
-/** Whatever is sent to a node: nothing is appended, no term moves, and it goes on serving. */
+/** After any bad input to a node: nothing is appended, no term changes, and the node goes on serving. */
 const lab = new Lab();
 let cluster: Cluster;
 let leader: LabNode;
@@ -135,7 +135,7 @@ describe.each(NODES)("POST /command at %s", (_role, node) => {
       const problem = expectProblem(await call(`${node().url}${path}`, { body }), status, code);
       expect(problem.ok).toBe(false);
       expect(problem.error).toEqual(expect.any(String));
-      // What is printed of it cannot move anybody's cursor.
+      // The detail has no control characters, so printing it cannot move a terminal's cursor.
       expect(problem.detail).not.toMatch(/\p{Cc}/u);
     }
   });
@@ -209,7 +209,7 @@ describe.each(NODES)("other routes and methods at %s", (_role, node) => {
     expectProblem(await call(`${node().url}/status?${query}`), 400, "bad-parameter");
   });
 
-  test("a percent that leads nowhere", async () => {
+  test("an invalid percent escape", async () => {
     expectProblem(await call(`${node().url}/%zz`), 400);
   });
 
@@ -248,7 +248,7 @@ describe.each(NODES)("the nodes' routes at %s", (_role, node) => {
   const send = (path: string, body: string, headers: CallOptions["headers"] = SECRET) =>
     call(`${node().url}${path}`, { body, headers: { "content-type": "application/json", ...headers } });
 
-  /** As true as a stranger can make it: every message the protocol has, with a term to depose anybody. */
+  /** Every message of the protocol, as valid as a non-member can make it, with a term high enough to depose any leader. */
   const message = (path: string, more: Record<string, unknown>, sender = "Z") => {
     const vote = { candidateId: sender, lastLogIndex: 999, lastLogTerm: 999 };
     const append = { leaderId: sender, prevLogIndex: 0, prevLogTerm: 0, leaderCommit: 999 };
@@ -321,7 +321,7 @@ describe.each(NODES)("the nodes' routes at %s", (_role, node) => {
       expectProblem(reply, isSnapshot ? 501 : 403, isSnapshot ? undefined : "foreign-cluster");
     });
 
-    test("the clusterId of one that has none yet: it is told ours, and no more", async () => {
+    test("a null clusterId: the caller is told ours, and no more", async () => {
       const reply = await send(path, message(path, { clusterId: null }));
       if (isSnapshot) expectProblem(reply, 501);
       else expect([reply.status, JSON.parse(reply.text).clusterId]).toEqual([200, clusterId]);

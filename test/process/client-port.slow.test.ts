@@ -49,7 +49,7 @@ function upgrade(url: string): Promise<number> {
   });
 }
 
-test("clients find everything of theirs at the second port, and nothing of the nodes'", async ({ lab }) => {
+test("the client port serves all client routes and none of the nodes' routes", async ({ lab }) => {
   const cluster = await twoPortCluster(lab, "ABC", STEADY);
   for (const { node } of cluster) node.start();
   for (const { node } of cluster) await node.process.line(/Started on port/);
@@ -115,7 +115,9 @@ test("a node that lists another by its clients' port is told so", async ({ lab }
   await wrong.process.line(/this port is for clients/);
 });
 
-test("a port that cannot be is one line that names the flag, and leaves nothing open", async ({ lab }) => {
+test("an unusable client port gives one line that names the flag, and leaves nothing open", async ({
+  lab,
+}) => {
   const [port, taken] = (await lab.ports(2)) as [number, number];
   const server = createServer().listen({ host: "127.0.0.1", port: taken });
   lab.atEnd(() => server.close());

@@ -95,7 +95,7 @@ describe.each(HOSTS)("%s", (_host, start) => {
     expect(lists(({ notExecuted }) => notExecuted).filter((key) => found.has(key))).toEqual([]);
     const known = new Set(lists(({ acknowledged, unknown }) => [...acknowledged, ...unknown]));
     expect([...found].filter((key) => !known.has(key))).toEqual([]);
-    // Nobody is told "unknown" but who had a request at the leader that was killed: one of each writer at most.
+    // Only a request that was at the killed leader ends as "unknown": at most one for each writer.
     expect(lists(({ unknown }) => unknown).length).toBeLessThanOrEqual(2 * writers.length);
   });
 });

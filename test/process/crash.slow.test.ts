@@ -26,7 +26,9 @@ test("kill -9 of the leader, over and over: nothing acknowledged is lost", async
   await writers.expectNothingLost();
 });
 
-test("kill -9 of a follower, over and over: nothing is lost and nobody is elected", async ({ lab }) => {
+test("kill -9 of a follower, over and over: nothing is lost and there is no new election", async ({
+  lab,
+}) => {
   const cluster = await lab.cluster("ABC", STEADY);
   cluster.start();
   const leader = await cluster.leader();
@@ -112,8 +114,8 @@ test.concurrent("nodes started in any order and one by one become one cluster", 
 });
 
 /**
- * The first leader writes its first entry, which names the cluster, and dies before anybody else has it. The others
- * found a cluster of their own without it. Its entry was never committed, so it must be able to join them.
+ * The first leader writes its first entry, which names the cluster, and dies before any peer has it. The others found a
+ * cluster of their own without it. Its entry was never committed, so it must be able to join them.
  */
 test.concurrent.for(["the others go on without it", "the others were restarted meanwhile"])(
   "a leader that crashed before it replicated its first entry comes back and joins: %s",

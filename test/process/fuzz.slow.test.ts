@@ -11,7 +11,7 @@ const runs = Number(process.env.FUZZ_RUNS ?? 1);
 const seed = Number(process.env.FUZZ_SEED ?? 1);
 const path = process.env.FUZZ_PATH;
 
-/** Nobody is elected because a machine stood still for a second or two. */
+/** Long enough that a machine that stands still for a second or two causes no election. */
 const UNDISTURBED = ["--election-timeout", "3000-3500"];
 
 const clusters: fc.Arbitrary<ClusterPlan> = fc.constant({

@@ -50,7 +50,7 @@ afterEach(() => {
     child.kill("SIGKILL");
     const pid = /^pid (\d+)$/m.exec(stdout)?.[1];
     try {
-      // If it is gone, as it should be, it may have left its id to somebody else.
+      // If the process is gone, as it should be, another process may have its pid now.
       if (readFileSync(`/proc/${pid}/cmdline`, "utf8").includes(home)) process.kill(Number(pid), "SIGKILL");
     } catch {
       // Gone.

@@ -7,7 +7,7 @@ import { test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import type { Running } from "./support/running.ts";
 
-/** What keeps a node from starting is said in one line, and hurts nobody who runs already. */
+/** A node that cannot start says why in one line, and does not disturb nodes that already run. */
 async function expectOneLine(running: Running, line: RegExp): Promise<void> {
   expect(await running.ended()).toEqual({ code: 1, signal: null });
   expect(running.stderr).toMatch(/^raft-lite: [^\n]*\n$/);
@@ -84,7 +84,7 @@ describe.concurrent("a data directory", () => {
     await expectOneLine(again, /is damaged|made by another program/);
   });
 
-  // Root may read everything, so somebody else has to try.
+  // Root may read everything, so the test runs the node as another user.
   const isRoot = process.getuid?.() === 0;
   test("that this user may not read", async ({ lab }) => {
     chmodSync(lab.directory, 0o755);

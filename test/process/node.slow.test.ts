@@ -113,7 +113,7 @@ describe("a node's process", () => {
     expect(node.stderr()).not.toContain("a-word");
   });
 
-  test("outlives whoever read its log", async () => {
+  test("keeps running when the reader of its log is gone", async () => {
     const node = runNode(0, "--verbose");
     await says(node, "Became Leader");
     const port = /Started on port (\d+)/.exec(node.stdout())?.[1];
@@ -129,7 +129,7 @@ describe("a node's process", () => {
     expect(await node.ended).toBe(0);
   });
 
-  test("does not wait for whoever reads its log slowly", async () => {
+  test("does not wait for a slow reader of its log", async () => {
     const node = runNode(0, "--verbose");
     await says(node, "Became Leader");
     const port = /Started on port (\d+)/.exec(node.stdout())?.[1];

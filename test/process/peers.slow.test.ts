@@ -32,7 +32,9 @@ dns.lookup = (name, options, done) => {
   next();
 };`;
 
-test.concurrent("a name that cannot be resolved keeps nobody from the other members", async ({ lab }) => {
+test.concurrent("a name that cannot be resolved does not keep the other members from reaching each other", async ({
+  lab,
+}) => {
   const resolver = join(lab.directory, "resolver.cjs");
   writeFileSync(resolver, RESOLVER);
   const [a, b, c] = (await lab.ports(3)) as [number, number, number];

@@ -18,9 +18,7 @@ async function messages(cluster: Cluster): Promise<number[]> {
   return await Promise.all(cluster.running.map(count));
 }
 
-test.concurrent("a cluster that nobody needs is quiet, and serves as soon as somebody does", async ({
-  lab,
-}) => {
+test.concurrent("an idle cluster goes quiet, and serves as soon as a client calls", async ({ lab }) => {
   // A follower that is woken waits for its leader for only half an election timeout.
   const cluster = await lab.cluster("ABC", [...QUIET, "--election-timeout", "2500-3000"]);
   cluster.start();
@@ -29,7 +27,7 @@ test.concurrent("a cluster that nobody needs is quiet, and serves as soon as som
   await leader.insist("SET x=1");
   await allQuiet(cluster);
   const before = await messages(cluster);
-  // To look at it does not wake it, however often.
+  // Status requests do not wake the cluster, however many there are.
   for (let i = 0; i < 20; i++) await cluster.statuses();
   expect(await messages(cluster)).toEqual(before);
   for (const node of cluster.nodes) {
@@ -48,7 +46,7 @@ test.concurrent("a cluster that nobody needs is quiet, and serves as soon as som
   }
 });
 
-test.concurrent("a quiet leader that is killed is replaced; a killed follower keeps nobody awake", async ({
+test.concurrent("a quiet leader that is killed is replaced; the cluster goes quiet again after its return", async ({
   lab,
 }) => {
   const cluster = await lab.cluster("ABC", QUIET);
@@ -67,7 +65,9 @@ test.concurrent("a quiet leader that is killed is replaced; a killed follower ke
   for (const node of cluster.nodes) expect(await node.get("x")).toBe("2");
 });
 
-test.concurrent("a quiet node that stops has no need to be woken by anybody else", async ({ lab }) => {
+test.concurrent("a quiet leader that is stopped is replaced without a request that wakes the cluster", async ({
+  lab,
+}) => {
   const cluster = await lab.cluster("ABC", QUIET);
   cluster.start();
   const leader = await cluster.leader();

@@ -8,8 +8,8 @@ import type { LabNode } from "./support/node.ts";
 import { until } from "./support/until.ts";
 
 /**
- * Who must not take part does not, whatever the order in which the nodes are started: it is refused with a line on
- * both sides, nothing gets into its log or from it into another, and the rest go on.
+ * A node that must not take part is refused, in every order of starting the nodes. Both sides log a line, no entry gets
+ * into its log or from it into another, and the other nodes go on.
  */
 const ORDERS = ["012", "021", "102", "120", "201", "210"];
 
@@ -164,7 +164,7 @@ describe.concurrent("one node under two URLs of a list", () => {
     await startInOrder([a, b, c], order);
     await expectServing(new Cluster([b, c]), []);
     await a.process.line(/^\[Node A\] \S+ and \S+ are the same node B: list it once$/);
-    // Whoever leads has reason to speak to it.
+    // The leader has a reason to call that node.
     const leader = await new Cluster([b, c]).leader();
     await leader.process.line(
       / refuses this node: node A lists one node at two addresses and takes no part until that is mended/,

@@ -10,8 +10,8 @@ import { CHECKOUT, PINNED_NODE, test } from "./support/lab.ts";
 const hasStrace = spawnSync("strace", ["-f", "--seccomp-bpf", "-o", "/dev/null", "true"]).status === 0;
 
 /**
- * The files of the SDK that a command line and all that it starts open. PORT is the first of three free ports, and nobody
- * listens at NOBODY. What would go on for ever is stopped when it has said `last`.
+ * The SDK files opened by a command line and by all that it starts. PORT is the first of three free ports; NOBODY is an
+ * address without a listener. A command that would run for ever is stopped when it has printed `last`.
  */
 async function sdkFiles(lab: Lab, line: string, last?: RegExp): Promise<string[]> {
   const trace = join(lab.directory, "trace");

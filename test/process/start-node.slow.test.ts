@@ -127,7 +127,7 @@ describe("a node in a program", () => {
     expect(node.status().log).toEqual([{ term: 1, cmd: "SET x=5" }]);
   });
 
-  test("has a command whose handler throws carried out once, whatever its client repeats", async () => {
+  test("carries out a command whose handler throws only once, although its client retries", async () => {
     const counter = defineStateMachine({
       initial: () => ({ calls: 0 }),
       commands: {
@@ -230,7 +230,7 @@ describe("a node in a program", () => {
     }
   });
 
-  test("stops once, however often it is asked to, and answers nobody afterwards", async () => {
+  test("stops once, however often it is asked to, and answers no request afterwards", async () => {
     const node = await start({ stateMachine: tally.create() });
     await node.execute(tally.commands.add({ ...ticket(1), by: 5 }));
     await Promise.all([node.stop(), node.stop()]);

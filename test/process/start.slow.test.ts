@@ -18,7 +18,7 @@ interface Started {
   readonly running: Running;
   readonly port: number;
   readonly directory: string;
-  /** The nodes as anybody on this machine sees them; they are start's to run. */
+  /** The nodes as a client on this machine sees them; `start` owns their processes. */
   readonly cluster: Cluster;
   again(): Promise<Started>;
 }

@@ -12,8 +12,8 @@ const STOPPED_WITHIN_MS = 10_000;
 class Regulars {
   readonly answers: { readonly cmd: string; readonly status: number; readonly text: string }[] = [];
   /**
-   * Commands whose connection was closed while they were on their way. Nobody can keep that from happening to a client
-   * that is slow to send what it connected for; but whatever the node has read it answers.
+   * Commands whose connection was closed while they were on their way. This cannot be prevented for a client that
+   * connects and is slow to send; but the node answers every request that it has read.
    */
   readonly cut: string[] = [];
   readonly #loops: Promise<void>[];
@@ -89,7 +89,7 @@ test.concurrent.for([
   await cluster.level();
 });
 
-test.concurrent("all stop at once, and a node that has nobody left stops too", async ({ lab }) => {
+test.concurrent("all nodes stop at once, and a node whose peers are gone stops too", async ({ lab }) => {
   const cluster = await lab.cluster("ABC");
   cluster.start();
   await cluster.leader();
@@ -114,7 +114,7 @@ test.concurrent("a second CTRL+C ends it at once, and nothing acknowledged is lo
   const leader = await cluster.leader();
   await leader.insist("SET x=5");
   for (const node of cluster.others(leader)) node.process.signal("SIGSTOP");
-  // It cannot hand over to anybody, and waits.
+  // The leader has no peer to hand over to, and waits.
   leader.process.signal("SIGINT");
   setTimeout(() => leader.process.signal("SIGINT"), 400);
   expect(await leader.process.ended(STOPPED_WITHIN_MS)).toEqual({ code: 0, signal: null });

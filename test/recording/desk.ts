@@ -4,7 +4,7 @@ import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { Turn } from "./turns.ts";
 import { openingOf, workOf } from "./turns.ts";
 
-/** A recorder with somebody who tells it things, and reads what it makes of them. */
+/** A recorder, with helpers that feed it events and read the records that it makes. */
 export class Desk {
   now = 0;
   /** One for each time that the recorder said that there is something; whether it was urgent. */

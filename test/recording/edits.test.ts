@@ -150,7 +150,7 @@ describe("refused as changed", () => {
 describe("refused though every checksum is right", () => {
   test("a second vote in a term", async () => {
     const isVote = (record: Unnumbered) => record.event === "vote-granted" && !record.preVote;
-    // Whoever voted: who does changes with the simulator.
+    // Any node that voted: which one does changes with the simulator.
     const voter = original.find(({ lines }) => lines.some((line) => isVote(JSON.parse(line))))!.node;
     const mine = ofNode(original, voter);
     const forged = rewritten(mine, (segments) => {
@@ -323,7 +323,7 @@ test.each<[string, object]>([
   ["an index that is no whole number", { event: "progress", commit: 1.5 }],
   ["half of what entries came", { event: "progress", first: 3 }],
   ["a second opener", {}],
-])("a line with %s is no record, whatever its checksum", async (_what, changes) => {
+])("a line with %s is no record, even with a correct checksum", async (_what, changes) => {
   const mine = filled(original, "A").slice(0, 1);
   const forged = rewritten(mine, ([records]) => {
     const [opener, ...rest] = records!;

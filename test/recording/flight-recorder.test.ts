@@ -23,7 +23,7 @@ import { commandEntry } from "../node/support/entries.ts";
 import { withDirectory } from "../storage/support.ts";
 import { founding, openingOf, workOf } from "./turns.ts";
 
-/** The files that a recorder leaves, whatever the disk does. */
+/** The files that a recorder leaves, also when the disk fails. */
 
 const limitMs = 20_000;
 
@@ -180,7 +180,7 @@ test("each start goes on with another file, and says what the one before ended w
     expect(verdict).toMatchObject({ accepted: true, gaps: [], recordings: [{ firstBoot: 1, lastBoot: 4 }] });
   }));
 
-test("so does a start in the same process, after a snapshot", () =>
+test("a start in the same process, after a snapshot, also goes on with another file", () =>
   withDirectory(async (directory) => {
     const pilot = new Pilot(directory).start();
     pilot.command();
@@ -212,7 +212,7 @@ test.each([
   }),
 );
 
-test("a file in which nothing came to stand is passed over", () =>
+test("an empty file is skipped", () =>
   withDirectory(async (directory) => {
     const pilot = new Pilot(directory).start();
     pilot.command();
@@ -248,7 +248,7 @@ test("full files are followed by others, and the oldest go", () =>
     expect(pilot.notices).toEqual([]);
   }));
 
-test("nodes may share a directory, and whatever else is in it stays", () =>
+test("nodes may share a directory, and other files in it stay", () =>
   withDirectory(async (directory) => {
     writeFileSync(join(directory, "notes.ndjson"), "{}\n");
     mkdirSync(join(directory, "A-storeA-000001"));
@@ -343,7 +343,7 @@ describe("a disk that does not take it", () => {
     }));
 });
 
-test("a fault of the recorder's own is not the node's", () =>
+test("a fault in the recorder is reported once and does not fail the node", () =>
   withDirectory(async (directory) => {
     let isFaulty = false;
     const clock = {

@@ -3,7 +3,7 @@ import { longestLine } from "../../shared/recording/segment-lines.ts";
 import { crc32c } from "../../shared/storage/crc32c.ts";
 import { brokenRules, cluster, healthy, judge, MemoryFile, progress, Tape } from "./support.ts";
 
-/** Files that somebody has written who wants verify to fail: they are refused like others that are no recordings. */
+/** Files crafted to make verify fail: they are refused like any other file that is not a recording. */
 
 /** A file of one line, with the checksum that belongs to it. */
 function sealed(text: string): MemoryFile {

@@ -36,7 +36,7 @@ test("what a start knows to be committed is more than what was applied", () => {
   expect(desk.recorder.take()).toMatchObject([{ state: { applied: 0, commit: 1 } }]);
 });
 
-test("begins with who it is and what was found", () => {
+test("the first record has the node's identity and the state found at the start", () => {
   const desk = new Desk();
   const log = [founding(), commandEntry(2), commandEntry(3, { term: 2 })];
   desk.now = 12.3456789;
@@ -133,7 +133,7 @@ describe("progress", () => {
     ]);
   });
 
-  test("within a turn comes after what raised the term, whatever the order of the trace", () => {
+  test("within a turn is recorded after the rise of the term, even if the trace has it first", () => {
     const desk = new Desk().open();
     desk.work({
       trace: [
@@ -197,7 +197,7 @@ describe("votes", () => {
     expect(desk.take()).toMatchObject([{ event: "vote-granted" }]);
   });
 
-  test("promised for an election that may come are no votes", () => {
+  test("in a pre-vote are not recorded as real votes", () => {
     const desk = new Desk().open();
     desk.work({ trace: [{ type: "vote-granted", term: 3, to: "B", preVote: true }], send: [vote(3, true)] });
     expect(desk.take()).toEqual([{ event: "vote-granted", term: 3, to: "B", preVote: true }]);
@@ -234,7 +234,7 @@ describe("the log", () => {
     expect(desk.take()).toMatchObject([{ event: "hard-state" }, { event: "progress", durable: 3 }]);
   });
 
-  test("what came and went within a turn was never there", () => {
+  test("entries that were appended and truncated within one turn are not recorded", () => {
     const desk = new Desk().open([founding(), commandEntry(2)]);
     desk.work({
       trace: [
@@ -267,14 +267,14 @@ describe("the log", () => {
     expect(desk.take()).toEqual([]);
   });
 
-  test("an acknowledgement that was too early does not look as if it had not been", () => {
+  test("an acknowledgement sent before the write is durable is recorded in that order", () => {
     const desk = new Desk().open();
     const number = desk.work({ entries: [founding()], send: [acknowledgement(1)] });
     desk.recorder.durable(number);
     expect(desk.take()).toMatchObject([{ acknowledged: 1 }, { first: 1, durable: 1 }]);
   });
 
-  test("an acknowledgement of what is being replaced says no more than what stays", () => {
+  test("an acknowledgement of entries that are being replaced is recorded only up to those that stay", () => {
     const desk = new Desk().open();
     const first = desk.work({ entries: [founding(), commandEntry(2)], sendAfter: [acknowledgement(2)] });
     desk.work({ trace: [{ type: "truncated", from: 2, last: 2 }], entries: [noopEntry(2, 2)] });
@@ -378,7 +378,7 @@ describe("files", () => {
     expect(desk.take()).toMatchObject([{ event: "rotated", dropped: 0 }]);
   });
 
-  test("a queue that nobody takes does not grow for ever", () => {
+  test("a queue that is never emptied does not grow for ever", () => {
     const desk = new Desk().open();
     for (let round = 0; round < 20_000; round++) desk.recorder.stalled();
     expect(desk.recorder.isPaused).toBe(true);
@@ -386,7 +386,7 @@ describe("files", () => {
     expect(desk.recorder.dropped).toBe(20_000);
   });
 
-  test("progress that nobody takes is recorded in parts", () => {
+  test("progress that is not collected is recorded in parts", () => {
     const desk = new Desk().open();
     const entries = Array.from({ length: 64 * 1024 }, (_, at) =>
       at === 0 ? founding() : commandEntry(at + 1),
@@ -397,7 +397,7 @@ describe("files", () => {
   });
 });
 
-test("the last line of all is numbered and chained by the one that writes", () => {
+test("the line writer numbers the records and chains them to the last line before", () => {
   const lines = new LineWriter({ segment: 4, seq: 17, crc: "0000beef" });
   const desk = new Desk();
   desk.open();
@@ -413,7 +413,7 @@ test("the last line of all is numbered and chained by the one that writes", () =
   expect(lines.segment).toBe(5);
 });
 
-test("whoever has stopped does not fail any more: a write may, that nobody waits for", () => {
+test("a failure after the stop is not recorded: a write that is no longer awaited may still fail", () => {
   const desk = new Desk().open();
   desk.recorder.stopped();
   desk.recorder.failed(new Error("disk is gone"));

@@ -15,7 +15,7 @@ import { mutant } from "../mutants/mutant.ts";
 
 const run = promisify(execFile);
 
-test("whatever crashes and partitions do, the recordings are accepted", async () => {
+test("recordings of runs with crashes and partitions are accepted", async () => {
   const kinds = new Set<GapKind>();
   let leaders = 0;
   let records = 0;

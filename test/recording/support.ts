@@ -18,7 +18,7 @@ import { runSeed } from "../../sim/run-seed.ts";
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
-/** A recording written by hand: numbered and chained as it should be, whatever it says. */
+/** A recording written by a test: correctly numbered and chained, even if its content breaks a rule. */
 export class Tape {
   readonly node: string;
   readonly store: string;

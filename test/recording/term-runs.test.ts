@@ -38,7 +38,7 @@ function expectSame(runs: TermRuns, first: number, terms: readonly number[]): vo
   }
 }
 
-test("whatever is added and removed, they are those of a list; and so are copies", () => {
+test("term runs and their copies match a list of terms after any appends and truncations", () => {
   const property = fc.property(fc.integer({ min: 1, max: 9 }), steps, (first, moves) => {
     let runs = new TermRuns([[first, 1]], first);
     let terms = [1];

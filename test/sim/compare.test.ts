@@ -97,7 +97,7 @@ const atTwo = [
   ["a/2", "v2", 2, 2],
 ] as const;
 
-test("what a store gives at each index is what it must give", () => {
+test("the results that a store gives at each index are accepted", () => {
   const records = entries.map(([operation, result], at) => {
     return record(operation, result, { outcome: { type: "ok", result, index: at + 1 } });
   });
@@ -134,7 +134,7 @@ test("a read is not older than what was committed before it, unless it is the no
   expect(compareWithLog([record(local("a/"), old, { committedBefore })], log)).toBeNull();
 });
 
-test("a read is not newer than what is committed, whoever it asks", () => {
+test("neither a linearizable nor a local read is newer than what is committed", () => {
   for (const operation of [read("x"), local("x")]) {
     const early = record(operation, shown(7, ["x", "v6", 7, 7]), { committedAfter: 6 });
     expect(compareWithLog([early], log)).toMatch(/as of 7, when nothing beyond 6 was committed/);
@@ -155,7 +155,7 @@ test("a watch is answered as soon as its node has applied a change after its ind
   expect(held(0, 500, 2)).toBeNull();
 });
 
-test("a deletion is a change, and one of another key is none", () => {
+test("for a watch, a deletion of its key is a change, and a deletion of another key is not", () => {
   const held = { fromMs: 0, toMs: 5000 };
   expect(compareWithLog([record(watch("x", 7), shown(7, ["x", "v6", 7, 7]), { held })], log)).toBeNull();
   expect(compareWithLog([record(watch("a/2", 2), shown(7), { held })], log)).toMatch(/after change 6/);

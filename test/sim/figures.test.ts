@@ -43,7 +43,7 @@ test("three histories in five must count", () => {
   );
 });
 
-test("who is under way together overlaps, whoever came first", () => {
+test("operations that are under way at the same time count as overlapping, in any input order", () => {
   const count = (...pairs: [number, number][]) => {
     return countOverlapping(pairs.map(([invokedAt, endedAt]) => ({ invokedAt, endedAt })));
   };

@@ -78,7 +78,7 @@ describe("could have happened", () => {
       ],
     ],
     [
-      "what only a write of unknown outcome explains, though nobody saw its value",
+      "what only a write of unknown outcome explains, though no read saw its value",
       [
         [0, 1, "SET a", "OK"],
         [2, open, "SET b"],

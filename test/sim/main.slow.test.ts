@@ -22,7 +22,7 @@ test("one seed prints everything that happens, twice the same", async () => {
   expect(first.stdout).toMatch(/\nseeds passed: 1\nseeds failed: 0\n$/);
 });
 
-test("several seeds print a line each, in order, whatever worker was first", {
+test("several seeds print a line each, in seed order, whichever worker finishes first", {
   timeout: 120_000,
 }, async () => {
   const { code, stdout } = await sim("--seeds", "4", "--seed", "30", "--jobs", "2");

@@ -24,10 +24,16 @@ describe("a history that could have happened", () => {
     ["nothing", []],
     ["one after the other", [record(add(1), ok(1), 0, 1), record(look, ok(1), 2, 3)]],
     ["two at once, in either order", [record(add(1), ok(3), 0, 2), record(add(2), ok(2), 1, 3)]],
-    ["nobody knows, and it was", [record(add(1), { type: "unknown" }, 0, 1), record(look, ok(1), 2, 3)]],
-    ["nobody knows, and it was not", [record(add(1), { type: "unknown" }, 0, 1), record(look, ok(0), 2, 3)]],
     [
-      "nobody knows, and it was late",
+      "an operation of unknown outcome took effect",
+      [record(add(1), { type: "unknown" }, 0, 1), record(look, ok(1), 2, 3)],
+    ],
+    [
+      "an operation of unknown outcome took no effect",
+      [record(add(1), { type: "unknown" }, 0, 1), record(look, ok(0), 2, 3)],
+    ],
+    [
+      "an operation of unknown outcome took effect late",
       [record(add(1), { type: "unknown" }, 0, 1), record(look, ok(0), 2, 3), record(look, ok(1), 4, 5)],
     ],
     ["certainly not", [record(add(1), { type: "none" }, 0, 1), record(look, ok(0), 2, 3)]],
@@ -62,7 +68,7 @@ describe("one that could not", () => {
   });
 });
 
-test("a result that is nothing is told from one that is not known", () => {
+test("a result of undefined is compared like any other, and not taken as unknown", () => {
   const silent: SequentialModel<number, Op> = {
     initial: 0,
     step: (state) => ({ state, result: undefined }),

@@ -19,7 +19,7 @@ test("one seed twice is the same to the byte, and another seed is not", async ()
   expect(await traced(12)).not.toBe(first);
 });
 
-test("to look on changes nothing", async () => {
+test("tracing a run does not change it", async () => {
   const watched = await runSeed(21, { trace: () => {} });
   expect(await runSeed(21)).toEqual(watched);
 });
@@ -34,7 +34,7 @@ test("every run has at least 3,000 events and 500 answered operations", async ()
   }
 });
 
-/** A state machine of somebody else: it adds numbers up. Subclasses are wrong in one way each. */
+/** A user's state machine: it adds numbers up. Subclasses are wrong in one way each. */
 class Counter implements StateMachine {
   total = 0;
   #storage!: DurableStorage;

@@ -44,7 +44,7 @@ test("agrees with a search through all orders about answers that were tampered w
     if (!possible && verdict === null) missed++;
   }
   expect(wronglyRefused).toEqual([]);
-  // Where answers withhold the index of a value, the judge takes it to be any that nobody else has.
+  // Where answers withhold the index of a value, the judge assumes any index that no other write has.
   expect(missed).toBeLessThan(histories / 500);
   expect(refused).toBeGreaterThan(histories / 4);
   expect(refused).toBeLessThan((histories * 9) / 10);

@@ -73,7 +73,7 @@ describe("could have happened", () => {
       ],
     ],
     [
-      "a refusal that shows the index of a write nobody ever saw",
+      "a refusal that shows the index of a write that no client ever saw",
       [
         [0, 1, each(put("x", "v1")), answer(done(2))],
         [2, open, each(put("x", "v2"))],
@@ -260,7 +260,7 @@ describe("could not have happened", () => {
       /^EACH \[PUT x=v1\]/,
     ],
     [
-      "two states at one index, though there was a change that nobody told the index of",
+      "two states at one index, though there was a change whose index no answer showed",
       [
         [0, 1, each(put("x", "v1")), answer(done(2))],
         [2, 3, read("x"), found(2, "x=v1@2")],

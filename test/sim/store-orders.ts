@@ -90,7 +90,7 @@ function search(left: readonly StoreCall[], keys: Keys, floor: number, named: re
       const { answer } = carryOut(keys, call.operation, 0);
       return agrees(call.answer, answer) && search(rest, keys, index ?? floor, named);
     }
-    // An index that nobody names is as good as any other that nobody names.
+    // Indexes that no answer names are interchangeable.
     return [floor + 1e-6, ...named.filter((index) => index > floor)].some((index) => {
       const { keys: after, answer, changed } = carryOut(keys, call.operation, index);
       return agrees(call.answer, answer) && search(rest, after, changed ? index : floor, named);

@@ -27,7 +27,7 @@ interface Status {
   readonly raft: Pick<NodePicture, "clusterId" | "storeId" | "lastIndex" | "commitIndex" | "appliedIndex">;
 }
 
-/** Generous: nothing that is asked here has to wait for anybody. */
+/** Generous: no request made here has to wait for anything. */
 const LIMIT_MS = 10_000;
 
 export class Picture {

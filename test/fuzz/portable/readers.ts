@@ -11,7 +11,7 @@ interface Reader {
   readonly pending: Pending;
   readonly isHead: boolean;
   readonly startedAt: number;
-  /** Whoever leads has changed since: it must have been let go if it was waiting by then, and may if not yet. */
+  /** After a change of leader: "must" be released if the read was waiting by then, "may" if it was not waiting yet. */
   released: "no" | "may" | "must";
 }
 

@@ -22,7 +22,7 @@ export type FuzzBody =
 /** What a run of the fuzz consists of. */
 export type Step =
   | ({ readonly type: "request" } & FuzzRequest)
-  /** Time passes: whatever waits may end. */
+  /** Time passes: waiting requests may end. */
   | { readonly type: "pass"; readonly ms: number }
   /** Another node takes over: one message that a leader would send. */
   | { readonly type: "hand-over" };

@@ -65,7 +65,7 @@ function declaredName(declaration: Declaration): string | undefined {
   return "id" in declaration && declaration.id?.type === "Identifier" ? declaration.id.name : undefined;
 }
 
-/** `isType`: only the type of a class is exported, and nobody outside makes one. */
+/** `isType`: only the type of a class is exported, so users cannot construct it. */
 function describe(name: string, declaration: Declaration, isType: boolean): string {
   switch (declaration.type) {
     case "FunctionDeclaration":

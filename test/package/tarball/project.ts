@@ -11,13 +11,13 @@ interface Runtime {
   readonly options: readonly string[];
 }
 
-/** The oldest that package.json promises, and whatever else RAFT_LITE_TEST_NODES names, e.g. "22.13.0 26.10.0". */
+/** The oldest that package.json promises, and the versions in RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0". */
 const VERSIONS = ["22.12.0", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
 
 const PINNED = "the pinned Node";
 export const RUNTIME_NAMES: readonly string[] = [...VERSIONS.map((version) => `Node ${version}`), PINNED];
 
-/** An empty project that somebody has installed the packed package in. */
+/** An empty project with the packed package installed. */
 export class Project {
   readonly home = mkdtempSync(join(tmpdir(), "raft-lite-package-"));
   readonly directory = join(this.home, "project with a space");

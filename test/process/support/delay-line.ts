@@ -1,4 +1,4 @@
-/** One direction of a wire: what goes in comes out later, in the same order, whatever becomes of the delay meanwhile. */
+/** One direction of a wire: data comes out later and in the same order, even if the delay changes meanwhile. */
 export class DelayLine {
   readonly #waiting: { readonly dueAt: number; readonly act: () => void }[] = [];
   #timer: NodeJS.Timeout | null = null;

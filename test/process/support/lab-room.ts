@@ -42,7 +42,7 @@ function killMarked(directory: string): void {
   }
 }
 
-/** For tests in which nobody may be elected: a machine that stands still for a second must not make an election. */
+/** For tests that allow no new election: a machine that stands still for a second must not cause one. */
 export const STEADY = ["--election-timeout", "1500-2500"];
 
 /** What a test has on this machine, all of it taken back at its end: a directory, ports, processes, proxies. */

@@ -3,7 +3,7 @@ import type { AddressInfo, Server, Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import { DelayLine } from "./delay-line.ts";
 
-/** The wire from one node to another. `silent`: whatever is sent vanishes, as behind a firewall that drops. */
+/** The wire from one node to another. `silent`: all data is lost, as behind a firewall that drops packets. */
 export type Wire = "open" | "silent";
 
 /** A TCP proxy in front of one port, for one direction of calls; the reply to a call comes back through it too. */

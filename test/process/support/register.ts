@@ -83,8 +83,9 @@ export class Register {
   }
 
   /**
-   * A read is wrong when it gives what nobody had begun to write, or what had been overwritten for certain: by a write
-   * that began after the one it gives had ended, and ended before the read began; or by what an earlier read gave.
+   * A read is wrong when it returns a value that no client had begun to write, or one that was certainly overwritten: by
+   * a write that began after the returned one had ended, and ended before the read began; or by what an earlier read
+   * returned.
    */
   judge(): void {
     const writes = new Map(this.#writes.map((write) => [write.value, write]));

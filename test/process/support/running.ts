@@ -78,7 +78,7 @@ export class Running {
     this.#transcript.push(`${(performance.now() - this.#startedAt).toFixed(0).padStart(7)} ms  ${line}`);
   }
 
-  /** Everything it said and when, for whoever reads a failed test. */
+  /** All output of the process with its times, for the report of a failed test. */
   transcript(): string {
     return `--- ${this.name}\n${this.#transcript.join("\n")}`;
   }

@@ -42,7 +42,7 @@ export abstract class TestNode {
   /** What it has printed, over all its starts. */
   abstract get lines(): readonly string[];
 
-  /** It hears and tells nobody any more, until `start`. */
+  /** The node receives and sends nothing until `start`. */
   abstract kill(): Promise<void>;
 
   abstract start(): unknown;

@@ -14,7 +14,7 @@ import {
 
 /** Recordings of one cluster, and of more than one. */
 
-test("what is as it should be is accepted, with all that there is to say of it", async () => {
+test("correct recordings are accepted, with a full summary", async () => {
   const verdict = await judge(...healthy());
   expect(verdict.findings).toEqual([]);
   expect(verdict).toMatchObject({
@@ -56,13 +56,13 @@ describe("clusters", () => {
       }),
     );
 
-  test("one directory in two clusters that both came to something", async () => {
+  test("one directory in two clusters that both committed entries", async () => {
     const [a, b, c] = healthy();
     const stray = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
     expect(brokenRules(await judge(a, b, c, stray))).toContain("one-cluster");
   });
 
-  test("clusters that have nobody in common are judged apart", async () => {
+  test("clusters that have no node in common are judged separately", async () => {
     const [a, b, c] = healthy();
     const strangers = { ...other, voters: [["D", "storeD"]] as [string, string][] };
     const stray = founds(new Tape("D").open("started"), strangers).add(progress({ commit: 1 }));
@@ -71,7 +71,7 @@ describe("clusters", () => {
     expect(verdict.clusters.map(({ clusterId }) => clusterId)).toEqual(["cluster", "other"]);
   });
 
-  test("as many clusters as lines cost no more than as many lines", async () => {
+  test("40,000 clusters in one recording are judged without comparing every pair", async () => {
     const [a] = healthy();
     const d = new Tape("D").open("started");
     // Two by two these are 800 million.
@@ -102,7 +102,7 @@ describe("clusters", () => {
     expect(brokenRules(verdict)).not.toContain("election-safety");
   });
 
-  test("a founder whose first entry nobody had may join the others", async () => {
+  test("a founder whose first entry reached no peer may join the others", async () => {
     const a = new Tape("A").open("started").add(...wins("A", 2));
     const b = new Tape("B").open("started").add(...elects("C", 1).slice(0, -1), ...elects("A", 2));
     const founding = { first: 1, last: 1, runs: [[1, 2]] as const, configurations: [cluster], durable: 1 };

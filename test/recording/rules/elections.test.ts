@@ -48,7 +48,7 @@ describe("elections", () => {
     expect(brokenRules(await judge(a, b, c))).toContain("election-safety");
   });
 
-  test("one that goes on leading over files is one leader", async () => {
+  test("a leader whose term spans several files counts as one leader", async () => {
     const [a, b, c] = healthy();
     a.open("rotated", healthyState("A")).open("resumed", healthyState("A"), { dropped: 1 });
     const { findings, clusters } = await judge(a, b, c);
@@ -129,7 +129,7 @@ describe("elections", () => {
     expect(brokenRules(await judge(a, b, c))).toEqual(["vote-is-durable"]);
   });
 
-  test("a promise to vote is no vote", async () => {
+  test("a pre-vote does not count as a vote", async () => {
     const [a, b, c] = healthy();
     for (const to of ["A", "B"]) c.add({ event: "vote-granted", term: 2, to, preVote: true });
     expect((await judge(a, b, c)).accepted).toBe(true);

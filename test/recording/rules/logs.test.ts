@@ -151,7 +151,7 @@ describe("logs", () => {
     expect(brokenRules(await judge(a, b, c))).toEqual(["committed-on-quorum"]);
   });
 
-  test("a slot that nobody has taken has no disk", async () => {
+  test("an open slot does not count as a durable copy", async () => {
     const open = { ...cluster, voters: [...cluster.voters.slice(0, 2), null] };
     const [a, b] = ["A", "B"].map((id) => {
       const tape = new Tape(id)

@@ -127,7 +127,7 @@ describe("a restart", () => {
     ]);
   });
 
-  test("a later leader may have replaced what was durable, while nobody wrote it down", async () => {
+  test("a later leader may have replaced durable entries without a record of it", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15 }));
     const replaced = { ...shorter("C", 12), term: 2, durableTerm: 2, vote: null, applied: 10, commit: 10 };
@@ -172,7 +172,7 @@ describe("a restart", () => {
     expect(brokenRules(await judge(a, b, c))).toContain("log-matching");
   });
 
-  test("nobody replaces entries of the term that is still in force", async () => {
+  test("entries of the current term must not be replaced", async () => {
     const [a, b, c] = healthy();
     c.add({ event: "term", term: 2 }, { event: "hard-state", term: 2, vote: null });
     c.add(progress({ ...entries(11, 15, 2), durable: 15 }));
@@ -191,7 +191,7 @@ describe("a restart", () => {
     expect(brokenRules(await judge(a, b, c))).toContain("durable-survives-restart");
   });
 
-  test("what was acknowledged counts as durable, whatever was recorded of that", async () => {
+  test("acknowledged entries count as durable, also when later records were dropped", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15, acknowledged: 15 }));
     c.open("resumed", { ...shorter("C", 12) }, { boot: 1, dropped: 4 });

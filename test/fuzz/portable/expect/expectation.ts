@@ -70,7 +70,7 @@ export interface Circumstances {
   readonly self: string;
   readonly clusterId: string;
   readonly clusterSize: number;
-  /** Data directory of a member; null for everybody else. */
+  /** Data directory of a member; null for any other id. */
   storeOf(id: string): string | null;
 }
 

@@ -30,7 +30,7 @@ export function framingOf(request: SentRequest, isRaw: boolean): Framing {
     return { type: "malformed", status: 400, code: "bad-http" };
   }
   const size = request.body?.length ?? 0;
-  // Nobody waits for a body that means nothing.
+  // The server does not wait for a body that the method does not use.
   const isRead = request.method === "PUT" || request.method === "POST";
   if (Number(announced) > size) return isRead ? { type: "cut" } : { type: "whole", request };
   return {

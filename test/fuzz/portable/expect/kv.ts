@@ -34,7 +34,7 @@ function expectRead(request: SentRequest, query: Query, encodedKey: string, at: 
   const timeoutMs = query.timeoutMs();
   const key = readKey(encodedKey, recurse || keys);
   const forward = forwardFaults(request, at);
-  // What is answered from here asks nobody; a header that is misspelt is wrong all the same.
+  // A stale read is answered locally and never forwarded; a misspelt header is still refused.
   const faults = isStale ? forward.filter(({ code }) => code === "bad-header") : forward;
   const all = [...query.faults, ...key.faults, ...faults];
   if (all.length > 0) return { type: "refused", faults: all };

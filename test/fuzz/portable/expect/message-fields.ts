@@ -130,7 +130,7 @@ function termsRise({ prevLogIndex, prevLogTerm, entries, term: own }: Fields): b
   return [...terms, own as number].every((one, at, all) => at === 0 || one >= all[at - 1]!);
 }
 
-/** Whether this is a message of that type from that sender; one of a type that nobody knows is passed over. */
+/** Whether this is a message of that type from that sender. A message of an unknown type is skipped. */
 export function isMessage(type: string, fields: Fields, from: unknown): boolean {
   if (!Object.hasOwn(MESSAGES, type)) return true;
   const { shape, sender, rule } = MESSAGES[type]!;

@@ -59,7 +59,7 @@ function routesAt(request: SentRequest, pathname: string, at: Circumstances): Re
     return isKey ? keyRoutes(sent, at) : (ROUTES[pathname.replace(/\/+$/, "")] ?? null);
   }
   return {
-    // Of no key's path a key is read that nobody can write.
+    // If the path as sent is not a key's path, "%" stands in for it: an invalid key, which no client can write.
     ...keyRoutes(at.keepsPaths ? (sent ?? "%") : resolved, at),
     ...(resolved === "" && { POST: { guarded: "client" as const, expect: expectBatch } }),
   };

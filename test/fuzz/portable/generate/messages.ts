@@ -3,9 +3,9 @@ import type { FuzzBody } from "../request.ts";
 import { anything } from "./texts.ts";
 
 /**
- * What nodes might say: refused, or true in the protocol without any effect. Whoever knows the cluster's id may speak
- * for its members, so nothing is made here that a member could mean: terms that are over, votes that a leader in
- * office makes void, answers of nobody.
+ * Messages between nodes that are refused, or are valid and have no effect. A caller that knows the cluster's id may
+ * speak for its members, so only harmless messages are generated: past terms, vote requests that a current leader makes
+ * void, and answers to no request.
  */
 
 const over = fc.constantFrom<unknown>("{{term-1}}", 0);
@@ -95,7 +95,7 @@ function mutated(fields: fc.Arbitrary<Fields>): fc.Arbitrary<Fields> {
   return fc.oneof({ weight: 3, arbitrary: fields }, { weight: 1, arbitrary: broken });
 }
 
-/** Who says so: a member, a stranger, or somebody of another cluster. */
+/** The sender: a member, an unknown node, or a node of another cluster. */
 const introduction = fc.record(
   {
     clusterId: fc.oneof(

@@ -26,7 +26,7 @@ function everyByte(key: string): string {
   return Array.from(bytes, (byte) => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`).join("");
 }
 
-/** What is no path of a key, no UTF-8, or written as nobody should. */
+/** Paths that name no key, are not UTF-8, or are written in an unusual form. */
 export const oddPath: fc.Arbitrary<string> = fc.oneof(
   fc.constantFrom(
     "/v1/kv",

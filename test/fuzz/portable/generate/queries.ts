@@ -44,7 +44,7 @@ const timeout: Parameter = {
   good: ["5s", "60s", "2000", "5000ms", "60000", "1", "3ms"],
   bad: ["0", "61s", "60001", "5m", "-1", "abc", "", "1.5s", "1000000000", "5%20s", "%zz"],
 };
-/** Means nothing to anybody. */
+/** A parameter that no route uses. */
 const unknown: Parameter = { name: "dc", good: ["dc1", "%22", "ö", ""], bad: ["x"] };
 
 export const READ: readonly Parameter[] = [

@@ -67,7 +67,7 @@ export const prefix: fc.Arbitrary<string> = fc.oneof(
   { weight: 1, arbitrary: key },
 );
 
-/** Text of every kind: what is in a value is nobody's business. */
+/** Text of every kind: the store does not interpret values. */
 export const value: fc.Arbitrary<string> = fc.oneof(
   fc.constantFrom("", "1", "2", "x=5", "größer 😀", "two\nlines", "\u0000\u001b[31m", "\u2028\u202e", '"\\'),
   fc.string({ unit: character, maxLength: 30 }),

@@ -1,7 +1,7 @@
 import type { Reply } from "../request.ts";
 import { demand } from "./finding.ts";
 
-/** What holds for every reply, whatever was asked. */
+/** Rules that hold for the reply to every request. */
 
 /** C0, DEL and C1 controls, separators of lines, and what turns the direction of reading. */
 const UNPRINTABLE = /[\p{Cc}\u2028\u2029\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069\ufeff]/u;
