@@ -1,9 +1,8 @@
 import type { ChaosAction, ChaosState } from "../shared/chaos.ts";
-import { RaftLiteError } from "../shared/errors.ts";
 import { guards } from "../shared/http/auth.ts";
 import { chaosWish, checkChaosMethod } from "../shared/http/chaos-route.ts";
 import { webHost } from "../shared/http/host.ts";
-import { jsonReply, problemReply, unexpected } from "../shared/http/reply.ts";
+import { jsonReply, problemReply, publicError } from "../shared/http/reply.ts";
 import type { Config } from "./config.ts";
 
 /** `stop` and `cut` last over an eviction. `crash` ends the object soon after it resolves. */
@@ -27,7 +26,7 @@ export function chaosRoutes(
       await faults[wish]();
       return jsonReply(webHost, { ok: true });
     } catch (error) {
-      return problemReply(webHost, error instanceof RaftLiteError ? error : unexpected(error));
+      return problemReply(webHost, publicError(error));
     }
   };
 }

@@ -1,15 +1,7 @@
-import {
-  chmodSync,
-  chownSync,
-  existsSync,
-  mkdirSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
-import { dirname, join } from "node:path";
+import { chmodSync, chownSync, existsSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { makeDirectory } from "../disk/make-directory.ts";
 import type { Issued } from "./issue.ts";
 import { createCa, issueCertificate } from "./issue.ts";
 import { badFile, certificatesOf, endOf, hostsOf, keyText, privateKeyOf, readPem } from "./pem-files.ts";
@@ -32,7 +24,8 @@ export async function writeCertificates(directory: string, wanted: readonly stri
   const ca = isNewCa ? await createCa() : readCa(caFile, caKeyFile);
   const node = await issueCertificate(ca, hosts, days);
   try {
-    makeMissing(directory);
+    // Not private: nodes may run as another user.
+    makeDirectory(directory, 0o777);
     if (isNewCa) {
       writeFileSync(caKeyFile, ca.key, { mode: 0o600, flag: "wx" });
       replaceFile(caFile, ca.cert, 0o644);
@@ -56,13 +49,6 @@ function readCa(caFile: string, caKeyFile: string): Issued {
   if (key.asymmetricKeyDetails?.namedCurve !== "prime256v1")
     throw badFile(keyPem, "is no P-256 key: sign with the tool that made it");
   return { cert: String(cert), key: keyText(key) };
-}
-
-/** Not by `recursive`, which may never return (disk/make-directory.ts). Not private: nodes may run as another user. */
-function makeMissing(directory: string): void {
-  const parent = dirname(directory);
-  if (parent !== directory && !existsSync(parent)) makeMissing(parent);
-  if (!existsSync(directory)) mkdirSync(directory);
 }
 
 /** By a rename, so that a running node never reads half a file. */

@@ -3,7 +3,7 @@ import type { CommandOutcome, RequestOptions } from "../node/api.ts";
 import { isRefusal, refusalError } from "../refusal.ts";
 import type { NodeContext, RoutedRequest, RouteHandler } from "./context.ts";
 import { requestOptions } from "./parameters.ts";
-import { unexpected } from "./reply.ts";
+import { publicError } from "./reply.ts";
 
 /**
  * Whether a failed command may have been carried out. `none`: certainly not, it may be sent again as it is. `unknown`:
@@ -44,7 +44,7 @@ export function clientCommand(
 
 /** Every 5xx says whether the command may have been carried out; what the node itself says of it goes first. */
 function withOutcome(error: unknown, outcome: Outcome): RaftLiteError {
-  const known = error instanceof RaftLiteError ? error : unexpected(error);
+  const known = publicError(error);
   if (known.status < 500 || "outcome" in known.details) return known;
   const details = { ...known.details, outcome };
   return new RaftLiteError(known.code, known.message, { status: known.status, details, cause: known.cause });

@@ -12,7 +12,7 @@ import { httpError } from "./http-error.ts";
 import { KV_BATCH_PATH, KV_PATH } from "./kv-key.ts";
 import { Pacer } from "./pacer.ts";
 import { behindPageRules } from "./page-gate.ts";
-import { problemReply, unexpected } from "./reply.ts";
+import { problemReply, publicError } from "./reply.ts";
 import type { HttpRequest } from "./request.ts";
 import type { Route } from "./routes.ts";
 import { routesOf } from "./routes.ts";
@@ -49,7 +49,7 @@ export function createHandler(
     }
   };
   const refuse = (request: HttpRequest, error: unknown): Response => {
-    const known = error instanceof RaftLiteError ? error : (fromUrl(request) ?? unexpected(error));
+    const known = error instanceof RaftLiteError ? error : (fromUrl(request) ?? publicError(error));
     if (known.code === "internal") options.onError?.(known.cause);
     node.countRefusal?.(known.code);
     return problemReply(host, withPatroniStatus(request, known));

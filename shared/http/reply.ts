@@ -34,12 +34,11 @@ export function problemReply(
   return host.respond(problemText(error), { status: error.status, headers });
 }
 
-/** What a client may learn of an unexpected error: only that the node's log has the cause. */
-export function unexpected(cause: unknown): RaftLiteError {
-  return new RaftLiteError("internal", "an unexpected error; the node's log says more", {
-    status: 500,
-    cause,
-  });
+/** What a client may learn of an error. Of an unexpected one that is only that the node's log has the cause. */
+export function publicError(cause: unknown): RaftLiteError {
+  if (cause instanceof RaftLiteError) return cause;
+  const message = "an unexpected error; the node's log says more";
+  return new RaftLiteError("internal", message, { status: 500, cause });
 }
 
 export function headersOf({ status, details }: RaftLiteError): Record<string, string> {
