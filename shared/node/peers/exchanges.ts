@@ -16,6 +16,7 @@ import type {
 import { decodeRequest, decodeResponse, encodeExchange } from "../wire/wire.ts";
 import { KnownHeads, packExchange, unpackRequest, unpackResponse } from "../wire/wire-packed.ts";
 import { Dialing } from "./dialing.ts";
+import { considerJoining } from "./newcomers.ts";
 import { OpenReplies } from "./open-replies.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import type { PeerHistory } from "./peer-history.ts";
@@ -270,7 +271,7 @@ export class Exchanges {
       this.#directory.refusalOf(request, null) ??
       this.#history.refusalOf(request);
     if (refusal !== null) return Promise.resolve(this.#refuse(request, refusal));
-    const { leaderAt, refused } = this.#considerJoining(request, from);
+    const { leaderAt, refused } = considerJoining(this.#context, this.#directory, request, from);
     if (refused !== null) return Promise.resolve(this.#refuse(request, refused));
     const noPlace = this.#directory.placeRefusalOf(request, null);
     const reply = (messages: readonly NodeMessage[], peer: NodeId | null, also?: Partial<ResponseHead>) => {
@@ -302,44 +303,6 @@ export class Exchanges {
       return this.#askBack(request).then((refused) => refused ?? take());
     this.#history.recordHeld(request);
     return take();
-  }
-
-  /** The caller may ask to be taken into this node's cluster. Only the leader can do that; others say where it is. */
-  #considerJoining(
-    request: ExchangeRequest,
-    from: string | undefined,
-  ): { readonly leaderAt?: string; readonly refused: Refusal | null } {
-    const { raft } = this.#context;
-    if (this.#directory.clusterId === null) return { refused: null };
-    const missed = this.#missedBy(request);
-    if (request.joins === undefined && missed === null) return { refused: null };
-    const isExpected = this.#directory.hasTakenIn(request) || this.#directory.mayClaim(request);
-    const learner = isExpected ? null : this.#directory.learnerFor(request, from);
-    const refused = learner !== null && "code" in learner ? learner : null;
-    // A node that is not taken in must not keep the cluster awake.
-    if (refused === null) this.#context.wake();
-    if (raft.role !== "Leader") {
-      const named = raft.leader ?? missed;
-      const leaderAt = named === null ? null : this.#directory.addressOf(named);
-      return { refused: null, ...(leaderAt !== null && { leaderAt }) };
-    }
-    if (learner !== null && !("code" in learner)) this.#context.enqueue({ type: "join", learner });
-    return { refused };
-  }
-
-  /**
-   * A founder without an entry hears only the nodes that it has found. Returns one that came later and needs to be heard: the
-   * leader, or while there is none, any voter, because it may be the only one that can win.
-   */
-  #missedBy(request: ExchangeRequest): NodeId | null {
-    if (request.clusterId !== null || !this.#directory.hasTakenIn(request)) return null;
-    const { raft, options } = this.#context;
-    const voters = this.#directory.memberIds();
-    if (raft.leader === null && !voters.includes(request.id)) return null;
-    const later = (raft.leader === null ? voters : [raft.leader]).filter(
-      (id) => id !== this.#self.id && id !== request.id && !this.#directory.lists(id),
-    );
-    return later[later.length > 1 ? options.host.random32() % later.length : 0] ?? null;
   }
 
   /**
