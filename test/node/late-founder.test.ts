@@ -1,0 +1,77 @@
+import { expect, test } from "vitest";
+import type { Machine } from "./support/machine.ts";
+import { isCaughtUp, World } from "./support/world.ts";
+
+/** A founder that is in no cluster yet comes back after another voter has joined. */
+
+function founders() {
+  const world = new World(["A", "B", "C"]);
+  const [A, B, C] = world.machines as [Machine, Machine, Machine];
+  return { world, A, B, C };
+}
+
+/** A and B found the cluster with C, which gets none of its entries and crashes. D joins and becomes the leader. */
+async function growWithoutC(world: World): Promise<Machine> {
+  const [A, B, C] = world.machines as [Machine, Machine, Machine];
+  world.fate = ({ from, body }, to) =>
+    (from === C || to === C) && /AppendEntries|RequestVote/.test(body) ? "lost" : "arrives";
+  await world.until(() => A.knowsAll && B.knowsAll);
+  await world.run(1000);
+  C.crash();
+  const D = world.add("D", ["A"]);
+  D.joins = {};
+  await D.start();
+  await world.run(5000);
+  world.part(A, B);
+  await world.until(() => D.leads);
+  world.heal();
+  return D;
+}
+
+test("a founder without an entry finds a later voter that the other founders list by now", async () => {
+  const { world, A, B, C } = founders();
+  for (const machine of world.machines) await machine.start();
+  const D = await growWithoutC(world);
+  A.crash();
+  B.crash();
+  D.execute("SET x=1");
+  await world.until(() => !D.leads);
+  A.peers = ["B", "C", "D"];
+  await A.start();
+  await world.run(1000);
+  await C.start();
+  expect(C.raft.lastIndex).toBe(0);
+  await world.until(() => D.leads && isCaughtUp(world, C), 30_000);
+});
+
+test("a founder whose own first entry was lost votes for a later voter, where no other can win", async () => {
+  const { world, A, B, C } = founders();
+  world.fate = ({ from, body }) =>
+    (from === C ? /"AppendEntries"/ : /"RequestVote"/).test(body) ? "lost" : "arrives";
+  for (const machine of world.machines) await machine.start();
+  await world.until(() => C.leads);
+  await world.run(5);
+  const D = await growWithoutC(world);
+  A.crash();
+  B.crash();
+  D.execute("SET x=1");
+  await world.until(() => !D.leads);
+  await A.start();
+  await C.start();
+  expect(C.raft.lastIndex).toBeGreaterThan(0);
+  expect(C.raft.clusterId).toBeNull();
+  await world.until(() => D.leads && isCaughtUp(world, C), 30_000);
+});
+
+test("a founder without an entry stays a member when another cluster answers at a later voter's address", async () => {
+  const { world, A, B, C } = founders();
+  for (const machine of world.machines) await machine.start();
+  const D = await growWithoutC(world);
+  for (const machine of [A, B, D]) machine.crash();
+  await world.run(100);
+  await world.add("X", [], D.address).start();
+  await A.start();
+  await C.start();
+  await world.run(5000);
+  expect(C.node.isOutside).toBe(false);
+});
