@@ -18,6 +18,9 @@ export const TRACE_DIRECTORY = "trace";
 /** The smallest cluster that survives a crash. */
 export const DEFAULT_NODES = 3;
 
+/** See `NodeOptions.busyCommands`. Smaller groups come from few clients, and these should not wait for each other. */
+export const BUSY_COMMANDS = 8;
+
 /** A clean stop, hand-over included, is over by then; the process ends even if it is not. */
 export const STOP_WITHIN_MS = 1800;
 

@@ -14,6 +14,7 @@ import type { JoinWish } from "../shared/node/wire/messages.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { packageVersion } from "./cli/version.ts";
+import { BUSY_COMMANDS } from "./defaults.ts";
 import { withDirectory } from "./disk/data-directory.ts";
 import { diskSpace } from "./disk/disk-space.ts";
 import { openNodeStorage } from "./disk/storage.ts";
@@ -131,6 +132,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
       neverFounds: settings.joins !== null,
       timings: settings.timings,
       limits: { quiesceAfterMs: settings.quiesceAfterMs },
+      busyCommands: BUSY_COMMANDS,
       electionPriority: settings.electionPriority,
       storage,
       stateMachine,

@@ -128,7 +128,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   function createMachines(): SimulatedMachine<Machine>[] {
     const priorities = new Random(seed, "priorities");
     const someAreLow = priorities.chance(0.3);
-    // So few clients hardly ever make a leader busy, so in some seeds one command does.
+    // So few clients hardly ever make a large group, so one command counts as one.
     const busyCommands = seed % 13 === 8 ? 1 : undefined;
     if (busyCommands !== undefined) counts.add("clusters that gather commands");
     counts.add(`clusters of ${plan.machines.length}`);

@@ -42,7 +42,10 @@ export interface NodeOptions {
   readonly limits?: Partial<RaftLimits>;
   /** Bytes of commands that may wait at this node for a majority; more are refused with 429. 64 MiB unless given. */
   readonly maxWaitingBytes?: number;
-  /** After a group of so many commands a leader gathers the next one (clients/gathering.ts); 8 unless given. */
+  /**
+   * After a group of so many commands a leader gathers the next one (clients/gathering.ts); never unless given. Only for a host
+   * whose `defer` takes in new requests and costs no timeout: a Durable Object would lose a millisecond in every round.
+   */
   readonly busyCommands?: number | undefined;
   /** So many entries may be applied before what they changed is written; 1024 unless given. */
   readonly flushEntries?: number;

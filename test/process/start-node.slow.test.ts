@@ -11,6 +11,7 @@ import type { StartNodeOptions } from "../../ec2-node/start-node-options.ts";
 import { tally } from "../../examples/tally.ts";
 import { createClient } from "../../shared/client/client.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { RaftNode } from "../../shared/node/node.ts";
 import { defineStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
@@ -370,4 +371,11 @@ describe("what cannot be started leaves nothing behind", () => {
     });
     expect(existsSync(join(home, "A"))).toBe(false);
   });
+});
+
+test("a node in a process gathers commands when it is busy", async () => {
+  const open = vi.spyOn(RaftNode, "open");
+  await start({ stateMachine: new StoredCounter() });
+  expect(open).toHaveBeenLastCalledWith(expect.objectContaining({ busyCommands: 8 }));
+  open.mockRestore();
 });

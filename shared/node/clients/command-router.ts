@@ -72,7 +72,6 @@ export class CommandRouter {
     commands.recordLeaderChange();
     reads.recordLeaderChange();
     waits.endAll("leader-change");
-    this.#gathering.end();
     this.#unapplied = null;
     if (role !== "Leader") return;
     this.#unapplied = new UnappliedCommands();
@@ -135,6 +134,8 @@ export class CommandRouter {
     if (newest && (newest.boot > boot || (newest.boot === boot && newest.call >= call))) return;
     this.#forwards.set(from, { boot, call });
     this.noticeLeader();
+    // These commands take the next call to each follower. Commands that were held back would have to wait for one more.
+    this.#gathering.end();
     const results = commands.map(({ sequence, floor, schema, bytes }): ForwardResult => {
       return { sequence, ...this.#propose({ node: from, boot, sequence, floor }, { schema, bytes }, now) };
     });

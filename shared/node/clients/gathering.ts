@@ -3,7 +3,6 @@ import { COMMIT_NOTICE_MS } from "../defaults.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Commands } from "./commands.ts";
 
-const DEFAULT_BUSY_COMMANDS = 8;
 /** With more commands or bytes waiting, groups are large anyway, and it is faster to have several under way. */
 const MOST_COMMANDS = 128;
 const MOST_BYTES = 128 << 10;
@@ -51,7 +50,7 @@ export class Gathering {
   /** So many commands were appended to the log, the last of them at `last`. */
   recordGroup(count: number, last: LogIndex, now: number): void {
     this.end();
-    if (count < (this.#context.options.busyCommands ?? DEFAULT_BUSY_COMMANDS)) return;
+    if (count < (this.#context.options.busyCommands ?? Number.POSITIVE_INFINITY)) return;
     this.#awaited = last;
     this.#until = now + PATIENCE_MS;
   }

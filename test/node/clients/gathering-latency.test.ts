@@ -1,5 +1,4 @@
-import { expect, test, vi } from "vitest";
-import { RaftNode } from "../../../shared/node/node.ts";
+import { expect, test } from "vitest";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import type { Machine } from "../support/machine.ts";
 import type { World } from "../support/world.ts";
@@ -7,13 +6,13 @@ import { cluster } from "../support/world.ts";
 
 /** In this world a group is committed after 2.5 ms. */
 
-/** Starts a client that sends `burst` commands, waits for their answers, and pauses. It adds each wait to `waits`. */
-function startClient(world: World, machine: Machine, waits: number[], burst = 1): void {
+/** Starts a client that sends a command, waits for its answer, and pauses. It adds each wait to `waits`. */
+function startClient(world: World, machine: Machine, waits: number[]): void {
   const execute = () =>
     machine.node.execute(TEXT_SCHEMA, Buffer.from("SET x=1"), { timeoutMs: 5000, forward: true });
   const next = async () => {
     const sentAt = world.now;
-    await Promise.all(Array.from({ length: burst }, execute));
+    await execute();
     waits.push(world.now - sentAt);
     world.scheduler.after(0.3, next);
   };
@@ -35,28 +34,4 @@ test("forwarded commands do not cost the leader's own clients more rounds", asyn
   }
   await world.run(150);
   expect(mean(waits)).toBeLessThan(5.5);
-});
-
-test("a burst does not wait for a timeout where a turn's next turn needs one, as on a Durable Object", async () => {
-  const open = RaftNode.open.bind(RaftNode);
-  let slowWorld: World | null = null;
-  vi.spyOn(RaftNode, "open").mockImplementation((options) => {
-    let isRunning = false;
-    const defer = (task: () => void) => {
-      const run = () => {
-        isRunning = true;
-        task();
-        isRunning = false;
-      };
-      if (isRunning && slowWorld !== null) slowWorld.scheduler.after(1.2, run);
-      else options.host.defer(run);
-    };
-    return open({ ...options, host: { ...options.host, defer } });
-  });
-  const world = await cluster();
-  slowWorld = world;
-  const waits: number[] = [];
-  startClient(world, world.leader, waits, 8);
-  await world.run(150);
-  expect(mean(waits)).toBeLessThan(2.8);
 });

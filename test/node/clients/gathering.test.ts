@@ -1,8 +1,7 @@
 import { expect, test } from "vitest";
 import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import type { Machine } from "../support/machine.ts";
-import type { World } from "../support/world.ts";
-import { cluster } from "../support/world.ts";
+import { cluster, World } from "../support/world.ts";
 
 /** In this world a turn takes 0.01 ms, a message 1 ms and a sync 0.5 ms: a group is committed after 2.5 ms. */
 
@@ -35,7 +34,7 @@ async function closedLoop(world: World, clients: number): Promise<{ answered: nu
   return { answered, groups: leader.counted.filter(({ step }) => step === "committed").length };
 }
 
-test("clients that wait for their answers end up in one group, and each is answered in every round", async () => {
+test("clients that are back before the leader is idle end up in one group, and each is answered in every round", async () => {
   const { answered, groups } = await closedLoop(await cluster(), 40);
   expect(answered / groups).toBeGreaterThan(38);
   expect(answered).toBeGreaterThan((40 * 500) / 2.7);
@@ -54,8 +53,30 @@ test("after a large group a command waits until that is applied, and no longer",
   const { lastIndex } = leader.raft;
   expect(await appendedAtOnce(world, 1)).toBe(0);
   await world.until(() => leader.raft.appliedIndex === lastIndex);
-  await world.run(0.05);
-  expect(leader.raft.lastIndex).toBe(lastIndex + 1);
+  const { turns } = leader;
+  await world.until(() => leader.raft.lastIndex === lastIndex + 1);
+  expect(leader.turns).toBe(turns + 1);
+});
+
+test("a node whose host does not ask for it holds nothing back", async () => {
+  const world = new World(["A"]);
+  world.machine("A").busyCommands = undefined;
+  await world.machine("A").start();
+  await world.answer(world.machine("A").execute("SET first=1"));
+  expect(await appendedAtOnce(world, 50)).toBe(50);
+  expect(await appendedAtOnce(world, 1)).toBe(1);
+});
+
+test("forwarded commands take those along that are held back", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  await appendedAtOnce(world, 8);
+  const { lastIndex } = leader.raft;
+  send(leader, 1);
+  send(world.followers[0]!, 1);
+  await world.until(() => leader.raft.lastIndex > lastIndex);
+  expect(leader.raft.lastIndex).toBe(lastIndex + 2);
+  expect(leader.raft.appliedIndex).toBeLessThan(lastIndex);
 });
 
 test.each([
@@ -122,6 +143,7 @@ test("commands that are held back when the leader stops are carried out once", a
   await appendedAtOnce(world, 8);
   const held = leader.execute("SET held=1");
   await world.run(0.05);
+  expect(leader.log).not.toContain("SET held=1");
   void leader.node.stop();
   await world.answer(held);
   await world.run(200);

@@ -1,3 +1,4 @@
+import { BUSY_COMMANDS } from "../../../ec2-node/defaults.ts";
 import type { CommandOutcome, NodeStatus, ReadPoint, RequestOptions } from "../../../shared/node/api.ts";
 import type { CompactionLimits, Timings } from "../../../shared/node/defaults.ts";
 import { RaftNode } from "../../../shared/node/node.ts";
@@ -50,6 +51,7 @@ export class Machine {
   /** Of its next start. */
   maxWaitingBytes: number | undefined;
   limits: Partial<RaftLimits> = {};
+  busyCommands: number | undefined = BUSY_COMMANDS;
   /** The room on its disk; undefined: the host does not tell. */
   disk: DiskSpace | undefined;
   /** Makes the state machine of its next start; null: the key-value store. */
@@ -140,6 +142,7 @@ export class Machine {
       timings: this.timings,
       ...(this.maxWaitingBytes !== undefined && { maxWaitingBytes: this.maxWaitingBytes }),
       limits: this.limits,
+      busyCommands: this.busyCommands,
       compaction: this.compaction,
       snapshotAfterBytes: 1000,
       joins: this.joins,
