@@ -32,16 +32,19 @@ export function considerJoining(
 }
 
 /**
- * A founder without an entry hears only the nodes that it has found. Returns one that came later and needs to be heard: the
+ * A founder that is not bound yet hears only the nodes that it has found. Returns one that came later and needs to be heard: the
  * leader, or while there is none, any voter, because it may be the only one that can win.
  */
 function missedBy(context: NodeContext, directory: PeerDirectory, request: ExchangeRequest): NodeId | null {
   if (request.clusterId !== null || !directory.hasTakenIn(request)) return null;
-  const { raft, options } = context;
+  const { raft, log, options } = context;
   const voters = directory.memberIds();
   if (raft.leader === null && !voters.includes(request.id)) return null;
+  // This node's own list alone does not tell what the founder's has: it may have got the later voters with a restart.
+  const founders = log.configurations[0]?.configuration.slots ?? [];
+  const mayBeMissed = (id: NodeId) => !directory.lists(id) || !founders.some((slot) => slot.id === id);
   const later = (raft.leader === null ? voters : [raft.leader]).filter(
-    (id) => id !== context.id && id !== request.id && !directory.lists(id),
+    (id) => id !== context.id && id !== request.id && mayBeMissed(id),
   );
   return later[later.length > 1 ? options.host.random32() % later.length : 0] ?? null;
 }

@@ -18,7 +18,7 @@ import {
   sizeRefusal,
   wrongListRefusal,
 } from "./peer-refusals.ts";
-import { claimantAmong, NOT_A_MEMBER, placeRefusal } from "./places.ts";
+import { claimantAmong, hasNoPlace, NOT_A_MEMBER, placeRefusal } from "./places.ts";
 import type { SelfOptions } from "./self-introduction.ts";
 import { SelfIntroduction } from "./self-introduction.ts";
 
@@ -178,12 +178,12 @@ export class PeerDirectory extends KnownPeers {
   /** This node is in no cluster, and the one that it found is complete: why it takes no part. */
   get outside(): Refusal | null {
     if (!this.#isUnfounded()) return null;
-    return this.list.all.find(({ problem }) => problem?.code === NOT_A_MEMBER)?.problem ?? null;
+    return this.list.all.find(hasNoPlace)?.problem ?? null;
   }
 
   /** No need to ask again at `address`: one of the two nodes has no place in the other's cluster. */
   isSettled(address: string): boolean {
-    return this.outside !== null || this.list.at(address)?.problem?.code === NOT_A_MEMBER;
+    return this.outside !== null || hasNoPlace(this.list.at(address));
   }
 
   /** No node answered at `address`. `asked`: `discoveries` when it was asked. */
@@ -325,7 +325,7 @@ export class PeerDirectory extends KnownPeers {
 
   /** The leader of the cluster that this node asks to be taken into is said to be there. */
   recordLeaderAt(address: string): void {
-    if (this.#isUnfounded() || this.#mustAskAgain()) this.list.add(this.asCalled(address));
+    if (this.#clusterId === null || this.#mustAskAgain()) this.list.add(this.asCalled(address));
   }
 
   /** Whether this node takes messages from the one introduced, which has passed `refusalOf`. */

@@ -15,6 +15,14 @@ export function hasOpenPlace({ slots }: Configuration): boolean {
   return slots.some(({ id }) => id === null);
 }
 
+/**
+ * Whether this node and the one at a listed address have no place in each other's cluster. A hint says nothing about that:
+ * another cluster may have got the address of a dead member.
+ */
+export function hasNoPlace(listed: Listed | undefined): boolean {
+  return listed?.problem?.code === NOT_A_MEMBER && !listed.isHint;
+}
+
 /** The first of these nodes that was found and is not a member yet. To be called while there is an open slot. */
 export function claimantAmong(listed: readonly Listed[], configuration: Configuration): Member | null {
   for (const { address, found, problem } of listed) {
