@@ -1,10 +1,5 @@
 import type { Writable } from "node:stream";
 
-interface MaybeTerminal extends Writable {
-  readonly isTTY?: boolean;
-  readonly _handle?: { setBlocking?(blocking: boolean): void };
-}
-
 /**
  * Writes lines to stdout without ever waiting for the reader. What a slow reader does not take is kept up to a limit;
  * beyond that whole lines are dropped, and their number is written later. When the reader has gone (EPIPE, a full disk)
@@ -24,10 +19,6 @@ export class LineOutput {
     stream.on("error", () => {
       this.#closed = true;
     });
-    // Node makes terminals blocking, so that CTRL+S in one would stop the event loop (seen with Node 24 on Linux);
-    // there is no public way to say otherwise. Pipes are not blocking on Linux, files never make us wait.
-    const terminal = stream as MaybeTerminal;
-    if (terminal.isTTY) terminal._handle?.setBlocking?.(false);
   }
 
   write(line: string): void {

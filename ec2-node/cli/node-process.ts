@@ -13,6 +13,7 @@ import { NodeTls } from "../tls/node-tls.ts";
 import { followCredentials } from "./credential-files.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { printError } from "./output.ts";
+import { openStdout } from "./stdout.ts";
 import { onStopSignals } from "./stop-signals.ts";
 import { isSupervised, onSupervisorGone } from "./supervision.ts";
 import { packageVersion } from "./version.ts";
@@ -30,12 +31,13 @@ const TOKEN_ALONE =
 export async function runNodeProcess(options: NodeOptions): Promise<number> {
   const chaos = allowsChaos(isSupervised()) ? new NodeChaos(isSupervised()) : null;
   const isJson = options.logFormat === "json";
-  const output = new LineOutput(process.stdout, OUTPUT_BUFFER_BYTES, (lines) =>
+  const stdout = openStdout();
+  const output = new LineOutput(stdout, OUTPUT_BUFFER_BYTES, (lines) =>
     isJson
       ? JSON.stringify({ event: "lines-dropped", lines })
       : `[Node ${options.id}] ${lines} lines dropped: they are not read fast enough`,
   );
-  const writeText = (line: string) => output.write(terminalLine(process.stdout, line, performance.now()));
+  const writeText = (line: string) => output.write(terminalLine(stdout, line, performance.now()));
   const log = new LogLines({
     id: options.id,
     format: options.logFormat,

@@ -6,6 +6,7 @@ import { LocalCluster } from "./local-cluster.ts";
 import { quoted } from "./shell-text.ts";
 import type { StartOptions } from "./start-options.ts";
 import { startScreen } from "./start-screen.ts";
+import { openStdout } from "./stdout.ts";
 import { onStopSignals } from "./stop-signals.ts";
 
 /** A node stops within two seconds. One that does not is killed, which loses no data. */
@@ -18,9 +19,10 @@ export async function runStartProcess(options: StartOptions): Promise<number> {
   await awaitFreePorts(host, ports);
   claimClusterDirectory(options.dataDirectory, nodes.length);
 
-  const output = new LineOutput(process.stdout, OUTPUT_BUFFER_BYTES, (lines) => `${lines} lines dropped`);
+  const stdout = openStdout();
+  const output = new LineOutput(stdout, OUTPUT_BUFFER_BYTES, (lines) => `${lines} lines dropped`);
   for (const line of introduction(options)) output.write(line);
-  const screen = startScreen(process.stdout, output, nodes);
+  const screen = startScreen(stdout, output, nodes);
   const cluster = new LocalCluster(options, screen);
   const kill = () => cluster.kill();
   onStopSignals(() => {

@@ -5,6 +5,7 @@ import { clusterTable } from "./cluster-view.ts";
 import { LiveView } from "./live-view.ts";
 import { reportOf } from "./node-report.ts";
 import type { LocalNode } from "./start-options.ts";
+import type { Stdout } from "./stdout.ts";
 
 /** Shows the log lines of the nodes of `start`. */
 export interface StartScreen {
@@ -20,11 +21,7 @@ const ASK_TIMEOUT_MS = 400;
 const DRAW_EVERY_MS = 100;
 
 /** A live table on a terminal, and plain lines elsewhere. */
-export function startScreen(
-  stdout: NodeJS.WriteStream,
-  output: LineOutput,
-  nodes: readonly LocalNode[],
-): StartScreen {
+export function startScreen(stdout: Stdout, output: LineOutput, nodes: readonly LocalNode[]): StartScreen {
   if (stdout.isTTY && process.env.TERM !== "dumb") return liveScreen(stdout, nodes);
   const note = (text: string) => output.write(printable(text));
   return {
@@ -34,7 +31,7 @@ export function startScreen(
   };
 }
 
-function liveScreen(terminal: NodeJS.WriteStream, nodes: readonly LocalNode[]): StartScreen {
+function liveScreen(terminal: Stdout, nodes: readonly LocalNode[]): StartScreen {
   const view = new LiveView(terminal);
   let dirty = true;
   let asking = false;

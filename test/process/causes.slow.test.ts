@@ -1,4 +1,5 @@
 import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { expect } from "vitest";
 import { PINNED_NODE, STEADY, test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
@@ -34,4 +35,28 @@ test.runIf(hasScript).concurrent("lines on a terminal carry the time since the s
   const waiting = `Waiting for a majority: a peer at http://127.0.0.1:${absent} refuses connections`;
   const line = await terminal.line(new RegExp(`^ *\\d+\\.\\d{3} s {2}\\[Node A\\] ${waiting}\\r?$`));
   expect(Number.parseFloat(line)).toBeGreaterThan(5);
+});
+
+test.runIf(hasScript).concurrent("CTRL+S stops a node's lines, and not the node", async ({ lab }) => {
+  const [port] = (await lab.ports(1)) as [number];
+  const resumed = `${lab.directory}/resumed`;
+  const wait = `for i in $(seq 1200); do [ -e ${resumed} ] && break; sleep 0.1; done`;
+  const keys = `printf '\\023\\n'; ${wait}; printf '\\021'; sleep 120`;
+  const words = `bin/raft-lite.js node --id A --host 127.0.0.1 --port ${port} --data-dir ${lab.folder("A")}`;
+  // `read` returns when the terminal has taken CTRL+S.
+  const line = `(${keys}) | script -qec 'read key; ${PINNED_NODE} ${words}' /dev/null`;
+  const terminal = lab.run("script", "sh", ["-c", line], { cwd: `${import.meta.dirname}/../..` });
+  try {
+    const command = { method: "POST", body: '{"cmd":"SET x=5"}' };
+    await until("a command is carried out", async () => {
+      const signal = AbortSignal.timeout(2000);
+      return (await fetch(`http://127.0.0.1:${port}/command`, { ...command, signal })).ok;
+    });
+    expect(terminal.stdout).not.toContain("Started on port");
+    writeFileSync(resumed, "");
+    await terminal.line(/Apply → SET x=5/);
+    expect(terminal.stdout).toMatch(/Started on port[\s\S]*Became Leader[\s\S]*Apply/);
+  } finally {
+    terminal.signalGroup("SIGKILL");
+  }
 });

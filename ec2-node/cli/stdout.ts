@@ -1,0 +1,56 @@
+import { constants, openSync, writeSync } from "node:fs";
+import { Writable } from "node:stream";
+
+export interface Stdout extends Writable {
+  readonly isTTY?: boolean;
+  readonly rows?: number;
+}
+
+/** Names of the terminal: on Linux that of this very stdout, which another user may not open, and else the controlling one. */
+const TERMINAL_PATHS = ["/proc/self/fd/1", "/dev/tty"];
+const RETRY_MS = 20;
+
+/**
+ * The process's stdout as a stream that never blocks the event loop. Node writes to a terminal synchronously, except on Windows
+ * ("A note on process I/O" in its manual), so CTRL+S would stop a node. So the terminal is opened a second time, without blocking.
+ * Where that is not allowed, CTRL+S does stop the node, and the others go on without it.
+ */
+export function openStdout(): Stdout {
+  if (!process.stdout.isTTY || process.platform === "win32") return process.stdout;
+  for (const path of TERMINAL_PATHS) {
+    try {
+      return new TerminalStream(
+        openSync(path, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY),
+      );
+    } catch {
+      // The next name may do.
+    }
+  }
+  return process.stdout;
+}
+
+class TerminalStream extends Writable {
+  readonly isTTY = true;
+  readonly #fd: number;
+
+  constructor(fd: number) {
+    super();
+    this.#fd = fd;
+  }
+
+  get rows(): number {
+    return process.stdout.rows;
+  }
+
+  override _write(bytes: Buffer, encoding: BufferEncoding, done: (error?: Error) => void): void {
+    let written = 0;
+    try {
+      while (written < bytes.length) written += writeSync(this.#fd, bytes, written);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EAGAIN") done(error as Error);
+      else setTimeout(() => this._write(bytes.subarray(written), encoding, done), RETRY_MS).unref();
+      return;
+    }
+    done();
+  }
+}
