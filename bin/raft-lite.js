@@ -105,7 +105,7 @@ function silenceKnownWarnings() {
 }
 
 /**
- * Runs this file under another Node and ends as it ends. Whoever started this process knows its id and no other, so
+ * Runs this file under another Node and ends as it ends. The caller knows the id of this process and no other, so
  * the two must live, stop and die as one; the child's half of that is `standIn`.
  * @param {readonly string[]} command The Node and its options.
  */
@@ -139,7 +139,7 @@ function runUnder([node, ...options]) {
 }
 
 /**
- * The child's half: whatever happens to the parent happens here.
+ * The child's half: it is killed, signalled and stopped together with the parent.
  * @param {number} parent
  */
 function standIn(parent) {

@@ -53,6 +53,9 @@ export type RaftObjectClass<Base extends DurableObjectBase, Machine extends Stat
  *
  * Throws `wrong-usage` for wrong options. For a mistake in `env` or wrangler.toml every route of the object answers 500
  * `bad-configuration`, and the log says what is wrong.
+ *
+ * @example
+ * export class Tally extends createRaftObject(DurableObject, { binding: "TALLY", stateMachine: () => tally.create() }) {}
  */
 export function createRaftObject<
   Base extends DurableObjectBase,

@@ -63,6 +63,9 @@ const retry = { maxRetries: 1, timeoutMs: 2000 };
  * Without a node's name the Worker picks a node: the leader, where it knows the leader.
  *
  * Throws `wrong-usage` for wrong options.
+ *
+ * @example
+ * export default createRaftWorker({ binding: "TALLY" });
  */
 export function createRaftWorker<const Binding extends string = typeof DEFAULT_BINDING>(
   options: RaftWorkerOptions<Binding> = {},

@@ -30,7 +30,7 @@ export default {
     if (pathname === "/raft" || pathname.startsWith("/raft/")) return await cluster.fetch(request, env);
     if (request.method !== "POST" || pathname !== "/visit")
       return new Response("POST /visit", { status: 404 });
-    // Whoever asks again under the same number is counted once.
+    // A visitor that asks again under the same number is counted once.
     const visitor = searchParams.get("visitor") ?? "";
     const number = Number(searchParams.get("number"));
     const visits = await cluster.call(env, (node) => node.add(visitor, number, 1), { retryUnknown: true });

@@ -69,6 +69,11 @@ const LONGEST_WAIT_MS = 600_000;
 /**
  * Makes a client of a Raft Lite cluster, for Node, Workers and browsers. It holds no connection and needs no closing.
  * Throws ClientError `bad-nodes`, `bad-token`, `bad-fetch` or `bad-timeout`.
+ *
+ * @example
+ * const client = createClient({ nodes: ["http://127.0.0.1:8000", "http://127.0.0.1:8001"] });
+ * await client.put("greeting", "hello");
+ * console.log((await client.get("greeting"))?.text());
  */
 export function createClient(options: ClientOptions): Client {
   return new Client(options);
