@@ -105,6 +105,8 @@ interface RaftLiteStatus {
 export class RaftLiteCluster extends BenchCluster {
   readonly name = "Raft Lite";
   readonly dialect = "raft-lite";
+  /** The folder whose sources the nodes run. */
+  checkout = resolve(import.meta.dirname, "..");
   readonly #nodeOptions: readonly string[];
 
   /** `nodeOptions`: for Node itself. */
@@ -118,7 +120,7 @@ export class RaftLiteCluster extends BenchCluster {
     const peers = MEMBERS.filter((other) => other !== member).map(
       (other) => `http://127.0.0.1:${this.ports[other]}`,
     );
-    const program = resolve(import.meta.dirname, "../bin/raft-lite.js");
+    const program = join(this.checkout, "bin/raft-lite.js");
     const flags = flagsOf({
       id,
       port: String(this.ports[member]),

@@ -1,11 +1,13 @@
 import { spawnSync } from "node:child_process";
-import { mkdirSync, symlinkSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Lab } from "../../process/support/lab-room.ts";
 import { CHECKOUT } from "../../process/support/lab-room.ts";
 
 /** The last state of the project whose nodes know no cluster level. Its clusters and its data must go on working. */
 const FIRST_RELEASE = "6143ac1da656353e030771cfdb95afc5cee912f2";
+
+const PAGE = "shared/http/page-html.ts";
 
 /** The sources of one state of the project, from which a node can be run. */
 export interface Release {
@@ -27,14 +29,21 @@ function findProblem(): string | null {
 /** Puts the first release's sources into the lab's directory, with the dependencies of this checkout. */
 export function unpackFirstRelease(lab: Lab): Release {
   const folder = lab.folder("first-release");
+  unpackCommit(FIRST_RELEASE, folder);
+  mkdirSync(compileCacheOf(folder));
+  return { name: "first", folder };
+}
+
+/** Puts what a node of that commit needs into an existing folder, with the dependencies of this checkout. */
+export function unpackCommit(commit: string, folder: string): void {
   const parts = ["bin", "ec2-node", "shared", "worker", "package.json", "tsconfig.base.json"];
-  const archive = git("archive", "--format=tar", FIRST_RELEASE, ...parts);
+  const archive = git("archive", "--format=tar", commit, ...parts);
   if (archive.status !== 0) throw new Error(`git archive: ${archive.stderr}`);
   const unpacked = spawnSync("tar", ["-x", "-C", folder], { input: archive.stdout });
   if (unpacked.status !== 0) throw new Error(`tar: ${unpacked.stderr}`);
   symlinkSync(join(CHECKOUT, "node_modules"), join(folder, "node_modules"));
-  mkdirSync(compileCacheOf(folder));
-  return { name: "first", folder };
+  // The page is built, not committed.
+  if (existsSync(join(CHECKOUT, PAGE))) copyFileSync(join(CHECKOUT, PAGE), join(folder, PAGE));
 }
 
 /** Node's cache of compiled modules is kept by path: it goes with the folder. */
