@@ -31,12 +31,6 @@ export const labTimings: Timings = {
   electionTimeoutMaxMs: 300,
 };
 
-/**
- * How long a leader may keep the news of a commit to itself. The next command of a client that sends one after the other
- * comes within it, and its entry brings the news along: half of the calls between nodes are saved.
- */
-export const COMMIT_NOTICE_MS = 2;
-
 /** How long a client waits for a command or a read unless it says otherwise, and how long it may at most. */
 export const DEFAULT_TIMEOUT_MS = 5_000;
 export const MAX_TIMEOUT_MS = 60_000;

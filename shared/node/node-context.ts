@@ -4,7 +4,6 @@ import { commitAtStart } from "../raft/start-commit.ts";
 import type { NodeId, RaftEvent, RaftView } from "../raft/types.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import type { RunHistory } from "../storage/run-history.ts";
-import { COMMIT_NOTICE_MS } from "./defaults.ts";
 import { DiskRoom } from "./disk-room.ts";
 import { LogTail } from "./log-tail.ts";
 import type { NodeOptions } from "./node-options.ts";
@@ -12,6 +11,12 @@ import { NodeReporter } from "./observe/node-reporter.ts";
 import type { Clock } from "./ports.ts";
 import { Applier } from "./state-machine/applier.ts";
 import type { NodeMessage } from "./wire/messages.ts";
+
+/**
+ * How long a leader may keep the news of a commit to itself. The next command of a client that sends one after the other
+ * comes within it, and its entry brings the news along: half of the calls between nodes are saved.
+ */
+const COMMIT_NOTICE_MS = 2;
 
 /** A call to a peer ended without a usable reply. `neverArrived`: nothing of it was taken in. */
 export interface CallFailed {

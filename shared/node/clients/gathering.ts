@@ -1,5 +1,4 @@
 import type { LogIndex } from "../../raft/types.ts";
-import { COMMIT_NOTICE_MS } from "../defaults.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Commands } from "./commands.ts";
 
@@ -8,6 +7,8 @@ const MOST_COMMANDS = 128;
 const MOST_BYTES = 128 << 10;
 /** The longest wait for the group before. That one may never be committed. */
 const PATIENCE_MS = 10;
+/** The longest wait after it. A slow machine takes more than 2 ms to answer 64 clients and to read their next requests. */
+const GATHER_MS = 5;
 
 /**
  * Makes a busy leader's groups of commands larger. Every group costs each node a transaction, a sync and a call, whatever its
@@ -60,8 +61,7 @@ export class Gathering {
     if (this.#awaited === null || this.#context.applier.applied < this.#awaited) return;
     this.#awaited = null;
     this.#seen = this.#commands.count;
-    // No longer, or each follower would need a call of its own to learn of the commit.
-    this.#until = now + COMMIT_NOTICE_MS;
+    this.#until = now + GATHER_MS;
     if (this.#commands.hasUnsent) this.#context.schedule();
   }
 

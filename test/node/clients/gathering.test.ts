@@ -116,7 +116,7 @@ test("a wait that ends during a turn is not left to the next heartbeat", async (
   expect(leader.storage.sql.exec("SELECT max(idx) AS last FROM entries").one().last).toBe(lastIndex + 1);
 });
 
-test("commands that keep coming hold the group back for 2 ms", async () => {
+test("commands that keep coming hold the group back for 5 ms", async () => {
   const world = await cluster();
   const { leader } = world;
   await appendedAtOnce(world, 8);
@@ -132,7 +132,7 @@ test("commands that keep coming hold the group back for 2 ms", async () => {
     leader.workedMs += 0.09;
     await world.until(() => leader.turns > turns);
   }
-  expect(world.now + leader.workedMs - appliedAt).toBeCloseTo(2, 0);
+  expect(world.now + leader.workedMs - appliedAt).toBeCloseTo(5, 0);
   expect(leader.raft.lastIndex).toBe(lastIndex + sent);
 });
 
