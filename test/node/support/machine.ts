@@ -1,4 +1,3 @@
-import { BUSY_COMMANDS } from "../../../ec2-node/defaults.ts";
 import type { CommandOutcome, NodeStatus, ReadPoint, RequestOptions } from "../../../shared/node/api.ts";
 import type { CompactionLimits, Timings } from "../../../shared/node/defaults.ts";
 import { RaftNode } from "../../../shared/node/node.ts";
@@ -51,7 +50,8 @@ export class Machine {
   /** Of its next start. */
   maxWaitingBytes: number | undefined;
   limits: Partial<RaftLimits> = {};
-  busyCommands: number | undefined = BUSY_COMMANDS;
+  /** As on Node. */
+  busyCommands: number | undefined = 8;
   /** The room on its disk; undefined: the host does not tell. */
   disk: DiskSpace | undefined;
   /** Makes the state machine of its next start; null: the key-value store. */
