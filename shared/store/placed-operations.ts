@@ -117,7 +117,10 @@ export class PlacedOperations {
 /** Shared by all calls of `decodeOperations`, which never awaits. */
 const decoded = new PlacedOperations();
 
-/** The inverse of `encodeOperations`. Accepts nothing else, and throws like it. Values are views of `bytes`. */
+/**
+ * The inverse of `encodeOperations`, and throws like it. Values are views of `bytes`. A list may have its flags in decimal digits
+ * although none needs them. Logs can hold such lists, so refusing them would make replicas of different releases differ.
+ */
 export function decodeOperations(bytes: Uint8Array): Batch {
   decoded.read(bytes, true);
   const { atomic, length, keyOffsets, keyLengths, flags, valueOffsets, valueLengths } = decoded;

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { WIDE_FLAGS } from "../../shared/store/operation-rules.ts";
 import type { Batch, Operation, PutOperation, TextPut } from "../../shared/store/operations.ts";
 import { encodeOperations } from "../../shared/store/operations.ts";
 import { decodeOperations, PlacedOperations } from "../../shared/store/placed-operations.ts";
@@ -159,7 +160,11 @@ describe("the encoding", () => {
         expect(error).toBeInstanceOf(RaftLiteError);
         return;
       }
-      expect([...encodeOperations(decoded)]).toEqual([...bytes]);
+      const again = encodeOperations(decoded);
+      // Flags in decimal digits are the only part with more than one spelling.
+      if (bytes[0]! & WIDE_FLAGS)
+        expect(decodeOperations(again)).toEqual(decodeOperations(Uint8Array.from(bytes)));
+      else expect([...again]).toEqual([...bytes]);
     };
     fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), readable));
     const damaged = fc.tuple(batch, fc.nat(), fc.nat(255), fc.nat(40)).map(([original, at, byte, cut]) => {
@@ -168,6 +173,17 @@ describe("the encoding", () => {
       return bytes.subarray(0, Math.max(0, bytes.length - Math.max(0, cut - 20)));
     });
     fc.assert(fc.property(damaged, readable), { numRuns: 2000 });
+  });
+
+  test("flags in decimal digits are read also where no flag needs them", () => {
+    const deletion = decodeOperations(Uint8Array.of(64, 1, 34, 1, 0));
+    expect(deletion).toEqual({ atomic: false, operations: [del("\0", { recurse: true })] });
+    const small = encodeOperations({
+      atomic: false,
+      operations: [{ ...(put("k", "v") as PutOperation), exactFlags: "007" }],
+    });
+    expect(small[0]).toBe(WIDE_FLAGS);
+    expect(decodeOperations(small).operations.map(listed)).toEqual([listed(put("k", "v", { flags: 7 }))]);
   });
 
   test.each([
