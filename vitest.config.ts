@@ -1,6 +1,8 @@
 import { cloudflareTest } from "@cloudflare/vitest-plugin";
 import type { TestProjectInlineConfiguration } from "vitest/config";
 import { defineConfig } from "vitest/config";
+import { TestReporter } from "./scripts/test-reporter.ts";
+import { testSeed } from "./scripts/test-seed.ts";
 
 /** The examples import the package by its name: here that is its sources. */
 const resolve = {
@@ -15,7 +17,7 @@ const SLOW = "**/*.slow.test.ts";
 /** Those of them that only compute, in virtual time: `npm run test:sweeps`. */
 const SWEEPS = [
   "{fuzz,model,node,recording,store}/*.slow.test.ts",
-  "sim/!(main).slow.test.ts",
+  "sim/**/!(main).slow.test.ts",
   "aws/{crashes,rough-weather}.slow.test.ts",
 ];
 
@@ -68,6 +70,9 @@ function underNode(
 
 export default defineConfig({
   test: {
+    reporters: ["minimal", new TestReporter()],
+    provide: { seed: testSeed() },
+    setupFiles: [`${import.meta.dirname}/test/support/setup.ts`],
     // Nodes in workerd say what they do; it is shown where a test fails.
     silent: "passed-only",
     // `npm run coverage`: workerd and Node in one report, which v8's own counting cannot give. The processes that tests start are

@@ -133,7 +133,7 @@ const ROOMS: readonly Room[] = [
 ];
 
 /** Configuration files of tools, at the top of the repository. */
-const TOP: Room = { path: "", packages: ["node:*", "*"] };
+const TOP: Room = { path: "", arrows: open("scripts"), packages: ["node:*", "*"] };
 
 /** One line for each import of a file that is refused. `file` is relative to the repository, with slashes. */
 export function refusedImports(file: string, source: string): string[] {

@@ -4,10 +4,10 @@ import type { HistoryFigures } from "./store/figures.ts";
 import { isEvidence } from "./store/figures.ts";
 
 /** A run of at least so many seeds must have all events of `mustOccur`. */
-export const seedsForCoverage = 100;
+const seedsForCoverage = 100;
 
 /** And so many of its histories must count as evidence. */
-export const shareOfEvidence = 0.6;
+const shareOfEvidence = 0.6;
 
 /**
  * Events that must happen in a long run. Otherwise it proves nothing about them.
@@ -93,10 +93,21 @@ export const mustOccur: readonly string[] = [
   ...mustOccurWithLocks,
 ];
 
-export function proveEnough(histories: readonly HistoryFigures[]): boolean {
-  return histories.filter(isEvidence).length >= shareOfEvidence * histories.length;
-}
-
-export function missing(counts: ReadonlyMap<string, number>): string[] {
-  return mustOccur.filter((what) => (counts.get(what) ?? 0) === 0);
+/** Judges whether a run met all that it is to test. `histories` has one element for each seed. */
+export function checkCoverage(
+  counts: ReadonlyMap<string, number>,
+  histories: readonly HistoryFigures[],
+): { readonly failed: boolean; readonly text: string } {
+  if (histories.length < seedsForCoverage) {
+    const text = `coverage: not checked, it needs ${seedsForCoverage} seeds and this run had ${histories.length}`;
+    return { failed: false, text };
+  }
+  const absent = mustOccur.filter((what) => (counts.get(what) ?? 0) === 0);
+  const gaps = absent.length > 0 ? [`never occurred: ${absent.join("; ")}`] : [];
+  if (histories.filter(isEvidence).length < shareOfEvidence * histories.length) {
+    gaps.push(`fewer than ${shareOfEvidence * 100}% of the histories count`);
+  }
+  if (gaps.length > 0)
+    return { failed: true, text: gaps.map((gap) => `coverage: FAILED, ${gap}`).join("\n") };
+  return { failed: false, text: `coverage: passed, all ${mustOccur.length} required events occurred` };
 }

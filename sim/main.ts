@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import type { Arguments } from "./arguments.ts";
 import { parseArguments, UsageError, usage } from "./arguments.ts";
-import { missing, proveEnough, seedsForCoverage, shareOfEvidence } from "./coverage.ts";
+import { checkCoverage } from "./coverage.ts";
 import { runSeeds } from "./pool.ts";
 import { Recordings } from "./recordings.ts";
 import type { SeedResult } from "./run-seed.ts";
@@ -42,13 +42,10 @@ async function main(args: readonly string[]): Promise<number> {
 
   console.log(`\nin all:\n${totalsTable(totals)}`);
   console.log(`\n${evidenceLine(histories)}`);
-  const isLong = count >= seedsForCoverage;
-  const absent = isLong ? missing(totals) : [];
-  const proves = !isLong || proveEnough(histories);
-  if (absent.length > 0) console.log(`\nnever occurred, so nothing is known of it: ${absent.join(", ")}`);
-  if (!proves) console.log(`\nat least ${shareOfEvidence * 100}% of the histories must count`);
+  const coverage = checkCoverage(totals, histories);
+  console.log(`\n${coverage.text}`);
   console.log(`\nseeds passed: ${count - failed}\nseeds failed: ${failed}`);
-  return failed > 0 || absent.length > 0 || !proves ? 1 : 0;
+  return failed > 0 || coverage.failed ? 1 : 0;
 }
 
 process.exitCode = await main(process.argv.slice(2));

@@ -2,6 +2,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { CLUSTER_TAG } from "../../ec2-node/aws/names.ts";
 import type { RaftLiteError } from "../../shared/errors.ts";
 import { Random } from "../../sim/random.ts";
+import { seeds } from "../support/seed.ts";
 import type { Run } from "./support/deployment.ts";
 import { Deployment } from "./support/deployment.ts";
 import { ingress, inventory, leaks, shape, untagged } from "./support/inventory.ts";
@@ -88,7 +89,7 @@ async function insist(
 }
 
 describe("under any faults of AWS, the same cluster is made and destroyed", () => {
-  test.each(Array.from({ length: RUNS }, (_, seed) => seed))("seed %i", async (seed) => {
+  test.each(seeds(RUNS))("seed %i", async (seed) => {
     const random = new Random(seed, "weather");
     const d = roughDeployment(seed, random);
     const hasNothingToDo = ({ stdout }: Run): boolean => stdout.includes("nothing to do");

@@ -112,7 +112,9 @@ describe("the directory of a local cluster", () => {
     if (process.platform === "linux") {
       expect(() => claimClusterDirectory("/proc/raft-lite/x", 3)).toThrow(/ENOENT/);
     }
-    if (process.getuid?.() === 0) return;
+  });
+
+  test.skipIf(process.getuid?.() === 0)("is refused to a user who may not write there", () => {
     const locked = mkdtempSync(join(temporary, "locked-"));
     chmodSync(locked, 0o500);
     expect(() => claimClusterDirectory(join(locked, "c"), 3)).toThrow(/EACCES/);

@@ -197,7 +197,7 @@ test("most writes get through, so the rules are not kept by refusing everything"
       const { settled } = await run(write, true, fates, false);
       if ("value" in settled) done++;
     }),
-    { numRuns: 200, seed: 1 },
+    { numRuns: 200 },
   );
   expect(done).toBeGreaterThan(60);
 });

@@ -4,11 +4,11 @@ import type { ClusterPlan } from "../fuzz/portable/fuzz.ts";
 import { fuzz } from "../fuzz/portable/fuzz.ts";
 import { socketTarget } from "../fuzz/socket-target.ts";
 import { test } from "../process/support/lab.ts";
+import { SEED } from "../support/seed.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
-/** The fuzz of test/fuzz through the Worker, at objects in workerd. Longer: FUZZ_RUNS=50 FUZZ_SEED=7. */
+/** The fuzz of test/fuzz through the Worker, at objects in workerd. Longer: FUZZ_RUNS=50 TEST_SEED=7. */
 const runs = Number(process.env.FUZZ_RUNS ?? 1);
-const seed = Number(process.env.FUZZ_SEED ?? 1);
 const path = process.env.FUZZ_PATH;
 
 /** A machine that stands still for a second or two causes no election. No route is added to those of other hosts. */
@@ -25,7 +25,7 @@ const clusters: fc.Arbitrary<ClusterPlan> = fc.record({
 test("no request breaks an object", { timeout: 3_600_000 }, async ({ lab }) => {
   let edge: MiniflareEdge | null = null;
   const { failure, requests } = await fuzz({
-    ...{ seed, runs, path, clusters },
+    ...{ seed: SEED, runs, path, clusters },
     stepsPerRun: 300,
     raw: false,
     shrinkMs: 60_000,

@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
+import { SEED } from "../support/seed.ts";
 import { fuzz } from "./portable/fuzz.ts";
 import { clusters, simulatedTarget } from "./simulated-target.ts";
 
 /**
  * Random requests on every route, good and bad, against whole clusters in virtual time, judged one by one. Longer, or
- * elsewhere: `FUZZ_RUNS=2000 FUZZ_SEED=7 npx vitest run test/fuzz/fuzz`.
+ * elsewhere: `FUZZ_RUNS=2000 TEST_SEED=7 npx vitest run test/fuzz/fuzz.slow`.
  */
 const runs = Number(process.env.FUZZ_RUNS ?? 106);
-const seed = Number(process.env.FUZZ_SEED ?? 1);
 const path = process.env.FUZZ_PATH;
 const stepsPerRun = 200;
 
@@ -15,7 +15,7 @@ test("no request breaks a node, and none that is refused changes anything", {
   timeout: 3_600_000,
 }, async () => {
   const { requests, statuses, failure } = await fuzz({
-    ...{ seed, runs, path, stepsPerRun, clusters },
+    ...{ seed: SEED, runs, path, stepsPerRun, clusters },
     raw: false,
     shrinkMs: 60_000,
     open: simulatedTarget,

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { parseArguments } from "./arguments.ts";
 
 const parse = (line: string) => parseArguments(line.split(" ").filter(Boolean));
@@ -15,8 +15,11 @@ test.each([
   expect(parse(line)).toMatchObject(expected);
 });
 
-test("without a seed any one is taken", () => {
-  expect(parse("")).toMatchObject({ type: "run", count: 10, first: expect.any(Number) });
+test("without a seed, TEST_SEED or 1 is taken", () => {
+  vi.stubEnv("TEST_SEED", undefined);
+  expect(parse("")).toMatchObject({ type: "run", count: 10, first: 1 });
+  vi.stubEnv("TEST_SEED", "77");
+  expect(parse("")).toMatchObject({ first: 77 });
 });
 
 describe("is refused with one line", () => {

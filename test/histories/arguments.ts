@@ -1,4 +1,5 @@
 import { parseArgs } from "node:util";
+import { testSeed } from "../../scripts/test-seed.ts";
 import type { HistoryHost } from "./run-history.ts";
 
 export type Arguments =
@@ -22,7 +23,7 @@ export class UsageError extends Error {
 
 export const usage = `usage: npm run histories [-- --count N --seed S --jobs J --edge|--mixed --members] | -- --judge FILE
   --count N     so many histories, of seeds S to S+N-1 (10 unless given)
-  --seed S      any one unless given
+  --seed S      TEST_SEED, or 1, unless given
   --jobs J      so many at a time (2)
   --edge        of Durable Objects in workerd, not of processes
   --mixed       of both kinds in one cluster
@@ -46,7 +47,7 @@ export function parseArguments(args: readonly string[]): Arguments {
   if (members && mixed) throw new UsageError("--members or --mixed, not both");
   const histories = count === undefined ? 10 : wholeNumber("--count", count, 1, 10_000);
   const last = mostSeeds - histories;
-  const first = seed === undefined ? Math.floor(Math.random() * last) : wholeNumber("--seed", seed, 0, last);
+  const first = seed === undefined ? testSeed() : wholeNumber("--seed", seed, 0, last);
   return {
     type: "run",
     first,

@@ -45,6 +45,8 @@ async function run(seed: number, host: HistoryHost, members: boolean): Promise<b
   const file = join(folder, `${name}.json`);
   writeFileSync(file, historyText(history));
   writeFileSync(join(folder, `${name}.log`), transcript);
+  const flags = `${host === "process" ? "" : ` --${host}`}${members ? " --members" : ""}`;
+  console.log(`replay: npm run histories -- --seed ${seed} --count 1${flags}`);
   console.log(`judge it again: npm run histories -- --judge ${file}`);
   return false;
 }

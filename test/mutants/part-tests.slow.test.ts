@@ -17,7 +17,7 @@ test.concurrent.each([
   ["node-snapshot-keeps-tail", "test/node/fetched-snapshot.test.ts", "entries that were never committed"],
   ["core-vote-during-snapshot", "test/raft/rules/members.test.ts", "votes by the log that it has"],
 ])("%s fails in %s", { timeout: 120_000 }, async (name, file, title) => {
-  using faulty = mutant(name, ["test/node", "test/raft", "test/store", "tsconfig.base.json"]);
+  using faulty = mutant(name, ["test/node", "test/raft", "test/store", "test/support", "tsconfig.base.json"]);
   const vitest = join(faulty.directory, "node_modules/vitest/vitest.mjs");
   const env = { ...process.env, NO_COLOR: "1", FORCE_COLOR: "" };
   const run = promisify(execFile)(process.execPath, [vitest, "run", file], { cwd: faulty.directory, env });

@@ -133,6 +133,6 @@ test("under random membership changes, acknowledged writes stay and all members 
         if (fatal !== null) expect([id, (fatal as { code?: string }).code]).toEqual([id, "removed"]);
       }
     }),
-    { numRuns: 25, seed: 1, examples: [ALL_OTHERS_REPLACED] },
+    { numRuns: 25, examples: [ALL_OTHERS_REPLACED] },
   );
 });

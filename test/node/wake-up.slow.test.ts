@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { Timings } from "../../shared/node/defaults.ts";
 import { defaultTimings, labTimings } from "../../shared/node/defaults.ts";
+import { seeds } from "../support/seed.ts";
 import type { Machine } from "./support/machine.ts";
 import { evict, quietCluster } from "./support/quiet.ts";
 import type { World } from "./support/world.ts";
@@ -25,7 +26,7 @@ describe("from waking to an answer it takes", () => {
     happens: (world: World) => unknown,
   ): Promise<number> {
     let longest = 0;
-    for (let seed = 1; seed <= 15; seed++) {
+    for (const seed of seeds(15)) {
       const names = ids.slice(0, size);
       const all = Object.fromEntries(names.map((id) => [id, timings]));
       const world = await quietCluster(names, { seed, timings: all });

@@ -3,12 +3,12 @@ import { expect } from "vitest";
 import type { ClusterPlan } from "../fuzz/portable/fuzz.ts";
 import { fuzz } from "../fuzz/portable/fuzz.ts";
 import { socketTarget } from "../fuzz/socket-target.ts";
+import { SEED } from "../support/seed.ts";
 import type { Cluster } from "./support/cluster.ts";
 import { test } from "./support/lab.ts";
 
-/** The fuzz of test/fuzz over real sockets, byte by byte: what no fetch would send. Longer: FUZZ_RUNS=50 FUZZ_SEED=7. */
+/** The fuzz of test/fuzz over real sockets, byte by byte: what no fetch would send. Longer: FUZZ_RUNS=50 TEST_SEED=7. */
 const runs = Number(process.env.FUZZ_RUNS ?? 1);
-const seed = Number(process.env.FUZZ_SEED ?? 1);
 const path = process.env.FUZZ_PATH;
 
 /** Long enough that a machine that stands still for a second or two causes no election. */
@@ -23,7 +23,7 @@ test("no request breaks a process", { timeout: 3_600_000 }, async ({ lab }) => {
   let running: Cluster | null = null;
   let count = 0;
   const { failure } = await fuzz({
-    ...{ seed, runs, path, clusters },
+    ...{ seed: SEED, runs, path, clusters },
     stepsPerRun: 600,
     raw: true,
     shrinkMs: 120_000,

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 import { draw, seedRandom } from "../../shared/raft/random.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import { seeds } from "../support/seed.ts";
 import { Cluster } from "./support/cluster.ts";
 import { emptyImage } from "./support/disk.ts";
 import { same } from "./support/invariants.ts";
@@ -11,18 +12,17 @@ import { configurationEntry, configurationOf } from "./support/settings.ts";
  * `RAFT_FUZZ_RUNS=20000 npx vitest run test/raft/fuzz`.
  */
 const runs = Number(process.env.RAFT_FUZZ_RUNS ?? 150);
-const firstSeed = Number(process.env.RAFT_FUZZ_SEED ?? 1);
 const steps = 600;
 
 test.each([
   ["", []],
   [", nor one in which members come and go", ["X", "Y", "Z"]],
 ])(`no schedule of ${runs} breaks a promise%s`, { timeout: 3_600_000 }, (_, newcomers) => {
-  for (let seed = firstSeed; seed < firstSeed + runs; seed++) {
+  for (const seed of seeds(runs)) {
     try {
       play(seed, newcomers);
     } catch (error) {
-      throw new Error(`again by RAFT_FUZZ_SEED=${seed} RAFT_FUZZ_RUNS=1`, { cause: error });
+      throw new Error(`again by TEST_SEED=${seed} RAFT_FUZZ_RUNS=1`, { cause: error });
     }
   }
 });

@@ -9,7 +9,6 @@ import type { GapKind } from "../../shared/recording/evidence.ts";
 import { verifyRecordings } from "../../shared/recording/verify.ts";
 import { Recordings } from "../../sim/recordings.ts";
 import { runSeed } from "../../sim/run-seed.ts";
-import { mutant } from "../mutants/mutant.ts";
 
 /** Whole nodes under faults, judged by nothing but what they recorded. */
 
@@ -58,25 +57,4 @@ test("npm run sim -- --seed S --trace DIR leaves what raft-lite verify accepts",
   } finally {
     rmSync(parent, { recursive: true });
   }
-});
-
-/** Each is found by one rule, that says what it is about. `first`: the seed to begin with, so that it does not take long. */
-test.concurrent.each([
-  ["core-second-vote-unguarded", "one-vote-per-term", 22],
-  ["core-vote-before-durability", "vote-is-durable", 7],
-  ["core-own-vote-before-durability", "vote-is-durable", 28],
-  ["core-pre-vote-counts-as-vote", "elected-by-majority", 94],
-  ["core-ack-before-durability", "acknowledgement-is-durable", 7],
-  ["core-truncation-without-conflict", "committed-never-changes", 28],
-  ["core-log-not-compared", "leader-completeness", 140],
-  ["core-previous-not-compared", "log-matching", 15],
-  ["core-old-term-commit", "own-term-commit", 5],
-  ["core-own-match-before-durability", "state-machine-safety", 30],
-])("%s is refused by %s", async (name, rule, first) => {
-  using faulty = mutant(name);
-  const search = join(import.meta.dirname, "find-refusal.ts");
-  const { stdout } = await run(process.execPath, [search, faulty.directory, rule, String(first), "300"]);
-  const found = JSON.parse(stdout) as { rule: string; records: { text: string }[] } | null;
-  expect(found).toMatchObject({ rule });
-  for (const { text } of found?.records ?? []) expect(JSON.parse(text)).toHaveProperty("event");
 });

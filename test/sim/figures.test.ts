@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { proveEnough } from "../../sim/coverage.ts";
+import { checkCoverage, mustOccur } from "../../sim/coverage.ts";
 import type { HistoryFigures } from "../../sim/store/figures.ts";
 import { countOverlapping, figuresOf, isEvidence, kindsOf } from "../../sim/store/figures.ts";
 import { evidenceLine } from "../../sim/summary.ts";
@@ -34,10 +34,26 @@ test.each([
   expect(isEvidence(figures)).toBe(expected);
 });
 
+const allEvents = new Map(mustOccur.map((what) => [what, 1]));
+
+test("coverage fails when a kind of fault never occurred, and says when it has too few seeds to apply", () => {
+  const counts = new Map(allEvents).set("fault: bridge partition", 0);
+  counts.delete("truncations");
+  expect(checkCoverage(counts, Array(100).fill(good))).toEqual({
+    failed: true,
+    text: "coverage: FAILED, never occurred: fault: bridge partition; truncations",
+  });
+  expect(checkCoverage(counts, Array(99).fill(good))).toEqual({
+    failed: false,
+    text: "coverage: not checked, it needs 100 seeds and this run had 99",
+  });
+});
+
 test("three histories in five must count", () => {
   const bad = { ...good, leaderChanges: 0 };
-  expect(proveEnough([good, good, good, bad, bad])).toBe(true);
-  expect(proveEnough([good, good, bad, bad, bad])).toBe(false);
+  const withGood = (count: number) => Array.from({ length: 100 }, (_, at) => (at < count ? good : bad));
+  expect(checkCoverage(allEvents, withGood(60)).failed).toBe(false);
+  expect(checkCoverage(allEvents, withGood(59)).failed).toBe(true);
   expect(evidenceLine([good, bad, { ...good, unknown: 3, overlapping: 0.5 }])).toBe(
     "histories that count: 2 of 3 (1500 operations, 2 leader changes, 3 unknown outcomes, 30% overlapping in the mean)",
   );

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { Random } from "../../sim/random.ts";
+import { SEED } from "../support/seed.ts";
 import type { RegisterCall, RegisterOperation } from "./register.ts";
 import { refuteRegister } from "./register.ts";
 
@@ -220,7 +221,7 @@ test("a history full of writes without an answer is judged in no time", () => {
 });
 
 test("agrees with a search through all orders", () => {
-  const random = new Random(1, "histories");
+  const random = new Random(SEED, "histories");
   let possible = 0;
   const histories = 4000;
   for (let count = 0; count < histories; count++) {

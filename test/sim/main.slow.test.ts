@@ -1,7 +1,6 @@
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { missing, mustOccur } from "../../sim/coverage.ts";
 
 const main = join(import.meta.dirname, "../../sim/main.ts");
 
@@ -28,6 +27,7 @@ test("several seeds print a line each, in seed order, whichever worker finishes 
   const { code, stdout } = await sim("--seeds", "4", "--seed", "30", "--jobs", "2");
   expect(code).toBe(0);
   expect(stdout.match(/^seed \d+/gm)).toEqual(["seed 30", "seed 31", "seed 32", "seed 33"]);
+  expect(stdout).toContain("\ncoverage: not checked, it needs 100 seeds and this run had 4\n");
   expect(stdout).toMatch(/\nseeds passed: 4\nseeds failed: 0\n$/);
 });
 
@@ -36,12 +36,4 @@ test("wrong usage is one line, then the usage, and exit 2", async () => {
   expect(code).toBe(2);
   expect(stdout).toBe("");
   expect(stderr).toMatch(/^sim: --seed takes a whole number from 0 to 2147483647, not "x"\nusage: /);
-});
-
-test("a class of faults that never occurred is missed", () => {
-  const all = new Map(mustOccur.map((what) => [what, 1]));
-  expect(missing(all)).toEqual([]);
-  all.set("fault: bridge partition", 0);
-  all.delete("truncations");
-  expect(missing(all)).toEqual(["fault: bridge partition", "truncations"]);
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { CrashingStorage } from "../../sim/crashing-storage.ts";
-import { randomFrom } from "./storage-conformance.ts";
+import { randomFrom } from "../support/random.ts";
 
 const withCode = (code: string) => expect.objectContaining({ code });
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

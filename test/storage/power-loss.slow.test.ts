@@ -10,9 +10,10 @@ import type { FileSyncs, SyncedFile } from "../../ec2-node/disk/write-ahead-log.
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { LogEntry, UncountedEntry } from "../../shared/storage/entry.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
+import { randomFrom } from "../support/random.ts";
+import { seeds } from "../support/seed.ts";
 import { command, noop } from "./entries.ts";
 import { PowerLossDisk } from "./power-loss.ts";
-import { randomFrom } from "./storage-conformance.ts";
 
 const A = { id: "A", mintStoreId: () => "store-1" };
 /** About eight pages: a checkpoint every few transactions. */
@@ -278,7 +279,7 @@ async function runSeed(seed: number, broken?: Broken): Promise<Coverage> {
 describe("a power failure at any moment", () => {
   it("leaves every acknowledged transaction, and the others whole and in order", async () => {
     const total = nothingYet();
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seeds(SEEDS)) {
       const coverage = await runSeed(seed);
       for (const name of Object.keys(total) as (keyof Coverage)[]) total[name] += coverage[name];
     }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { DurableStorage, SqlValue } from "../../shared/storage/port.ts";
+import { randomFrom } from "../support/random.ts";
 
 /** One storage under test, and what its maker can do to the machine around it. */
 export interface StorageUnderTest {
@@ -305,7 +306,7 @@ function crashCheck(
       await using(make, (under) => run(under as CrashingUnderTest, randomFrom(seed)));
     }
   };
-  return { title, needsCrash: true, run: runAll };
+  return { title: `with power failures: ${title}`, needsCrash: true, run: runAll };
 }
 
 async function using(make: MakeStorage, run: (under: StorageUnderTest) => Promise<void>): Promise<void> {
@@ -315,17 +316,6 @@ async function using(make: MakeStorage, run: (under: StorageUnderTest) => Promis
   } finally {
     await under.dispose();
   }
-}
-
-/** Uniform in 0 … 1, the same for the same seed (mulberry32). */
-export function randomFrom(seed: number): () => number {
-  let state = seed;
-  return () => {
-    state = (state + 0x6d2b79f5) | 0;
-    let bits = Math.imul(state ^ (state >>> 15), state | 1);
-    bits ^= bits + Math.imul(bits ^ (bits >>> 7), bits | 61);
-    return ((bits ^ (bits >>> 14)) >>> 0) / 2 ** 32;
-  };
 }
 
 async function startPairs(storage: DurableStorage): Promise<void> {

@@ -4,6 +4,7 @@ import { KeyHash } from "../../shared/store/key-hash.ts";
 import { KeyIndex } from "../../shared/store/key-index.ts";
 import { KeyRecord } from "../../shared/store/key-record.ts";
 import { MAX_KEY_BYTES } from "../../shared/store/keys.ts";
+import { seeds } from "../support/seed.ts";
 import { text, utf8 } from "./support.ts";
 
 const recordOf = (key: string) => new KeyRecord(key, utf8(key));
@@ -95,7 +96,7 @@ describe("a hash", () => {
   });
 
   test("spreads consecutively numbered keys evenly", () => {
-    for (let seed = 1; seed <= 40; seed++) {
+    for (const seed of seeds(40)) {
       const hash = new KeyHash(weights(seed));
       const used = new Set<number>();
       let probes = 0;

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import type { ClusterPlan } from "../fuzz/portable/fuzz.ts";
 import { fuzz } from "../fuzz/portable/fuzz.ts";
+import { SEED } from "../support/seed.ts";
 import { testEnv } from "./support/cluster.ts";
 import { fuzzedTarget, SECRET } from "./support/fuzzed-target.ts";
 
@@ -26,7 +27,7 @@ it("no request breaks an object, and none that is refused changes anything", {
   const errors = vi.spyOn(console, "error");
   let count = 0;
   const { requests, statuses, failure } = await fuzz({
-    ...{ seed: 1, runs: RUNS, stepsPerRun: STEPS_PER_RUN, clusters },
+    ...{ seed: SEED, runs: RUNS, stepsPerRun: STEPS_PER_RUN, clusters },
     raw: false,
     shrinkMs: 30_000,
     open: async (plan) => {

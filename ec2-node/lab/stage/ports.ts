@@ -1,3 +1,4 @@
+import { randomInt } from "node:crypto";
 import type { Socket } from "node:dgram";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
@@ -20,7 +21,7 @@ const FIRST = 10_240;
 export async function reservePorts(count: number): Promise<ReservedPorts> {
   const end = firstEphemeralPort();
   for (let attempt = 0; attempt < 200; attempt++) {
-    const first = FIRST + Math.floor(Math.random() * (end - FIRST - count));
+    const first = randomInt(FIRST, end - count);
     const tokens: Socket[] = [];
     const ports = Array.from({ length: count }, (_, position) => first + position);
     const release = () => {

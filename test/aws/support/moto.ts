@@ -42,11 +42,13 @@ while True: time.sleep(3600)
 `;
 
 const ROOT = resolve(import.meta.dirname, "../../..");
+/** A Python that has moto. */
+const PYTHON = process.env.MOTO_PYTHON ?? "python3";
 
 /** Why there is no moto here; null: there is. */
 export function whyNoMoto(): string | null {
   if (process.platform !== "linux") return "only Linux has all of 127.0.0.0/8";
-  const { status, error, stderr } = spawnSync("python3", ["-c", "import moto.server"], { encoding: "utf8" });
+  const { status, error, stderr } = spawnSync(PYTHON, ["-c", "import moto.server"], { encoding: "utf8" });
   if (status === 0) return null;
   return `no moto on this machine (pip install 'moto[server]'): ${error?.message ?? stderr.trim().split("\n").at(-1)}`;
 }
@@ -62,7 +64,10 @@ export class Moto {
   }
 
   static async start(): Promise<Moto> {
-    const server = new Running("moto", "python3", ["-c", SERVE], { cwd: ROOT });
+    const server = new Running("moto", PYTHON, ["-c", SERVE], {
+      cwd: ROOT,
+      env: { ...process.env, AWS_EC2_METADATA_DISABLED: "true" },
+    });
     const port = Number((await server.line(/^port \d+$/)).split(" ")[1]);
     return new Moto(server, await openTap(port));
   }

@@ -1,5 +1,4 @@
 import { spawnSync } from "node:child_process";
-import { writeSync } from "node:fs";
 
 export interface ToolRun {
   readonly status: number | null;
@@ -7,12 +6,9 @@ export interface ToolRun {
   readonly output: string;
 }
 
-/** Whether a program of the machine is there; otherwise tells that what needs it is skipped. */
+/** Whether a program of the machine is there. */
 export function has(tool: string): boolean {
-  const found = spawnSync("sh", ["-c", `command -v ${tool}`]).status === 0;
-  // vitest keeps what is printed by tests that passed to itself.
-  if (!found) writeSync(2, `skipped: no ${tool}\n`);
-  return found;
+  return spawnSync("sh", ["-c", `command -v ${tool}`]).status === 0;
 }
 
 export function runTool(tool: string, args: readonly string[]): ToolRun {

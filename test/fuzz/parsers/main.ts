@@ -1,5 +1,6 @@
 import { parseArgs } from "node:util";
 import { isMainThread, Worker, workerData } from "node:worker_threads";
+import { testSeed } from "../../../scripts/test-seed.ts";
 import { isCount } from "../../../shared/json.ts";
 import { fuzzParser, PARSERS, replayLine } from "./parsers.ts";
 
@@ -11,7 +12,7 @@ const text = { type: "string" } as const;
 const { values } = parseArgs({ options: { count: text, seed: text, parser: text, input: text } });
 const [total, seed, first] = [
   Number(values.count ?? 1e6),
-  Number(values.seed ?? 1),
+  Number(values.seed ?? testSeed()),
   Number(values.input ?? 0),
 ];
 const chosen = PARSERS.filter(({ name }) => name === (values.parser ?? name));

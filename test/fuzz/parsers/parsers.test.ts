@@ -1,10 +1,11 @@
 import { expect, test } from "vitest";
 import type { Random } from "../../../sim/random.ts";
+import { SEED } from "../../support/seed.ts";
 import { fuzzParser, PARSERS } from "./parsers.ts";
 
 test.each(PARSERS)("$name: changed inputs are read rightly, or refused", async (parser) => {
   const count = 40 * parser.percent;
-  const accepted = await fuzzParser(parser, { seed: 1, first: 0, count });
+  const accepted = await fuzzParser(parser, { seed: SEED, first: 0, count });
   expect(accepted).toBeGreaterThan(0);
   expect(accepted).toBeLessThan(count);
 });

@@ -103,7 +103,7 @@ function report(
   { seed, counterexamplePath }: fc.RunDetails<[Plan]>,
 ): string {
   const { ids, secret, token } = plan;
-  const again = `again: FUZZ_SEED=${seed} FUZZ_PATH=${counterexamplePath}`;
+  const again = `again: TEST_SEED=${seed} FUZZ_PATH=${counterexamplePath}`;
   const guards = `secret ${secret ?? "none"}, token ${token ?? "none"}`;
   const lines = list.map((step, at) => `  ${at}: ${describeStep(step)}`);
   // The error comes first, because logs cut long messages.

@@ -46,7 +46,7 @@ describe("a state comes back as it was", () => {
       fc.property(values, (state) => {
         expect(back(state)).toStrictEqual(state);
       }),
-      { seed: 17, numRuns: 2000 },
+      { numRuns: 2000 },
     );
   });
 });

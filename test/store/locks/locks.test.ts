@@ -4,6 +4,7 @@ import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { LOCKS } from "../../../shared/store/locks/lock-table.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/operations.ts";
 import { Random } from "../../../sim/random.ts";
+import { SEED } from "../../support/seed.ts";
 import { Bench, del, put, TestStorage, utf8 } from "../support.ts";
 import { acquire, create, destroy, expire, ONE, sessionId, step, TWO, transaction } from "./commands.ts";
 
@@ -80,7 +81,7 @@ test("a program that builds on the store may have a table `locks` of its own", (
 });
 
 test("no bytes make the store throw, and a replay gives the same results", () => {
-  const random = new Random(1, "bytes");
+  const random = new Random(SEED, "bytes");
   const bench = withLock();
   const results = Array.from({ length: 600 }, () => {
     const { schema, bytes: whole } = random.pick(NEW_COMMANDS);

@@ -8,6 +8,7 @@ import { delayTimer } from "../../../shared/store/locks/session-timers.ts";
 import type { Step, TransactionResult } from "../../../shared/store/locks/transaction.ts";
 import { VERBS } from "../../../shared/store/locks/transaction.ts";
 import { Random } from "../../../sim/random.ts";
+import { seeds } from "../../support/seed.ts";
 import { Bench, del, utf8 } from "../support.ts";
 import { create, destroy, expire, sessionId, step, transaction } from "./commands.ts";
 import { LockModel, rowOf } from "./model.ts";
@@ -98,7 +99,7 @@ function expectSame({ store }: Bench, model: LockModel): void {
   expect(new Set(store.leaderTimers?.running.keys())).toEqual(timers);
 }
 
-test.for(Array.from({ length: SEEDS }, (_, seed) => seed))("seed %i", (seed) => {
+test.for(seeds(SEEDS))("seed %i", (seed) => {
   const random = new Random(seed, "locks");
   const deletedKeys = random.pick([0, 1, 1000]);
   const limits = { dirtyKeys: random.pick([1, 4, 1000]), keysPerFlush: random.pick([1, 512]), deletedKeys };

@@ -1,0 +1,21 @@
+/** A test that the gate lets pass although it was skipped. */
+interface AllowedSkip {
+  /** Relative to the checkout. */
+  readonly file: string;
+  /** A part of the test's full name. */
+  readonly name: string;
+  readonly reason: string;
+}
+
+const ROOT = "root may read and write every directory";
+const NO_CRASH = "this storage cannot be made to lose unsynced writes";
+const NEW_NODE = "the machine has no Node older than 22";
+
+/** Any other skipped test fails the gate: .ci/run installs what the tests need. */
+export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
+  { file: "test/storage/data-directory.test.ts", name: "a user who may not write", reason: ROOT },
+  { file: "test/cli/start-options.test.ts", name: "a user who may not write", reason: ROOT },
+  { file: "test/worker/storage.test.ts", name: "with power failures", reason: NO_CRASH },
+  { file: "test/process/launcher.test.ts", name: "which Node it needs", reason: NEW_NODE },
+  { file: "test/process/crash.slow.test.ts", name: "an older Node of the machine's own", reason: NEW_NODE },
+];

@@ -1,0 +1,163 @@
+import { verifyRecordings } from "../../../shared/recording/verify.ts";
+import type { InvariantName } from "../../../sim/invariants/violation.ts";
+import type { Recordings } from "../../../sim/recordings.ts";
+import type { runSeed, SeedResult } from "../../../sim/run-seed.ts";
+
+/** The simulator of this tree, or of a mutant's copy. */
+export interface Simulator {
+  readonly runSeed: typeof runSeed;
+  readonly Recordings: typeof Recordings;
+}
+
+/** Something that only some seeds show. seeds.json names one such seed for each case. */
+export interface PinnedCase {
+  readonly name: string;
+  /** A patch in test/mutants. null: the sources as they are. */
+  readonly mutant: string | null;
+  /** Throws if the seed shows a fault of the sources as they are: no other seed may stand in for that one. */
+  isShownBy(seed: number, simulator: Simulator): Promise<boolean>;
+}
+
+const PLAIN = { memberChanges: false, locks: false };
+const MEMBERS = { memberChanges: true, locks: false };
+const LOCKS = { memberChanges: false, locks: true };
+
+/**
+ * Mutants, each with the only invariant that judges it. That invariant names the harm to the cluster, not the mutation: a node
+ * that fails an assertion is restarted, and the run goes on.
+ */
+type Mutants = readonly (readonly [mutant: string, invariant: InvariantName])[];
+
+const MUTANTS: Mutants = [
+  ["core-vote-before-durability", "election-safety"],
+  ["core-old-term-commit", "leader-completeness"],
+  ["core-ack-before-durability", "committed-on-quorum"],
+  ["core-truncation-without-conflict", "committed-never-changes"],
+  ["node-forward-applied-twice", "at-most-once"],
+  ["node-outcome-guessed", "none-means-none"],
+  ["node-refusal-by-later-run", "none-means-none"],
+  ["core-read-unconfirmed", "linearizability"],
+  ["core-read-before-first-commit", "linearizability"],
+  ["http-read-stale-by-default", "linearizability"],
+  ["core-quiet-read-from-memory", "linearizability"],
+  ["core-wake-up-lost", "liveness"],
+  ["core-quiet-before-committed", "silence"],
+  ["http-watch-passes-over-change", "answers-follow-log"],
+  ["http-stale-read-denies-log", "answers-follow-log"],
+  ["node-wiped-disk-heard", "refused-directory-stays-out"],
+  ["core-command-before-founding", "node-does-not-fail"],
+  ["store-batch-wakes-first-key", "answers-follow-log"],
+  ["store-prefix-deletion-unseen", "answers-follow-log"],
+  ["store-deletion-forgotten", "answers-follow-log"],
+  ["storage-removal-by-index", "values-are-kept"],
+  ["store-removal-before-table", "values-are-kept"],
+  ["node-removal-before-flush", "removed-was-applied"],
+  ["node-snapshot-before-sync", "acknowledgement-is-durable"],
+  ["node-snapshot-without-sessions", "replicas-agree"],
+];
+
+const MUTANTS_OF_MEMBERS: Mutants = [
+  ["core-learner-counts", "committed-on-quorum"],
+  ["core-member-swapped", "one-change-at-a-time"],
+];
+
+const MUTANTS_OF_LOCKS: Mutants = [
+  ["node-expiry-by-local-clock", "ttl-is-kept"],
+  ["node-expiry-by-time-of-day", "ttl-is-kept"],
+  ["node-renewal-by-deposed-leader", "ttl-is-kept"],
+  ["node-timers-not-taken-over", "timers-end"],
+  ["store-snapshot-forgets-sessions", "state-machine-safety"],
+  ["store-lock-delay-skipped", "lock-delay-is-kept"],
+];
+
+/** Mutants that are judged by nothing but what the nodes recorded, each by one rule. */
+const RECORDED_MUTANTS = [
+  ["core-second-vote-unguarded", "one-vote-per-term"],
+  ["core-vote-before-durability", "vote-is-durable"],
+  ["core-own-vote-before-durability", "vote-is-durable"],
+  ["core-pre-vote-counts-as-vote", "elected-by-majority"],
+  ["core-ack-before-durability", "acknowledgement-is-durable"],
+  ["core-truncation-without-conflict", "committed-never-changes"],
+  ["core-log-not-compared", "leader-completeness"],
+  ["core-previous-not-compared", "log-matching"],
+  ["core-old-term-commit", "own-term-commit"],
+  ["core-own-match-before-durability", "state-machine-safety"],
+] as const;
+
+/** Faults of whole data directories, which few seeds have. */
+const DIRECTORY_FAULTS = [
+  "lost disks, while founding",
+  "lost disks, later",
+  "fault: wiped disk, while founding",
+  "fault: wiped disk, later",
+  "fault: restored copy, later",
+  "fault: clone, later",
+];
+
+function occurred({ counts }: SeedResult, event: string): boolean {
+  return counts.some(([what, times]) => what.startsWith(event) && times > 0);
+}
+
+function passed(result: SeedResult): SeedResult {
+  if (result.failure !== null) throw new Error(`seed ${result.seed} fails: ${result.failure.message}`);
+  return result;
+}
+
+/** `event`: what must have occurred in the run. */
+function breaks(mutant: string, invariant: InvariantName, options: typeof PLAIN, event?: string): PinnedCase {
+  return {
+    name: `${mutant} breaks ${invariant}${event === undefined ? "" : ` with ${event}`}`,
+    mutant,
+    async isShownBy(seed, { runSeed }) {
+      const result = await runSeed(seed, { ...options, watched: [invariant] });
+      return result.failure?.invariant === invariant && (event === undefined || occurred(result, event));
+    },
+  };
+}
+
+function isRefused(mutant: string, rule: string): PinnedCase {
+  return {
+    name: `the recordings of ${mutant} are refused by ${rule}`,
+    mutant,
+    async isShownBy(seed, { runSeed, Recordings }) {
+      const recordings = new Recordings(seed);
+      await runSeed(seed, { ...PLAIN, watched: [], recordings });
+      const { findings } = await verifyRecordings(recordings.files());
+      const finding = findings.find((one) => one.rule === rule);
+      return finding?.records.every(({ text }) => "event" in JSON.parse(text)) ?? false;
+    },
+  };
+}
+
+function holdsWith(event: string): PinnedCase {
+  return {
+    name: `all holds with ${event}`,
+    mutant: null,
+    isShownBy: async (seed, { runSeed }) => occurred(passed(await runSeed(seed, PLAIN)), event),
+  };
+}
+
+const REPLACED_MEMBERS: PinnedCase = {
+  name: "all holds while members are replaced, and the recordings are accepted",
+  mutant: null,
+  async isShownBy(seed, { runSeed, Recordings }) {
+    const recordings = new Recordings(seed);
+    const result = passed(await runSeed(seed, { ...MEMBERS, recordings }));
+    const [finding] = (await verifyRecordings(recordings.files())).findings;
+    if (finding !== undefined)
+      throw new Error(`the recordings of seed ${seed} are refused by ${finding.rule}`);
+    return occurred(result, "members: replaced") && occurred(result, "members: told of their removal");
+  },
+};
+
+export const CASES: readonly PinnedCase[] = [
+  ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
+  ...["fault: clone", "fault: restored copy"].map((event) =>
+    breaks("node-older-copy-heard", "refused-directory-stays-out", PLAIN, event),
+  ),
+  ...MUTANTS_OF_MEMBERS.map(([mutant, invariant]) => breaks(mutant, invariant, MEMBERS)),
+  ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
+  ...RECORDED_MUTANTS.map(([mutant, rule]) => isRefused(mutant, rule)),
+  ...DIRECTORY_FAULTS.map(holdsWith),
+  REPLACED_MEMBERS,
+];

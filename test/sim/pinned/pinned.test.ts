@@ -1,0 +1,24 @@
+import { expect, test } from "vitest";
+import { CASES } from "./cases.ts";
+import { isPinned, readSeeds } from "./seeds.ts";
+
+/** pinned.slow.test.ts runs all cases. */
+
+const seeds = readSeeds();
+const named = (name: string) => CASES.find((one) => one.name === name)!;
+
+test("each case has one seed", () => {
+  expect(Object.keys(seeds), "run `npm run sim:pin`").toEqual(CASES.map(({ name }) => name).sort());
+});
+
+test.concurrent.each([
+  "core-ack-before-durability breaks committed-on-quorum",
+  "node-outcome-guessed breaks none-means-none",
+])("%s", async (name) => {
+  expect(await isPinned(named(name), seeds[name]), "run `npm run sim:pin`").toBe(true);
+});
+
+test.concurrent("a seed is stale when its mutant is not caught", async () => {
+  const name = "node-outcome-guessed breaks none-means-none";
+  expect(await isPinned({ ...named(name), mutant: null }, seeds[name])).toBe(false);
+});
