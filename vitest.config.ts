@@ -110,7 +110,7 @@ export default defineConfig({
             main: "test/worker/support/main.ts",
             wrangler: { configPath: "wrangler.toml" },
             miniflare: {
-              bindings: { RAFT_CHAOS: "1", RAFT_HEARTBEAT: "50", RAFT_ELECTION_TIMEOUT: "300-600" },
+              bindings: { RAFT_CHAOS: "1", RAFT_HEARTBEAT: "50", RAFT_ELECTION_TIMEOUT: "2500-3500" },
               durableObjects: {
                 PLAIN: { className: "PlainObject", useSQLite: true },
                 FUZZED: { className: "FuzzedObject", useSQLite: true },

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { reportOf } from "../ec2-node/cli/node-report.ts";
 import { trustCa } from "../ec2-node/cli/trusted-ca.ts";
 import { writeCertificates } from "../ec2-node/tls/certificate-directory.ts";
-import { Lab, STEADY } from "../test/process/support/lab-room.ts";
+import { Lab } from "../test/process/support/lab-room.ts";
 import { until } from "../test/process/support/until.ts";
 import { inTurn, rangeText, spread, sum, whole } from "./figures.ts";
 import { readFlags } from "./flags.ts";
@@ -23,7 +23,7 @@ const ca = readFileSync(caFile, "utf8");
 trustCa(ca);
 
 async function start(scheme: "http" | "https", ...flags: string[]) {
-  const cluster = await lab.cluster("ABC", ["--host", "127.0.0.1", ...STEADY, ...flags], lab.folder(scheme));
+  const cluster = await lab.cluster("ABC", ["--host", "127.0.0.1", ...flags], lab.folder(scheme));
   cluster.start();
   return { scheme, nodes: cluster.nodes };
 }

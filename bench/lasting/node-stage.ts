@@ -6,6 +6,7 @@ import { PRESENT } from "../../test/compat/support/release.ts";
 import { Cluster } from "../../test/process/support/cluster.ts";
 import type { Lab } from "../../test/process/support/lab-room.ts";
 import type { LabNode } from "../../test/process/support/node.ts";
+import { DEFAULT_TIMING } from "../../test/process/support/timings.ts";
 import { sum } from "../figures.ts";
 import { memoryOf } from "../process-usage.ts";
 import type { Stage } from "./stage.ts";
@@ -15,7 +16,7 @@ const METERED = { env: { NODE_OPTIONS: `--import=${new URL("../compaction-meter.
 /** Three processes. Their memory is the resident one. */
 export async function openNodes(lab: Lab, release: Release): Promise<Stage> {
   const ports = await lab.ports(3);
-  const local = ["--host", "127.0.0.1"];
+  const local = ["--host", "127.0.0.1", ...DEFAULT_TIMING];
   const nodes = ports.map((port, at) => {
     const peers = ports.filter((other) => other !== port).map((other) => `http://127.0.0.1:${other}`);
     const spec = { id: "ABC".charAt(at), port, words: [...local, "--peers", peers.join(",")] };

@@ -1,6 +1,5 @@
 import { expect } from "vitest";
 import { test } from "../process/support/lab.ts";
-import { STEADY } from "../process/support/lab-room.ts";
 import { until } from "../process/support/until.ts";
 import { digestAt, logStartAt, usedBytesAt, writeLongLog } from "./support/long-log.ts";
 import { mixedCluster } from "./support/mixed-cluster.ts";
@@ -10,7 +9,7 @@ test.skipIf(firstReleaseMissing !== null)(
   "a long log of the first release is shortened after the upgrade, without a write, and no key changes",
   async ({ lab }) => {
     const first = unpackFirstRelease(lab);
-    const cluster = await mixedCluster(lab, [first, first], STEADY);
+    const cluster = await mixedCluster(lab, [first, first]);
     cluster.start();
     const leader = await cluster.leader();
     await writeLongLog(leader.url);

@@ -5,12 +5,12 @@ import { test } from "../process/support/lab.ts";
 import { runLab } from "../process/support/lab-script.ts";
 import { until } from "../process/support/until.ts";
 import { Writers } from "../process/support/writers.ts";
-import { MiniflareEdge, STEADY_VARS } from "./support/miniflare-edge.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
 /** Whole clusters of Durable Objects, with the state of each in a directory that outlives the runtime. */
 
 test.concurrent("the lab, and all of it again in another runtime", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { vars: STEADY_VARS });
+  const edge = await MiniflareEdge.open(lab);
   await runLab({
     cluster: edge.cluster,
     async stopLeader(leader) {
@@ -51,7 +51,7 @@ test.concurrent("five objects with two of them stopped, and a majority of them, 
 test.concurrent("leaders stopped one after the other: the term rises with each, and not when they return", async ({
   lab,
 }) => {
-  const { cluster } = await MiniflareEdge.open(lab, { vars: STEADY_VARS });
+  const { cluster } = await MiniflareEdge.open(lab);
   const writers = new Writers(cluster);
   const stops = 3;
   let { term } = await (await cluster.leader()).status();

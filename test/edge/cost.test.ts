@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { call, post } from "../process/support/http.ts";
 import { test } from "../process/support/lab.ts";
 import { until } from "../process/support/until.ts";
-import { MiniflareEdge, STEADY_VARS } from "./support/miniflare-edge.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
 import { countsOf, difference, total } from "./support/object-counts.ts";
 
 /** What a command costs where calls and rows are billed. */
@@ -56,7 +56,7 @@ test.for([
 );
 
 test.concurrent("heartbeats write nothing", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { entry, vars: { ...STEADY_VARS, RAFT_HEARTBEAT: "20" } });
+  const edge = await MiniflareEdge.open(lab, { entry, vars: { RAFT_HEARTBEAT: "20" } });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=5");
   await edge.cluster.level();

@@ -1,11 +1,12 @@
 import { expect } from "vitest";
 import { test } from "../process/support/lab.ts";
 import { runLab } from "../process/support/lab-script.ts";
+import { LONG_ELECTION_TIMEOUT } from "../process/support/timings.ts";
 import { WranglerDev } from "./support/wrangler-dev.ts";
 
 test("Durable Objects under `npm run dev`", async ({ lab }) => {
   // A busy machine is to make no election.
-  const slow = ["--var", "RAFT_HEARTBEAT:100", "--var", "RAFT_ELECTION_TIMEOUT:1000-1500"];
+  const slow = ["--var", "RAFT_HEARTBEAT:100", "--var", `RAFT_ELECTION_TIMEOUT:${LONG_ELECTION_TIMEOUT}`];
   const dev = await WranglerDev.open(lab, slow);
   const { cluster } = dev;
   await runLab({

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { post } from "../process/support/http.ts";
 import type { Lab } from "../process/support/lab.ts";
-import { STEADY, test } from "../process/support/lab.ts";
+import { test } from "../process/support/lab.ts";
 import { allQuiet } from "../process/support/quiet.ts";
 import { until } from "../process/support/until.ts";
 import type { MixedOptions } from "./support/mixed-cluster.ts";
@@ -14,18 +14,15 @@ import { countsOf, difference } from "./support/object-counts.ts";
 const IDLE_MS = 5_000;
 const entry = "test/worker/support/counting-worker.ts";
 
-/** A machine that stands still must not depose the leader. */
-const PATIENT = { RAFT_ELECTION_TIMEOUT: "1500-2500" };
-
 /** Objects that would never go quiet by themselves, and leave the office to a process that asks them to. */
 const LED_BY_PROCESS = {
-  vars: { ...PATIENT, RAFT_QUIESCE_AFTER: "off", RAFT_ELECTION_PRIORITY: "low" },
-  words: [...STEADY, "--quiesce-after", "500"],
+  vars: { RAFT_QUIESCE_AFTER: "off", RAFT_ELECTION_PRIORITY: "low" },
+  words: ["--quiesce-after", "500"],
 };
 /** The other way round. */
 const LED_BY_OBJECT = {
-  vars: { ...PATIENT, RAFT_QUIESCE_AFTER: "500" },
-  words: [...STEADY, "--election-priority", "low"],
+  vars: { RAFT_QUIESCE_AFTER: "500" },
+  words: ["--election-priority", "low"],
 };
 
 async function open(lab: Lab, options: MixedOptions, leaders: string): Promise<MixedCluster> {

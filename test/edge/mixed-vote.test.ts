@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import { STEADY, test } from "../process/support/lab.ts";
+import { test } from "../process/support/lab.ts";
 import { LabNode } from "../process/support/node.ts";
 import { until } from "../process/support/until.ts";
 import { MixedCluster } from "./support/mixed-cluster.ts";
@@ -9,9 +9,7 @@ import { MixedCluster } from "./support/mixed-cluster.ts";
 const EDGE_VOTE = {
   objects: "A",
   processes: "BC",
-  // A machine that stands still must not depose the leader.
-  vars: { RAFT_ELECTION_PRIORITY: "low", RAFT_ELECTION_TIMEOUT: "1500-2500" },
-  words: STEADY,
+  vars: { RAFT_ELECTION_PRIORITY: "low" },
 } as const;
 
 /** Waits until all running nodes follow a machine. An object may have led before. */

@@ -1,9 +1,9 @@
 import { expect } from "vitest";
 import { call } from "../process/support/http.ts";
-import { STEADY, test } from "../process/support/lab.ts";
+import { test } from "../process/support/lab.ts";
 import { runLab } from "../process/support/lab-script.ts";
+import { LONG_ELECTION_TIMEOUT } from "../process/support/timings.ts";
 import { Writers } from "../process/support/writers.ts";
-import { STEADY_VARS } from "./support/miniflare-edge.ts";
 import { MixedCluster } from "./support/mixed-cluster.ts";
 
 /** Durable Objects and processes as members of one cluster. */
@@ -12,14 +12,13 @@ const MEMBERS = [
   { objects: "AB", processes: "C" },
   { objects: "A", processes: "BC" },
 ] as const;
-const NEAR = { vars: STEADY_VARS, words: STEADY };
 
 /** Each way: a call takes twice as long. */
 const DELAY_MS = 100;
 /** A heartbeat must take longer than the way there and back. */
 const FAR = {
-  vars: { RAFT_HEARTBEAT: "300", RAFT_ELECTION_TIMEOUT: "1600-2800" },
-  words: ["--heartbeat", "300", "--election-timeout", "1600-2800"],
+  vars: { RAFT_HEARTBEAT: "300", RAFT_ELECTION_TIMEOUT: LONG_ELECTION_TIMEOUT },
+  words: ["--heartbeat", "300", "--election-timeout", LONG_ELECTION_TIMEOUT],
 };
 
 /** The lab as on any host; and then each of them missing while clients write. */
@@ -49,11 +48,11 @@ async function expectLab(mixed: MixedCluster): Promise<void> {
 }
 
 test.concurrent.for(MEMBERS)("the lab: objects $objects, processes $processes", async (members, { lab }) => {
-  await expectLab(await MixedCluster.open(lab, { ...members, ...NEAR }));
+  await expectLab(await MixedCluster.open(lab, members));
 });
 
 test("every node names the leader by the address at which clients reach it", async ({ lab }) => {
-  const { cluster, edge } = await MixedCluster.open(lab, { ...MEMBERS[0], ...NEAR });
+  const { cluster, edge } = await MixedCluster.open(lab, MEMBERS[0]);
   const leader = await cluster.leader();
   for (const node of cluster.nodes) {
     const { text } = await call(`${node.url}/v1/status/leader`);

@@ -38,9 +38,7 @@ describe.each([
   };
 
   beforeAll(async () => {
-    // A machine that stands still must not cause an election.
-    const steady = { RAFT_ELECTION_TIMEOUT: "3000-3500" };
-    edge = await MiniflareEdge.open(lab, { vars: { ...steady, ...(secret && { RAFT_SECRET: secret }) } });
+    edge = await MiniflareEdge.open(lab, { vars: secret ? { RAFT_SECRET: secret } : {} });
     await (await edge.cluster.leader()).insist("SET x=5");
     before = (await edge.cluster.level()) && (await edge.cluster.statuses());
   });

@@ -4,7 +4,7 @@ import { call } from "../process/support/http.ts";
 import { test } from "../process/support/lab.ts";
 import { until } from "../process/support/until.ts";
 import type { EdgeNode } from "./support/edge-node.ts";
-import { MiniflareEdge, STEADY_VARS } from "./support/miniflare-edge.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
 /** Clients that wait for a change at an object that ends meanwhile. */
 
@@ -23,7 +23,7 @@ async function begin(node: EdgeNode): Promise<{ readonly end: Promise<Reply | Er
 }
 
 test("an object that dies or is stopped leaves no client waiting", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { vars: STEADY_VARS });
+  const edge = await MiniflareEdge.open(lab);
   await (await edge.cluster.leader()).insist("SET x=5");
   for (const what of ["crash", "kill"] as const) {
     const node = await edge.cluster.follower();

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../../sim/random.ts";
 import type { Lab } from "../process/support/lab-room.ts";
 import type { LabNode } from "../process/support/node.ts";
+import { DEFAULT_TIMING } from "../process/support/timings.ts";
 import type { WiredCluster } from "../process/support/wires.ts";
 import { wired } from "../process/support/wires.ts";
 import type { Fault } from "./faults.ts";
@@ -14,7 +15,7 @@ import { SteadyWrites } from "./steady-writes.ts";
 
 /** Three processes, each reaching each other one through a wire of its own: killed, stopped, cut off. */
 export async function processStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<LabNode>> {
-  const network = await wired(lab, "ABC", random.chance(0.5) ? ["--lab-timing"] : []);
+  const network = await wired(lab, "ABC", drawTiming(random));
   const faults = new Faults(network.cluster, kinds(network, random, runs), random.fork("faults"));
   network.cluster.start();
   return { cluster: network.cluster, faults };
@@ -22,7 +23,7 @@ export async function processStage(lab: Lab, random: Random, runs: Runs): Promis
 
 /** Processes that join, are replaced and are removed, and are killed meanwhile. */
 export async function processMembersStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<LabNode>> {
-  const flags = ["--host", "127.0.0.1", ...(random.chance(0.5) ? ["--lab-timing"] : [])];
+  const flags = ["--host", "127.0.0.1", ...drawTiming(random)];
   const cluster = await lab.cluster("ABC", flags);
   const host: MemberHost<LabNode> = {
     async join(id, replaces) {
@@ -47,6 +48,10 @@ export async function processMembersStage(lab: Lab, random: Random, runs: Runs):
   );
   cluster.start();
   return { cluster, faults, writes };
+}
+
+function drawTiming(random: Random): readonly string[] {
+  return random.chance(0.5) ? ["--lab-timing"] : DEFAULT_TIMING;
 }
 
 function kill(runs: Runs): Fault<LabNode> {

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import type { Cluster } from "./support/cluster.ts";
 import type { CallOptions, Reply } from "./support/http.ts";
 import { call, post } from "./support/http.ts";
-import { Lab, STEADY } from "./support/lab.ts";
+import { Lab } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import type { Status } from "./support/test-node.ts";
 
@@ -20,7 +20,7 @@ let clusterId: string;
 beforeAll(async () => {
   const secret = join(lab.directory, "secret");
   writeFileSync(secret, "swordfish\n");
-  cluster = await lab.cluster("ABC", [...STEADY, "--secret-file", secret]);
+  cluster = await lab.cluster("ABC", ["--secret-file", secret]);
   cluster.start();
   leader = await cluster.leader();
   follower = await cluster.follower();

@@ -1,14 +1,14 @@
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { expect } from "vitest";
-import { PINNED_NODE, STEADY, test } from "./support/lab.ts";
+import { PINNED_NODE, test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import { until } from "./support/until.ts";
 
 /** The log tells why: on a terminal as in a pipe. */
 
 test.concurrent("a leader that was killed is named before the candidacy that follows", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC", STEADY);
+  const cluster = await lab.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   await cluster.level();

@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { PEER_PROTOCOL } from "../../ec2-node/peers/peer-frames.ts";
 import { call, post } from "./support/http.ts";
 import type { Lab } from "./support/lab.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 
 /** Each in one spelling at least. */
@@ -23,12 +23,12 @@ interface TwoPorts {
 }
 
 /** Nodes that hear each other at one port and clients at another. */
-async function twoPortCluster(lab: Lab, ids: string, flags: readonly string[] = []): Promise<TwoPorts[]> {
+async function twoPortCluster(lab: Lab, ids: string): Promise<TwoPorts[]> {
   const ports = await lab.ports(2 * ids.length);
   const peers = [...ids].map((id, at) => `${id}=127.0.0.1:${ports[at]}`).join(",");
   return [...ids].map((id, at) => {
     const clientPort = ports[ids.length + at]!;
-    const words = ["--client-port", String(clientPort), "--peers", peers, ...flags];
+    const words = ["--client-port", String(clientPort), "--peers", peers];
     return { node: lab.node({ id, port: ports[at]!, words }), clients: `http://127.0.0.1:${clientPort}` };
   });
 }
@@ -50,7 +50,7 @@ function upgrade(url: string): Promise<number> {
 }
 
 test("the client port serves all client routes and none of the nodes' routes", async ({ lab }) => {
-  const cluster = await twoPortCluster(lab, "ABC", STEADY);
+  const cluster = await twoPortCluster(lab, "ABC");
   for (const { node } of cluster) node.start();
   for (const { node } of cluster) await node.process.line(/Started on port/);
   const [first, ...others] = cluster as [TwoPorts, ...TwoPorts[]];

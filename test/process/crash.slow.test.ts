@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { Cluster } from "./support/cluster.ts";
 import { post } from "./support/http.ts";
-import { oldNode, STEADY, test } from "./support/lab.ts";
+import { oldNode, test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import { until } from "./support/until.ts";
 import { Writers } from "./support/writers.ts";
@@ -29,7 +29,7 @@ test("kill -9 of the leader, over and over: nothing acknowledged is lost", async
 test("kill -9 of a follower, over and over: nothing is lost and there is no new election", async ({
   lab,
 }) => {
-  const cluster = await lab.cluster("ABC", STEADY);
+  const cluster = await lab.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();

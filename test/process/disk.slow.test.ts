@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { canInject, canMount, fillUp, injectSyncs, mountSmallDisk } from "./support/faulty-disk.ts";
 import { call, post } from "./support/http.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import { until } from "./support/until.ts";
 import { Writers } from "./support/writers.ts";
 
@@ -33,7 +33,7 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
   test("a disk that stands still under the leader: it gives way while it waits, and follows afterwards", async ({
     lab,
   }) => {
-    const cluster = await lab.cluster("ABC", STEADY);
+    const cluster = await lab.cluster("ABC");
     cluster.start();
     const old = await cluster.leader();
     await old.insist("SET x=1");

@@ -2,7 +2,7 @@ import { networkInterfaces } from "node:os";
 import { expect } from "vitest";
 import { Cluster } from "./support/cluster.ts";
 import { call } from "./support/http.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import { expectStatuses } from "./support/lab-script.ts";
 
 /** The lab with other clusters than its own. */
@@ -26,7 +26,7 @@ test.concurrent("five nodes, each with its peers in another dialect, its own add
   const cluster = new Cluster(
     ids.map((id, position) => {
       const others = ids.map((other, at) => [other, ports[at]!] as const).filter(([other]) => other !== id);
-      return lab.node({ id, port: ports[position]!, words: [...STEADY, ...dialects[position]!(others)] });
+      return lab.node({ id, port: ports[position]!, words: dialects[position]!(others) });
     }),
   );
   cluster.start();
@@ -62,7 +62,7 @@ test.runIf(hasIpv6).concurrent("three nodes on IPv6", async ({ lab }) => {
       id,
       port: ports[at]!,
       host: "[::1]",
-      words: [...STEADY, "--host", "::1", "--peers", peers.join(",")],
+      words: ["--host", "::1", "--peers", peers.join(",")],
     });
   });
   const cluster = new Cluster(nodes);

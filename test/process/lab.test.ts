@@ -2,7 +2,7 @@ import { describe, expect } from "vitest";
 import { Cluster } from "./support/cluster.ts";
 import { call, post } from "./support/http.ts";
 import type { Lab } from "./support/lab.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import { expectStatuses, runLab } from "./support/lab-script.ts";
 import type { LabNode } from "./support/node.ts";
 import { until } from "./support/until.ts";
@@ -29,7 +29,7 @@ async function labCluster(
   );
 }
 
-describe.each(REPORTS)("%s", (_report, peers) => {
+describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
   test("startup, election, replication, leader crash, follower crash, reads, restart", async ({ lab }) => {
     const cluster = await labCluster(lab, "ABC", peers);
     cluster.start();
@@ -54,7 +54,7 @@ describe.each(REPORTS)("%s", (_report, peers) => {
 });
 
 test.concurrent("every route, field and way of writing a command, through any node", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC", STEADY);
+  const cluster = await lab.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -104,7 +104,7 @@ test.concurrent("every route, field and way of writing a command, through any no
 });
 
 test.concurrent("raft-forward: never is answered as the lab's followers answered", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC", STEADY);
+  const cluster = await lab.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const follower = await cluster.follower();

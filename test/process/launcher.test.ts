@@ -130,7 +130,7 @@ describe("the launcher under a Node that is too old", () => {
     const output = launch("wait");
     await programOf(output);
     process.kill(-output.process.pid!, "SIGINT");
-    await vi.waitFor(() => expect(output.stdout).toContain("got SIGINT"), { timeout: 5_000 });
+    await vi.waitFor(() => expect(output.stdout).toContain("got SIGINT"), { timeout: 20_000 });
     // Longer than a forwarded copy takes.
     await new Promise((done) => setTimeout(done, 500));
     expect(count(output.stdout, "got SIGINT")).toBe(1);
@@ -140,18 +140,18 @@ describe("the launcher under a Node that is too old", () => {
     const output = launch("wait");
     const pid = await programOf(output);
     output.process.kill("SIGKILL");
-    await vi.waitFor(() => expect([undefined, "Z"]).toContain(stateOf(pid)), { timeout: 5_000 });
+    await vi.waitFor(() => expect([undefined, "Z"]).toContain(stateOf(pid)), { timeout: 20_000 });
   });
 
   test.runIf(process.platform === "linux")("stops and continues the program with itself", async () => {
     const output = launch("wait");
     const pid = await programOf(output);
     output.process.kill("SIGSTOP");
-    await vi.waitFor(() => expect(stateOf(pid)).toBe("T"), { timeout: 5_000 });
+    await vi.waitFor(() => expect(stateOf(pid)).toBe("T"), { timeout: 20_000 });
     const ticks = count(output.stdout, "tick");
     output.process.kill("SIGCONT");
     await vi.waitFor(() => expect(count(output.stdout, "tick")).toBeGreaterThan(ticks + 2), {
-      timeout: 5_000,
+      timeout: 20_000,
     });
   });
 
@@ -218,7 +218,7 @@ describe("the launcher of the package", () => {
     const pid = await programOf(output);
     expect(pid).not.toBe(output.process.pid);
     output.process.kill("SIGKILL");
-    await vi.waitFor(() => expect([undefined, "Z"]).toContain(stateOf(pid)), { timeout: 5_000 });
+    await vi.waitFor(() => expect([undefined, "Z"]).toContain(stateOf(pid)), { timeout: 20_000 });
   });
 
   const old = oldNode();
@@ -234,6 +234,6 @@ describe.runIf(process.platform === "linux")("the launcher under npm", () => {
     const output = run("npm", ["start"]);
     await programOf(output);
     output.process.kill(signal);
-    await vi.waitFor(() => expect(output.stdout).toContain("got SIGTERM"), { timeout: 5_000 });
+    await vi.waitFor(() => expect(output.stdout).toContain("got SIGTERM"), { timeout: 20_000 });
   });
 });

@@ -6,10 +6,12 @@ import type { Lab } from "./support/lab.ts";
 import { test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import type { Running } from "./support/running.ts";
+import { LONG_ELECTION_TIMEOUT } from "./support/timings.ts";
 
 /** Members as an operator changes them. test/histories does it under load and faults. */
 
-const LOCAL = ["--host", "127.0.0.1"];
+/** The timeout is given here because some of these nodes start alone and get peers later. */
+const LOCAL = ["--host", "127.0.0.1", "--election-timeout", LONG_ELECTION_TIMEOUT];
 
 async function start(lab: Lab, id: string, ...words: string[]): Promise<LabNode> {
   const [port] = await lab.ports(1);

@@ -1,11 +1,11 @@
 import { expect } from "vitest";
 import { post } from "./support/http.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import { until } from "./support/until.ts";
 import { wired } from "./support/wires.ts";
 
-const ASKING = [...STEADY, "--verbose"];
+const ASKING = ["--verbose"];
 
 /** The node has asked for votes in vain so many more times. */
 async function asksInVain(node: LabNode, times: number): Promise<void> {

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect } from "vitest";
 import { call } from "./support/http.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import { BARE_ENV, Database, missingPackages, PYTHON, TTL_SECONDS } from "./support/patroni.ts";
 import { until } from "./support/until.ts";
@@ -31,7 +31,7 @@ describe.skipIf(missingPackages.length > 0)("Debian's programs, unmodified", () 
   test.concurrent("Patroni keeps its primary when our leader is killed, and moves the role when the primary is", {
     timeout: 240_000,
   }, async ({ lab }) => {
-    const cluster = await lab.cluster("ABC", STEADY);
+    const cluster = await lab.cluster("ABC");
     cluster.start();
     const [one, other] = cluster.others(await cluster.leader()) as [LabNode, LabNode];
     const first = await Database.start(lab, "first", one.address);

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { call, post } from "./support/http.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import { Register } from "./support/register.ts";
 import { until } from "./support/until.ts";
 import { Writers } from "./support/writers.ts";
@@ -41,7 +41,7 @@ test.concurrent("the leader stands still for 5 s and wakes up: no stale read, no
 });
 
 test.concurrent("a follower stands still and wakes up: the leader stays, the term too", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC", STEADY);
+  const cluster = await lab.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -50,7 +50,7 @@ test.concurrent("a follower stands still and wakes up: the leader stays, the ter
   await writers.more(20);
   follower!.process.signal("SIGSTOP");
   // Longer than any election timeout.
-  await sleep(3_000);
+  await sleep(4_000);
   follower!.process.signal("SIGCONT");
   await writers.more(50);
   await writers.stop();

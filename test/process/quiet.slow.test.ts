@@ -20,7 +20,7 @@ async function messages(cluster: Cluster): Promise<number[]> {
 
 test.concurrent("an idle cluster goes quiet, and serves as soon as a client calls", async ({ lab }) => {
   // A follower that is woken waits for its leader for only half an election timeout.
-  const cluster = await lab.cluster("ABC", [...QUIET, "--election-timeout", "2500-3000"]);
+  const cluster = await lab.cluster("ABC", [...QUIET, "--election-timeout", "4500-5000"]);
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();

@@ -17,6 +17,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import { CHECKOUT, PINNED_NODE } from "./support/lab.ts";
+import { LONG_TIMINGS } from "./support/timings.ts";
 
 let home: string;
 const running: { stop(): Promise<void> }[] = [];
@@ -246,11 +247,18 @@ describe("a node in a program", () => {
     try {
       const nodes = await Promise.all(
         ids.map((id, at) =>
-          start({ id, port: ports[at]!, host: "127.0.0.1", peers, stateMachine: tally.create() }),
+          start({
+            id,
+            port: ports[at]!,
+            host: "127.0.0.1",
+            peers,
+            timings: LONG_TIMINGS,
+            stateMachine: tally.create(),
+          }),
         ),
       );
       const adds = nodes.map((node, at) =>
-        node.execute(tally.commands.add({ client: node.id, number: 1, by: 10 ** at })),
+        node.execute(tally.commands.add({ client: node.id, number: 1, by: 10 ** at }), { timeoutMs: 30_000 }),
       );
       const leaders = new Set((await Promise.all(adds)).map(({ leader }) => leader));
       const leader = nodes.find(({ id }) => leaders.has(id))!;

@@ -6,7 +6,7 @@ import { describe, expect } from "vitest";
 import { Cluster } from "./support/cluster.ts";
 import { call } from "./support/http.ts";
 import type { Lab } from "./support/lab.ts";
-import { CHECKOUT, PINNED_NODE, STEADY, test } from "./support/lab.ts";
+import { CHECKOUT, PINNED_NODE, test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import type { Running } from "./support/running.ts";
 import { until } from "./support/until.ts";
@@ -185,7 +185,7 @@ describe.concurrent("start", () => {
 
 describe("status and command", () => {
   test("with all, without one, without a quorum", async ({ lab }) => {
-    const cluster = await lab.cluster("ABC", STEADY);
+    const cluster = await lab.cluster("ABC");
     cluster.start();
     const leader = await cluster.leader();
     const [one, two] = cluster.others(leader) as [LabNode, LabNode];

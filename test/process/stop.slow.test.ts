@@ -2,7 +2,7 @@ import { Agent } from "node:http";
 import { expect } from "vitest";
 import type { Cluster } from "./support/cluster.ts";
 import { call, post } from "./support/http.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 
 /** A stop takes two seconds at most; the rest is for a machine that has other things to do. */
@@ -73,7 +73,7 @@ test.concurrent.for([
   ["leader", "SIGINT"],
   ["follower", "SIGTERM"],
 ] as const)("a clean stop of the %s (%s) answers or refuses everything", async ([role, signal], { lab }) => {
-  const cluster = await lab.cluster("ABC", STEADY);
+  const cluster = await lab.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();

@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { writeCertificates } from "../../ec2-node/tls/certificate-directory.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { ask } from "../tls/support.ts";
-import { STEADY, test } from "./support/lab.ts";
+import { test } from "./support/lab.ts";
 import type { Running } from "./support/running.ts";
 import { until } from "./support/until.ts";
 
@@ -34,7 +34,7 @@ test("three nodes with TLS serve all commands, and never let in a foreign certif
       })
       .start();
   const members = async () => JSON.parse((await ask(`${url}/v1/members`, { ca })).body) as MemberStatus[];
-  const nodes = [0, 1, 2].map((at) => start(at, "--peers", listed.join(), ...STEADY, ...flagsOf("own")));
+  const nodes = [0, 1, 2].map((at) => start(at, "--peers", listed.join(), ...flagsOf("own")));
   await until("three members", async () => (await members()).length === 3);
 
   const distrusting = start(3, "--join", url, ...flagsOf("foreign"));

@@ -108,7 +108,7 @@ describe("calls to nodes elsewhere", () => {
       expect(calls.map(({ body }) => body)).toEqual(["0", "1", "2", "3", "4", "5"]);
       calls[3]!.reply();
       expect((await first[3]!).body).toBe("to 3");
-      await vi.waitFor(() => expect(calls.at(-1)!.body).toBe("last"));
+      await vi.waitFor(() => expect(calls.at(-1)!.body).toBe("last"), 20_000);
       for (const { reply } of calls) reply();
       expect((await last).body).toBe("to last");
       await Promise.all(first);

@@ -4,6 +4,7 @@ import { Faults } from "../../histories/faults.ts";
 import type { Runs } from "../../histories/runs.ts";
 import type { Stage } from "../../histories/stage.ts";
 import type { Lab } from "../../process/support/lab-room.ts";
+import { DEFAULT_TIMING } from "../../process/support/timings.ts";
 import type { ReleasedNode } from "./mixed-cluster.ts";
 import { mixedCluster } from "./mixed-cluster.ts";
 import { PRESENT, unpackFirstRelease } from "./release.ts";
@@ -14,7 +15,7 @@ import { PRESENT, unpackFirstRelease } from "./release.ts";
  */
 export async function releasesStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<ReleasedNode>> {
   const first = unpackFirstRelease(lab);
-  const cluster = await mixedCluster(lab, [first, PRESENT, random.pick([first, PRESENT])]);
+  const cluster = await mixedCluster(lab, [first, PRESENT, random.pick([first, PRESENT])], DEFAULT_TIMING);
   const restart = async (node: ReleasedNode, forMs: number) => {
     await node.kill();
     await sleep(forMs);

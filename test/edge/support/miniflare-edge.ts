@@ -1,20 +1,18 @@
 import type { Miniflare } from "miniflare";
 import { Cluster } from "../../process/support/cluster.ts";
 import type { Lab } from "../../process/support/lab-room.ts";
+import { LONG_ELECTION_TIMEOUT } from "../../process/support/timings.ts";
 import { bundle, compatibility } from "./bundle.ts";
 import type { EdgeHost } from "./edge-node.ts";
 import { EdgeNode } from "./edge-node.ts";
 import { startMiniflare } from "./start-miniflare.ts";
 
-/** Heartbeats as quick as those of `npm run dev`, and a little time for a busy machine. */
-const QUICK = { RAFT_HEARTBEAT: "100", RAFT_ELECTION_TIMEOUT: "500-1000", RAFT_CHAOS: "1" };
-
-/** For tests that hold on to a leader: a runtime or a disk that stands still for a second makes no election. */
-export const STEADY_VARS = { RAFT_ELECTION_TIMEOUT: "1500-2500" };
+/** Heartbeats as quick as those of `npm run dev`, and no election on a busy machine. */
+const TEST_VARS = { RAFT_HEARTBEAT: "100", RAFT_ELECTION_TIMEOUT: LONG_ELECTION_TIMEOUT, RAFT_CHAOS: "1" };
 
 export interface EdgeOptions {
   readonly vars: Readonly<Record<string, string>>;
-  /** The host's own timings, not ones for tests in a hurry; and no chaos routes. */
+  /** The host's own timings, not those of the tests; and no chaos routes. */
   readonly isCalm: boolean;
   /** It is told its own URL, so that nodes elsewhere can reach it. */
   readonly knowsUrl: boolean;
@@ -71,7 +69,7 @@ export class MiniflareEdge implements EdgeHost {
       date: options.date ?? null,
       inspectorPort: options.inspectorPort ?? null,
       isCalm: options.isCalm ?? false,
-      vars: { RAFT_NODES: "A=do,B=do,C=do", ...(options.isCalm ? {} : QUICK), ...options.vars },
+      vars: { RAFT_NODES: "A=do,B=do,C=do", ...(options.isCalm ? {} : TEST_VARS), ...options.vars },
     });
     lab.witness(() => `--- Worker at ${edge.url}\n${edge.lines.join("\n")}`);
     lab.atEnd(() => edge.stop());

@@ -1,9 +1,12 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { loadBundle } from "../../../ec2-node/aws/bundle/load-bundle.ts";
 import { CLIENT_PORT, PEER_PORT } from "../../../ec2-node/aws/names.ts";
 import type { BundleSource } from "../../../ec2-node/aws/user-data.ts";
 import { userData } from "../../../ec2-node/aws/user-data.ts";
 import { Cluster } from "../../process/support/cluster.ts";
-import { Lab } from "../../process/support/lab-room.ts";
+import { CHECKOUT, Lab } from "../../process/support/lab-room.ts";
+import { LONG_ELECTION_TIMEOUT } from "../../process/support/timings.ts";
 import { Cloud } from "./cloud.ts";
 import type { Outcome } from "./host.ts";
 import { Host } from "./host.ts";
@@ -17,6 +20,13 @@ const ADDRESSES = { A: "172.31.28.165", B: "172.31.20.250", C: "172.31.16.147", 
 const IDS = ["A", "B", "C"] as const;
 const SECRET_PARAMETER = "/raft-lite/lab/secret";
 export const SECRET = "swordfish-0123456789abcdef";
+
+/** A drop-in for the service: the command line of the bundle's unit, with the long election timeout. */
+function longTimeoutDropIn(): string {
+  const unit = readFileSync(join(CHECKOUT, "ec2-node/aws/bundle/raft-lite.service"), "utf8");
+  const [command] = /^ExecStart=.*$/m.exec(unit)!;
+  return `[Service]\nExecStart=\n${command} --election-timeout ${LONG_ELECTION_TIMEOUT}\n`;
+}
 
 /** Three nodes' places in a network, and what the cloud has for the machines that are going to stand there. */
 export class Stage {
@@ -106,6 +116,7 @@ export class Stage {
     const host = await this.boot(node);
     node.place(host);
     await host.attach(volume, as);
+    host.write("/etc/systemd/system/raft-lite.service.d/timing.conf", longTimeoutDropIn());
     const outcome = await host.firstStart(this.userData(node, volume));
     if (outcome.code !== 0) throw new Error(`user data of ${node.id}:\n${outcome.output}`);
     return outcome;

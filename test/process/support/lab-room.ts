@@ -42,9 +42,6 @@ function killMarked(directory: string): void {
   }
 }
 
-/** For tests that allow no new election: a machine that stands still for a second must not cause one. */
-export const STEADY = ["--election-timeout", "1500-2500"];
-
 /** What a test has on this machine, all of it taken back at its end: a directory, ports, processes, proxies. */
 export class Lab {
   readonly directory = mkdtempSync(join(tmpdir(), "raft-lite-test-"));

@@ -2,6 +2,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Ending, Running, RunOptions } from "./running.ts";
 import { TestNode } from "./test-node.ts";
+import { withTiming } from "./timings.ts";
 
 /** Where nodes are run. */
 export interface Launcher {
@@ -19,7 +20,7 @@ export interface NodeSpec {
   readonly port: number;
   /** Where it is reached; 127.0.0.1 unless it says otherwise. */
   readonly host?: string;
-  /** Further words of its command line, as they would be typed. */
+  /** Further words of its command line, as they would be typed. `withTiming` may add an election timeout. */
   readonly words: readonly string[];
   /** Where it is started: its data directory is `.raft-lite/<id>` below. */
   readonly cwd?: string;
@@ -66,7 +67,7 @@ export class LabNode extends TestNode {
   override start(): Running {
     if (this.running) throw new Error(`node ${this.id} runs already`);
     const { id, port, words, cwd, env, runtime } = this.#spec;
-    const args = ["node", "--id", id, "--port", String(port), ...words];
+    const args = ["node", "--id", id, "--port", String(port), ...withTiming(words)];
     const options = {
       ...(cwd !== undefined && { cwd }),
       ...(env !== undefined && { env: { ...process.env, ...env } }),

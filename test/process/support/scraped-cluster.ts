@@ -7,6 +7,7 @@ import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { ask } from "../../tls/support.ts";
 import type { Lab } from "./lab-room.ts";
+import { LONG_TIMINGS } from "./timings.ts";
 import { until } from "./until.ts";
 
 /** Values by name and labels, as they stand in /metrics. */
@@ -49,7 +50,7 @@ export class ScrapedCluster {
         dataDir,
         port: ports[at],
         peers,
-
+        ...(ids.length > 1 && { timings: LONG_TIMINGS }),
         quota: 1e8,
         trace: false,
         ...options,
