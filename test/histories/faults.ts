@@ -11,6 +11,8 @@ export interface Fault<Node extends TestNode> {
   readonly lengthMs: readonly [low: number, high: number];
   /** It takes long, so it strikes a leader or a follower, not both. */
   readonly once?: boolean;
+  /** It strikes all nodes, so no other strike may overlap with it. */
+  readonly exclusive?: boolean;
   /** Resolves when it has been taken back. */
   strike(node: Node, forMs: number): Promise<void>;
 }
@@ -63,11 +65,12 @@ export class Faults<Node extends TestNode> {
     const open: Promise<void>[] = [];
     for (const { kind, atLeader } of random.shuffle(plan)) {
       await sleep(random.between(...gapMs));
+      if (kind.exclusive) await Promise.all(open);
       const node = await this.#target(atLeader);
       if (this.#isOver) break;
       const strike = this.#strike(kind, node, atLeader);
       // Some begin while the last one still goes on.
-      if (random.chance(0.8)) await strike;
+      if (kind.exclusive || random.chance(0.8)) await strike;
       else open.push(strike);
       // An error is reported later, where the strike is awaited.
       strike.catch(() => undefined);

@@ -13,7 +13,7 @@ import type { Runs } from "./runs.ts";
 import type { Stage } from "./stage.ts";
 import { SteadyWrites } from "./steady-writes.ts";
 
-/** Three processes, each reaching each other one through a wire of its own: killed, stopped, cut off. */
+/** Three processes, each reaching each other one through a wire of its own: killed, stopped, paused, cut off. */
 export async function processStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<LabNode>> {
   const network = await wired(lab, "ABC", drawTiming(random));
   const faults = new Faults(network.cluster, kinds(network, random, runs), random.fork("faults"));
@@ -79,6 +79,30 @@ function kinds(
   };
   return [
     kill(runs),
+    {
+      name: "clean stop",
+      lengthMs: [50, 1200],
+      async strike(node, forMs) {
+        const { code, signal } = await node.stop("SIGTERM");
+        if (code !== 0)
+          throw new Error(`${node.id} got SIGTERM, and ended with ${signal ?? `exit code ${code}`}`);
+        await sleep(forMs);
+        runs.begun(node);
+        node.start();
+      },
+    },
+    {
+      name: "kill all",
+      lengthMs: [0, 300],
+      once: true,
+      exclusive: true,
+      async strike(_node, forMs) {
+        await Promise.all(cluster.nodes.map((node) => node.kill()));
+        await sleep(forMs);
+        for (const node of cluster.nodes) runs.begun(node);
+        cluster.start();
+      },
+    },
     {
       name: "pause",
       lengthMs: [400, 2600],
