@@ -21,7 +21,7 @@ const mutants: readonly {
   {
     title: "forgets to sync",
     wrap: overriding(() => ({ sync: async () => {} })),
-    caughtBy: "keeps what was synced, and of the rest whole transactions in order",
+    caughtBy: "with power failures: keeps what was synced, and of the rest whole transactions in order",
   },
   {
     title: "lets a sync share one that began before the write",
@@ -35,12 +35,12 @@ const mutants: readonly {
       };
       return { sync };
     }),
-    caughtBy: "covers with a sync what was written while an earlier one was under way",
+    caughtBy: "with power failures: covers with a sync what was written while an earlier one was under way",
   },
   {
     title: "writes a transaction statement by statement",
     wrap: overriding(() => ({ transactionSync: (work) => work() })),
-    caughtBy: "keeps what was synced, and of the rest whole transactions in order",
+    caughtBy: "with power failures: keeps what was synced, and of the rest whole transactions in order",
   },
   {
     title: "keeps what a failed transaction wrote",
