@@ -16,6 +16,6 @@ export type {
   StateMachineDefinition,
 } from "../shared/node/state-machine/define-state-machine.ts";
 export { defineStateMachine } from "../shared/node/state-machine/define-state-machine.ts";
-export type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
+export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
 export type { LogEntry } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";

@@ -51,7 +51,7 @@ export type {
   StateMachineDefinition,
 } from "../shared/node/state-machine/define-state-machine.ts";
 export { defineStateMachine } from "../shared/node/state-machine/define-state-machine.ts";
-export type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
+export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
 export type { Refusal } from "../shared/refusal.ts";
 export { isRefusal, refusal, refusalError } from "../shared/refusal.ts";
 export type { LogEntry, Origin, Payload } from "../shared/storage/entry.ts";

@@ -47,7 +47,7 @@ const ROOMS: readonly Room[] = [
   { path: "shared/node", arrows: inNode("wire", "state-machine", "observe", "peers", "clients") },
   // The rooms of the node, the lowest first. Each may import those below it, and the context that the loop hands to it.
   { path: "shared/node/wire", arrows: inNode() },
-  { path: "shared/node/state-machine", arrows: inNode("log-tail.ts") },
+  { path: "shared/node/state-machine", arrows: inNode("log-tail.ts", "wire/packed-rows.ts") },
   { path: "shared/node/observe", arrows: inNode("ports.ts", "state-machine") },
   { path: "shared/node/peers", arrows: inNode("node-context.ts", "ports.ts", "api.ts", "wire", "observe") },
   {

@@ -265,7 +265,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const tables: unknown[] = names
       .filter((name) => !ownTables.includes(name) && !STORE_TABLES.includes(name))
       // A snapshot is on its way, or what one has replaced is being removed.
-      .filter((name) => !/^(incoming|old)_/.test(name))
+      .filter((name) => !name.startsWith("raft_scratch_"))
       .map((name) => [name, sql.exec(`SELECT * FROM ${name}`).toArray()]);
     if (names.includes("change_segments")) tables.push(storedState(sql));
     const applied = names.includes("meta")

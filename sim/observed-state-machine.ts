@@ -13,10 +13,11 @@ export function observeStateMachine(
   witness: Witness,
 ): StateMachine {
   const { volatile = false, version = 1, since, snapshot, restore } = inner;
-  const { neededEntries, forgetSome, copy, close } = inner;
+  const { neededEntries, forgetSome, copy, close, stateTables } = inner;
   return {
     volatile,
     version,
+    ...(stateTables && { stateTables }),
     ...(since && { since: (schema, bytes) => since.call(inner, schema, bytes) }),
     open(storage, applied, fail) {
       witness.opened(id, applied);

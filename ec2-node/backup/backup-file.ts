@@ -2,6 +2,7 @@ import { createReadStream } from "node:fs";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Frame, SnapshotEnd } from "../../shared/node/snapshots/frames.ts";
 import { FrameReader, SNAPSHOT_FORMAT } from "../../shared/node/snapshots/frames.ts";
+import { isReserved } from "../../shared/storage/table-names.ts";
 import { CopiedKeys } from "../../shared/store/copied-keys.ts";
 import { KEYS } from "../../shared/store/state-copies.ts";
 
@@ -71,7 +72,7 @@ export async function inspectBackup(file: string, open: Open = fromDisk): Promis
   const copied = new CopiedKeys();
   let end: SnapshotEnd | undefined;
   for await (const frame of readBackupFile(file, open)) {
-    if (frame.kind === "rows") readKeys(file, () => copied.noteChanges(frame.rows));
+    if (frame.kind === "rows" && !frame.rows.isTagged) readKeys(file, () => copied.noteChanges(frame.rows));
     if (frame.kind === "end") end = frame.end;
   }
   if (!hasKeys(end!)) return { end: end!, keys: null };
@@ -92,6 +93,11 @@ function readKeys<Result>(file: string, read: () => Result): Result {
 }
 
 /** Whether it is a backup of a key-value store. */
-export function hasKeys({ tables }: SnapshotEnd): boolean {
-  return tables.includes(KEYS.table);
+export function hasKeys({ tables, schema = [] }: SnapshotEnd): boolean {
+  return tables.includes(KEYS.table) && schema.every(({ name }) => name !== KEYS.table);
+}
+
+/** Whether the state is in tables. Otherwise it is one that a program keeps in memory. */
+export function hasStateTables({ tables, schema }: SnapshotEnd): boolean {
+  return schema !== undefined || !tables.every(isReserved);
 }

@@ -1,4 +1,6 @@
+import { deferBeginAnew } from "../../shared/node/state-machine/open-state-machine.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { SqlStorage } from "../../shared/storage/port.ts";
 
 /**
  * Stands for the state machine of a program, which is not here (define-state-machine.ts). Its stored state is verified, and
@@ -16,3 +18,20 @@ export const programState: StateMachine = {
   },
   describe: () => "",
 };
+
+/** Stands for a state machine with tables of its own. It must not be given entries to apply. */
+export function programTables(sql: SqlStorage): StateMachine {
+  return {
+    stateTables: () => true,
+    version: Number.MAX_SAFE_INTEGER,
+    open() {},
+    apply() {},
+    flush() {},
+    // The program may still read any entry.
+    *neededEntries() {
+      return () => true;
+    },
+    beginAnew: (index) => deferBeginAnew(sql, index),
+    describe: () => "",
+  };
+}

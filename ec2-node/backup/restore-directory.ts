@@ -7,8 +7,8 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { makeDataDirectory, syncDirectory } from "../disk/data-directory.ts";
 import { DATABASE_FILE, openNodeStorage } from "../disk/storage.ts";
 import type { BackupContent } from "./backup-file.ts";
-import { hasKeys, inspectBackup, readBackupFile } from "./backup-file.ts";
-import { programState } from "./program-state.ts";
+import { hasKeys, hasStateTables, inspectBackup, readBackupFile } from "./backup-file.ts";
+import { programState, programTables } from "./program-state.ts";
 import { withUnfinished } from "./unfinished.ts";
 
 /** The database is built in this subdirectory, and moved into the data directory when it is complete. */
@@ -39,10 +39,12 @@ export async function restoreDirectory(
   try {
     await withUnfinished(unfinished, async () => {
       const storage = openNodeStorage(unfinished);
-      const stateMachine = hasKeys(content.end) ? new KeyValueStore() : programState;
+      const isStore = hasKeys(content.end);
+      const standIn = hasStateTables(content.end) ? programTables(storage.sql) : programState;
+      const stateMachine = isStore ? new KeyValueStore() : standIn;
       const cluster = { id, address, clusterId: randomId(), storeId: randomId(), now: Date.now() };
       try {
-        await restoreBackup(storage, readBackupFile(file), stateMachine, cluster);
+        await restoreBackup(storage, readBackupFile(file), stateMachine, cluster, !isStore);
       } catch (error) {
         await storage.close().catch(() => undefined);
         throw error;

@@ -3,19 +3,19 @@ import { join } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { applyAll, openApplier } from "../../shared/node/snapshots/offline.ts";
 import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
+import { hasSqlState } from "../../shared/node/state-machine/open-state-machine.ts";
+import { isInstalling, undefinedTables } from "../../shared/node/state-machine/staged-tables.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
+import { isLegacyScratch, isReserved } from "../../shared/storage/table-names.ts";
+import { tableNames } from "../../shared/storage/table-schema.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { KEYS } from "../../shared/store/state-copies.ts";
 import { withDirectory } from "../disk/data-directory.ts";
 import type { NodeStorage } from "../disk/storage.ts";
 import { DATABASE_FILE, openNodeStorage } from "../disk/storage.ts";
-import { programState } from "./program-state.ts";
+import { programState, programTables } from "./program-state.ts";
 import type { BackupSummary, WriteOptions } from "./write-backup.ts";
 import { writeBackup } from "./write-backup.ts";
-
-/** The tables that every node has, with any state machine. */
-const NODE_TABLES =
-  /^(meta|hard_state|entries|sessions|sessions_sum|host_alarm|raft_\w+|incoming_\w+|sqlite_\w+)$/;
 
 /**
  * Verifies the directory of a stopped node and backs all of it up, with the entries at the end that may not have been committed.
@@ -37,10 +37,13 @@ export async function backUpDirectory(
         `The node of ${directory} has never been in a cluster: it has no data`,
       );
     const tables = ownTables(storage);
-    const isStore = tables.includes(KEYS.table);
-    if (!isStore && tables.length > 0) throw unknownTables(directory, tables);
+    const isSql = hasSqlState(storage.sql);
+    const isStore = !isSql && tables.includes(KEYS.table);
+    if (!isSql && !isStore && tables.length > 0) throw unknownTables(directory, tables);
     const store = new KeyValueStore();
-    const applier = openApplier(storage, log, isStore ? store : programState);
+    const standIn = isSql ? programTables(storage.sql) : programState;
+    const applier = openApplier(storage, log, isStore ? store : standIn);
+    if (isInstalling(storage.sql)) throw unknownTables(directory, undefinedTables(storage.sql));
     const copy = applier.copyState()!;
     let keys: number | null = null;
     if (isStore) {
@@ -86,8 +89,7 @@ function openStorage(directory: string): NodeStorage {
 
 /** The tables of the state machine. */
 function ownTables({ sql }: NodeStorage): string[] {
-  const rows = sql.exec<{ name: string }>("SELECT name FROM sqlite_master WHERE type = 'table'").toArray();
-  return rows.map(({ name }) => name).filter((name) => !NODE_TABLES.test(name));
+  return tableNames(sql).filter((name) => !isReserved(name) && !isLegacyScratch(name));
 }
 
 function unknownTables(directory: string, tables: readonly string[]): RaftLiteError {

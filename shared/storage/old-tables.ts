@@ -1,9 +1,9 @@
-import type { SqlBinding, SqlStorage } from "./port.ts";
+import type { SqlStorage } from "./port.ts";
+import { SCRATCH_PREFIX } from "./table-names.ts";
+import { deleteSome } from "./table-pages.ts";
+import { dropObjects, renameTable, schemaObjects, tableNames } from "./table-schema.ts";
 
-const PREFIX = "old_";
-/** The most rows that one step removes, and their bytes: a few milliseconds. */
-const STEP_ROWS = 1000;
-const STEP_BYTES = 4 << 20;
+const PREFIX = `${SCRATCH_PREFIX}old_`;
 
 /**
  * Tables that are not needed any more. They are emptied step by step, because SQLite reads every page of a table that it
@@ -16,7 +16,7 @@ export class OldTables {
 
   constructor(sql: SqlStorage) {
     this.#sql = sql;
-    this.#names = tablesNamed(sql, PREFIX);
+    this.#names = tablesNamed(sql, PREFIX).filter((name) => /^\d+$/.test(name.slice(PREFIX.length)));
     for (const name of this.#names) this.#last = Math.max(this.#last, Number(name.slice(PREFIX.length)));
   }
 
@@ -24,46 +24,25 @@ export class OldTables {
     return this.#names.length > 0;
   }
 
-  /** Takes a table out of use, in the caller's transaction. */
+  /** Takes a table out of use, in the caller's transaction. Its triggers and indexes go at once, which frees their names. */
   add(table: string): void {
     const name = `${PREFIX}${++this.#last}`;
-    this.#sql.exec(`ALTER TABLE ${table} RENAME TO ${name}`);
+    const attached = schemaObjects(this.#sql).filter((one) => one.table === table && one.type !== "table");
+    dropObjects(this.#sql, attached);
+    renameTable(this.#sql, table, name);
     this.#names.push(name);
   }
 
-  /** Removes the next rows, in the caller's transaction. The first column of each table is its key. */
+  /** Removes the next rows, in the caller's transaction. */
   removeSome(): void {
     const [name] = this.#names;
-    if (name === undefined) return;
-    const [row] = this.#sql.exec(`SELECT * FROM ${name} LIMIT 1`).toArray();
-    if (row === undefined) {
-      this.#sql.exec(`DROP TABLE ${name}`);
-      this.#names.shift();
-      return;
-    }
-    const columns = Object.keys(row);
-    const [key] = columns;
-    const size = columns.map((column) => `coalesce(length(${column}), 0)`).join(" + ");
-    const rows = this.#sql
-      .exec<{ key: string | number | ArrayBuffer; size: number }>(
-        `SELECT ${key} AS key, ${size} AS size FROM ${name} ORDER BY ${key} LIMIT ${STEP_ROWS}`,
-      )
-      .toArray();
-    let last: SqlBinding = null;
-    let bytes = 0;
-    for (let at = 0; at < rows.length && bytes < STEP_BYTES; at++) {
-      last = rows[at]!.key;
-      bytes += rows[at]!.size;
-    }
-    this.#sql.exec(`DELETE FROM ${name} WHERE ${key} <= ?`, last);
+    if (name === undefined || deleteSome(this.#sql, name)) return;
+    this.#sql.exec(`DROP TABLE ${name}`);
+    this.#names.shift();
   }
 }
 
 /** The names of all tables that begin with `prefix`. */
 export function tablesNamed(sql: SqlStorage, prefix: string): string[] {
-  const query = "SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB ?";
-  return sql
-    .exec<{ name: string }>(query, `${prefix}*`)
-    .toArray()
-    .map(({ name }) => name);
+  return tableNames(sql).filter((name) => name.startsWith(prefix));
 }

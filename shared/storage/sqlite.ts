@@ -22,8 +22,12 @@ const MAX_BINDINGS = 100;
 /** How many statements are kept prepared. Far fewer are in use, so the limit matters only for generated ones. */
 const MAX_PREPARED = 500;
 
-/** Statements for transactions, locks and files, which only the adapter may run. Durable Objects refuse most of them too. */
-const RESERVED = /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|ATTACH|DETACH|VACUUM|PRAGMA)\b/i;
+/**
+ * Statements for transactions, locks and files, which only the adapter may run. Durable Objects refuse most of them too. The one
+ * pragma that passes ends with its transaction.
+ */
+const RESERVED =
+  /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|ATTACH|DETACH|VACUUM|PRAGMA(?! defer_foreign_keys = ON$))\b/i;
 const READS = /^(SELECT|VALUES|EXPLAIN)\b/i;
 const LEADING_BLANKS = /^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/)+/;
 /** Quoted strings and names, comments, and everything else character by character. */

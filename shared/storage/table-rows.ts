@@ -5,6 +5,8 @@ export interface TableRows {
   readonly table: string;
   readonly columns: readonly string[];
   readonly rows: readonly (readonly SqlBinding[])[];
+  /** Set by the node alone: the values are tagged with their types (table-pages.ts). */
+  readonly isTagged?: boolean;
 }
 
 export interface TableToRead {

@@ -25,7 +25,8 @@ class Reader {
   constructor() {
     const context = {
       id: "F",
-      options: { storage: this.storage },
+      options: { storage: this.storage, stateMachine: {} },
+      applier: { dropUnflushed() {} },
       raft: this.raft,
       log: this.log,
       room: { isFull: false },
@@ -77,7 +78,9 @@ class Reader {
   }
 
   get entries(): number[] {
-    const rows = this.storage.sql.exec<{ idx: number }>("SELECT idx FROM incoming_entries ORDER BY idx");
+    const rows = this.storage.sql.exec<{ idx: number }>(
+      "SELECT idx FROM raft_scratch_incoming_entries ORDER BY idx",
+    );
     return rows.toArray().map(({ idx }) => idx);
   }
 }

@@ -22,8 +22,9 @@ const logStart = (machine: Machine) =>
   indexIn(machine, "SELECT value AS json FROM meta WHERE key = 'logStart'");
 const storedState = (machine: Machine) => indexIn(machine, "SELECT description AS json FROM raft_state");
 const hasBegun = ({ storage }: Machine) =>
-  storage.sql.exec("SELECT name FROM sqlite_master WHERE name = 'incoming_entries'").toArray().length > 0 &&
-  storage.sql.exec("SELECT idx FROM incoming_entries LIMIT 1").toArray().length > 0;
+  storage.sql.exec("SELECT name FROM sqlite_master WHERE name = 'raft_scratch_incoming_entries'").toArray()
+    .length > 0 &&
+  storage.sql.exec("SELECT idx FROM raft_scratch_incoming_entries LIMIT 1").toArray().length > 0;
 
 /** Starts `away` and crashes the leader as soon as a part of its snapshot is there. */
 async function changeSender(world: World, away: Machine): Promise<void> {

@@ -16,7 +16,7 @@ test("tables that are not needed any more go in steps, also after a start in bet
   first.add("few");
   first.add("many");
   const left = () =>
-    tablesNamed(sql, "old_").map(
+    tablesNamed(sql, "raft_scratch_old_").map(
       (name) => sql.exec<{ n: number }>(`SELECT count(*) AS n FROM ${name}`).one().n,
     );
   expect(left()).toEqual([12, 2500]);

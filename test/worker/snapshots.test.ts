@@ -5,12 +5,14 @@ import { FrameReader } from "../../shared/node/snapshots/frames.ts";
 import { IncomingTables } from "../../shared/node/snapshots/incoming-tables.ts";
 import { applyAll, openApplier } from "../../shared/node/snapshots/offline.ts";
 import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
+import { decodeRows, encodeRows } from "../../shared/node/wire/packed-rows.ts";
 import type { UncountedEntry } from "../../shared/storage/entry.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import { recordTakenOver } from "../../shared/storage/take-over.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import { dumpTables, MANY_KINDS, Statements } from "../support/own-tables.ts";
 import { testEnv } from "./support/cluster.ts";
 
 const openLog = (storage: DurableStorage, id: string) =>
@@ -67,8 +69,34 @@ test("an object takes over the tables of another, and removes its own", async ()
     expect(log).toMatchObject({ applied: 3000, clusterId: "cluster", storeId: "store of receiver" });
     expect(keysOf(store)).toEqual(sent.keys);
     while (tables.areOldLeft) storage.transactionSync(() => tables.removeSomeOld());
-    const left = storage.sql.exec("SELECT name FROM sqlite_master WHERE name GLOB 'old_*'").toArray();
+    const left = storage.sql
+      .exec("SELECT name FROM sqlite_master WHERE name GLOB 'raft_scratch_*'")
+      .toArray();
     expect(left).toEqual([]);
     expect(keysOf(store)).toEqual(sent.keys);
+  });
+});
+
+test("an object takes over a state machine's own tables of all kinds", async () => {
+  const prepare = (storage: DurableStorage, id: string) => {
+    const log = openLog(storage, id);
+    for (const statement of MANY_KINDS) storage.sql.exec(statement);
+    return openApplier(storage, log, new Statements());
+  };
+  const sent = await runInDurableObject(testEnv.PLAIN.getByName("own sender"), (_, { storage }) => {
+    const applier = prepare(storage, "sender");
+    storage.sql.exec("INSERT INTO codes VALUES ('new'); CREATE TABLE later (a)");
+    const copy = applier.copyState()!;
+    const rows = [...copy.late()].map(encodeRows);
+    return { rows, tables: copy.tables, schema: copy.schema!(), dump: dumpTables(storage.sql) };
+  });
+  await runInDurableObject(testEnv.PLAIN.getByName("own receiver"), async (_, { storage }) => {
+    prepare(storage, "receiver");
+    const tables = new IncomingTables(storage.sql, () => true);
+    for (const rows of sent.rows) storage.transactionSync(() => tables.add(decodeRows(rows)));
+    storage.transactionSync(() => tables.replaceOwn(sent.tables, sent.schema));
+    openApplier(storage, openLog(storage, "receiver"), new Statements());
+    await storage.sync();
+    expect(dumpTables(storage.sql)).toEqual(sent.dump);
   });
 });

@@ -37,6 +37,7 @@ export type NodeTrace =
   /** The leader no longer has the entries after `after` that this node needs, and gives it a snapshot. */
   | { readonly type: "snapshot-begun"; readonly from: NodeId; readonly after: LogIndex }
   /** The node begins anew. `problem` follows "the snapshot cannot be used:". */
+  | { readonly type: "snapshot-not-sent"; readonly to: NodeId; readonly problem: string }
   | { readonly type: "snapshot-failed"; readonly problem: string }
   /** The node has replaced its data by the snapshot, which ends with the entry `index`. */
   | { readonly type: "snapshot-taken"; readonly index: LogIndex }

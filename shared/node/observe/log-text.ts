@@ -120,6 +120,8 @@ function rawText(id: string, trace: Trace): string {
       return `${node} Has joined the cluster as a ${trace.role}`;
     case "snapshot-begun":
       return `${node} Reads a snapshot from ${trace.from}, which no longer has entry ${trace.after + 1}`;
+    case "snapshot-not-sent":
+      return `${node} Cannot send a snapshot to ${trace.to}: ${trace.problem}`;
     case "snapshot-failed":
       return `${node} Begins the snapshot anew: ${trace.problem}`;
     case "snapshot-taken":

@@ -3,6 +3,7 @@ import type { LogIndex } from "../../raft/types.ts";
 import type { Backup } from "../api.ts";
 import { unavailableError } from "../clients/refusals.ts";
 import type { NodeContext } from "../node-context.ts";
+import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import { readSnapshot } from "./snapshot.ts";
 
 /** A copy that begins once everything up to `index` is written. */
@@ -29,7 +30,9 @@ export class Backups {
 
   /** Whether the next write must contain all that is applied. */
   get needFlush(): boolean {
-    return this.#waiting.some(({ index }) => index > this.#context.log.applied);
+    const { applier, log } = this.#context;
+    // No flush comes while another copy holds it up. The backup gets the entries since the last one instead.
+    return !applier.isFlushHeld && this.#waiting.some(({ index }) => index > log.applied);
   }
 
   /** Begins a copy of everything that is applied at the call. Rejects with `no-copy` 501 and `stopping` 503. */
@@ -43,23 +46,23 @@ export class Backups {
   /** Begins the copies that can begin. Called in each turn. */
   poll(): void {
     if (this.#waiting.length === 0 || this.needFlush) return;
-    for (const { resolve, reject } of this.#waiting.splice(0)) {
+    for (const { index, resolve, reject } of this.#waiting.splice(0)) {
       try {
-        resolve(this.open(false));
+        resolve(this.open(false, index));
       } catch (error) {
         reject(error);
       }
     }
   }
 
-  /** `withTail`: also the entries that are not applied, and may not be committed. */
-  open(withTail: boolean): Backup {
+  /** `withTail`: also the entries that are not applied, and may not be committed. `atLeast`: see `SnapshotSource`. */
+  open(withTail: boolean, atLeast: LogIndex = 0): Backup {
     const { options, log, applier, id, isOpen } = this.#context;
     if (!isOpen) throw unavailableError("stopping", id, "none");
     if (log.lastIndex === 0) throw notStartedError();
     const copy = applier.copyState();
     if (copy === null) throw noCopyError();
-    const frames = readSnapshot({ storage: options.storage, log, copy, withTail }, 0);
+    const frames = readSnapshot({ storage: options.storage, log, copy, withTail, atLeast }, 0);
     // The copy ends with the generator, and only one that has begun can end.
     let first = frames.next().value as Uint8Array | null;
     const backup: Backup = {
@@ -72,6 +75,7 @@ export class Backups {
       end: () => {
         this.#open.delete(backup);
         frames.return(0);
+        this.#context.schedule();
       },
     };
     this.#open.add(backup);
@@ -84,7 +88,7 @@ export class Backups {
       return done ? null : value;
     } catch (error) {
       // Like any other read that fails, unless the copy alone is concerned.
-      if (!(error instanceof RaftLiteError && error.code === "log-changed")) this.#context.failRead(error);
+      if (!endsOnlyCopy(error)) this.#context.failRead(error);
       throw error;
     }
   }
@@ -102,6 +106,6 @@ function notStartedError(): RaftLiteError {
 }
 
 function noCopyError(): RaftLiteError {
-  const message = "the state machine of this node offers no copy of its state (StateMachine.copy)";
+  const message = "the state machine of this node offers no copy of its state (StateMachine.stateTables)";
   return new RaftLiteError("no-copy", message, { status: 501 });
 }

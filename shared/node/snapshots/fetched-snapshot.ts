@@ -67,7 +67,8 @@ export class FetchedSnapshot {
   constructor(context: NodeContext, exchanges: Exchanges) {
     this.#context = context;
     this.#exchanges = exchanges;
-    this.#tables = new IncomingTables(context.options.storage.sql);
+    const { storage, stateMachine } = context.options;
+    this.#tables = new IncomingTables(storage.sql, stateMachine.stateTables);
   }
 
   /** Whether rows are to be written, or are not needed any more and are to be removed. */
@@ -139,8 +140,7 @@ export class FetchedSnapshot {
     try {
       for (const frame of reading.frames.read(bytes)) {
         if (frame.kind === "head") this.#checkHead(frame.head);
-        else if (frame.kind === "rows") this.#tables.check(frame.rows.table, frame.rows.columns);
-        else for (const table of frame.end.tables) this.#tables.check(table);
+        else if (frame.kind === "rows") this.#tables.check(frame.rows);
         reading.arrived.push(frame);
       }
       if (isLast && reading.arrived.at(-1)?.kind !== "end") throw damagedSnapshot("it has no end");
@@ -191,8 +191,18 @@ export class FetchedSnapshot {
         if (frame.rows.table === ENTRIES)
           this.#lastEntry = Math.max(this.#lastEntry, frame.rows.rows.at(-1)![0] as number);
       } else {
-        reading.end = frame.end;
+        this.#takeEnd(reading, frame.end);
       }
+    }
+  }
+
+  #takeEnd(reading: Reading, end: SnapshotEnd): void {
+    try {
+      this.#tables.checkEnd(end);
+      reading.end = end;
+    } catch (error) {
+      if (!(error instanceof RaftLiteError)) throw error;
+      this.#giveUp(error.message);
     }
   }
 
@@ -204,7 +214,7 @@ export class FetchedSnapshot {
   finish(): (() => void) | null {
     const end = this.#reading?.end ?? null;
     if (end === null) return null;
-    const { log, options } = this.#context;
+    const { log, options, applier } = this.#context;
     if (end.index < this.#applied || end.index < this.#lastEntry || end.contained < this.#start.index) {
       // An earlier sender has removed entries that this state still needs, or has given later ones.
       this.#giveUp("it is older than the entries that were read before");
@@ -216,7 +226,8 @@ export class FetchedSnapshot {
       return null;
     }
     return () => {
-      this.#tables.replaceOwn(end.tables);
+      applier.dropUnflushed();
+      this.#tables.replaceOwn(end.tables, end.schema);
       recordTakenOver(options.storage.sql, { ...end, start: this.#start });
     };
   }

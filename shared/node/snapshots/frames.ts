@@ -3,11 +3,11 @@ import { joinBytes } from "../../join-bytes.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
 import { crc32c } from "../../storage/crc32c.ts";
 import type { LogStart } from "../../storage/log-start.ts";
-import type { SqlBinding } from "../../storage/port.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
-import type { Fields } from "../wire/fields.ts";
-import { parseObject } from "../wire/fields.ts";
+import type { SchemaObject } from "../../storage/table-schema.ts";
+import { Fields, parseObject } from "../wire/fields.ts";
 import { PackedReader, PackedWriter } from "../wire/packed.ts";
+import { readRows, writeRows } from "../wire/packed-rows.ts";
 
 export const SNAPSHOT_FORMAT = 1;
 
@@ -32,6 +32,8 @@ export interface SnapshotEnd {
   readonly clusterId: string;
   /** All of its tables. Some may have no rows. */
   readonly tables: readonly string[];
+  /** The definitions of the state machine's own tables. Earlier releases neither write nor read them. */
+  readonly schema?: readonly SchemaObject[];
 }
 
 /**
@@ -49,6 +51,8 @@ export type Frame =
   | { readonly kind: "end"; readonly end: SnapshotEnd };
 
 const KINDS = ["head", "rows", "end"] as const;
+/** The kind of tagged rows. Earlier releases refuse it, and so do not take a tag for a part of a value. */
+const TAGGED_ROWS = KINDS.length;
 const FRAME_HEADER_BYTES = 8;
 /** No frame of ours is nearly so long. A longer one is damaged, and must not be waited for. */
 const LONGEST_FRAME = 64 << 20;
@@ -60,7 +64,7 @@ export class FrameWriter {
     const writer = new PackedWriter(64 << 10);
     writer.length(0);
     writer.length(0);
-    writer.byte(KINDS.indexOf(frame.kind));
+    writer.byte(frame.kind === "rows" && frame.rows.isTagged ? TAGGED_ROWS : KINDS.indexOf(frame.kind));
     if (frame.kind === "rows") writeRows(writer, frame.rows);
     else writer.text(JSON.stringify(frame.kind === "head" ? frame.head : frame.end));
     const bytes = writer.finish();
@@ -120,8 +124,9 @@ export function damagedSnapshot(problem: string): RaftLiteError {
 function readFrame(content: Uint8Array): Frame {
   const reader = new PackedReader(content);
   try {
-    const kind = KINDS[reader.byte()];
-    if (kind === "rows") return { kind, rows: readRows(reader) };
+    const number = reader.byte();
+    const kind = number === TAGGED_ROWS ? "rows" : KINDS[number];
+    if (kind === "rows") return { kind, rows: readRows(reader, number === TAGGED_ROWS) };
     if (kind === "head") return { kind, head: readHead(parseObject(reader.text())) };
     if (kind === "end") return { kind, end: readEnd(parseObject(reader.text())) };
   } catch (error) {
@@ -153,57 +158,17 @@ function readEnd(fields: Fields): SnapshotEnd {
     term: fields.count("term"),
     clusterId: fields.text("clusterId"),
     tables: fields.texts("tables"),
+    ...(fields.has("schema") && { schema: fields.list("schema").map(readSchemaObject) }),
   };
 }
 
-// The kinds of values.
-const NULL = 0;
-const NUMBER = 1;
-const TEXT = 2;
-const BYTES = 3;
-
-function writeRows(writer: PackedWriter, { table, columns, rows }: TableRows): void {
-  writer.text(table);
-  writer.length(columns.length);
-  for (const column of columns) writer.text(column);
-  writer.length(rows.length);
-  for (const row of rows) for (const value of row) writeValue(writer, value);
-}
-
-function writeValue(writer: PackedWriter, value: SqlBinding): void {
-  if (value === null) {
-    writer.byte(NULL);
-  } else if (typeof value === "number") {
-    writer.byte(NUMBER);
-    writer.number(value);
-  } else if (typeof value === "string") {
-    writer.byte(TEXT);
-    writer.text(value);
-  } else {
-    writer.byte(BYTES);
-    writer.sized(bytesOf(value));
-  }
-}
-
-function readRows(reader: PackedReader): TableRows {
-  const table = reader.text();
-  const columns = reader.list(() => reader.text());
-  // Rows without columns take no bytes, so a false number of them would fill the memory.
-  if (columns.length === 0) throw damagedSnapshot("it has a table without columns");
-  const rows = reader.list(() => columns.map(() => readValue(reader)));
-  return { table, columns, rows };
-}
-
-function readValue(reader: PackedReader): SqlBinding {
-  const kind = reader.byte();
-  if (kind === NULL) return null;
-  if (kind === NUMBER) return reader.count();
-  if (kind === TEXT) return reader.text();
-  if (kind !== BYTES) throw damagedSnapshot("it has a value of an unknown kind");
-  return reader.sized();
-}
-
-function bytesOf(value: ArrayBuffer | ArrayBufferView): Uint8Array {
-  if (value instanceof ArrayBuffer) return new Uint8Array(value);
-  return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+function readSchemaObject(value: unknown): SchemaObject {
+  const fields = Fields.of(value, "schema");
+  return {
+    type: fields.text("type"),
+    name: fields.text("name"),
+    table: fields.text("table"),
+    sql: fields.text("sql"),
+    ...(fields.has("sequence") && { sequence: fields.text("sequence") }),
+  };
 }

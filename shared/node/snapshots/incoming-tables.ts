@@ -1,13 +1,29 @@
 import { RaftLiteError } from "../../errors.ts";
 import { OldTables, tablesNamed } from "../../storage/old-tables.ts";
-import type { SqlBinding, SqlStorage } from "../../storage/port.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import {
+  foldCase,
+  isBuiltIn,
+  isLegacyScratch,
+  isReserved,
+  SCRATCH_PREFIX,
+} from "../../storage/table-names.ts";
+import { copiedColumns, insertRows, MOST_COLUMNS } from "../../storage/table-pages.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
+import type { SchemaObject } from "../../storage/table-schema.ts";
+import { hasTable, references, renameTable, schemaObjects, tableNames } from "../../storage/table-schema.ts";
+import { hasSqlState } from "../state-machine/open-state-machine.ts";
+import { createStage, installSome, planInstall, STAGED, stageRows } from "../state-machine/staged-tables.ts";
+import type { StateTables } from "../state-machine/state-machine.ts";
+import { isNamedBy, namedTables } from "../state-machine/table-copies.ts";
+import type { SnapshotEnd } from "./frames.ts";
 
-const PREFIX = "incoming_";
-/** The storage port allows 100 bindings in a statement. */
-const MOST_BINDINGS = 100;
-const NAME = /^[a-z_]+$/;
+const PREFIX = `${SCRATCH_PREFIX}incoming_`;
+/** Holds the rows of all of the state machine's own tables (staged-tables.ts). */
+const STAGE = "stage";
 const DEFINITION = "SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ?";
+/** So many steps of an installation are taken at once. That is all of them for a small state. */
+const FIRST_STEPS = 24;
 
 /**
  * The tables of a snapshot that is on its way, beside the node's own. They take the place of those when all is there. Until
@@ -15,14 +31,23 @@ const DEFINITION = "SELECT sql FROM sqlite_master WHERE type = 'table' AND name 
  */
 export class IncomingTables {
   readonly #sql: SqlStorage;
+  readonly #stateTables: StateTables;
   readonly #begun = new Set<string>();
   readonly #old: OldTables;
+  /** The columns that have come, by the names of the state machine's own tables. */
+  readonly #staged = new Map<string, Set<string>>();
 
-  /** Takes out of use what an earlier start of the node has left. Writes. */
-  constructor(sql: SqlStorage) {
+  /** Takes out of use what an earlier start of the node has left. Writes. `stateTables`: see `StateMachine`. */
+  constructor(sql: SqlStorage, stateTables: StateTables = []) {
     this.#sql = sql;
+    this.#stateTables = stateTables;
     this.#old = new OldTables(sql);
     this.remove();
+    for (const name of tableNames(sql)) {
+      if (!isLegacyScratch(name) || isNamedBy(stateTables, name)) continue;
+      // To empty the parent of a foreign key would change its children, or fail.
+      if (references(sql).every(({ parent }) => parent !== name)) this.#old.add(name);
+    }
   }
 
   /** Whether there are any. */
@@ -40,53 +65,91 @@ export class IncomingTables {
     this.#old.removeSome();
   }
 
-  /** Throws `snapshot-unknown` for a table or a column that only a newer release has. */
-  check(table: string, columns: readonly string[] = []): void {
-    const definition = this.#definitionOf(table);
-    for (const column of columns) {
-      if (!NAME.test(column) || !new RegExp(`\\b${column}\\b`).test(definition))
-        throw unknownError(`column ${column} in table ${table}`);
+  /**
+   * Throws `snapshot-unknown` for a table or a column that only a newer release has. `mayLack`: the state machine may have tables
+   * that are not here yet.
+   */
+  check(rows: TableRows, mayLack = rows.isTagged === true || hasSqlState(this.#sql)): void {
+    const { table, columns } = rows;
+    if (columns.length > MOST_COLUMNS) throw unknownError(`${columns.length} columns in table ${table}`);
+    if (isOwn(rows) && isReserved(table)) throw unknownError(`table ${table}`);
+    if (!isOwn(rows) || !mayLack) this.#checkDefined(table, columns);
+  }
+
+  /**
+   * The same for the end of a snapshot, after all rows were added. `mayLack`: the state machine is not here, and creates its
+   * tables later.
+   */
+  checkEnd({ tables, schema }: SnapshotEnd, mayLack = false): void {
+    for (const table of this.#staged.keys())
+      if (!tables.includes(table)) throw unknownError(`table ${table}`);
+    for (const table of tables) {
+      const isDefined = defines(schema, table);
+      if (isReserved(table) && (isDefined || !isBuiltIn(table))) throw unknownError(`table ${table}`);
+      if (isDefined || (mayLack && !isBuiltIn(table))) continue;
+      if (schema !== undefined && !isBuiltIn(table)) throw unknownError(`table ${table}`);
+      this.#checkDefined(table, [...(this.#staged.get(table) ?? [])]);
     }
   }
 
-  #definitionOf(table: string): string {
-    const [own] = NAME.test(table) ? this.#sql.exec<{ sql: string }>(DEFINITION, table).toArray() : [];
-    if (own === undefined) throw unknownError(`table ${table}`);
-    return own.sql;
+  #checkDefined(table: string, columns: readonly string[]): void {
+    if (!hasTable(this.#sql, table)) throw unknownError(`table ${table}`);
+    const known = copiedColumns(this.#sql, table).map(foldCase);
+    const unknown = columns.find((column) => !known.includes(foldCase(column)));
+    if (unknown !== undefined) throw unknownError(`column ${unknown} in table ${table}`);
   }
 
   /**
    * Adds rows that were checked, in the caller's transaction. An entry may be there already, from an earlier sender: entries
    * never change.
    */
-  add({ table, columns, rows }: TableRows): void {
-    this.#begin(table);
-    const places = `(${columns.map(() => "?").join(", ")})`;
-    const insert = `INSERT OR IGNORE INTO ${PREFIX}${table} (${columns.join(", ")}) VALUES `;
-    const together = Math.floor(MOST_BINDINGS / columns.length);
-    for (let first = 0; first < rows.length; first += together) {
-      const some = rows.slice(first, first + together);
-      this.#sql.exec(insert + some.map(() => places).join(", "), ...(some.flat() as SqlBinding[]));
-    }
+  add(rows: TableRows): void {
+    const { table, columns } = rows;
+    if (isOwn(rows)) {
+      stageRows(this.#sql, this.#begin(STAGE), rows);
+      this.#staged.set(table, new Set([...(this.#staged.get(table) ?? []), ...columns]));
+    } else insertRows(this.#sql, this.#begin(table), rows);
   }
 
-  /** Makes the table as this release makes its own. */
-  #begin(table: string): void {
-    if (this.#begun.has(table)) return;
-    // After a snapshot was taken in, the name stands in quotes.
-    const definition = this.#definitionOf(table);
-    this.#sql.exec(definition.replace(/^CREATE TABLE\s+("\w+"|\w+)/, `CREATE TABLE ${PREFIX}${table}`));
+  /** Makes the table as this release makes its own. Returns its name. */
+  #begin(table: string): string {
+    const name = `${PREFIX}${table}`;
+    if (this.#begun.has(table)) return name;
     this.#begun.add(table);
+    if (table === STAGE) createStage(this.#sql, name);
+    else {
+      // After a snapshot was taken in, the name stands in quotes.
+      const definition = this.#sql.exec<{ sql: string }>(DEFINITION, table).one().sql;
+      this.#sql.exec(definition.replace(/^CREATE TABLE\s+("\w+"|\w+)/, `CREATE TABLE ${name}`));
+    }
+    return name;
   }
 
-  /** Replaces the node's own tables, in the caller's transaction. */
-  replaceOwn(tables: readonly string[]): void {
-    for (const table of tables) {
-      this.#begin(table);
-      this.#old.add(table);
-      this.#sql.exec(`ALTER TABLE ${PREFIX}${table} RENAME TO ${table}`);
+  /**
+   * Replaces the node's own tables, in the caller's transaction. Large tables of the state machine are completed when it is
+   * opened next. Without `schema` they keep the definitions that they have here.
+   */
+  replaceOwn(tables: readonly string[], schema?: readonly SchemaObject[]): void {
+    const sql = this.#sql;
+    const own = tables.filter((table) => !isBuiltIn(table) || defines(schema, table));
+    for (const table of tables) if (!own.includes(table)) this.#replace(table);
+    if (own.length > 0 || schema !== undefined) {
+      renameTable(sql, this.#begin(STAGE), STAGED);
+      // A command may have dropped a table that is still here.
+      const named = schema === undefined ? [] : namedTables(sql, this.#stateTables);
+      planInstall(sql, [...own, ...named], schema);
+      for (let step = 0; step < FIRST_STEPS && installSome(sql); step++);
     }
     this.#begun.clear();
+    this.#staged.clear();
+  }
+
+  #replace(table: string): void {
+    const incoming = this.#begin(table);
+    const attached = schemaObjects(this.#sql).filter((one) => one.table === table && one.type !== "table");
+    this.#old.add(table);
+    renameTable(this.#sql, incoming, table);
+    for (const object of attached) this.#sql.exec(object.sql);
   }
 
   /** Takes all tables out of use but the one named `kept`. */
@@ -95,8 +158,18 @@ export class IncomingTables {
       if (name !== `${PREFIX}${kept}`) this.#old.add(name);
     }
     this.#begun.clear();
+    this.#staged.clear();
     if (kept !== undefined) this.#begun.add(kept);
   }
+}
+
+/** Whether these are rows of a state machine's own table. It may have the name of one of the key-value store. */
+function isOwn({ table, isTagged }: TableRows): boolean {
+  return isTagged === true || !isBuiltIn(table);
+}
+
+function defines(schema: readonly SchemaObject[] | undefined, table: string): boolean {
+  return schema?.some(({ type, name }) => type === "table" && foldCase(name) === foldCase(table)) ?? false;
 }
 
 function unknownError(what: string): RaftLiteError {

@@ -12,7 +12,7 @@ export function openApplier(storage: DurableStorage, log: LogStore, stateMachine
     throw error;
   };
   const applier = new Applier(storage, stateMachine, log, new LogTail(log), { fail, cannotStore: fail });
-  runSteps(applier.opening());
+  runSteps(applier.opening(true));
   checkProgram(applier);
   return applier;
 }

@@ -11,6 +11,7 @@ import { writeHardState, writeMeta } from "../../storage/meta.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import { recordTakenOver } from "../../storage/take-over.ts";
 import type { Applier } from "../state-machine/applier.ts";
+import { installSome } from "../state-machine/staged-tables.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { ownPayload } from "../wire/wire-entry.ts";
 import type { Frame, SnapshotEnd, SnapshotHead } from "./frames.ts";
@@ -37,7 +38,8 @@ const ENTRIES_LEFT_OUT = 2 ** 32;
 
 /**
  * Fills an empty storage from a backup, as the only member of a new cluster. `frames`: all of the backup, with its end. All its
- * entries are applied, also those that were not committed.
+ * entries are applied, also those that were not committed. `isStandIn`: the state machine only stands for that of a program,
+ * which applies the entries after the state when its node starts.
  *
  * The new log begins far above the old one, and above that of any earlier restore of the same backup. So no index is ever
  * given twice, and clients that wait for changes since an old index notice that all may have changed.
@@ -47,19 +49,18 @@ export async function restoreBackup(
   frames: AsyncIterable<Frame>,
   stateMachine: StateMachine,
   cluster: NewCluster,
+  isStandIn = stateMachine.volatile === true,
 ): Promise<void> {
   const identity = { id: cluster.id, mintStoreId: () => cluster.storeId };
   // Makes all tables.
   openApplier(storage, LogStore.open(storage, identity), stateMachine);
   stateMachine.close?.();
-  await takeOver(storage, frames, cluster.clusterId);
+  await takeOver(storage, frames, cluster.clusterId, stateMachine);
   const log = LogStore.open(storage, identity);
   checkLevel(log);
   const applier = openApplier(storage, log, stateMachine);
   log.saveChecked(storage);
-  // A volatile state machine is not here: it applies the entries after its stored state when its node starts.
-  if (!stateMachine.volatile)
-    applyAll(log, applier, () => storage.transactionSync(() => applier.flush(true)));
+  if (!isStandIn) applyAll(log, applier, () => storage.transactionSync(() => applier.flush(true)));
   removeUnneeded(storage, log, applier);
   found(storage, log, applier, cluster);
   // Verifies and counts what is there now.
@@ -71,9 +72,10 @@ async function takeOver(
   storage: DurableStorage,
   frames: AsyncIterable<Frame>,
   clusterId: string,
+  { stateTables }: StateMachine,
 ): Promise<void> {
   const { sql } = storage;
-  const tables = new IncomingTables(sql);
+  const tables = new IncomingTables(sql, stateTables);
   let head: SnapshotHead | undefined;
   let end: SnapshotEnd | undefined;
   let written = 0;
@@ -82,18 +84,23 @@ async function takeOver(
     else if (frame.kind === "end") end = frame.end;
     else {
       const { rows } = frame;
-      tables.check(rows.table, rows.columns);
+      tables.check(rows, true);
       storage.transactionSync(() => tables.add(rows));
       if (++written % FRAMES_PER_SYNC === 0) await storage.sync();
     }
   }
   const { start } = head!;
+  // Only a program with tables of its own can create those that the backup does not define.
+  tables.checkEnd(end!, stateTables !== undefined);
   storage.transactionSync(() => {
-    tables.replaceOwn(end!.tables);
+    tables.replaceOwn(end!.tables, end!.schema);
     // With entries that are not applied there may be a later term than that of the last applied one.
     const { term } = sql.exec<{ term: number }>("SELECT max(term) AS term FROM entries").one();
     recordTakenOver(sql, { ...end!, start, term, clusterId });
   });
+  while (storage.transactionSync(() => installSome(sql))) {
+    if (++written % FRAMES_PER_SYNC === 0) await storage.sync();
+  }
 }
 
 function checkLevel({ configurations }: LogStore): void {
@@ -152,7 +159,7 @@ function found(storage: DurableStorage, old: LogStore, applier: Applier, cluster
 }
 
 /**
- * Gives new indexes to the commands that a volatile state machine has to apply. They come from start 0 of the new member, which
+ * Gives new indexes to the commands that the program has still to apply. They come from start 0 of the new member, which
  * there never was: by their old origins, commands of the new cluster could count as applied.
  */
 function moveUnapplied(

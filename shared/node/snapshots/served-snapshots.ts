@@ -2,6 +2,7 @@ import { joinBytes } from "../../join-bytes.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Exchanges } from "../peers/exchanges.ts";
+import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import type { SnapshotRequest } from "../wire/messages.ts";
 import { readSnapshot } from "./snapshot.ts";
 
@@ -48,17 +49,31 @@ export class ServedSnapshots {
   answer(request: SnapshotRequest, now: number): void {
     const { from, offset } = request;
     const answer = { type: "SnapshotPart", from: this.#context.id, to: from, offset } as const;
-    const served = this.#find(request);
-    if (served === null || offset < served.offset) {
+    const length = Math.min(request.maxBytes, MOST_BYTES);
+    const served = this.#read(request, length);
+    if (served === null) {
       this.#exchanges.post({ ...answer, snapshot: 0, bytes: new Uint8Array(0), isLast: false }, false);
       return;
     }
     served.askedAt = now;
-    const length = Math.min(request.maxBytes, MOST_BYTES);
-    makeBytes(served, offset, length);
     const bytes = served.made.subarray(0, length);
     const isLast = served.index !== null && bytes.length === served.made.length;
     this.#exchanges.post({ ...answer, snapshot: served.number, bytes, isLast }, false);
+  }
+
+  /** Makes the bytes that are asked for. null: they cannot be given. */
+  #read(request: SnapshotRequest, length: number): Served | null {
+    try {
+      const served = this.#find(request);
+      if (served === null || request.offset < served.offset) return null;
+      makeBytes(served, request.offset, length);
+      return served;
+    } catch (error) {
+      if (!endsOnlyCopy(error)) throw error;
+      this.#end(request.from);
+      this.#context.reporter.report({ type: "snapshot-not-sent", to: request.from, problem: error.message });
+      return null;
+    }
   }
 
   #find({ from, snapshot, after }: SnapshotRequest): Served | null {

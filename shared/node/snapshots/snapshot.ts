@@ -7,7 +7,7 @@ import type { TableRows } from "../../storage/table-rows.ts";
 import { readTable } from "../../storage/table-rows.ts";
 import { logChangedError } from "../log-tail.ts";
 import { SESSION_TABLES } from "../state-machine/sessions.ts";
-import type { StateCopy } from "../state-machine/state-machine.ts";
+import type { DescribedCopy } from "../state-machine/table-copies.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "./frames.ts";
 
 /** Where a snapshot is read from. */
@@ -15,9 +15,11 @@ export interface SnapshotSource {
   readonly storage: DurableStorage;
   readonly log: LogStore;
   /** See `StateMachine.copy`. */
-  readonly copy: StateCopy;
+  readonly copy: DescribedCopy;
   /** Whether it also gets the entries that are not applied yet: for a backup of a node that has lost its cluster. */
   readonly withTail?: boolean;
+  /** It gets the entries up to this committed one, also if its state is older. */
+  readonly atLeast?: LogIndex;
 }
 
 const ENTRIES = { table: "entries", columns: ENTRY_COLUMNS.split(", ") };
@@ -31,7 +33,7 @@ const TOGETHER_BYTES = 256 << 10;
  * the snapshot holds as applied.
  */
 export function* readSnapshot(
-  { storage: { sql }, log, copy, withTail = false }: SnapshotSource,
+  { storage: { sql }, log, copy, withTail = false, atLeast = 0 }: SnapshotSource,
   after: LogIndex,
 ): Generator<Uint8Array, LogIndex> {
   const frames = new FrameWriter();
@@ -52,14 +54,15 @@ export function* readSnapshot(
     // In a cluster that was made from a backup there is nothing to apply before its first entry.
     const contained = Math.max(copy.contains?.() ?? index, log.firstIndex - 1);
     const end = { index, contained, term: log.termAt(index), clusterId: log.clusterId!, tables };
-    const last = withTail ? log.lastIndex : index;
+    const schema = copy.schema?.();
+    const last = withTail ? log.lastIndex : Math.max(index, atLeast);
     const lastTerm = log.termAt(last);
     for (const rows of entryRows(sql, applied, last)) yield frames.write({ kind: "rows", rows });
     // What is not applied may be replaced meanwhile.
     if (last > log.lastIndex || log.termAt(last) !== lastTerm) throw logChangedError();
     for (const rows of late) yield frames.write({ kind: "rows", rows });
     for (const rows of sessions) yield frames.write({ kind: "rows", rows });
-    yield frames.write({ kind: "end", end });
+    yield frames.write({ kind: "end", end: { ...end, ...(schema && { schema }) } });
     return index;
   } finally {
     copy.end();

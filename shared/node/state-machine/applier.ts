@@ -5,9 +5,12 @@ import type { LogStore } from "../../storage/log-store.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { LogTail } from "../log-tail.ts";
 import { CommonVersion } from "./common-version.ts";
+import { openStateMachine } from "./open-state-machine.ts";
 import { Sessions } from "./sessions.ts";
 import type { StateCopy, StateMachine } from "./state-machine.ts";
 import { StoredState } from "./stored-state.ts";
+import type { DescribedCopy } from "./table-copies.ts";
+import { describeCopy, TableCopies } from "./table-copies.ts";
 
 /** Entries applied in one turn, before other events are taken in: a restart may replay thousands. */
 const entriesPerTurn = 2000;
@@ -53,6 +56,10 @@ export class Applier {
   readonly #tail: LogTail;
   /** null: the state machine keeps its state itself, or offers no snapshot of it. */
   readonly #storedState: StoredState | null;
+  /** null: the state machine names no tables. */
+  readonly #tableCopies: TableCopies | null;
+  readonly #cannotStore: (reason: string) => void;
+  #tablesProblem: string | null = null;
   readonly #flushEntries: number;
   readonly #flushAfterMs: number;
   #applied: LogIndex;
@@ -84,7 +91,10 @@ export class Applier {
     this.#tail = tail;
     this.#target = log.applied;
     this.told = log.applied;
-    const { volatile = false, snapshot, restore } = stateMachine;
+    const { volatile = false, snapshot, restore, stateTables, copy } = stateMachine;
+    if (stateTables !== undefined && (volatile || copy !== undefined)) throw twoKindsError();
+    this.#tableCopies = stateTables === undefined ? null : new TableCopies(storage.sql, stateTables);
+    this.#cannotStore = cannotStore;
     const isStored = volatile && snapshot !== undefined && restore !== undefined;
     this.#storedState = isStored
       ? new StoredState(storage, stateMachine, cannotStore, limits.snapshotAfterBytes)
@@ -100,12 +110,19 @@ export class Applier {
     this.sessions = Sessions.open(storage, volatile ? sessions : null);
   }
 
-  /** Opens the state machine, step by step. All steps must be done before anything else is called. */
-  *opening(): Generator<void, void> {
-    const opened = [this.#storage, this.#applied, this.#fail] as const;
-    if (this.#stateMachine.opening === undefined) this.#stateMachine.open(...opened);
-    else yield* this.#stateMachine.opening(...opened);
+  /** Opens the state machine, step by step. All steps must be done before anything else is called. `isOffline`: see `openStateMachine`. */
+  *opening(isOffline = false): Generator<void, void> {
+    yield* openStateMachine(this.#stateMachine, this.#storage, this.#applied, this.#fail, isOffline);
     if (this.problem === null) this.#storedState?.restore();
+    if (!isOffline) this.#checkTables();
+  }
+
+  /** Returns whether the tables that the state machine names can be copied, and reports once why not. */
+  #checkTables(): boolean {
+    const problem = this.#tableCopies?.findProblem() ?? null;
+    if (problem !== null && problem !== this.#tablesProblem) this.#cannotStore(problem);
+    this.#tablesProblem = problem;
+    return problem === null;
   }
 
   get applied(): LogIndex {
@@ -150,7 +167,8 @@ export class Applier {
   neededEntries(): Generator<void, (index: LogIndex) => boolean> | null {
     const { volatile, neededEntries } = this.#stateMachine;
     if (volatile) return this.#storedState === null ? null : findNone();
-    return neededEntries === undefined ? null : neededEntries.call(this.#stateMachine);
+    if (!this.#checkTables()) return null;
+    return neededEntries?.call(this.#stateMachine) ?? (this.#tableCopies === null ? null : findNone());
   }
 
   /**
@@ -168,10 +186,24 @@ export class Applier {
     return this.#stateMachine.forgetSome?.(upTo) ?? true;
   }
 
-  /** Begins a copy of the state for another node. null: there is none to be had. */
-  copyState(): StateCopy | null {
+  /** Begins a copy of the state for another node. null: there is none to be had. Throws `no-copy`. */
+  copyState(): DescribedCopy | null {
     if (this.#stateMachine.volatile) return this.#storedState?.copy() ?? NOTHING_TO_COPY;
-    return this.#stateMachine.copy?.() ?? null;
+    const copy = this.#stateMachine.copy?.();
+    return copy === undefined ? (this.#tableCopies?.begin() ?? null) : describeCopy(this.#storage.sql, copy);
+  }
+
+  /** Nothing is flushed now, because the state machine's tables are being copied. */
+  get isFlushHeld(): boolean {
+    return this.#tableCopies?.areRead === true;
+  }
+
+  /**
+   * In the transaction that replaces the state machine's tables. One without `close` would keep what it has not flushed, and
+   * write it into the new tables. It writes that into the old ones now.
+   */
+  dropUnflushed(): void {
+    if (this.#hasUnwritten && this.#stateMachine.close === undefined) this.#stateMachine.flush();
   }
 
   /** `applySome` has something to do. */
@@ -182,7 +214,7 @@ export class Applier {
 
   /** Something is to be written: what was applied, or a volatile state machine's state. */
   get isDirty(): boolean {
-    return this.#hasUnwritten || this.#storedState?.isTaken === true;
+    return (this.#hasUnwritten && !this.isFlushHeld) || this.#storedState?.isTaken === true;
   }
 
   /** False while a volatile state machine is given entries again. */
@@ -227,6 +259,7 @@ export class Applier {
     this.#applied = entry.index;
     this.#appliedTerm = entry.term;
     this.#storedState?.recordApplied(entry);
+    this.#tableCopies?.recordApplied(entry.size);
     if (entry.configuration !== undefined) this.#version.follow(entry.configuration);
     if (entry.kind !== "command") return;
     const { origin } = entry.data;
@@ -247,13 +280,14 @@ export class Applier {
   }
 
   #flushApplied(all: boolean): void {
-    if (!this.#hasUnwritten) return;
+    if (!this.#hasUnwritten || this.isFlushHeld) return;
     const isDue =
       this.#applied - this.#log.applied >= this.#flushEntries ||
       this.#unflushedBytes >= flushBytes ||
       this.#stateMachine.isFlushDue === true;
     if (!all && !isDue) return;
     this.#unflushedBytes = 0;
+    this.#tableCopies?.recordFlushed();
     this.#stateMachine.flush();
     this.sessions.flush();
     this.#log.saveApplied(this.#applied);
@@ -268,7 +302,14 @@ function stateNotRestoredError(start: LogIndex): RaftLiteError {
   return new RaftLiteError("state-not-restored", message);
 }
 
-/** A state in memory reads no entry again. */
+function twoKindsError(): RaftLiteError {
+  return new RaftLiteError(
+    "bad-state-machine",
+    "A state machine with `stateTables` cannot have `volatile` or `copy`",
+  );
+}
+
+/** A state in memory, or in named tables, reads no entry again. */
 function* findNone(): Generator<void, (index: LogIndex) => boolean> {
   return () => false;
 }

@@ -19,6 +19,9 @@ export interface StateCopy {
   end(): void;
 }
 
+/** The names of tables, or a function that says of each name whether it is among them. */
+export type StateTables = readonly string[] | ((name: string) => boolean);
+
 /** Times after which something in the state ends. The leader keeps them (clients/leader-timers.ts). */
 export interface Timers {
   /** The length of each timer in milliseconds, by its name. Follows from the applied entries alone. */
@@ -41,6 +44,11 @@ export interface StateMachine {
    */
   readonly volatile?: boolean;
   /**
+   * The tables that hold its state. The node then shortens the log, and puts these tables with their indexes, triggers and views
+   * into snapshots and backups. Only `open` and `flush` may write to them. Not with `volatile` or `copy`.
+   */
+  readonly stateTables?: StateTables;
+  /**
    * Rises with each version of the program that brings new commands. Left out: 1. A cluster takes these commands once all its
    * members run a program that knows them.
    */
@@ -60,7 +68,7 @@ export interface StateMachine {
   /** The state comes from a backup, and a new cluster begins with entry `index`. Writes in the caller's transaction. */
   beginAnew?(index: number): void;
   /**
-   * Called once, before anything else. Creates its tables when they are missing. `applied` is the index up to which its
+   * Called before anything else, and again after a snapshot has replaced its tables. Creates its tables when they are missing. `applied` is the index up to which its
    * durable state stands; entries after it are applied again.
    *
    * `fail` ends the node, as a failed write does. The node does not see the state machine's own reads: one that finds
@@ -70,7 +78,7 @@ export interface StateMachine {
   /** The same, step by step, where it can take long: other work is done after each step. Called in place of `open`. */
   opening?(storage: DurableStorage, applied: number, fail?: (error: unknown) => void): Generator<void, void>;
   /**
-   * There with `copy`: the tables are about to be replaced by those of another node. Nothing may be read from now on, until
+   * With `stateTables` or `copy`: the tables are about to be replaced by those of another node. Nothing may be read from now on, until
    * it is opened again.
    */
   close?(): void;
@@ -109,7 +117,7 @@ export interface StateMachine {
   /**
    * Finds the entries whose bodies the state machine still reads, step by step, while later ones are applied. Returns
    * whether an entry may be one of them. The first step follows a flush at once; the log may then remove all other
-   * commands up to that flush. Left out: nothing is removed.
+   * commands up to that flush. Left out: all are removed with `stateTables`, and none without.
    */
   neededEntries?(): Generator<void, (index: number) => boolean>;
   /**
@@ -118,7 +126,10 @@ export interface StateMachine {
    * some milliseconds at most. Left out: it keeps nothing of that kind.
    */
   forgetSome?(upTo: number): boolean;
-  /** Begins a copy of its tables. There with `neededEntries`: nodes that lack removed entries get a copy instead. */
+  /**
+   * Begins a copy of its tables, where `stateTables` does not fit. There with `neededEntries`: nodes that lack removed entries get
+   * a copy instead.
+   */
   copy?(): StateCopy;
   /**
    * Takes a command in from outside as text: gives the bytes to append, with schema 1. Throws a RaftLiteError with

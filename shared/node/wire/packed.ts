@@ -119,6 +119,10 @@ export class PackedReader {
     return this.#bytes[at] as number;
   }
 
+  number(): number {
+    return this.#view.getFloat64(this.#take(8), true);
+  }
+
   /** A whole number from 0 to 2^53 - 1. */
   count(): number {
     const value = this.#view.getFloat64(this.#take(8), true);

@@ -1,0 +1,218 @@
+import { RaftLiteError } from "../../errors.ts";
+import { joinBytes } from "../../join-bytes.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import { foldCase, quoteName, SCRATCH_PREFIX } from "../../storage/table-names.ts";
+import { deleteSome, insertRows } from "../../storage/table-pages.ts";
+import type { TableRows } from "../../storage/table-rows.ts";
+import type { SchemaObject } from "../../storage/table-schema.ts";
+import { dropObjects, foreignKeys, hasTable, references, schemaOf } from "../../storage/table-schema.ts";
+import { decodeRows, encodeRows } from "../wire/packed-rows.ts";
+
+/**
+ * A state machine's own tables in a snapshot. They cannot be built under other names and renamed, as the node's are: an index
+ * keeps its name, and foreign keys follow a table that is renamed. So their rows are *staged* as bytes. Once the snapshot is
+ * accepted they are *installed*, in steps that go on after a crash, before the state machine is opened:
+ *
+ * 1. Drop the triggers and views. Empty and drop the old tables, children before parents.
+ * 2. Create the tables and indexes by the sender's statements, and fill them, parents before children.
+ * 3. Create the views and triggers, and set the AUTOINCREMENT counters.
+ */
+
+/** The rows of the snapshot that was accepted. */
+export const STAGED = `${SCRATCH_PREFIX}staged`;
+const PLAN = `${SCRATCH_PREFIX}plan`;
+/** A row of a Durable Object holds 2 MB. */
+const PART_BYTES = 1 << 20;
+
+interface Plan {
+  /** `define`: the snapshot has no schema, and the tables are made as this node has them. */
+  readonly phase: "define" | "clear" | "fill";
+  /** The names of the tables that go, or that come in the phase `fill`. Those that are done are left out. */
+  readonly left: readonly string[];
+  readonly schema: readonly SchemaObject[];
+}
+
+export function createStage(sql: SqlStorage, stage: string): void {
+  sql.exec(`CREATE TABLE ${stage} (
+    id INTEGER PRIMARY KEY, name TEXT NOT NULL, is_last INTEGER NOT NULL, bytes BLOB NOT NULL, UNIQUE (name, id))`);
+}
+
+export function stageRows(sql: SqlStorage, stage: string, rows: TableRows): void {
+  const bytes = encodeRows(rows);
+  for (let at = 0; at < bytes.length; at += PART_BYTES) {
+    const isLast = at + PART_BYTES >= bytes.length;
+    const values = [foldCase(rows.table), Number(isLast), bytes.subarray(at, at + PART_BYTES)];
+    sql.exec(`INSERT INTO ${stage} (name, is_last, bytes) VALUES (?, ?, ?)`, ...values);
+  }
+}
+
+/** Notes that the rows in `STAGED` are to replace the tables and views `replaced`. In the caller's transaction. */
+export function planInstall(
+  sql: SqlStorage,
+  replaced: readonly string[],
+  schema: readonly SchemaObject[] | undefined,
+): void {
+  sql.exec(`CREATE TABLE ${PLAN} (id INTEGER PRIMARY KEY, plan TEXT NOT NULL)`);
+  if (schema === undefined) savePlan(sql, { phase: "define", left: replaced, schema: [] });
+  else beginToClear(sql, replaced, schema);
+}
+
+/** The tables that wait to be installed and of which neither the snapshot nor this node has a definition. */
+export function undefinedTables(sql: SqlStorage): string[] {
+  const plan = readPlan(sql);
+  return plan?.phase === "define" ? plan.left.filter((name) => !hasTable(sql, name)) : [];
+}
+
+export function isInstalling(sql: SqlStorage): boolean {
+  return hasTable(sql, PLAN);
+}
+
+/** Takes the next step, in the caller's transaction. Returns false if none can be taken. Throws `tables-not-installed`. */
+export function installSome(sql: SqlStorage): boolean {
+  const plan = readPlan(sql);
+  if (plan === null || undefinedTables(sql).length > 0) return false;
+  try {
+    if (plan.phase === "define") beginToClear(sql, plan.left, schemaOf(sql, plan.left));
+    else if (plan.phase === "clear") clearSome(sql, plan);
+    else fillSome(sql, plan);
+  } catch (cause) {
+    if (cause instanceof RaftLiteError) throw cause;
+    throw notInstalledError(cause instanceof Error ? cause.message : String(cause), cause);
+  }
+  return true;
+}
+
+export function notInstalledError(problem: string, cause?: unknown): RaftLiteError {
+  const message = `The state machine's tables cannot be taken from the snapshot or backup: ${problem}`;
+  return new RaftLiteError("tables-not-installed", message, { cause });
+}
+
+function readPlan(sql: SqlStorage): Plan | null {
+  if (!isInstalling(sql)) return null;
+  return JSON.parse(sql.exec<{ plan: string }>(`SELECT plan FROM ${PLAN}`).one().plan) as Plan;
+}
+
+function savePlan(sql: SqlStorage, plan: Plan): void {
+  sql.exec(`INSERT OR REPLACE INTO ${PLAN} VALUES (1, ?)`, JSON.stringify(plan));
+}
+
+function ofType(schema: readonly SchemaObject[], ...types: string[]): SchemaObject[] {
+  return types.flatMap((type) => schema.filter((object) => object.type === type));
+}
+
+function beginToClear(sql: SqlStorage, replaced: readonly string[], schema: readonly SchemaObject[]): void {
+  const old = schemaOf(sql, [...replaced, ...schema.map(({ table }) => table)]);
+  dropObjects(sql, ofType(old, "trigger", "view"));
+  savePlan(sql, { phase: "clear", left: ofType(old, "table").map(({ name }) => name), schema });
+}
+
+function clearSome(sql: SqlStorage, plan: Plan): void {
+  const { left, schema } = plan;
+  if (left.length === 0) {
+    for (const object of ofType(schema, "table", "index")) sql.exec(object.sql);
+    savePlan(sql, { phase: "fill", left: ofType(schema, "table").map(({ name }) => name), schema });
+    return;
+  }
+  const { tables, isCycle } = nextTables(sql, left, "child");
+  if (isCycle) {
+    deferForeignKeys(sql, tables);
+    for (const table of tables) endCascades(sql, table);
+    for (const table of tables) sql.exec(`DELETE FROM ${quoteName(table)}`);
+  } else if (deleteSome(sql, tables[0]!)) return;
+  for (const table of tables) sql.exec(`DROP TABLE ${quoteName(table)}`);
+  savePlan(sql, { ...plan, left: left.filter((name) => !tables.includes(name)) });
+}
+
+function fillSome(sql: SqlStorage, plan: Plan): void {
+  const { left, schema } = plan;
+  if (left.length === 0) {
+    for (const object of ofType(schema, "view", "trigger")) sql.exec(object.sql);
+    for (const { name, sequence } of schema) if (sequence !== undefined) setSequence(sql, name, sequence);
+    sql.exec(`DROP TABLE ${STAGED}`);
+    sql.exec(`DROP TABLE ${PLAN}`);
+    return;
+  }
+  const { tables, isCycle } = nextTables(sql, left, "parent");
+  if (isCycle) {
+    const indexes = deferForeignKeys(sql, tables);
+    for (const table of tables) while (movePage(sql, table));
+    for (const index of indexes) sql.exec(`DROP INDEX ${index}`);
+  } else if (movePage(sql, tables[0]!)) return;
+  savePlan(sql, { ...plan, left: left.filter((name) => !tables.includes(name)) });
+}
+
+/** A counter never falls below the rows that are there. */
+function setSequence(sql: SqlStorage, table: string, sequence: string): void {
+  const raise = "UPDATE sqlite_sequence SET seq = max(seq, CAST(? AS INTEGER)) WHERE name = ? RETURNING name";
+  if (sql.exec(raise, sequence, table).toArray().length > 0) return;
+  sql.exec("INSERT INTO sqlite_sequence (seq, name) VALUES (CAST(? AS INTEGER), ?)", sequence, table);
+}
+
+/** Moves the next staged rows into their table. Returns false if there were none. */
+function movePage(sql: SqlStorage, table: string): boolean {
+  const next = `SELECT id, is_last, bytes FROM ${STAGED} WHERE name = ? ORDER BY id LIMIT 1`;
+  const parts: Uint8Array[] = [];
+  for (let isLast = false; !isLast; ) {
+    const [part] = sql
+      .exec<{ id: number; is_last: number; bytes: ArrayBuffer }>(next, foldCase(table))
+      .toArray();
+    if (part === undefined) return false;
+    sql.exec(`DELETE FROM ${STAGED} WHERE id = ?`, part.id);
+    parts.push(new Uint8Array(part.bytes));
+    isLast = part.is_last === 1;
+  }
+  insertRows(sql, table, decodeRows(joinBytes(parts)));
+  return true;
+}
+
+/**
+ * The table that no other one of `left` must precede, if a `first` precedes the other side of its foreign key. Tables whose
+ * foreign keys form a cycle come together: no order of their rows is known that keeps the keys valid after each step.
+ */
+function nextTables(
+  sql: SqlStorage,
+  left: readonly string[],
+  first: "parent" | "child",
+): { tables: string[]; isCycle: boolean } {
+  const second = first === "parent" ? "child" : "parent";
+  const names = new Set(left.map(foldCase));
+  const keys = references(sql).filter((key) => names.has(key.child) && names.has(key.parent));
+  const free = left.find((name) => keys.every((key) => key[second] !== foldCase(name)));
+  if (free !== undefined) return { tables: [free], isCycle: false };
+  // The smallest set of a table and all that precede it is a cycle.
+  const sets = [...names].map((name) => {
+    const before = new Set([name]);
+    for (const one of before) for (const key of keys) if (key[second] === one) before.add(key[first]);
+    return before;
+  });
+  const cycle = sets.reduce((least, set) => (set.size < least.size ? set : least));
+  return { tables: left.filter((name) => cycle.has(foldCase(name))), isCycle: true };
+}
+
+/**
+ * Has foreign keys checked at the end of the transaction. Returns the indexes that it has made: without them SQLite reads all
+ * children for each parent row.
+ */
+function deferForeignKeys(sql: SqlStorage, tables: readonly string[]): string[] {
+  sql.exec("PRAGMA defer_foreign_keys = ON");
+  const indexes: string[] = [];
+  for (const table of tables) {
+    for (const key of Map.groupBy(foreignKeys(sql, table), ({ id }) => id).values()) {
+      const index = `${SCRATCH_PREFIX}index_${indexes.length}`;
+      const columns = key.map(({ column }) => quoteName(column)).join(", ");
+      sql.exec(`CREATE INDEX ${index} ON ${quoteName(table)} (${columns})`);
+      indexes.push(index);
+    }
+  }
+  return indexes;
+}
+
+/** SQLite limits the depth of a cascade, and a chain of rows can be longer. */
+function endCascades(sql: SqlStorage, table: string): void {
+  for (const { column, onDelete } of foreignKeys(sql, table)) {
+    // A rowid cannot be set to NULL.
+    const isKey = "SELECT 1 FROM pragma_table_xinfo(?) WHERE name = ? AND (pk OR hidden)";
+    if (onDelete !== "CASCADE" || sql.exec(isKey, table, column).toArray().length > 0) continue;
+    sql.exec(`UPDATE OR IGNORE ${quoteName(table)} SET ${quoteName(column)} = NULL`);
+  }
+}

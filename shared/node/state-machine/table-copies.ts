@@ -1,0 +1,178 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import { foldCase, isBuiltIn, isReserved } from "../../storage/table-names.ts";
+import { copiedColumns, MOST_COLUMNS, readPages } from "../../storage/table-pages.ts";
+import type { TableRows } from "../../storage/table-rows.ts";
+import type { SchemaObject } from "../../storage/table-schema.ts";
+import { hasTable, keyOf, references, schemaObjects, schemaOf } from "../../storage/table-schema.ts";
+import type { StateCopy, StateTables } from "./state-machine.ts";
+
+/** The commands that may wait for a flush because of a copy, beside as many bytes as the copy has read. */
+const HELD_BYTES = 32 << 20;
+/** What a command that waits weighs in memory beside its bytes. */
+const COMMAND_WEIGHT_BYTES = 128;
+/** A frame of a snapshot holds 64 MB. */
+const LARGEST_PAGE_BYTES = 60 << 20;
+
+/** A copy, with the definitions of the state machine's own tables as of the call of `late`. */
+export interface DescribedCopy extends StateCopy {
+  schema?(): readonly SchemaObject[] | undefined;
+}
+
+/**
+ * Copies of the tables that a state machine names. Only `flush` writes to them, so they stand still while the node leaves that
+ * call out. Commands are applied and answered meanwhile: they are in the log, and wait in the state machine's memory. A copy that
+ * is read more slowly than commands come is ended, which bounds that memory.
+ */
+export class TableCopies {
+  readonly #sql: SqlStorage;
+  readonly #tables: StateTables;
+  /** The copies that are being read, each with the bytes that it has read. */
+  readonly #open = new Set<{ bytes: number }>();
+  #heldBytes = 0;
+
+  constructor(sql: SqlStorage, tables: StateTables) {
+    this.#sql = sql;
+    this.#tables = tables;
+  }
+
+  /** Whether the state machine must not be flushed now. */
+  get areRead(): boolean {
+    return this.#open.size > 0;
+  }
+
+  recordApplied(bytes: number): void {
+    if (!this.areRead) return;
+    this.#heldBytes += bytes + COMMAND_WEIGHT_BYTES;
+    for (const copy of this.#open) if (this.#heldBytes > HELD_BYTES + copy.bytes) this.#open.delete(copy);
+  }
+
+  recordFlushed(): void {
+    this.#heldBytes = 0;
+  }
+
+  /** Why the tables cannot be copied; null: they can. */
+  findProblem(): string | null {
+    const sql = this.#sql;
+    const reserved = typeof this.#tables === "function" ? undefined : this.#tables.find(isReserved);
+    if (reserved !== undefined) return `the name of table ${reserved} is reserved`;
+    const names = namedTables(sql, this.#tables);
+    for (const { type, name, sql: definition } of schemaOf(sql, names)) {
+      if (type !== "table") continue;
+      if (/^CREATE VIRTUAL/i.test(definition)) return `table ${name} is a virtual table`;
+      if (keyOf(sql, name).length === 0) return `table ${name} has columns named rowid, _rowid_ and oid`;
+      if (copiedColumns(sql, name).length > MOST_COLUMNS)
+        return `table ${name} has more than ${MOST_COLUMNS} columns, its rowid included`;
+    }
+    const key = crossingKeys(sql, names)[0];
+    if (key === undefined) return null;
+    return `table ${key.child} has a foreign key to ${key.parent}, and stateTables names only one of them`;
+  }
+
+  /** Throws `no-copy`. Reading throws that too, or `copy-too-slow`. */
+  begin(): DescribedCopy {
+    this.#check();
+    const copy = { bytes: 0 };
+    const tables: string[] = [];
+    let schema: SchemaObject[] = [];
+    return {
+      tables,
+      early: [],
+      late: () => {
+        this.#check();
+        schema = schemaOf(this.#sql, namedTables(this.#sql, this.#tables));
+        for (const { type, name } of schema) if (type === "table") tables.push(name);
+        this.#open.add(copy);
+        return this.#read(tables, copy);
+      },
+      schema: () => schema,
+      end: () => this.#open.delete(copy),
+    };
+  }
+
+  #check(): void {
+    const problem = this.findProblem();
+    if (problem !== null) throw cannotCopyError(problem);
+  }
+
+  *#read(tables: readonly string[], copy: { bytes: number }): Generator<TableRows, void> {
+    for (const table of tables) {
+      for (const pages = readPages(this.#sql, table); ; ) {
+        if (!this.#open.has(copy)) throw tooSlowError();
+        const { done, value } = pages.next();
+        if (done) break;
+        const bytes = bytesOf(value);
+        if (bytes > LARGEST_PAGE_BYTES) throw cannotCopyError(`table ${table} has a row of more than 60 MB`);
+        copy.bytes += bytes;
+        yield value;
+      }
+    }
+    this.#open.delete(copy);
+  }
+}
+
+/** Adds the definitions of its tables to a copy that a state machine has made itself. */
+export function describeCopy(sql: SqlStorage, copy: StateCopy): DescribedCopy {
+  return {
+    get tables() {
+      return copy.tables;
+    },
+    early: copy.early,
+    late: () => copy.late(),
+    ...(copy.contains && { contains: () => copy.contains!() }),
+    end: () => copy.end(),
+    schema() {
+      const own = copy.tables.filter((table) => !isBuiltIn(table));
+      if (own.length === 0) return undefined;
+      const keys = crossingKeys(sql, own);
+      const outside = keys.find(({ parent }) => isNamedBy(own, parent));
+      if (outside !== undefined)
+        throw cannotCopyError(
+          `table ${outside.child} has a foreign key to ${outside.parent}, and is not copied`,
+        );
+      // Only the state machine can create a parent that is not copied, or a table that is not here.
+      return keys.length === 0 && own.every((table) => hasTable(sql, table)) ? schemaOf(sql, own) : undefined;
+    },
+  };
+}
+
+export function isNamedBy(tables: StateTables, name: string): boolean {
+  if (isReserved(name)) return false;
+  return typeof tables === "function" ? tables(name) : tables.some((one) => foldCase(one) === foldCase(name));
+}
+
+/** The tables and views among `tables` that exist. */
+export function namedTables(sql: SqlStorage, tables: StateTables): string[] {
+  return schemaObjects(sql)
+    .filter(({ type, name }) => (type === "table" || type === "view") && isNamedBy(tables, name))
+    .map(({ name }) => name);
+}
+
+/** The foreign keys between one of these tables and a table that is not among them. */
+function crossingKeys(sql: SqlStorage, tables: readonly string[]): { child: string; parent: string }[] {
+  const names = new Set(tables.map(foldCase));
+  return references(sql).filter(({ child, parent }) => names.has(child) !== names.has(parent));
+}
+
+function bytesOf({ rows }: TableRows): number {
+  let bytes = 0;
+  for (const row of rows)
+    for (const value of row) bytes += 8 + (value instanceof ArrayBuffer ? value.byteLength : 0);
+  return bytes;
+}
+
+/** Whether an error ends one copy, and leaves the node as it is. */
+export function endsOnlyCopy(error: unknown): error is RaftLiteError {
+  return error instanceof RaftLiteError && ["no-copy", "copy-too-slow", "log-changed"].includes(error.code);
+}
+
+function cannotCopyError(problem: string): RaftLiteError {
+  return new RaftLiteError("no-copy", `the state machine's tables cannot be copied: ${problem}`, {
+    status: 501,
+  });
+}
+
+function tooSlowError(): RaftLiteError {
+  const message = "the copy of the state machine's tables was read more slowly than new commands came";
+  return new RaftLiteError("copy-too-slow", message, { status: 503 });
+}

@@ -1,0 +1,37 @@
+/** The node's temporary tables and indexes begin with this (docs/embedding.md). */
+export const SCRATCH_PREFIX = "raft_scratch_";
+
+const NODE_TABLES = new Set([
+  ...["meta", "hard_state", "entries", "sessions", "sessions_sum", "host_alarm"],
+  ...["raft_peers", "raft_runs", "raft_state", "raft_state_chunks", "raft_sql_state"],
+]);
+const STORE_TABLES = new Set(["keys", "keys_written", "change_segments", "prefix_deletions", "key_locks"]);
+/** The tables of SQLite, and those of Durable Objects. */
+const PLATFORM_TABLE = /^(sqlite_|__?cf_|__miniflare_)/i;
+
+/** Whether a table of the node or of the key-value store has this name. */
+export function isBuiltIn(name: string): boolean {
+  return NODE_TABLES.has(name) || STORE_TABLES.has(name);
+}
+
+/** Whether no state machine can have a table of this name. */
+export function isReserved(name: string): boolean {
+  const folded = foldCase(name);
+  return NODE_TABLES.has(folded) || folded.startsWith(SCRATCH_PREFIX) || PLATFORM_TABLE.test(name);
+}
+
+/** Whether releases before `SCRATCH_PREFIX` gave this name to a temporary table. */
+export function isLegacyScratch(name: string): boolean {
+  return (
+    /^old_\d+$/.test(name) || (name.startsWith("incoming_") && isBuiltIn(name.slice("incoming_".length)))
+  );
+}
+
+/** SQLite compares names without the case of ASCII letters. */
+export function foldCase(name: string): string {
+  return name.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+}
+
+export function quoteName(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`;
+}

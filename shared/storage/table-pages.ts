@@ -1,0 +1,130 @@
+import type { SqlBinding, SqlStorage } from "./port.ts";
+import { quoteName } from "./table-names.ts";
+import type { TableRows } from "./table-rows.ts";
+import type { KeyColumn } from "./table-schema.ts";
+import { keyOf, rowidName, storedColumns } from "./table-schema.ts";
+
+/**
+ * Reads, fills and empties a table of any form, a few milliseconds at a time.
+ *
+ * JavaScript's values cannot hold all of SQLite's: 1 and 1.0 are one number, integers end at 2^53, and text must be valid
+ * Unicode. So values are *tagged* on their way. A number is a REAL, a string is an INTEGER in decimal digits, and bytes are a
+ * TEXT after the letter t, or a BLOB after the letter b.
+ */
+
+/** The storage port allows 100 bindings in a statement. */
+export const MOST_COLUMNS = 100;
+const READ_ROWS = 512;
+const READ_BYTES = 256 << 10;
+const DELETE_ROWS = 1000;
+const DELETE_BYTES = 4 << 20;
+
+const tagged = (value: string) =>
+  `CASE typeof(${value}) WHEN 'integer' THEN CAST(${value} AS TEXT) WHEN 'text' THEN CAST('t' || ${value} AS BLOB) ` +
+  `WHEN 'blob' THEN CAST('b' || ${value} AS BLOB) ELSE ${value} END`;
+
+const untagged = (value: string) =>
+  `CASE typeof(${value}) WHEN 'text' THEN CAST(${value} AS INTEGER) WHEN 'blob' THEN ` +
+  `iif(substr(${value}, 1, 1) = x'74', CAST(substr(${value}, 2) AS TEXT), substr(${value}, 2)) ELSE ${value} END`;
+
+/** The rowid, if there is one, and the stored columns. */
+export function copiedColumns(sql: SqlStorage, table: string): string[] {
+  const rowid = rowidName(sql, table);
+  return [...(rowid === null ? [] : [rowid]), ...storedColumns(sql, table)];
+}
+
+/** All rows with tagged values. The table must not change meanwhile. */
+export function* readPages(sql: SqlStorage, table: string): Generator<TableRows, void> {
+  const columns = copiedColumns(sql, table);
+  const names = columns.map(quoteName);
+  const key = keyOf(sql, table);
+  const values = names.map((name, at) => `${tagged(`t.${name}`)} AS c${at}`).join(", ");
+  let last: SqlBinding[] = [];
+  // Measuring reads the rows, so few are measured where they have been large.
+  let limit = 1;
+  // The rows that share the first `shared` columns of the key with the last row come next. -1: no row is read yet.
+  for (let shared = -1; ; ) {
+    const bound = last.slice(0, shared + 1);
+    const from = `FROM ${quoteName(table)} AS t ${after(key, bound)} ORDER BY ${orderOf(key.slice(Math.max(shared, 0)))}`;
+    const count = countWithin(sql, names, `${from} LIMIT ${limit}`, bound, READ_BYTES);
+    if (count === 0) {
+      if (--shared < 0) return;
+      continue;
+    }
+    const found = sql.exec(`SELECT ${values} ${from} LIMIT ${count}`, ...bound).toArray();
+    const rows = found.map((row) => columns.map((_, at) => row[`c${at}`] ?? null));
+    yield { table, columns, rows, isTagged: true };
+    last = key.map(({ name }) => rows.at(-1)![names.indexOf(name)]!);
+    shared = key.length - 1;
+    limit = Math.min(READ_ROWS, 2 * count);
+  }
+}
+
+function orderOf(key: readonly KeyColumn[]): string {
+  return key.map((column) => `${collated(column)}${column.isDescending ? " DESC" : ""}`).join(", ");
+}
+
+function collated({ name, collation }: KeyColumn): string {
+  return `t.${name} COLLATE ${quoteName(collation)}`;
+}
+
+/** Selects the rows whose key begins with all but the last of these tagged values, and comes after the last one. */
+function after(key: readonly KeyColumn[], values: readonly SqlBinding[]): string {
+  const terms = values.map((_, at) => {
+    const operator = at < values.length - 1 ? "=" : key[at]!.isDescending ? "<" : ">";
+    return `${collated(key[at]!)} ${operator} (SELECT ${untagged("v")} FROM (SELECT ? AS v))`;
+  });
+  return terms.length === 0 ? "" : `WHERE ${terms.join(" AND ")}`;
+}
+
+/** How many of the rows of `from` it takes to reach `bytes`; all of them if they are smaller. */
+function countWithin(
+  sql: SqlStorage,
+  names: readonly string[],
+  from: string,
+  bindings: readonly SqlBinding[],
+  bytes: number,
+): number {
+  const size = sumOf(names.map((name) => `coalesce(length(t.${name}), 0)`));
+  const rows = sql.exec<{ size: number }>(`SELECT ${size} AS size ${from}`, ...bindings).toArray();
+  let count = 0;
+  for (let sum = 0; count < rows.length && sum < bytes; count++) sum += rows[count]!.size;
+  return count;
+}
+
+/** A balanced sum, because a Durable Object limits the depth of an expression to 100. */
+function sumOf(terms: readonly string[]): string {
+  const half = terms.length >> 1;
+  return half === 0 ? terms[0]! : `(${sumOf(terms.slice(0, half))} + ${sumOf(terms.slice(half))})`;
+}
+
+/** Adds rows to `table`. Rows that are not tagged may come twice: the first one stays. */
+export function insertRows(sql: SqlStorage, table: string, { columns, rows, isTagged }: TableRows): void {
+  const into = `INTO ${quoteName(table)} (${columns.map(quoteName).join(", ")})`;
+  const places = `(${columns.map(() => "?").join(", ")})`;
+  const values = columns.map((_, at) => untagged(`column${at + 1}`)).join(", ");
+  const together = Math.floor(MOST_COLUMNS / columns.length);
+  for (let first = 0; first < rows.length; first += together) {
+    const some = rows.slice(first, first + together);
+    const list = `VALUES ${some.map(() => places).join(", ")}`;
+    const query = isTagged
+      ? `INSERT OR ABORT ${into} SELECT ${values} FROM (${list})`
+      : `INSERT OR IGNORE ${into} ${list}`;
+    sql.exec(query, ...(some.flat() as SqlBinding[]));
+  }
+}
+
+/** Removes the next rows. Returns false if there were none, or if the table can only be dropped whole. */
+export function deleteSome(sql: SqlStorage, table: string): boolean {
+  const key = keyOf(sql, table);
+  if (key.length === 0) return false;
+  const from = `FROM ${quoteName(table)} AS t ORDER BY ${orderOf(key)}`;
+  const names = storedColumns(sql, table).map(quoteName);
+  const count = countWithin(sql, names, `${from} LIMIT ${DELETE_ROWS}`, [], DELETE_BYTES);
+  if (count === 0) return false;
+  const list = key.map(({ name }) => name).join(", ");
+  // With another collation than that of the key, SQLite would read the whole table.
+  const keys = `SELECT ${key.map(collated).join(", ")} ${from} LIMIT ${count}`;
+  sql.exec(`DELETE FROM ${quoteName(table)} WHERE (${list}) IN (${keys})`);
+  return true;
+}

@@ -1,0 +1,129 @@
+import type { SqlStorage } from "./port.ts";
+import { foldCase, quoteName } from "./table-names.ts";
+
+/** A table, index, view or trigger, with the statement that creates it. */
+export type SchemaObject = {
+  readonly type: string;
+  readonly name: string;
+  /** The table or view that an index or a trigger belongs to. Otherwise the same as `name`. */
+  readonly table: string;
+  readonly sql: string;
+  /** The AUTOINCREMENT counter of a table, in decimal digits. */
+  readonly sequence?: string;
+};
+
+export interface KeyColumn {
+  /** Quoted. */
+  readonly name: string;
+  readonly collation: string;
+  readonly isDescending: boolean;
+}
+
+export type ForeignKey = { id: number; parent: string; column: string; onDelete: string };
+
+const OBJECTS =
+  'SELECT type, name, tbl_name AS "table", sql FROM sqlite_master WHERE sql IS NOT NULL ORDER BY rowid';
+const ROWID_NAMES = ["rowid", "_rowid_", "oid"];
+/** Names in any kind of quotes, and words. */
+const NAMES = /"((?:[^"]|"")*)"|`([^`]*)`|\[([^\]]*)\]|'((?:[^']|'')*)'|([\w$\u0080-\uffff]+)/g;
+
+/** All objects in the order of their creation, which decides the order in which triggers fire. */
+export function schemaObjects(sql: SqlStorage): SchemaObject[] {
+  return sql.exec<Omit<SchemaObject, "sequence">>(OBJECTS).toArray();
+}
+
+export function tableNames(sql: SqlStorage): string[] {
+  return schemaObjects(sql).flatMap(({ type, name }) => (type === "table" ? [name] : []));
+}
+
+export function hasTable(sql: SqlStorage, name: string): boolean {
+  const query = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ? COLLATE NOCASE";
+  return sql.exec(query, name).toArray().length > 0;
+}
+
+/** These tables and views, the views that read them, and the indexes and triggers of all of them. */
+export function schemaOf(sql: SqlStorage, names: readonly string[]): SchemaObject[] {
+  const all = schemaObjects(sql);
+  const chosen = new Set(names.map(foldCase));
+  for (let before = 0; before < chosen.size; ) {
+    before = chosen.size;
+    for (const view of all) {
+      if (view.type === "view" && namesIn(view.sql).some((name) => chosen.has(name)))
+        chosen.add(foldCase(view.name));
+    }
+  }
+  const counters = "SELECT name, CAST(seq AS TEXT) AS seq FROM sqlite_sequence";
+  const sequences = hasTable(sql, "sqlite_sequence")
+    ? sql.exec<{ name: string; seq: string }>(counters).toArray()
+    : [];
+  return all
+    .filter(({ table }) => chosen.has(foldCase(table)))
+    .map((object) => {
+      const counter = object.type === "table" && sequences.find(({ name }) => name === object.name);
+      return counter ? { ...object, sequence: counter.seq } : object;
+    });
+}
+
+function namesIn(statement: string): string[] {
+  return [...statement.matchAll(NAMES)].map((match) =>
+    foldCase(match[1]?.replaceAll('""', '"') ?? match[2] ?? match[3] ?? match[4] ?? match[5]!),
+  );
+}
+
+/** The columns that take values: all but generated ones. */
+export function storedColumns(sql: SqlStorage, table: string): string[] {
+  const query = "SELECT name FROM pragma_table_info(?)";
+  return sql
+    .exec<{ name: string }>(query, table)
+    .toArray()
+    .map(({ name }) => name);
+}
+
+/** The name under which the rowid can be read. null: the table has no rowid, or columns have all of its names. */
+export function rowidName(sql: SqlStorage, table: string): string | null {
+  if (clusteredKey(sql, table).length > 0) return null;
+  const columns = sql.exec<{ name: string }>("SELECT name FROM pragma_table_xinfo(?)", table).toArray();
+  return ROWID_NAMES.find((rowid) => columns.every(({ name }) => foldCase(name) !== rowid)) ?? null;
+}
+
+/** The columns by which SQLite sorts the rows. Empty: the rowid cannot be read. */
+export function keyOf(sql: SqlStorage, table: string): KeyColumn[] {
+  const rowid = rowidName(sql, table);
+  if (rowid === null) return clusteredKey(sql, table);
+  return [{ name: quoteName(rowid), collation: "BINARY", isDescending: false }];
+}
+
+/** The primary key of a table WITHOUT ROWID. Empty for other tables. */
+function clusteredKey(sql: SqlStorage, table: string): KeyColumn[] {
+  const query = 'SELECT name, coll, "desc" FROM pragma_index_xinfo(?) WHERE "key" ORDER BY seqno';
+  return sql
+    .exec<{ name: string; coll: string; desc: number }>(query, table)
+    .toArray()
+    .map(({ name, coll, desc }) => ({ name: quoteName(name), collation: coll, isDescending: desc === 1 }));
+}
+
+/** One item for each column of each foreign key. The names of parents are in lower case. */
+export function foreignKeys(sql: SqlStorage, table: string): ForeignKey[] {
+  const query =
+    'SELECT id, lower("table") AS parent, "from" AS "column", on_delete AS onDelete FROM pragma_foreign_key_list(?)';
+  return sql.exec<ForeignKey>(query, table).toArray();
+}
+
+/** The foreign keys of all tables, as the names of child and parent in lower case. */
+export function references(sql: SqlStorage): { child: string; parent: string }[] {
+  return schemaObjects(sql)
+    .filter((object) => object.type === "table" && /references/i.test(object.sql))
+    .flatMap(({ name }) => foreignKeys(sql, name).map(({ parent }) => ({ child: foldCase(name), parent })));
+}
+
+export function dropObjects(sql: SqlStorage, objects: readonly SchemaObject[]): void {
+  for (const { type, name } of objects) sql.exec(`DROP ${type} IF EXISTS ${quoteName(name)}`);
+}
+
+/** Renames a table and leaves views and triggers as they are. SQLite would make them follow the table. */
+export function renameTable(sql: SqlStorage, from: string, to: string): void {
+  const all = schemaObjects(sql).filter(({ type }) => type === "view" || type === "trigger");
+  dropObjects(sql, all);
+  sql.exec(`ALTER TABLE ${quoteName(from)} RENAME TO ${quoteName(to)}`);
+  for (const object of all) sql.exec(object.sql);
+}
