@@ -1,4 +1,4 @@
-import { deferBeginAnew } from "../../shared/node/state-machine/open-state-machine.ts";
+import { deferBeginAnew, localTables } from "../../shared/node/state-machine/open-state-machine.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { SqlStorage } from "../../shared/storage/port.ts";
 
@@ -21,8 +21,9 @@ export const programState: StateMachine = {
 
 /** Stands for a state machine with tables of its own. It must not be given entries to apply. */
 export function programTables(sql: SqlStorage): StateMachine {
+  const local = new Set(localTables(sql));
   return {
-    stateTables: () => true,
+    stateTables: (name) => !local.has(name),
     version: Number.MAX_SAFE_INTEGER,
     open() {},
     apply() {},

@@ -78,6 +78,7 @@ export class NodeContext {
       {
         fail: (error) => this.failRead(error),
         cannotStore: (reason) => this.reporter.report({ type: "state-not-stored", reason }),
+        cannotCopy: (reason) => this.reporter.report({ type: "tables-not-copied", reason }),
       },
       options,
     );

@@ -1,7 +1,7 @@
 import type { SqlStorage } from "./port.ts";
 import { SCRATCH_PREFIX } from "./table-names.ts";
 import { deleteSome } from "./table-pages.ts";
-import { dropObjects, renameTable, schemaObjects, tableNames } from "./table-schema.ts";
+import { attachedTo, dropObjects, renameTable, tableNames } from "./table-schema.ts";
 
 const PREFIX = `${SCRATCH_PREFIX}old_`;
 
@@ -27,8 +27,7 @@ export class OldTables {
   /** Takes a table out of use, in the caller's transaction. Its triggers and indexes go at once, which frees their names. */
   add(table: string): void {
     const name = `${PREFIX}${++this.#last}`;
-    const attached = schemaObjects(this.#sql).filter((one) => one.table === table && one.type !== "table");
-    dropObjects(this.#sql, attached);
+    dropObjects(this.#sql, attachedTo(this.#sql, table));
     renameTable(this.#sql, table, name);
     this.#names.push(name);
   }

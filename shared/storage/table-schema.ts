@@ -36,6 +36,15 @@ export function tableNames(sql: SqlStorage): string[] {
   return schemaObjects(sql).flatMap(({ type, name }) => (type === "table" ? [name] : []));
 }
 
+/** The indexes and triggers of a table. */
+export function attachedTo(sql: SqlStorage, table: string): SchemaObject[] {
+  return schemaObjects(sql).filter((one) => one.table === table && one.type !== "table");
+}
+
+export function isVirtual({ sql }: SchemaObject): boolean {
+  return /^CREATE VIRTUAL/i.test(sql);
+}
+
 export function hasTable(sql: SqlStorage, name: string): boolean {
   const query = "SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = ? COLLATE NOCASE";
   return sql.exec(query, name).toArray().length > 0;
@@ -120,7 +129,10 @@ export function dropObjects(sql: SqlStorage, objects: readonly SchemaObject[]): 
   for (const { type, name } of objects) sql.exec(`DROP ${type} IF EXISTS ${quoteName(name)}`);
 }
 
-/** Renames a table and leaves views and triggers as they are. SQLite would make them follow the table. */
+/**
+ * Renames a table and leaves views and triggers as they are. SQLite would make them follow the table. The caller must have a
+ * transaction: without one a crash loses them.
+ */
 export function renameTable(sql: SqlStorage, from: string, to: string): void {
   const all = schemaObjects(sql).filter(({ type }) => type === "view" || type === "trigger");
   dropObjects(sql, all);

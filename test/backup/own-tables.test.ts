@@ -12,6 +12,7 @@ import { startNode } from "../../ec2-node/start-node.ts";
 import { Orders, placeOrder } from "../../examples/orders.ts";
 import { FrameWriter } from "../../shared/node/snapshots/frames.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { DurableStorage } from "../../shared/storage/port.ts";
 import { dumpTables, MANY_KINDS, Statements } from "../support/own-tables.ts";
 
 function paths() {
@@ -84,6 +85,23 @@ test("a stopped node's tables of all kinds are restored", async () => {
     await storage.close();
   }
   expect(dumps[1]).toEqual(dumps[0]);
+});
+
+test("a stopped node's backup leaves out the tables that the program does not name", async () => {
+  const { old, file, restored } = paths();
+  class SearchedOrders extends Orders {
+    override open(storage: DurableStorage): void {
+      super.open(storage);
+      storage.sql.exec("CREATE VIRTUAL TABLE IF NOT EXISTS words USING fts5(a)");
+    }
+  }
+  const node = await start(old, new SearchedOrders());
+  await node.execute(placeOrder({ customer: "ada", price: 3 }));
+  await node.stop();
+  await backUpDirectory(file, old, { replace: false });
+  await restore(file, restored);
+  const next = await start(restored, new SearchedOrders());
+  expect(await next.read((orders) => orders.spentBy("ada"))).toBe(3);
 });
 
 test("commands that were not flushed are applied by the program after a restore", async () => {

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import type { Backup } from "../../shared/node/api.ts";
 import { FrameReader } from "../../shared/node/snapshots/frames.ts";
 import { IncomingTables } from "../../shared/node/snapshots/incoming-tables.ts";
 import { isInstalling } from "../../shared/node/state-machine/staged-tables.ts";
@@ -6,7 +7,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import { TableCopies } from "../../shared/node/state-machine/table-copies.ts";
 import type { SqlStorage } from "../../shared/storage/port.ts";
 import { readTable } from "../../shared/storage/table-rows.ts";
-import { tableNames } from "../../shared/storage/table-schema.ts";
+import { schemaObjects, tableNames } from "../../shared/storage/table-schema.ts";
 import { CrashingStorage } from "../../sim/crashing-storage.ts";
 import { dumpTables, MANY_KINDS, Statements, upTo } from "../support/own-tables.ts";
 import type { Machine } from "./support/machine.ts";
@@ -57,6 +58,17 @@ async function expectCaughtUp(world: World, follower: Machine): Promise<void> {
 const backUp = (world: World) =>
   world.answer(new Waiting(world.leader.node.backup({ timeoutMs: 5000, forward: true, stale: false })));
 const count = (sql: SqlStorage, table: string) => sql.exec(`SELECT count(*) AS n FROM ${table}`).one().n;
+
+/** Reads a whole backup, and returns the index of its last entry. */
+function lastEntryOf(backup: Backup): unknown {
+  const reader = new FrameReader();
+  let index: unknown;
+  for (let part = backup.next(); part !== null; part = backup.next()) {
+    for (const frame of reader.read(part))
+      if (frame.kind === "rows" && frame.rows.table === "entries") index = frame.rows.rows.at(-1)![0];
+  }
+  return index;
+}
 
 test("a snapshot carries tables of all kinds, while they are written to", async () => {
   const world = await start(() => new Statements());
@@ -147,18 +159,54 @@ test("a backup that begins while another is read has all acknowledged commands",
   await run(world, "DELETE FROM t");
   await world.run(5000);
   expect(count(world.leader.storage.sql, "t")).toBe(5000);
-  const second = await backUp(world);
-  const reader = new FrameReader();
-  const indexes: unknown[] = [];
-  for (let part = second.next(); part !== null; part = second.next()) {
-    for (const frame of reader.read(part))
-      if (frame.kind === "rows" && frame.rows.table === "entries") indexes.push(frame.rows.rows.at(-1)![0]);
-  }
-  expect(indexes.at(-1)).toBe(world.leader.raft.lastIndex);
+  expect(lastEntryOf(await backUp(world))).toBe(world.leader.raft.lastIndex);
   first.end();
   await world.run(2000);
   expect(count(world.leader.storage.sql, "t")).toBe(0);
 });
+
+test("a backup that begins while another is read waits for entries that are applied and not written", async () => {
+  const world = await start(() => new Statements());
+  const [follower] = world.followers as [Machine];
+  const begin = () => follower.node.backup({ timeoutMs: 5000, forward: true, stale: false });
+  await run(world, "CREATE TABLE t (a)", `INSERT INTO t SELECT i FROM ${upTo(5000)}`);
+  await world.run(2000);
+  const first = await world.answer(new Waiting(begin()));
+  for (let part = 0; part < 5; part++) first.next();
+  follower.storage.stall();
+  await run(world, "INSERT INTO t VALUES (1)", "INSERT INTO t VALUES (2)", "INSERT INTO t VALUES (3)");
+  const { lastIndex } = world.leader.raft;
+  await world.until(() => follower.raft.appliedIndex === lastIndex);
+  const second = new Waiting(begin().then(lastEntryOf));
+  await world.run(100);
+  follower.storage.resume();
+  expect(await world.answer(second)).toBe(lastIndex);
+});
+
+test("a follower's virtual table that a command has dropped does not stop the installation", async () => {
+  const world = await start(() => new Statements());
+  await run(world, "CREATE VIRTUAL TABLE words USING fts5(a); INSERT INTO words VALUES ('one')");
+  const follower = await leaveBehind(world, "DROP TABLE words");
+  await follower.start();
+  await expectCaughtUp(world, follower);
+  expect(follower.eventsOf("snapshot-taken")).toHaveLength(1);
+});
+
+test.each(["raft_scratch_incoming_entries", "old_3"])(
+  "a crash while a start removes %s loses no trigger and no view",
+  async (leftover) => {
+    for (let kept = 0; kept < 8; kept++) {
+      const storage = new CrashingStorage();
+      storage.sql.exec(`CREATE TABLE ${leftover} (a); CREATE TABLE t (a); CREATE VIEW seen AS SELECT * FROM t;
+        CREATE TRIGGER added AFTER INSERT ON t BEGIN SELECT 1; END`);
+      await storage.sync();
+      const tables = new IncomingTables(storage.sql);
+      while (tables.areOldLeft) storage.transactionSync(() => tables.removeSomeOld());
+      const names = schemaObjects(storage.crash(() => kept / 8).sql).map(({ name }) => name);
+      expect(names).toEqual(expect.arrayContaining(["seen", "added"]));
+    }
+  },
+);
 
 test("a copy that is slower than the commands is ended", () => {
   const { sql } = new CrashingStorage();
@@ -181,7 +229,7 @@ test.each([
   const world = await start(() => new Statements(["t"]), ["A"]);
   await run(world, statement);
   await compact(world);
-  expect(world.leader.eventsOf("state-not-stored")).toMatchObject([
+  expect(world.leader.eventsOf("tables-not-copied")).toMatchObject([
     { reason: expect.stringContaining(problem) },
   ]);
   expect(world.leader.rows.length).toBeGreaterThan(80);

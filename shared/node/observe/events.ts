@@ -36,8 +36,9 @@ export type NodeTrace =
   | { readonly type: "joined"; readonly role: "voter" | "learner" }
   /** The leader no longer has the entries after `after` that this node needs, and gives it a snapshot. */
   | { readonly type: "snapshot-begun"; readonly from: NodeId; readonly after: LogIndex }
-  /** The node begins anew. `problem` follows "the snapshot cannot be used:". */
+  /** This node has ended the copy that a follower was reading, or could not begin it. */
   | { readonly type: "snapshot-not-sent"; readonly to: NodeId; readonly problem: string }
+  /** The node begins anew. `problem` follows "the snapshot cannot be used:". */
   | { readonly type: "snapshot-failed"; readonly problem: string }
   /** The node has replaced its data by the snapshot, which ends with the entry `index`. */
   | { readonly type: "snapshot-taken"; readonly index: LogIndex }
@@ -47,6 +48,8 @@ export type NodeTrace =
   | { readonly type: "notice"; readonly message: string }
   /** The state machine's state cannot be stored, so every start applies the log from an earlier entry on. Reported once. */
   | { readonly type: "state-not-stored"; readonly reason: string }
+  /** The tables in `stateTables` cannot be copied, so the log is not shortened. Reported once for each reason. */
+  | { readonly type: "tables-not-copied"; readonly reason: string }
   /** The disk has no room for new values any more, or has some again. Sizes in bytes. */
   | {
       readonly type: "disk";

@@ -112,6 +112,8 @@ function rawText(id: string, trace: Trace): string {
       return `${node} Apply → ${shorten(trace.cmd)}`;
     case "state-not-stored":
       return `${node} The state cannot be stored, so the log is kept and applied again at every start: ${trace.reason}`;
+    case "tables-not-copied":
+      return `${node} The state's tables cannot be copied, so the log is not shortened and there is no snapshot or backup: ${trace.reason}`;
     case "program-too-old":
       return `${node} ${oldProgramText(trace.problem)}`;
     case "joining":

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
-import type { LogIndex } from "../../raft/types.ts";
+import type { LogIndex, Term } from "../../raft/types.ts";
 import type { Backup } from "../api.ts";
 import { unavailableError } from "../clients/refusals.ts";
 import type { NodeContext } from "../node-context.ts";
@@ -9,6 +9,7 @@ import { readSnapshot } from "./snapshot.ts";
 /** A copy that begins once everything up to `index` is written. */
 interface Waiting {
   readonly index: LogIndex;
+  readonly term: Term;
   readonly resolve: (backup: Backup) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -38,7 +39,8 @@ export class Backups {
   /** Begins a copy of everything that is applied at the call. Rejects with `no-copy` 501 and `stopping` 503. */
   begin(): Promise<Backup> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ index: this.#context.applier.applied, resolve, reject });
+      const { applied: index, appliedTerm: term } = this.#context.applier;
+      this.#waiting.push({ index, term, resolve, reject });
       this.#context.schedule();
     });
   }
@@ -46,6 +48,7 @@ export class Backups {
   /** Begins the copies that can begin. Called in each turn. */
   poll(): void {
     if (this.#waiting.length === 0 || this.needFlush) return;
+    if (!this.#waiting.every((one) => this.#isWritten(one))) return;
     for (const { index, resolve, reject } of this.#waiting.splice(0)) {
       try {
         resolve(this.open(false, index));
@@ -53,6 +56,12 @@ export class Backups {
         reject(error);
       }
     }
+  }
+
+  /** An entry can be applied before this node has written it. Until then the stored log may have another one in its place. */
+  #isWritten({ index, term }: Waiting): boolean {
+    const { log } = this.#context;
+    return index <= log.applied || (index <= log.lastIndex && log.termAt(index) === term);
   }
 
   /** `withTail`: also the entries that are not applied, and may not be committed. `atLeast`: see `SnapshotSource`. */

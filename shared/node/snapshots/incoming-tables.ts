@@ -11,7 +11,14 @@ import {
 import { copiedColumns, insertRows, MOST_COLUMNS } from "../../storage/table-pages.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
-import { hasTable, references, renameTable, schemaObjects, tableNames } from "../../storage/table-schema.ts";
+import {
+  attachedTo,
+  dropObjects,
+  hasTable,
+  references,
+  renameTable,
+  tableNames,
+} from "../../storage/table-schema.ts";
 import { hasSqlState } from "../state-machine/open-state-machine.ts";
 import { createStage, installSome, planInstall, STAGED, stageRows } from "../state-machine/staged-tables.ts";
 import type { StateTables } from "../state-machine/state-machine.ts";
@@ -36,18 +43,21 @@ export class IncomingTables {
   readonly #old: OldTables;
   /** The columns that have come, by the names of the state machine's own tables. */
   readonly #staged = new Map<string, Set<string>>();
+  /** What an earlier start has left. It is renamed in a transaction, because the user's triggers and views are dropped for that. */
+  readonly #leftovers: string[];
 
-  /** Takes out of use what an earlier start of the node has left. Writes. `stateTables`: see `StateMachine`. */
+  /** Finds what an earlier start of the node has left. Writes, and needs no transaction. `stateTables`: see `StateMachine`. */
   constructor(sql: SqlStorage, stateTables: StateTables = []) {
     this.#sql = sql;
     this.#stateTables = stateTables;
     this.#old = new OldTables(sql);
-    this.remove();
-    for (const name of tableNames(sql)) {
-      if (!isLegacyScratch(name) || isNamedBy(stateTables, name)) continue;
+    const legacy = tableNames(sql)
+      .filter((name) => isLegacyScratch(name) && !isNamedBy(stateTables, name))
       // To empty the parent of a foreign key would change its children, or fail.
-      if (references(sql).every(({ parent }) => parent !== name)) this.#old.add(name);
-    }
+      .filter((name) => references(sql).every(({ parent }) => parent !== name));
+    // They have taken indexes and triggers along, whose names the state machine's `open` needs.
+    for (const name of legacy) dropObjects(sql, attachedTo(sql, name));
+    this.#leftovers = [...tablesNamed(sql, PREFIX), ...legacy];
   }
 
   /** Whether there are any. */
@@ -57,12 +67,17 @@ export class IncomingTables {
 
   /** Whether there are tables to be emptied, of earlier snapshots or of the node itself. */
   get areOldLeft(): boolean {
-    return this.#old.areLeft;
+    return this.#old.areLeft || this.#leftovers.length > 0;
   }
 
   /** Removes a part of those, in the caller's transaction. */
   removeSomeOld(): void {
+    this.#retireLeftovers();
     this.#old.removeSome();
+  }
+
+  #retireLeftovers(): void {
+    for (const name of this.#leftovers.splice(0)) if (hasTable(this.#sql, name)) this.#old.add(name);
   }
 
   /**
@@ -115,6 +130,7 @@ export class IncomingTables {
   #begin(table: string): string {
     const name = `${PREFIX}${table}`;
     if (this.#begun.has(table)) return name;
+    this.#retireLeftovers();
     this.#begun.add(table);
     if (table === STAGE) createStage(this.#sql, name);
     else {
@@ -146,14 +162,15 @@ export class IncomingTables {
 
   #replace(table: string): void {
     const incoming = this.#begin(table);
-    const attached = schemaObjects(this.#sql).filter((one) => one.table === table && one.type !== "table");
+    const attached = attachedTo(this.#sql, table);
     this.#old.add(table);
     renameTable(this.#sql, incoming, table);
     for (const object of attached) this.#sql.exec(object.sql);
   }
 
-  /** Takes all tables out of use but the one named `kept`. */
+  /** Takes all tables out of use but the one named `kept`, in the caller's transaction. */
   remove(kept?: string): void {
+    this.#retireLeftovers();
     for (const name of tablesNamed(this.#sql, PREFIX)) {
       if (name !== `${PREFIX}${kept}`) this.#old.add(name);
     }

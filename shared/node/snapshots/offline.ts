@@ -11,7 +11,11 @@ export function openApplier(storage: DurableStorage, log: LogStore, stateMachine
   const fail = (error: unknown) => {
     throw error;
   };
-  const applier = new Applier(storage, stateMachine, log, new LogTail(log), { fail, cannotStore: fail });
+  const applier = new Applier(storage, stateMachine, log, new LogTail(log), {
+    fail,
+    cannotStore: fail,
+    cannotCopy: fail,
+  });
   runSteps(applier.opening(true));
   checkProgram(applier);
   return applier;

@@ -41,6 +41,8 @@ interface ApplierHooks {
   readonly fail: (error: unknown) => void;
   /** The state machine's state holds something that cannot be stored. */
   readonly cannotStore: (reason: string) => void;
+  /** The tables that the state machine names cannot be copied. */
+  readonly cannotCopy?: (reason: string) => void;
 }
 
 const NOTHING_STORED = { index: 0, term: 0, sessions: [] };
@@ -58,7 +60,7 @@ export class Applier {
   readonly #storedState: StoredState | null;
   /** null: the state machine names no tables. */
   readonly #tableCopies: TableCopies | null;
-  readonly #cannotStore: (reason: string) => void;
+  readonly #cannotCopy: ApplierHooks["cannotCopy"];
   #tablesProblem: string | null = null;
   readonly #flushEntries: number;
   readonly #flushAfterMs: number;
@@ -79,7 +81,7 @@ export class Applier {
     stateMachine: StateMachine,
     log: LogStore,
     tail: LogTail,
-    { fail, cannotStore }: ApplierHooks,
+    { fail, cannotStore, cannotCopy }: ApplierHooks,
     limits: FlushLimits = {},
   ) {
     this.#storage = storage;
@@ -94,7 +96,7 @@ export class Applier {
     const { volatile = false, snapshot, restore, stateTables, copy } = stateMachine;
     if (stateTables !== undefined && (volatile || copy !== undefined)) throw twoKindsError();
     this.#tableCopies = stateTables === undefined ? null : new TableCopies(storage.sql, stateTables);
-    this.#cannotStore = cannotStore;
+    this.#cannotCopy = cannotCopy;
     const isStored = volatile && snapshot !== undefined && restore !== undefined;
     this.#storedState = isStored
       ? new StoredState(storage, stateMachine, cannotStore, limits.snapshotAfterBytes)
@@ -120,7 +122,7 @@ export class Applier {
   /** Returns whether the tables that the state machine names can be copied, and reports once why not. */
   #checkTables(): boolean {
     const problem = this.#tableCopies?.findProblem() ?? null;
-    if (problem !== null && problem !== this.#tablesProblem) this.#cannotStore(problem);
+    if (problem !== null && problem !== this.#tablesProblem) this.#cannotCopy?.(problem);
     this.#tablesProblem = problem;
     return problem === null;
   }

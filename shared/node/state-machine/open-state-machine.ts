@@ -1,11 +1,15 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { DurableStorage, SqlStorage } from "../../storage/port.ts";
-import { SCRATCH_PREFIX } from "../../storage/table-names.ts";
-import { hasTable } from "../../storage/table-schema.ts";
+import { isReserved, SCRATCH_PREFIX } from "../../storage/table-names.ts";
+import { hasTable, tableNames } from "../../storage/table-schema.ts";
 import { installSome, isInstalling, notInstalledError, undefinedTables } from "./staged-tables.ts";
 import type { StateMachine } from "./state-machine.ts";
+import { isNamedBy } from "./table-copies.ts";
 
-/** Exists where the state is in a state machine's own tables. A backup of a stopped node has no program to ask. */
+/**
+ * Exists where the state is in a state machine's own tables, and lists the tables that are not part of it. A backup of a stopped
+ * node has no program to ask.
+ */
 const SQL_STATE = "raft_sql_state";
 const BEGIN_ANEW = `${SCRATCH_PREFIX}begin_anew`;
 /** A sync lets the storage shorten its own log. */
@@ -52,10 +56,33 @@ export function* openStateMachine(
       yield* open(applied);
     }
   }
-  const { volatile, stateTables, copy } = stateMachine;
+  // A stand-in does not know better than the program did.
+  if (!isOffline || !hasSqlState(sql)) recordSqlState(storage, stateMachine);
+}
+
+function recordSqlState(storage: DurableStorage, { volatile, stateTables, copy }: StateMachine): void {
+  const { sql } = storage;
   const isOwnCopy = copy !== undefined && !hasTable(sql, "keys_written");
-  if (!volatile && (stateTables !== undefined || isOwnCopy) && !hasSqlState(sql))
-    sql.exec(`CREATE TABLE ${SQL_STATE} (id INTEGER PRIMARY KEY)`);
+  if (volatile || (stateTables === undefined && !isOwnCopy)) {
+    if (hasSqlState(sql)) sql.exec(`DROP TABLE ${SQL_STATE}`);
+    return;
+  }
+  const local = tableNames(sql).filter(
+    (name) => stateTables !== undefined && !isReserved(name) && !isNamedBy(stateTables, name),
+  );
+  if (hasSqlState(sql) && JSON.stringify(localTables(sql)) === JSON.stringify(local)) return;
+  storage.transactionSync(() => {
+    sql.exec(`DROP TABLE IF EXISTS ${SQL_STATE}`);
+    sql.exec(`CREATE TABLE ${SQL_STATE} (local_table TEXT NOT NULL)`);
+    for (const name of local) sql.exec(`INSERT INTO ${SQL_STATE} VALUES (?)`, name);
+  });
+}
+
+/** The tables that the program had at its last start and did not name in `stateTables`. */
+export function localTables(sql: SqlStorage): string[] {
+  if (!hasSqlState(sql)) return [];
+  const rows = sql.exec<{ local_table: string }>(`SELECT * FROM ${SQL_STATE} ORDER BY rowid`).toArray();
+  return rows.map((row) => row.local_table);
 }
 
 export function hasSqlState(sql: SqlStorage): boolean {

@@ -5,7 +5,14 @@ import { foldCase, quoteName, SCRATCH_PREFIX } from "../../storage/table-names.t
 import { deleteSome, insertRows } from "../../storage/table-pages.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
-import { dropObjects, foreignKeys, hasTable, references, schemaOf } from "../../storage/table-schema.ts";
+import {
+  dropObjects,
+  foreignKeys,
+  hasTable,
+  isVirtual,
+  references,
+  schemaOf,
+} from "../../storage/table-schema.ts";
 import { decodeRows, encodeRows } from "../wire/packed-rows.ts";
 
 /**
@@ -103,7 +110,12 @@ function ofType(schema: readonly SchemaObject[], ...types: string[]): SchemaObje
 function beginToClear(sql: SqlStorage, replaced: readonly string[], schema: readonly SchemaObject[]): void {
   const old = schemaOf(sql, [...replaced, ...schema.map(({ table }) => table)]);
   dropObjects(sql, ofType(old, "trigger", "view"));
-  savePlan(sql, { phase: "clear", left: ofType(old, "table").map(({ name }) => name), schema });
+  // A virtual table takes its shadow tables with it.
+  dropObjects(sql, old.filter(isVirtual));
+  const left = ofType(old, "table")
+    .map(({ name }) => name)
+    .filter((name) => hasTable(sql, name));
+  savePlan(sql, { phase: "clear", left, schema });
 }
 
 function clearSome(sql: SqlStorage, plan: Plan): void {

@@ -4,7 +4,14 @@ import { foldCase, isBuiltIn, isReserved } from "../../storage/table-names.ts";
 import { copiedColumns, MOST_COLUMNS, readPages } from "../../storage/table-pages.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
-import { hasTable, keyOf, references, schemaObjects, schemaOf } from "../../storage/table-schema.ts";
+import {
+  hasTable,
+  isVirtual,
+  keyOf,
+  references,
+  schemaObjects,
+  schemaOf,
+} from "../../storage/table-schema.ts";
 import type { StateCopy, StateTables } from "./state-machine.ts";
 
 /** The commands that may wait for a flush because of a copy, beside as many bytes as the copy has read. */
@@ -57,9 +64,10 @@ export class TableCopies {
     const reserved = typeof this.#tables === "function" ? undefined : this.#tables.find(isReserved);
     if (reserved !== undefined) return `the name of table ${reserved} is reserved`;
     const names = namedTables(sql, this.#tables);
-    for (const { type, name, sql: definition } of schemaOf(sql, names)) {
+    for (const object of schemaOf(sql, names)) {
+      const { type, name } = object;
       if (type !== "table") continue;
-      if (/^CREATE VIRTUAL/i.test(definition)) return `table ${name} is a virtual table`;
+      if (isVirtual(object)) return `table ${name} is a virtual table`;
       if (keyOf(sql, name).length === 0) return `table ${name} has columns named rowid, _rowid_ and oid`;
       if (copiedColumns(sql, name).length > MOST_COLUMNS)
         return `table ${name} has more than ${MOST_COLUMNS} columns, its rowid included`;
