@@ -7,7 +7,7 @@ import { withPatroniStatus } from "./consul/patroni-status.ts";
 import type { StoreReader } from "./context.ts";
 import type { HandlerOptions } from "./handler-options.ts";
 import type { HttpHost } from "./host.ts";
-import { webHost } from "./host.ts";
+import { webHost, wholeRequest } from "./host.ts";
 import { httpError } from "./http-error.ts";
 import { KV_BATCH_PATH, KV_PATH } from "./kv-key.ts";
 import { Pacer } from "./pacer.ts";
@@ -62,7 +62,7 @@ export function createHandler(
   async function ownReply(request: HttpRequest): Promise<Response | undefined> {
     if (options.fetch === undefined) return undefined;
     guard.client(request).checkAll();
-    return await options.fetch(host.wholeRequest(request));
+    return await options.fetch(wholeRequest(host, request));
   }
 }
 

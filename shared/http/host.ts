@@ -16,8 +16,8 @@ export interface HttpHost {
     body: string | Uint8Array | ReadableStream<Uint8Array> | null,
     init: { status: number; headers: Record<string, string> },
   ): Response;
-  /** A request for a program's own routes, with all that fetch's requests have, where the host has others. */
-  wholeRequest(request: HttpRequest): Request;
+  /** A request for a program's own routes, with all that fetch's requests have, where the host has others. Without it the request is passed on as it is. */
+  wholeRequest?(request: HttpRequest): Request;
   /**
    * The request's path with its percent-encoding, before the URL class has resolved what looks like `.` and `..` in it:
    * in a key they are characters like others. undefined where that cannot be known.
@@ -36,6 +36,11 @@ export interface HttpHost {
   askMember?(address: string, path: string, init: RequestInit): Promise<Response>;
   /** The IP address that the request came from. */
   callerOf?(request: HttpRequest): string | undefined;
+}
+
+/** The request as programs get it. */
+export function wholeRequest(host: HttpHost, request: HttpRequest): Request {
+  return host.wholeRequest?.(request) ?? (request as Request);
 }
 
 /** Reads the rest of a body that was refused half way. */

@@ -2,6 +2,7 @@ import { decodeUtf8 } from "../decode-text.ts";
 import type { ExchangeReply, SingleMessageType } from "../node/api.ts";
 import type { NodeContext, RoutedRequest, RouteHandler } from "./context.ts";
 import { readBody } from "./context.ts";
+import { wholeRequest } from "./host.ts";
 import { httpError } from "./http-error.ts";
 import { bodyText } from "./json.ts";
 import { RAFT_BODY_LIMIT_BYTES } from "./limits.ts";
@@ -34,7 +35,7 @@ async function take(
 ): Promise<Response> {
   const body = await readBody(context, request, RAFT_BODY_LIMIT_BYTES);
   const reply = await hand(bodyText(body, decodeUtf8));
-  if (reply.peer !== null) context.onPeerRequest(context.host.wholeRequest(request), reply.peer);
+  if (reply.peer !== null) context.onPeerRequest(wholeRequest(context.host, request), reply.peer);
   const type = reply.status < 400 ? "application/json" : PROBLEM_TYPE;
   return context.host.respond(reply.body, { status: reply.status, headers: { "content-type": type } });
 }
