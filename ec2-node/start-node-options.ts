@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { readHostNames, readOrigins } from "../shared/config/page-settings.ts";
 import { LONGEST_QUIESCE_AFTER_MS, readElectionPriority } from "../shared/config/participation.ts";
 import { LEAST_QUOTA_BYTES } from "../shared/config/sizes.ts";
+import { refuseStrayCredentials } from "../shared/config/stray-credentials.ts";
 import { chooseTimings, LONGEST_HEARTBEAT_MS, LONGEST_MS } from "../shared/config/timings.ts";
 import { usageError } from "../shared/config/usage-error.ts";
 import { guards } from "../shared/http/auth.ts";
@@ -124,6 +125,7 @@ export function readStartNodeOptions(
   if (trace === "" || (typeof trace !== "string" && trace !== false)) {
     throw usageError("trace must name the directory in which this node records what it does, or be false");
   }
+  refuseStrayCredentials(options, ["secret", "token", "tls"], "there are secret, token and tls");
   if (tls !== undefined) checkTls(tls);
   // Throws for a malformed one, before the data directory is touched.
   guards({ secret, token });

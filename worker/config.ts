@@ -12,6 +12,7 @@ import { nodeIdProblem } from "../shared/ids.ts";
 import type { Timings } from "../shared/node/defaults.ts";
 import { printable } from "../shared/printable.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
+import { bareName } from "../shared/stray-guard.ts";
 import {
   DEFAULT_NODES,
   DEFAULT_QUOTA,
@@ -87,6 +88,7 @@ const NAMES: ReadonlySet<string> = new Set<keyof Settings>([
   "RAFT_SECRET",
   "RAFT_TOKEN",
 ]);
+export const CREDENTIALS_ADVICE = "set the secrets RAFT_TOKEN and RAFT_SECRET of the Worker";
 const NODES_EXAMPLE = 'write e.g. "A=do,B=do,C=do", or "C=https://node.example:8002" for a node elsewhere';
 const LOCATIONS_EXAMPLE = 'write e.g. "A=weur,B=enam,C=apac"';
 /** With more voters every write waits for more of them, and gains nothing. */
@@ -115,6 +117,7 @@ export function badConfiguration(message: string): RaftLiteError {
 
 function parse(settings: Settings): Config {
   for (const [name, value] of Object.entries(settings)) {
+    if (!NAMES.has(name)) refuseOtherSpelling(name, value);
     if (!name.startsWith("RAFT_")) continue;
     // Unknown names are refused, because a misspelt RAFT_SECRET would leave the cluster open.
     if (!NAMES.has(name)) {
@@ -162,6 +165,15 @@ function parse(settings: Settings): Config {
     secret,
     token,
   };
+}
+
+/** Refuses `raft_token` and `RAFT-TOKEN`, which would leave the cluster open. Other variables may be the program's own. */
+function refuseOtherSpelling(name: string, value: unknown): void {
+  const bare = bareName(name);
+  const meant = [...NAMES].find((one) => bareName(one) === bare);
+  // A binding may have any name, but one with the name of a credential is a secret of the Secrets Store.
+  if (meant === undefined || (typeof value === "object" && !/^raft(token|secret)$/.test(bare))) return;
+  throw usageError(`${name} is no setting: write ${meant}`);
 }
 
 /** Under `wrangler dev` the Worker's own URL is such an address, and the Worker may call others. */

@@ -1,8 +1,10 @@
+import { refuseStrayCredentials } from "../shared/config/stray-credentials.ts";
 import { usageError } from "../shared/config/usage-error.ts";
 import type { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
 import type { ExchangeBody, TransportReply } from "../shared/node/ports.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
+import { CREDENTIALS_ADVICE } from "./config.ts";
 import { DEFAULT_BINDING } from "./defaults.ts";
 import { checkBinding } from "./load-environment.ts";
 import { ObjectNode } from "./object-node.ts";
@@ -65,6 +67,7 @@ export function createRaftObject<
   if (typeof base !== "function") {
     throw usageError('createRaftObject takes DurableObject, imported from "cloudflare:workers"');
   }
+  refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
   checkBinding(binding);
   if (stateMachine !== undefined && typeof stateMachine !== "function") {
     throw usageError("stateMachine must be a function that makes one, e.g. () => counter.create()");

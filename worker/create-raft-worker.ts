@@ -1,9 +1,10 @@
+import { refuseStrayCredentials } from "../shared/config/stray-credentials.ts";
 import { usageError } from "../shared/config/usage-error.ts";
 import { RaftLiteError } from "../shared/errors.ts";
 import { isFromBrowser } from "../shared/http/browser-request.ts";
 import { isRouteSegment } from "../shared/ids.ts";
 import type { ConfiguredNode } from "./config.ts";
-import { badConfiguration } from "./config.ts";
+import { badConfiguration, CREDENTIALS_ADVICE } from "./config.ts";
 import { DEFAULT_BINDING } from "./defaults.ts";
 import { refuse } from "./drain.ts";
 import { Front } from "./front.ts";
@@ -71,6 +72,7 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
   options: RaftWorkerOptions<Binding> = {},
 ): RaftWorker<Binding> {
   const { binding = DEFAULT_BINDING, path = "", routes = [] } = options;
+  refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
   checkBinding(binding);
   checkPath(path);
   checkRoutes(routes);

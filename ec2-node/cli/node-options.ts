@@ -10,6 +10,7 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { nodeIdProblem } from "../../shared/ids.ts";
 import { defaultTimings, labTimings } from "../../shared/node/defaults.ts";
 import type { JoinWish } from "../../shared/node/wire/messages.ts";
+import { bareName } from "../../shared/stray-guard.ts";
 import { DEFAULT_DATA_DIRECTORY, TRACE_DIRECTORY } from "../defaults.ts";
 import type { NodeSettings } from "../run-node.ts";
 import type { TlsSettings } from "../tls/settings.ts";
@@ -73,6 +74,7 @@ export interface NodeOptions extends NodeSettings, Pick<NodeFlags, "secretFile" 
 export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: string }): NodeOptions {
   const { id, secretFile, tokenFile } = flags;
   checkId(id);
+  refuseUnreadVariables(flags, env);
   const port = wholeNumber("--port", flags.port, 0, 65535);
   const clientPort =
     flags.clientPort === undefined ? null : wholeNumber("--client-port", flags.clientPort, 0, 65535);
@@ -114,6 +116,21 @@ export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: 
     verbose: flags.verbose ?? false,
     logFormat: flags.log,
   };
+}
+
+/** Refuses a variable that is meant to protect the node and is not read, unless the node has that protection anyway. */
+function refuseUnreadVariables(flags: NodeFlags, env: { readonly RAFT_SECRET?: string }): void {
+  const protections = [
+    [/^raftsecret(file)?$/, flags.secretFile ?? env.RAFT_SECRET, "set RAFT_SECRET, or give --secret-file"],
+    [/^rafttoken(file)?$/, flags.tokenFile, "give --token-file"],
+    [/^rafttls(cert|key)$/, flags.tlsCert, "give --tls-cert and --tls-key"],
+    [/^rafttlsca$/, flags.tlsCa, "give --tls-ca"],
+  ] as const;
+  for (const [pattern, given, advice] of protections) {
+    const name = Object.keys(env).find((one) => pattern.test(bareName(one)));
+    if (name === undefined || given !== undefined) continue;
+    throw usageError(`the variable ${name} is not read, and would protect nothing: ${advice}, or unset it`);
+  }
 }
 
 /**

@@ -2,7 +2,7 @@ import type { Entry } from "./entry.ts";
 import { badInput } from "./errors.ts";
 import type { Send } from "./exchange.ts";
 import type { Lock } from "./held-lock.ts";
-import { checkCount, checkFetch, checkMs, checkToken, nodeUrls } from "./input.ts";
+import { checkCount, checkFetch, checkGuards, checkMs, checkToken, nodeUrls } from "./input.ts";
 import type { LockOptions } from "./lock.ts";
 import { Acquisition, elect } from "./lock.ts";
 import type { KnownNode } from "./nodes.ts";
@@ -146,6 +146,7 @@ export class Client {
 
   /** Stores a value. `ok` is false only when `cas` did not match. */
   async put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<WriteResult> {
+    checkGuards(options, ["cas"]);
     const { cas, flags } = options;
     return await this.#perform(writeCall({ put: key, value, cas, flags }), options);
   }
@@ -155,11 +156,13 @@ export class Client {
     key: string,
     options: WriteOptions & { readonly cas?: number | undefined } = {},
   ): Promise<WriteResult> {
+    checkGuards(options, ["cas"]);
     return await this.#perform(writeCall({ delete: key, cas: options.cas }), options);
   }
 
   /** Deletes all entries whose key begins with `prefix`; "" deletes all entries of the store. */
   async deleteAll(prefix: string, options: WriteOptions = {}): Promise<WriteResult> {
+    checkGuards(options, []);
     return await this.#perform(writeCall({ delete: prefix, recurse: true }), options);
   }
 
@@ -168,11 +171,13 @@ export class Client {
     operations: readonly Operation[],
     options: WriteOptions & { readonly atomic?: boolean | undefined } = {},
   ): Promise<BatchResult> {
+    checkGuards(options, ["atomic"], true);
     return await this.#perform(batchCall(operations, options.atomic), options);
   }
 
   /** Up to 128 reads, checks and writes: all of them or none. */
   async txn(operations: readonly TxnOperation[], options: WriteOptions = {}): Promise<TxnResult> {
+    checkGuards(options, []);
     return await this.#perform(txnCall(operations), options);
   }
 
@@ -182,6 +187,7 @@ export class Client {
    * made once or not at all, and after any other error not at all.
    */
   async update(key: string, change: Change, options: CallOptions = {}): Promise<Entry | null> {
+    checkGuards(options, []);
     return await update(this.#callerFor(options), key, change, options.signal);
   }
 
@@ -216,11 +222,13 @@ export class Client {
     command: TypedCommand<Result>,
     options: WriteOptions = {},
   ): Promise<Executed<Result>> {
+    checkGuards(options, []);
     return await this.#perform(executeCall(command), options);
   }
 
   /** A text command: `SET x=5`, `GET x`, `DEL x`, `CAS x 5 6`. */
   async command(cmd: string, options: WriteOptions = {}): Promise<CommandResult> {
+    checkGuards(options, []);
     return await this.#perform(commandCall(cmd), options);
   }
 

@@ -1,4 +1,6 @@
-import { isCount } from "../json.ts";
+import { isCount, members } from "../json.ts";
+import type { GuardPlace } from "../stray-guard.ts";
+import { strayGuard } from "../stray-guard.ts";
 import { badInput } from "./errors.ts";
 import type { Message } from "./exchange.ts";
 import { LONGEST_TIMER_MS } from "./limit.ts";
@@ -61,6 +63,18 @@ export function jsonMessage(method: Message["method"], target: string, body: str
 export function checkCount(name: string, value: unknown): asserts value is number | undefined {
   if (value === undefined || isCount(value)) return;
   throw badInput(`bad-${name}`, `${name} is ${shown(value)}, not a whole number from 0 to 2^53-1`);
+}
+
+const GUARD_ADVICE =
+  "put, delete and the operations of a batch take cas, a batch takes atomic, and the verbs of txn take index or session";
+
+/** Refuses options, or fields of an operation, that would guard the write and are not among `reads`. */
+export function checkGuards(given: unknown, reads: GuardPlace["reads"], isBatch = false): void {
+  if (typeof given !== "object" || given === null) {
+    throw badInput("bad-guard", `the options are ${kindOf(given)}, not an object: ${GUARD_ADVICE}`);
+  }
+  const stray = strayGuard(members(given), { reads, isBatch, advice: GUARD_ADVICE });
+  if (stray !== null) throw badInput("bad-guard", stray.message);
 }
 
 /** Milliseconds, or undefined. */

@@ -1,3 +1,4 @@
+import { bareName } from "../stray-guard.ts";
 import { badInput, ClientError, isTemporary, notDone } from "./errors.ts";
 import type { Lease, Lock } from "./held-lock.ts";
 import { giveUp, holdLock, keysOfLock, renewalPeriodMs, stopwatch } from "./held-lock.ts";
@@ -40,6 +41,17 @@ export const STOP_WITHIN_MS = 3_000;
 const LONGEST_LOCK_DELAY_MS = 60_000;
 const LONGEST_HOLDER = 256;
 
+/** With Consul's `TTL` or `LockDelay` ignored, the lock would be protected for another time than its holder thinks. */
+function refuseOtherNames(options: LockOptions): void {
+  for (const name of Object.keys(options)) {
+    const meant = ["ttlMs", "lockDelayMs"].find(
+      (one) => bareName(one) === bareName(name).replace(/(ms)?$/, "ms"),
+    );
+    if (meant === undefined || meant === name) continue;
+    throw badInput("bad-guard", `a lock has no option ${name}: write ${meant}, in milliseconds`);
+  }
+}
+
 /** One call's attempts to get a lock. */
 export class Acquisition {
   /** The controller of the lock's signal `lost`. */
@@ -58,6 +70,7 @@ export class Acquisition {
   constructor(caller: Caller, name: string, options: LockOptions) {
     const { ttlMs = SHORTEST_TTL_MS, holder = "", timeoutMs, signal } = options;
     checkKey(name);
+    refuseOtherNames(options);
     checkPath(keysOfLock(name)[0], "lock's name with its prefix");
     checkMs("timeoutMs", timeoutMs);
     checkMs("ttlMs", ttlMs, LONGEST_TTL_MS, SHORTEST_TTL_MS);

@@ -5,7 +5,7 @@ import { readEntries } from "./entry.ts";
 import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { flagDigits, parseRows } from "./flags.ts";
-import { bytesOf, checkCount, checkKey, checkPrefix, jsonMessage } from "./input.ts";
+import { bytesOf, checkCount, checkGuards, checkKey, checkPrefix, jsonMessage } from "./input.ts";
 import type { Answer, Call } from "./perform.ts";
 
 /** PUT /v1/txn as a call. */
@@ -53,6 +53,11 @@ export function txnCall(operations: readonly TxnOperation[]): Call<TxnResult> {
 function encode(operation: TxnOperation): object {
   const { verb, key, value, flags, index, session } = members(operation);
   if (typeof verb !== "string") throw badInput("bad-txn", 'an operation is e.g. { verb: "get", key: "x" }');
+  // These verbs compare no index. A node cannot refuse one of 0, which Go clients always send.
+  checkGuards(
+    operation,
+    /^(set|delete|delete-tree|lock|unlock)$/.test(verb) ? ["session"] : ["index", "session"],
+  );
   if (verb.endsWith("-tree")) checkPrefix(key);
   else checkKey(key);
   // A node would take a missing index for 0, and a missing session for "not locked".

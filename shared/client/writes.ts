@@ -3,7 +3,7 @@ import { isCount, members, parseJson } from "../json.ts";
 import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { flagDigits, withNumericFlags } from "./flags.ts";
-import { checkCount, checkKey, checkPrefix, checkValue, jsonMessage } from "./input.ts";
+import { checkCount, checkGuards, checkKey, checkPrefix, checkValue, jsonMessage } from "./input.ts";
 import type { Answer, Call } from "./perform.ts";
 import type { Safety } from "./verdict.ts";
 
@@ -83,6 +83,7 @@ function encode(operation: Operation): object {
   if (names.includes("put") === names.includes("delete")) {
     throw badInput("bad-batch", "an operation is { put: KEY, value } or { delete: KEY }");
   }
+  checkGuards(operation, ["cas"], true);
   const { cas } = operation;
   checkCount("cas", cas);
   if ("put" in operation) {

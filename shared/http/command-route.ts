@@ -2,17 +2,25 @@ import type { ReadPoint } from "../node/api.ts";
 import { TEXT_SCHEMA } from "../storage/entry.ts";
 import { acceptCommand } from "../store/commands.ts";
 import { showValue } from "../store/results.ts";
+import type { GuardPlace } from "../stray-guard.ts";
 import { clientCommand } from "./client-command.ts";
 import type { HttpContext, NodeContext, RoutedRequest, RouteHandler } from "./context.ts";
 import { withBody } from "./context.ts";
 import { badField, bodyText, kindOf, parseObject } from "./json.ts";
 import { jsonReply } from "./reply.ts";
+import { refuseStrayFields, refuseStrayParameters } from "./write-guards.ts";
+
+type Body = Readonly<Record<string, unknown>>;
+
+const COMMAND: GuardPlace = { reads: [], advice: "a command's condition is in its text, as in CAS x 5 6" };
 
 /** POST /command: the lab's route. A GET is a linearizable read and leaves no entry; all else is committed first. */
 export function commandRoute(context: HttpContext): RouteHandler {
   const { node, store } = context;
   return textRoute(context, async (request, options) => {
-    const { command, bytes } = acceptCommand(await commandText(context, request, '{"cmd":"SET x=5"}'));
+    const { text, body } = await readCommand(context, request, '{"cmd":"SET x=5"}');
+    const { command, bytes } = acceptCommand(text);
+    if (command.verb !== "GET") refuseGuards(request, body);
     request.access.check(command.verb === "GET" ? "read" : "write", command.key);
     if (command.verb !== "GET") return bytes;
     const point = await node.read(options);
@@ -26,7 +34,16 @@ export function textCommandRoute(
   context: NodeContext,
   acceptText: (text: string) => Uint8Array,
 ): RouteHandler {
-  return textRoute(context, (request) => commandText(context, request, '{"cmd":"..."}').then(acceptText));
+  return textRoute(context, async (request) => {
+    const { text, body } = await readCommand(context, request, '{"cmd":"..."}');
+    refuseGuards(request, body);
+    return acceptText(text);
+  });
+}
+
+function refuseGuards(request: RoutedRequest, body: Body): void {
+  refuseStrayParameters(request, COMMAND);
+  refuseStrayFields(body, COMMAND);
 }
 
 function textRoute(context: NodeContext, prepare: Parameters<typeof clientCommand>[2]): RouteHandler {
@@ -41,13 +58,17 @@ function answer(
 }
 
 /** The one command in the body, under either of its names. `example`: a right body, shown in the error. */
-async function commandText(context: NodeContext, request: RoutedRequest, example: string): Promise<string> {
+async function readCommand(
+  context: NodeContext,
+  request: RoutedRequest,
+  example: string,
+): Promise<{ readonly text: string; readonly body: Body }> {
   const body = parseObject(await withBody(context, request, bodyText), example);
   const names = ["cmd", "command"].filter((name) => Object.hasOwn(body, name));
   const name = names[0];
   if (name === undefined) throw badField(`the field "cmd" is missing; send e.g. ${example}`);
   if (names.length > 1) throw badField('"cmd" and "command" are two names of one field: send only one');
   const command = body[name];
-  if (typeof command === "string") return command;
+  if (typeof command === "string") return { text: command, body };
   throw badField(`the field "${name}" must be a string, not ${kindOf(command)}; send e.g. ${example}`);
 }

@@ -1,5 +1,6 @@
 import { decodeText } from "../decode-text.ts";
 import { parseWithFlags } from "../json.ts";
+import { jsonFault } from "../json-fault.ts";
 import { httpError } from "./http-error.ts";
 import { quoteTrouble } from "./quote-trouble.ts";
 
@@ -15,7 +16,12 @@ export function parseValue(text: string, example: string): unknown {
   if (text.trim() === "") throw malformed(`the request body is empty; send e.g. ${example}`);
   const value = parseWithFlags(text);
   if (value !== undefined) return value;
-  throw malformed(`${quoteTrouble(text) ?? "the request body is not JSON"}; send e.g. ${example}`);
+  const { position, message } = jsonFault(text);
+  const trouble = quoteTrouble(text);
+  const causes = trouble === null ? message : `${message}; ${trouble}`;
+  throw httpError(400, "bad-json", `the request body is not JSON: ${causes}; send e.g. ${example}`, {
+    position,
+  });
 }
 
 /** The same for a JSON object. */

@@ -1,10 +1,18 @@
 import { fromBase64 } from "../base64.ts";
 import { FLAGS_RANGE, parseFlags } from "../store/flags.ts";
 import type { Batch, Operation, TextPut } from "../store/operations.ts";
+import type { GuardPlace } from "../stray-guard.ts";
+import { strayGuard } from "../stray-guard.ts";
 import { httpError } from "./http-error.ts";
 import { kindOf, parseObject } from "./json.ts";
+import { refuseStrayFields } from "./write-guards.ts";
 
 const EXAMPLE = '{"ops":[{"put":"x","value":"5"},{"delete":"y"}]}';
+
+const advice = 'a batch takes "atomic" beside "ops", and "cas" in an operation, both in lower case';
+export const BATCH_QUERY: GuardPlace = { reads: [], isBatch: true, advice };
+const BATCH: GuardPlace = { ...BATCH_QUERY, reads: ["atomic"] };
+const OPERATION: GuardPlace = { ...BATCH_QUERY, reads: ["cas"] };
 
 type ReadOperation = Operation | TextPut;
 type Fields = Readonly<Record<string, unknown>>;
@@ -15,6 +23,7 @@ type Fields = Readonly<Record<string, unknown>>;
  */
 export function parseBatch(text: string): Batch<ReadOperation> {
   const body = parseObject(text, EXAMPLE);
+  refuseStrayFields(body, BATCH);
   const { ops, atomic } = body;
   if (ops === undefined) throw bad(`the field "ops" is missing; send e.g. ${EXAMPLE}`);
   if (!Array.isArray(ops)) throw bad(`the field "ops" must be an array, not ${kindOf(ops)}`);
@@ -34,6 +43,8 @@ function parseOperation(op: unknown, position: number): ReadOperation {
     const found = isPut ? "both" : "neither";
     throw bad(`operation ${position} must have one of "put" and "delete"; it has ${found}`, position);
   }
+  const stray = strayGuard(fields, OPERATION);
+  if (stray !== null) throw bad(`operation ${position}: ${stray.message}`, position);
   return isPut ? parsePut(fields, position) : parseDelete(fields, position);
 }
 

@@ -1,5 +1,6 @@
 import type { Flags } from "../store/flags.ts";
 import { FLAGS_RANGE, parseFlags } from "../store/flags.ts";
+import type { GuardPlace } from "../stray-guard.ts";
 import type { RoutedRequest } from "./context.ts";
 import { durationMs } from "./duration.ts";
 import type { HttpHost } from "./host.ts";
@@ -7,6 +8,7 @@ import { httpError } from "./http-error.ts";
 import { keyIn } from "./kv-key.ts";
 import { badParameter, badValue, flag, parameter } from "./parameters.ts";
 import { percentDecoded } from "./percent-decoded.ts";
+import { refuseStrayParameters } from "./write-guards.ts";
 
 /** What can be asked of /v1/kv/KEY, read from a request's path and query; Consul's words for it. */
 
@@ -89,6 +91,15 @@ function waitTimeMs(text: string | undefined): number {
   return Math.min(ms, MAX_WAIT_MS);
 }
 
+const PUT: GuardPlace = {
+  reads: ["cas", "acquire", "release"],
+  advice: "a put takes one of ?cas=INDEX, ?acquire=SESSION and ?release=SESSION, in lower case",
+};
+const DELETE: GuardPlace = {
+  reads: ["cas"],
+  advice: "a deletion takes ?cas=INDEX, in lower case; /v1/txn can check a session",
+};
+
 export interface PutRequest extends Flags {
   readonly key: string;
   readonly cas: number | null;
@@ -97,6 +108,7 @@ export interface PutRequest extends Flags {
 /** Throws as `readRequest` does. */
 export function putRequest(host: HttpHost, request: RoutedRequest): PutRequest {
   checkQueryEncoding(request);
+  refuseStrayParameters(request, PUT);
   const cas = wholeNumber(request, "cas");
   const text = parameter(request, "flags");
   if (text === undefined) return { key: keyIn(host, request, false), cas, flags: 0 };
@@ -114,6 +126,7 @@ export interface DeleteRequest {
 /** Throws as `readRequest` does. */
 export function deleteRequest(host: HttpHost, request: RoutedRequest): DeleteRequest {
   checkQueryEncoding(request);
+  refuseStrayParameters(request, DELETE);
   const recurse = flag(request, "recurse");
   const cas = wholeNumber(request, "cas");
   if (recurse && cas !== null) throw contradiction("cas", "recurse");

@@ -8,9 +8,10 @@ import type { HttpContext, RoutedRequest, RouteHandler } from "./context.ts";
 import { withBody } from "./context.ts";
 import { httpError } from "./http-error.ts";
 import { bodyText } from "./json.ts";
-import { parseBatch } from "./kv-batch.ts";
+import { BATCH_QUERY, parseBatch } from "./kv-batch.ts";
 import { deleteRequest, putRequest } from "./kv-parameters.ts";
 import { kvProblem, kvReply } from "./kv-reply.ts";
+import { refuseStrayParameters } from "./write-guards.ts";
 
 /** PUT /v1/kv/KEY, as Consul: the body is the value; `false` when its cas did not hold, or the lock is another's. */
 export function kvPutRoute(context: HttpContext): RouteHandler {
@@ -53,12 +54,14 @@ function one(operation: Operation): Uint8Array {
 
 /** POST /v1/kv: many operations in one entry of the log, with a result each. */
 export function kvBatchRoute(context: HttpContext): RouteHandler {
-  const prepare = (request: RoutedRequest) =>
-    withBody(context, request, (body) => {
+  const prepare = (request: RoutedRequest) => {
+    refuseStrayParameters(request, BATCH_QUERY);
+    return withBody(context, request, (body) => {
       const batch = parseBatch(bodyText(body));
       for (const { key } of batch.operations) request.access.check("write", key);
       return encodeOperations(batch);
     });
+  };
   return clientCommand(context, OPERATIONS_SCHEMA, prepare, ({ result }) => {
     const { ok, results } = result as BatchResult;
     if (ok) return kvReply(context, `{"ok":true,"results":[${resultTexts(results)}]}`);

@@ -200,3 +200,23 @@ test("a node that joins names any nodes of the cluster, and how it wants to come
   ] as const)
     expect(() => read(flags)).toThrow(message);
 });
+
+test.each(["raft_secret", "RAFT_SECRET_FILE", "RAFT_TOKEN", "raft_token", "RAFT_TLS_CERT", "RAFT_TLS_CA"])(
+  "the variable %s, which would protect nothing, is refused",
+  (name) => {
+    expect(() => read({}, { [name]: "swordfish" })).toThrow(`the variable ${name} is not read`);
+  },
+);
+
+test("such a variable is ignored where the node has that protection", () => {
+  const env = {
+    RAFT_SECRET: "swordfish",
+    raft_secret: "other",
+    RAFT_TOKEN: "other",
+    RAFT_SECRET_PARAMETER: "/p",
+  };
+  expect(read({ tokenFile: fileOf("guarded", "t0ken") }, env)).toMatchObject({
+    secret: "swordfish",
+    token: "t0ken",
+  });
+});

@@ -359,3 +359,22 @@ describe("what comes back", () => {
     });
   });
 });
+
+test.each<[string, (client: Client) => Promise<unknown>]>([
+  ["put with CAS", (client) => client.put("k", "v", { CAS: 0 } as never)],
+  ["put with a bare index", (client) => client.put("k", "v", 7 as never)],
+  ["put with a session", (client) => client.put("k", "v", { acquire: "s" } as never)],
+  ["delete with index", (client) => client.delete("k", { index: 7 } as never)],
+  ["deleteAll with cas", (client) => client.deleteAll("k", { cas: 7 } as never)],
+  ["batch with Atomic", (client) => client.batch([{ delete: "k" }], { Atomic: true } as never)],
+  ["an operation with Index", (client) => client.batch([{ delete: "k", Index: 7 } as never])],
+  ["a step with cas", (client) => client.txn([{ verb: "delete", key: "k", cas: 7 } as never])],
+  ["set with an index", (client) => client.txn([{ verb: "set", key: "k", value: "", index: 0 } as never])],
+  ["txn with cas", (client) => client.txn([{ verb: "delete", key: "k" }], { cas: 7 } as never)],
+  ["update with cas", (client) => client.update("k", () => "v", { cas: 7 } as never)],
+  ["command with cas", (client) => client.command("SET k=v", { cas: 7 } as never)],
+  ["lock with LockDelay", (client) => client.lock("k", { LockDelay: 60_000 } as never)],
+])("%s would lose its guard, and is not sent", async (_name, call) => {
+  const { client } = scripted(() => written(1));
+  expect(await failure(call(client))).toMatchObject({ code: "bad-guard", outcome: "none", attempts: [] });
+});

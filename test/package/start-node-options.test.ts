@@ -39,6 +39,8 @@ describe("options that cannot be are refused in one line", () => {
     ["a secret that no header carries", { secret: "two words" }, "bad-credential"],
     ["a site without a scheme", { allowOrigins: ["tools.example"] }, "wrong-usage"],
     ["a name with a port", { hostNames: ["raft.example:8000"] }, "wrong-usage"],
+    ["a token in another letter case", { Token: "t0ken" }, "wrong-usage"],
+    ["a secret by the name of the flag", { secretFile: "secret.txt" }, "wrong-usage"],
     ["an empty token", { token: "" }, "bad-credential"],
     ["a recording nowhere in particular", { trace: "" }, "wrong-usage"],
   ])("%s", (_what, options, code) => {

@@ -120,6 +120,15 @@ describe("a configuration", () => {
       { RAFT_TOKENS: "t0ken" } as Settings,
       /^RAFT_TOKENS is no setting; there are RAFT_NODES, /,
     ],
+    [
+      "a token in lower case",
+      { raft_token: "t0ken" } as Settings,
+      /^raft_token is no setting: write RAFT_TOKEN$/,
+    ],
+    ["a secret with a hyphen", { "RAFT-SECRET": "s" } as Settings, /write RAFT_SECRET$/],
+    ["a token with a blank behind its name", { "Raft_Token ": "t0ken" } as Settings, /write RAFT_TOKEN$/],
+    ["a token of the Secrets Store in lower case", { raft_token: {} } as Settings, /write RAFT_TOKEN$/],
+    ["a quota in mixed case", { Raft_Quota: "1GB" } as Settings, /write RAFT_QUOTA$/],
     ["another scheme", { RAFT_NODES: "A=do,B=ftp://h" }, /ftp:\/\/ is neither http nor https/],
     [
       "one URL twice",

@@ -22,12 +22,14 @@ describe("options that cannot be are refused in one line", () => {
     [{ routes: [""] }, /routes: "" is not the first segment/],
     [{ routes: ["status"] }, /routes: "status" is a route of every node already/],
     [{ routes: "tally" as never }, /routes must be a list/],
+    [{ token: "t0ken" } as never, /token is no option, and would protect nothing/],
     [{ binding: "" }, /binding must be the name/],
   ])("of the Worker: %o", (options, message) => {
     expect(() => createRaftWorker(options)).toThrow(wrongUsage(message));
   });
 
   it.each<[object, RegExp]>([
+    [{ secret: "hush" }, /secret is no option/],
     [{ binding: 5 }, /binding must be the name/],
     [{ stateMachine: {} }, /stateMachine must be a function/],
     [{ fetch: "tally" }, /fetch must be a function/],

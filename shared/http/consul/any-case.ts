@@ -1,21 +1,40 @@
+import type { GuardPlace } from "../../stray-guard.ts";
+import { strayGuard } from "../../stray-guard.ts";
 import { badField, kindOf } from "../json.ts";
 
 /** The fields of a JSON object as Consul reads them: names in any letter case, and null as if it were left out. */
 export class AnyCase {
-  readonly #fields: ReadonlyMap<string, unknown>;
+  readonly #fields = new Map<string, unknown>();
+  /** Names that are given in two spellings, with different values. */
+  readonly #ambiguous = new Set<string>();
   readonly #what: string;
 
   /** `what` names the object in errors. All methods throw `bad-field` 400. */
   constructor(value: unknown, what: string) {
     if (kindOf(value) !== "an object") throw badField(`${what} must be an object, not ${kindOf(value)}`);
-    this.#fields = new Map(
-      Object.entries(value as object).map(([name, field]) => [name.toLowerCase(), field]),
-    );
+    for (const [spelling, field] of Object.entries(value as object)) {
+      if (field === null) continue;
+      const name = spelling.toLowerCase();
+      if ((this.#fields.get(name) ?? field) !== field) this.#ambiguous.add(name);
+      this.#fields.set(name, field);
+    }
     this.#what = what;
   }
 
   get(name: string): unknown {
-    return this.#fields.get(name.toLowerCase()) ?? undefined;
+    if (this.#ambiguous.has(name.toLowerCase())) throw this.wrong(name, "given once, not in two spellings");
+    return this.#fields.get(name.toLowerCase());
+  }
+
+  /** In lower case. */
+  get names(): string[] {
+    return [...this.#fields.keys()];
+  }
+
+  /** `place.reads` are in lower case. */
+  refuseStrayGuards(place: GuardPlace): void {
+    const stray = strayGuard(Object.fromEntries(this.#fields), place);
+    if (stray !== null) throw badField(`${this.#what}: ${stray.message}`);
   }
 
   /** Empty when it is left out. */

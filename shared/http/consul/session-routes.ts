@@ -2,6 +2,7 @@ import { commitUnknownError } from "../../node/clients/refusals.ts";
 import { UNLISTED_SCHEMA } from "../../storage/entry.ts";
 import type { Session } from "../../store/locks/lock-sessions.ts";
 import { encodeSessionCommand, isSessionId } from "../../store/locks/session-command.ts";
+import type { GuardPlace } from "../../stray-guard.ts";
 import { ownSession } from "../access/session-access.ts";
 import { clientCommand } from "../client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
@@ -15,13 +16,17 @@ import { kvReply, readHeaders } from "../kv-reply.ts";
 import { requestOptions } from "../parameters.ts";
 import { percentDecoded } from "../percent-decoded.ts";
 import { jsonReply, jsonText } from "../reply.ts";
+import { refuseStrayParameters } from "../write-guards.ts";
 import { NS_PER_MS, parseSessionTerms } from "./session-terms.ts";
+
+const SESSION: GuardPlace = { reads: [], advice: "a session is made and destroyed without conditions" };
 
 /** PUT /v1/session/create. */
 export function createSessionRoute(context: LockContext): RouteHandler {
   return (request) => {
     const { access } = request;
     if (access.rights.write.length === 0) access.refuse("make sessions, since it may write no key");
+    refuseStrayParameters(request, SESSION);
     const id = crypto.randomUUID();
     const encode = (body: Uint8Array) => {
       const session = { id, owner: access.owner, ...parseSessionTerms(bodyText(body), context.node) };
@@ -38,6 +43,7 @@ export function createSessionRoute(context: LockContext): RouteHandler {
 export function destroySessionRoute(context: LockContext): RouteHandler {
   const answer = () => jsonReply(context.host, true);
   const prepare = async (request: RoutedRequest) => {
+    refuseStrayParameters(request, SESSION);
     const id = sessionIn(request);
     if ((await ownSession(context, request, id)) === undefined && !request.access.rights.hasAll)
       return answer();

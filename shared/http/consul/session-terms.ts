@@ -2,9 +2,10 @@ import type { NodeApi } from "../../node/api.ts";
 import type { SessionTerms } from "../../store/locks/session-command.ts";
 import { MAX_SESSION_TEXT } from "../../store/locks/session-command.ts";
 import { quote } from "../../store/quote.ts";
+import { bareName } from "../../stray-guard.ts";
 import { durationMs } from "../duration.ts";
 import { httpError } from "../http-error.ts";
-import { parseValue } from "../json.ts";
+import { badField, parseValue } from "../json.ts";
 import { AnyCase } from "./any-case.ts";
 
 /** Consul's limits and defaults. */
@@ -18,6 +19,7 @@ export const NS_PER_MS = 1e6;
 export function parseSessionTerms(body: string, node: NodeApi): Omit<SessionTerms, "id" | "owner"> {
   const json = body.trim() === "" ? null : parseValue(body, '{"TTL":"15s"}');
   const fields = new AnyCase(json ?? {}, "the session");
+  refuseOtherNames(fields);
   const behavior = behaviorOf(fields);
   refuseChecks(fields);
   return {
@@ -27,6 +29,15 @@ export function parseSessionTerms(body: string, node: NodeApi): Omit<SessionTerm
     lockDelayMs: lockDelayOf(fields),
     behavior,
   };
+}
+
+/** With `lock_delay`, or the client's `ttlMs`, ignored, a lock would be protected less than its holder thinks, or never end. */
+function refuseOtherNames({ names }: AnyCase): void {
+  for (const name of names) {
+    const meant = ["TTL", "LockDelay"].find((one) => bareName(name).replace(/ms$/, "") === one.toLowerCase());
+    if (meant === undefined || name === meant.toLowerCase()) continue;
+    throw badField(`a session has no field ${quote(name)}: write e.g. "${meant}":"15s"`);
+  }
 }
 
 function behaviorOf(fields: AnyCase): SessionTerms["behavior"] {

@@ -12,6 +12,7 @@ import {
   VERBS,
 } from "../../store/locks/transaction.ts";
 import { quote } from "../../store/quote.ts";
+import type { GuardPlace } from "../../stray-guard.ts";
 import { checkRights } from "../access/session-access.ts";
 import { clientCommand } from "../client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
@@ -24,18 +25,27 @@ import { isStaleRead } from "../kv-parameters.ts";
 import { checkStaleRead } from "../kv-read-route.ts";
 import { readHeaders, rowText } from "../kv-reply.ts";
 import { JSON_TYPE, jsonText } from "../reply.ts";
+import { refuseStrayParameters } from "../write-guards.ts";
 import { AnyCase } from "./any-case.ts";
 
 const EXAMPLE = '[{"KV":{"Verb":"set","Key":"x","Value":"NQ=="}},{"KV":{"Verb":"get","Key":"y"}}]';
 /** A part of reading ahead takes all the steps that the pacer allows in a turn. */
 const STEPS_PER_PART = 512;
 
+const advice =
+  'a transaction takes "Index" in "KV" with the verbs cas, delete-cas and check-index, and "Session" with lock, unlock and check-session';
+const OUTSIDE_KV: GuardPlace = { reads: [], advice };
+const KV: GuardPlace = { reads: ["index", "session"], advice };
+
 /** PUT /v1/txn, as Consul: all operations or none. One that only reads leaves no entry in the log. */
 export function transactionRoute(context: LockContext): RouteHandler {
   const prepare = async (request: RoutedRequest, options: RequestOptions) => {
     const steps = parseSteps(await withBody(context, request, bodyText));
     await checkRights(context, request, steps);
-    if (!steps.every(isRead)) return encodeTransaction(steps);
+    if (!steps.every(isRead)) {
+      refuseStrayParameters(request, OUTSIDE_KV);
+      return encodeTransaction(steps);
+    }
     const isStale = isStaleRead(request);
     if (!isStale) await context.node.read(options);
     else for (const step of steps) checkStaleRead(context.node, step.key, isOfPrefix(step));
@@ -114,9 +124,12 @@ function parseSteps(text: string): Step[] {
 
 function parseStep(operation: unknown, position: number): Step {
   const what = `operation ${position}`;
-  const kv = new AnyCase(operation, what).get("KV");
+  const outer = new AnyCase(operation, what);
+  const kv = outer.get("KV");
   if (kv === undefined) throw badField(`${what} has no "KV": there are no nodes, services and checks here`);
   const fields = new AnyCase(kv, what);
+  outer.refuseStrayGuards(OUTSIDE_KV);
+  fields.refuseStrayGuards(KV);
   const name = fields.text("Verb");
   const verb = VERBS.find((known) => known === name);
   if (verb === undefined) {
@@ -131,5 +144,8 @@ function parseStep(operation: unknown, position: number): Step {
   if (!/^\d+$/.test(digits)) throw fields.wrong("Index", "a whole number from 0");
   const index = Math.min(Number(digits), Number.MAX_SAFE_INTEGER);
   const session = fields.text("Session", 64).toLowerCase();
+  // Go clients send an index of 0 with every verb, so that counts as left out.
+  if (index !== 0 && (verb === "set" || verb === "delete" || verb === "delete-tree"))
+    throw badField(`${what}: "Index" does not guard the verb ${verb}: ${advice}`);
   return { verb, key: fields.text("Key"), value, ...flags, index, session };
 }

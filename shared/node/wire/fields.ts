@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { isCount, parseJson } from "../../json.ts";
+import { jsonFault } from "../../json-fault.ts";
 
 const LONGEST_NAME = 256;
 
@@ -112,6 +113,6 @@ export function badMessage(message: string): RaftLiteError {
 /** A JSON object; anything else is a RaftLiteError `bad-message`, 400. */
 export function parseObject(text: string): Fields {
   const value = parseJson(text);
-  if (value === undefined) throw badMessage("the body is not JSON");
+  if (value === undefined) throw badMessage(`the body is not JSON: ${jsonFault(text).message}`);
   return Fields.of(value, "the body");
 }

@@ -3,6 +3,7 @@ import type { SentRequest } from "../request.ts";
 import { own, readObject } from "./body.ts";
 import type { Circumstances, Expectation, Fault } from "./expectation.ts";
 import { fault } from "./expectation.ts";
+import { hasStrayGuard } from "./guards.ts";
 import { CLIENT_LIMIT_BYTES, keyTooLarge, lineOf } from "./kv.ts";
 import { forwardFaults, Query, sizeFaults } from "./query.ts";
 
@@ -16,6 +17,7 @@ type Fields = Readonly<Record<string, unknown>>;
 /** POST /v1/kv. */
 export function expectBatch(request: SentRequest, at: Circumstances): Expectation {
   const query = new Query(request);
+  query.checkGuards([], true);
   const timeoutMs = query.timeoutMs();
   const outside = [
     ...query.faults,
@@ -35,6 +37,7 @@ function readBatch(body: Fields): { atomic: boolean; operations: Operation[]; fa
   const faults: Fault[] = [];
   const atomic = Object.hasOwn(body, "atomic") ? body.atomic : false;
   if (typeof atomic !== "boolean") faults.push(fault(400, "bad-field"));
+  if (hasStrayGuard(body, "atomic", true)) faults.push(fault(400, "bad-field"));
   const ops = own(body, "ops");
   if (!Array.isArray(ops))
     return { atomic: false, operations: [], faults: [...faults, fault(400, "bad-field")] };
@@ -66,6 +69,7 @@ class OperationReader {
       this.#wrong("bad-field");
       return null;
     }
+    if (hasStrayGuard(this.#fields, "cas", true)) this.#wrong("bad-field");
     return isPut ? this.#put() : this.#delete();
   }
 

@@ -50,6 +50,7 @@ function expectRead(request: SentRequest, query: Query, encodedKey: string, at: 
 }
 
 function expectPut(request: SentRequest, query: Query, encodedKey: string, at: Circumstances): Expectation {
+  query.checkGuards(["cas", "acquire", "release"]);
   const [cas, flags] = [query.number("cas"), query.number("flags") ?? 0];
   const timeoutMs = query.timeoutMs();
   const { key, faults } = readKey(encodedKey, false);
@@ -70,6 +71,7 @@ function expectDelete(
   encodedKey: string,
   at: Circumstances,
 ): Expectation {
+  query.checkGuards(["cas"]);
   const [recurse, cas] = [query.flag("recurse"), query.number("cas")];
   if (recurse && cas !== null) query.wrong();
   const timeoutMs = query.timeoutMs();

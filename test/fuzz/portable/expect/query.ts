@@ -1,6 +1,7 @@
 import type { SentRequest } from "../request.ts";
 import type { Circumstances, Fault } from "./expectation.ts";
 import { fault } from "./expectation.ts";
+import { isGuard } from "./guards.ts";
 
 /** The parameters of a request, and everything that is wrong with those that were asked for. */
 export class Query {
@@ -16,6 +17,12 @@ export class Query {
 
   checkEncoding(): void {
     if (!decodes(this.#text)) this.faults.push(fault(400, "bad-query"));
+  }
+
+  /** For a write: `reads` are the guards that its route takes. */
+  checkGuards(reads: readonly string[], isBatch = false): void {
+    if ([...this.#parameters.keys()].some((name) => !reads.includes(name) && isGuard(name, isBatch)))
+      this.wrong();
   }
 
   text(name: string): string | null {

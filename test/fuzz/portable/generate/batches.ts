@@ -26,7 +26,22 @@ const good: fc.Arbitrary<unknown> = fc.oneof(
 /** A good one with a field too many, too few or of another kind; or none at all. */
 const bad: fc.Arbitrary<unknown> = fc.oneof(
   fc
-    .tuple(good, fc.constantFrom("put", "delete", "value", "base64", "cas", "flags", "recurse"), anything)
+    .tuple(
+      good,
+      fc.constantFrom(
+        "put",
+        "delete",
+        "value",
+        "base64",
+        "cas",
+        "flags",
+        "recurse",
+        "CAS",
+        "Index",
+        "atomic",
+      ),
+      anything,
+    )
     .map(([operation, name, odd]) => ({ ...(operation as object), [name]: odd })),
   fc
     .tuple(good, fc.constantFrom("put", "delete", "value", "base64"))
@@ -74,6 +89,12 @@ export const batchBody: fc.Arbitrary<FuzzBody> = fc.oneof(
   {
     weight: 15,
     arbitrary: fc.tuple(operations, anything).map(([ops, atomic]) => ({ json: { ops, atomic } })),
+  },
+  {
+    weight: 3,
+    arbitrary: fc
+      .tuple(operations, fc.constantFrom("Atomic", "ATOMIC", "cas"), fc.boolean())
+      .map(([ops, name, value]) => ({ json: { ops, [name]: value } })),
   },
   { weight: 1, arbitrary: many.map((json) => ({ json })) },
 );

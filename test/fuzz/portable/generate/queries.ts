@@ -47,6 +47,9 @@ const timeout: Parameter = {
 /** A parameter that no route uses. */
 const unknown: Parameter = { name: "dc", good: ["dc1", "%22", "ö", ""], bad: ["x"] };
 
+/** Guards in a spelling or a place in which no write takes them. */
+const stray = (name: string): Parameter => ({ name, good: ["0", "1", ""], bad: [] });
+
 export const READ: readonly Parameter[] = [
   flag("raw"),
   flag("recurse"),
@@ -78,11 +81,12 @@ export const PUT: readonly Parameter[] = [
   },
   timeout,
   unknown,
+  stray("CAS"),
   // Reads' own: they mean nothing here.
   { name: "raw", good: ["", "yes"], bad: [] },
 ];
-export const DELETE: readonly Parameter[] = [cas, flag("recurse"), timeout, unknown];
-export const COMMAND: readonly Parameter[] = [timeout, unknown];
+export const DELETE: readonly Parameter[] = [cas, flag("recurse"), timeout, unknown, stray("Index")];
+export const COMMAND: readonly Parameter[] = [timeout, unknown, stray("cas")];
 export const STATUS: readonly Parameter[] = [
   {
     name: "log",

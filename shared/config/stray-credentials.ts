@@ -1,0 +1,15 @@
+import { bareName } from "../stray-guard.ts";
+import { usageError } from "./usage-error.ts";
+
+const PROTECTS = /^(?:raft)?(?:(?:token|secret)s?(?:file)?|tls(?:cert|key|ca)?)$/;
+
+/**
+ * Throws a usage error for an option that names a token, a secret or TLS and is none of `reads`. Ignoring it would leave the
+ * cluster open.
+ */
+export function refuseStrayCredentials(options: object, reads: readonly string[], advice: string): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined || reads.includes(name) || !PROTECTS.test(bareName(name))) continue;
+    throw usageError(`${name} is no option, and would protect nothing: ${advice}`);
+  }
+}
