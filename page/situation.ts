@@ -1,3 +1,5 @@
+import type { DiskNotice } from "../shared/disk-notice.ts";
+import { diskNotice } from "../shared/disk-notice.ts";
 import type { LiveNode, SeenNode } from "./seen-node.ts";
 import { byKnowledge, isCutOff, isLive, logEnd, votersOf } from "./seen-node.ts";
 import { listed, majorityOf } from "./words.ts";
@@ -14,6 +16,8 @@ export interface Situation {
   readonly headline: Statement & { readonly node?: LiveNode };
   /** How many nodes may fail. */
   readonly margin: Statement;
+  /** null while all nodes have room. */
+  readonly disks: DiskNotice | null;
 }
 
 interface Statement {
@@ -45,7 +49,17 @@ export function situationOf(nodes: readonly SeenNode[]): Situation | null {
         : linked.length < majorityOf(voters) || reachesMajority(node)));
   const voting = nodes.filter(({ id }) => !best.observed?.learners.includes(id));
   const missing = voting.filter((node) => !takesPart(node));
-  const counts = { leader, voters, majority: majorityOf(voters), working: voting.length - missing.length };
+  const disks = diskNotice(
+    live.map((node) => ({ id: node.id, isLeader: node === leader, disk: node.look.raft.disk })),
+    voters,
+  );
+  const counts = {
+    leader,
+    disks,
+    voters,
+    majority: majorityOf(voters),
+    working: voting.length - missing.length,
+  };
   if (counts.working < counts.majority && missing.some(({ contact }) => contact === "asking")) {
     const asking = { title: "Asking the cluster.", text: "Not all nodes have answered yet." };
     return { ...counts, headline: asking, margin: asking };
@@ -124,6 +138,7 @@ export function waitsFor(node: SeenNode): string {
   if (node.isLate) return "its answer is late";
   const { state, leader, commitIndex, raft } = node.look;
   if (raft.problem !== null) return raft.problem;
+  if (raft.disk?.full) return "its disk is full";
   if (raft.quiet) return "quiet until it is needed";
   if (state === "Candidate") return "waits for votes";
   if (state === "Leader")

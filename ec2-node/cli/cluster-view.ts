@@ -1,3 +1,5 @@
+import type { DiskNotice } from "../../shared/disk-notice.ts";
+import { diskNotice } from "../../shared/disk-notice.ts";
 import { printable } from "../../shared/printable.ts";
 import type { NodeReport, ReportedStatus } from "./node-report.ts";
 import { textTable } from "./text-table.ts";
@@ -47,16 +49,30 @@ export function judgeCluster(reports: readonly NodeReport[]): ClusterView {
   return { leader, quorum: false, summary: `no quorum: ${found}, ${needed} are needed` };
 }
 
-/** The table of `status` and `start`: a heading, a line for each node, and one for each problem. */
+/** null while all nodes that answer have room. */
+export function judgeDisks(reports: readonly NodeReport[]): DiskNotice | null {
+  const { leader } = judgeCluster(reports);
+  const answers = reports.flatMap(({ status }) => status ?? []);
+  const disks = answers.map((status) => ({
+    id: status.node,
+    isLeader: status === leader,
+    disk: status.disk,
+  }));
+  return diskNotice(disks, Math.max(1, ...answers.map(({ clusterSize }) => clusterSize)));
+}
+
+/** The table of `status` and `start`: a heading, a line for each node, one for each problem, and a notice of full disks. */
 export function clusterTable(reports: readonly NodeReport[]): string[] {
   const { leader } = judgeCluster(reports);
   const rows = reports.map((report) => row(report, reports, leader));
   const problems = reports.flatMap(({ status }) =>
     status === null || status.problem === null ? [] : `${status.node}: ${status.problem}`,
   );
+  const disks = judgeDisks(reports);
   return [
     ...textTable([["node", "role", "term", "leader", "log", "commit", "lag", "address"], ...rows]),
     ...problems.map(printable),
+    ...(disks === null ? [] : [disks.title, ...disks.lines.map((line) => `  ${printable(line)}`)]),
   ];
 }
 

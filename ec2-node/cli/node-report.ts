@@ -1,3 +1,4 @@
+import type { DiskStatus } from "../../shared/disk-notice.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
 import { TLS_REQUIRED } from "../tls/tls-problem.ts";
@@ -23,6 +24,8 @@ export interface ReportedStatus {
   readonly quiet: boolean;
   /** Why it does not take part; null when all is well. */
   readonly problem: string | null;
+  /** The first release does not tell. */
+  readonly disk?: DiskStatus | undefined;
 }
 
 /** A node's answer, or why there is none. */
@@ -75,6 +78,19 @@ export function readStatus(body: unknown): ReportedStatus | null {
     peers,
     quiet: raft.quiet === true,
     problem: typeof raft.problem === "string" ? raft.problem : null,
+    disk: readDisk(raft.disk),
+  };
+}
+
+function readDisk(disk: unknown): DiskStatus | undefined {
+  const { used, quota, left, full, writesRefused } = members(disk);
+  if (!isNumber(used) || !isNumber(quota)) return undefined;
+  return {
+    used,
+    quota,
+    ...(isNumber(left) && { left }),
+    ...(typeof full === "boolean" && { full }),
+    ...(typeof writesRefused === "boolean" && { writesRefused }),
   };
 }
 

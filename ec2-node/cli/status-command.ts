@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { listItems } from "../../shared/config/lists.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
-import { clusterTable, judgeCluster } from "./cluster-view.ts";
+import { clusterTable, judgeCluster, judgeDisks } from "./cluster-view.ts";
 import type { NodeReport } from "./node-report.ts";
 import { reportOf } from "./node-report.ts";
 import { print } from "./output.ts";
@@ -26,8 +26,16 @@ export function statusCommand(): Command {
           ? await Promise.all([...urls].map((text) => ask(readNodeUrl("status", text))))
           : await discover(ask);
       const view = judgeCluster(reports);
+      const writesRefused = judgeDisks(reports)?.writesRefused ?? false;
       const lines = flags.json
-        ? [JSON.stringify({ quorum: view.quorum, leader: view.leader?.node ?? null, nodes: reports })]
+        ? [
+            JSON.stringify({
+              quorum: view.quorum,
+              leader: view.leader?.node ?? null,
+              writesRefused,
+              nodes: reports,
+            }),
+          ]
         : [...clusterTable(reports), view.summary];
       print(lines);
       if (!view.quorum) process.exitCode = 1;

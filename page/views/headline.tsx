@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import type { DiskNotice } from "../../shared/disk-notice.ts";
 import { hasToken } from "../requests.ts";
 import type { Situation } from "../situation.ts";
 import type { Watcher } from "../watcher.ts";
@@ -32,6 +33,17 @@ export function Margin({ situation }: { readonly situation: Situation }): VNode 
       </div>
       <b>{margin.title}</b> {margin.text}
     </div>
+  );
+}
+
+export function Disks({ notice: { writesRefused, title, lines } }: { readonly notice: DiskNotice }): VNode {
+  return (
+    <section class={writesRefused ? "margin warning" : "margin"} aria-label="Disk space">
+      <b role="alert">{title}</b>
+      {lines.map((line) => (
+        <div key={line}>{line}</div>
+      ))}
+    </section>
   );
 }
 

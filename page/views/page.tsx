@@ -3,7 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 import { situationOf } from "../situation.ts";
 import type { Watcher } from "../watcher.ts";
 import { CommandBox } from "./command-box.tsx";
-import { Headline, Margin, Silence, TokenForm } from "./headline.tsx";
+import { Disks, Headline, Margin, Silence, TokenForm } from "./headline.tsx";
 import { Keys } from "./keys.tsx";
 import { Locks } from "./locks.tsx";
 import { Logs } from "./logs.tsx";
@@ -29,6 +29,7 @@ function Cluster({ watcher }: { readonly watcher: Watcher }): VNode {
     <>
       <div class="column">
         {situation ? <Headline situation={situation} /> : <Silence watcher={watcher} />}
+        {situation?.disks && <Disks notice={situation.disks} />}
         <Picture nodes={nodes} messages={watcher.messages} />
         <CommandBox watcher={watcher} leader={situation?.leader} />
         <Logs watcher={watcher} />

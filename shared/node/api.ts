@@ -1,3 +1,4 @@
+import type { DiskStatus } from "../disk-notice.ts";
 import type { LogIndex, NodeId, RoleName, Term } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import type { Metric, MetricFamily } from "./observe/metrics.ts";
@@ -95,16 +96,20 @@ export interface NodeStatus {
     readonly address: string;
     readonly leaderAddress: string | null;
     readonly clusterSize: number;
-    /** What all members understand: it rises once no older release is left among them (docs/upgrading.md). */
-    readonly level: number;
+    /**
+     * What all members understand: it rises once no older release is left among them (docs/upgrading.md). A number at every
+     * RaftNode; a NodeApi written against 6143ac1 has none.
+     */
+    // biome-ignore lint/suspicious/noExplicitAny: programs written against 6b8edf9 read it as a number, without a check.
+    readonly level?: any;
     readonly lastIndex: LogIndex;
     readonly durableIndex: LogIndex;
     readonly commitIndex: LogIndex;
     readonly appliedIndex: LogIndex;
     /** The cluster is quiet until it is needed, as far as this node knows. */
     readonly quiet: boolean;
-    /** Room for this node's data, in bytes: what it takes, and what it may take. Absent where the host does not tell. */
-    readonly disk?: { readonly used: number; readonly quota: number };
+    /** Room for this node's data. Absent where the host does not tell. */
+    readonly disk?: DiskStatus;
     readonly peers: readonly PeerStatus[];
     /** Why this node does not take part, in one line (a refused peer list, another cluster); null when all is well. */
     readonly problem: string | null;

@@ -1,3 +1,4 @@
+import type { DiskStatus } from "../disk-notice.ts";
 import { KNOWN_LEVEL } from "../raft/level.ts";
 import type { NodeId, RaftView } from "../raft/types.ts";
 import { RELEASE } from "../release.ts";
@@ -11,6 +12,7 @@ import { contradictionText, logProblem, oldProgramText } from "./observe/log-pro
 import { counter, gauge } from "./observe/metrics.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { Peers } from "./peers/peers.ts";
+import type { DiskSpace } from "./ports.ts";
 import type { Writer } from "./writer.ts";
 
 /** What a running node shows of itself to people and their tools. */
@@ -38,8 +40,8 @@ export class StatusReader {
   }
 
   #status(logLimit: number): StatusPicture {
-    const { id, log, raft, applier, tail, view, room } = this.#context;
-    const { space } = room;
+    const { id, log, raft, applier, tail, view } = this.#context;
+    const space = this.#space();
     const { directory, reach, history } = this.#peers;
     // The view may be older than a truncation that is on its way to the disk.
     const durableIndex = Math.min(view.durableIndex, raft.durableIndex);
@@ -66,7 +68,7 @@ export class StatusReader {
         commitIndex: view.commitIndex,
         appliedIndex: applier.applied,
         quiet: view.quiet,
-        ...(space !== null && { disk: { used: space.used, quota: space.quota } }),
+        ...(space !== null && { disk: this.#diskStatus(space) }),
         peers: directory.peers().map((peer) => peerStatus(peer, view, reach.problemAt(peer.address))),
         problem:
           history.problem ??
@@ -74,6 +76,22 @@ export class StatusReader {
           (applier.problem === null ? directory.problem() : oldProgramText(applier.problem)),
       },
     };
+  }
+
+  /** A quiet node does not look at its disk, which other programs may fill. */
+  #space(): DiskSpace | null {
+    const { view, room } = this.#context;
+    return view.quiet ? room.presentSpace() : room.space;
+  }
+
+  #diskStatus(space: DiskSpace): DiskStatus {
+    const { view, room } = this.#context;
+    const left = bytesLeft(space);
+    const full = room.isFull || left === 0;
+    // A quiet leader does not hear how full the others are.
+    const decides = view.role === "Leader" && !view.quiet;
+    const writes = decides && { writesRefused: full || !this.#peers.majorityHasRoom() };
+    return { used: space.used, quota: space.quota, left, full, ...writes };
   }
 
   *#linesOf(entries: Iterable<LogEntry>): Generator<LogLine, void> {
@@ -136,9 +154,8 @@ export class StatusReader {
   }
 
   metrics(): readonly Metric[] {
-    const { applier, log, reporter, view, room } = this.#context;
-    // A quiet node does not look at its disk, which other programs may fill.
-    const space = view.quiet ? room.presentSpace() : room.space;
+    const { applier, log, reporter, view } = this.#context;
+    const space = this.#space();
     const { commands, reads, waits } = this.#clients;
     const { counters } = reporter;
     return [
@@ -167,7 +184,7 @@ export class StatusReader {
               "By how much it may grow until new values are refused.",
               bytesLeft(space),
             ),
-            gauge("disk_full", "1 while this node has no room for new values.", room.isFull ? 1 : 0),
+            ...this.#fullnessGauges(space),
             gauge("database_size_bytes", "The database with its free pages.", space.allocated ?? space.used),
           ]),
       counter("elections_total", "Elections this node has stood for.", counters.elections),
@@ -178,6 +195,18 @@ export class StatusReader {
       counter("messages_total", "Messages taken in from other nodes.", counters.messages),
       counter("truncations_total", "Times a conflicting end of the log was replaced.", counters.truncations),
       counter("write_groups_total", "Transactions written and synced.", this.#writer.groups),
+    ];
+  }
+
+  #fullnessGauges(space: DiskSpace): Metric[] {
+    const { full, writesRefused = full && this.#context.view.role === "Leader" } = this.#diskStatus(space);
+    return [
+      gauge("disk_full", "1 while this node has no room for new values.", full ? 1 : 0),
+      gauge(
+        "writes_refused",
+        "1 at a leader that refuses new values for lack of room.",
+        writesRefused ? 1 : 0,
+      ),
     ];
   }
 

@@ -219,7 +219,7 @@ test("/health, /status and /metrics show a full disk", async () => {
   world.leader.disk = overQuota;
   await noticed(world);
   expect(node.health()).toEqual({ healthy: true, diskFull: true });
-  expect(node.status(0).raft.disk).toEqual({ used: 9.1 * GB, quota: 10 * GB });
+  expect(node.status(0).raft.disk).toMatchObject({ used: 9.1 * GB, quota: 10 * GB, left: 0, full: true });
   const metrics = Object.fromEntries(node.metrics().map(({ name, value }) => [name, value]));
   expect(metrics).toMatchObject({ disk_used_bytes: 9.1 * GB, disk_quota_bytes: 10 * GB });
 });

@@ -97,7 +97,7 @@ const CASES: Record<string, Case> = {
   "a full disk": {
     ids: "A",
     options: { quota: 1e6 },
-    fires: ["DiskFull"],
+    fires: ["DiskFull", "WritesRefused"],
     async run(cluster) {
       const leader = await cluster.leader();
       let key = 0;

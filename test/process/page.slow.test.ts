@@ -2,6 +2,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { ClusterPage, startCluster } from "./support/cluster-page.ts";
+import { call } from "./support/http.ts";
 import { test } from "./support/lab.ts";
 import { crashes, keptToItself, partition, writesAndEdits } from "./support/page-script.ts";
 import { until } from "./support/until.ts";
@@ -17,6 +18,25 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     keptToItself(seen, urls);
     running.signal("SIGINT");
     expect(await running.ended()).toMatchObject({ code: 0 });
+  });
+
+  test("says that a cluster is nearly full, and then that it refuses writes", async ({ lab }) => {
+    const cluster = await lab.cluster("ABC", ["--quota", "4MB"]);
+    cluster.start();
+    const [browser, { url }] = await Promise.all([openBrowser(lab), cluster.leader()]);
+    const seen = await ClusterPage.open(browser, url);
+    let key = 0;
+    const put = async () =>
+      (await call(`${url}/v1/kv/${key++}`, { method: "PUT", body: "v".repeat(100_000) })).status;
+    while (key < 31) await put();
+    await seen.shows("Writes are still accepted.", "Disk space");
+    await seen.shows("A is nearly full", "Disk space");
+    // A leader that alone is full hands over, so the writes go on until the page shows it.
+    const notice = seen.page.getByRole("region", { name: "Disk space" });
+    await until(
+      "the page says that writes are refused",
+      async () => (await put()) === 507 && (await notice.innerText()).includes("Full: writes are refused."),
+    );
   });
 
   test("on a phone asks once for a token, and sees a node that only its own node reaches", async ({

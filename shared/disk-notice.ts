@@ -1,0 +1,68 @@
+import { sizeText } from "./size-text.ts";
+
+/** `raft.disk` of /status, in bytes. Older releases tell only `used` and `quota`. */
+export interface DiskStatus {
+  /** What the node's data takes. */
+  readonly used: number;
+  /** What it may take. */
+  readonly quota: number;
+  /** By how much it may grow until the quota or the file system leaves no room for new values. */
+  readonly left?: number;
+  /** This node has no room for new values. */
+  readonly full?: boolean;
+  /** Only at a leader that is not quiet: the cluster refuses new values, because the leader or a majority has no room. */
+  readonly writesRefused?: boolean;
+}
+
+export interface NodeDisk {
+  readonly id: string;
+  readonly isLeader: boolean;
+  readonly disk: DiskStatus | undefined;
+}
+
+/** What `raft-lite status` and the page say about disks. */
+export interface DiskNotice {
+  readonly writesRefused: boolean;
+  readonly title: string;
+  /** A sentence for each node that is full or nearly full, then what to do. */
+  readonly lines: readonly string[];
+}
+
+/** The same as in the alert RaftLiteDiskFilling (docs/operations.md). */
+const NEARLY_FULL = 0.15;
+/** The share of the quota that values may fill (disk-room.ts). */
+const FOR_VALUES = 0.9;
+const ADVICE =
+  "Delete keys, free space on the disk, or raise the quota (--quota, or RAFT_QUOTA of a Worker).";
+
+/** `nodes` are those that answer. null: all have room, or do not tell. */
+export function diskNotice(nodes: readonly NodeDisk[], voters: number): DiskNotice | null {
+  const disks = nodes.flatMap(({ disk, ...node }) =>
+    disk === undefined ? [] : { ...node, ...completed(disk) },
+  );
+  const short = disks.filter(({ full, left, quota }) => full || left < NEARLY_FULL * quota);
+  const full = short.filter((disk) => disk.full);
+  const writesRefused =
+    disks.find(({ isLeader }) => isLeader)?.writesRefused ??
+    (full.some(({ isLeader }) => isLeader) || full.length >= voters / 2);
+  if (short.length === 0 && !writesRefused) return null;
+  const lines = short.map(({ id, used, quota, left, full }) => {
+    const sizes = `${sizeText(used)} of ${sizeText(quota)} used`;
+    const cause = used + left + 1 < FOR_VALUES * quota ? "; its file system is the limit" : "";
+    return full
+      ? `${id} is full: ${sizes}${cause}.`
+      : `${id} is nearly full: ${sizes}, room for ${sizeText(left)}${cause}.`;
+  });
+  const outlook = nodes.some(({ isLeader }) => isLeader)
+    ? "Writes are still accepted."
+    : "Writes are refused when the leader or a majority is full.";
+  const title = writesRefused
+    ? "Full: writes are refused. Reads and deletions go on."
+    : `Space is running out. ${outlook}`;
+  return { writesRefused, title, lines: [...lines, ADVICE] };
+}
+
+function completed(disk: DiskStatus): DiskStatus & { readonly left: number; readonly full: boolean } {
+  const left = disk.left ?? Math.max(0, FOR_VALUES * disk.quota - disk.used);
+  return { ...disk, left, full: disk.full ?? left === 0 };
+}
