@@ -145,7 +145,7 @@ export default defineConfig({
         },
       },
       {
-        // `npm run test:compat`: nodes and data of the first release beside the present one's.
+        // `npm run test:compat`: nodes, data and interfaces of earlier releases beside the present one's.
         test: {
           name: "compat",
           include: ["test/compat/**/*.test.ts"],

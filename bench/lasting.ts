@@ -1,5 +1,5 @@
 import { loadavg } from "node:os";
-import { PRESENT, unpackFirstRelease } from "../test/compat/support/release.ts";
+import { PRESENT, unpackRelease } from "../test/compat/support/release.ts";
 import { Lab } from "../test/process/support/lab-room.ts";
 import { readFlags, refuse } from "./flags.ts";
 import { besideEtcd } from "./lasting/beside-etcd.ts";
@@ -36,7 +36,7 @@ if (unknown !== undefined) refuse(`--only knows ${known.join(", ")}, not ${unkno
 
 async function* onFreshCluster(name: keyof typeof SCENARIOS): AsyncGenerator<Goal> {
   await using lab = new Lab();
-  const release = name === "upgrade" ? unpackFirstRelease(lab) : PRESENT;
+  const release = name === "upgrade" ? unpackRelease(lab, "first") : PRESENT;
   const stage = await (flags.edge ? openObjects(lab, release, flags.idle) : openNodes(lab, release));
   try {
     await stage.cluster.leader();

@@ -18,7 +18,7 @@ import { writeBackup } from "../../ec2-node/backup/write-backup.ts";
 import { startNode } from "../../ec2-node/start-node.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "../../shared/node/snapshots/frames.ts";
 import { defineStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
-import { storedContent, unpackMember } from "../compat/support/first-release-data.ts";
+import { storedContent, unpackMember } from "../compat/support/released-data.ts";
 import { call } from "../process/support/http.ts";
 
 let root: string;

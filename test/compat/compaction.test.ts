@@ -3,12 +3,12 @@ import { test } from "../process/support/lab.ts";
 import { until } from "../process/support/until.ts";
 import { digestAt, logStartAt, usedBytesAt, writeLongLog } from "./support/long-log.ts";
 import { mixedCluster } from "./support/mixed-cluster.ts";
-import { firstReleaseMissing, PRESENT, unpackFirstRelease } from "./support/release.ts";
+import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
 
 test.skipIf(firstReleaseMissing !== null)(
   "a long log of the first release is shortened after the upgrade, without a write, and no key changes",
   async ({ lab }) => {
-    const first = unpackFirstRelease(lab);
+    const first = unpackRelease(lab, "first");
     const cluster = await mixedCluster(lab, [first, first]);
     cluster.start();
     const leader = await cluster.leader();

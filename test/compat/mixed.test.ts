@@ -7,10 +7,10 @@ import { until } from "../process/support/until.ts";
 import { Writers } from "../process/support/writers.ts";
 import { expectSound } from "./support/evidence.ts";
 import { expectFirstClientWatches, expectFirstRules, expectLocks } from "./support/level-rules.ts";
-import type { ReleasedNode } from "./support/mixed-cluster.ts";
-import { mixedCluster } from "./support/mixed-cluster.ts";
+import { digestAt, logStartAt, untilAllApplied, writeLongLog } from "./support/long-log.ts";
+import { mixedCluster, ReleasedNode } from "./support/mixed-cluster.ts";
 import type { Release } from "./support/release.ts";
-import { firstReleaseMissing, PRESENT, unpackFirstRelease } from "./support/release.ts";
+import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
 
 if (firstReleaseMissing !== null) writeSync(2, `skipped: no first release: ${firstReleaseMissing}\n`);
 
@@ -66,7 +66,7 @@ describe.skipIf(firstReleaseMissing !== null)(
     test.concurrent.for(compositions)(
       "%s found a cluster, and serve under either kind of leader through kill -9",
       async ([, compose], { lab }) => {
-        const first = unpackFirstRelease(lab);
+        const first = unpackRelease(lab, "first");
         const cluster = await mixedCluster(lab, compose(first));
         cluster.start();
         await cluster.leader();
@@ -84,7 +84,7 @@ describe.skipIf(firstReleaseMissing !== null)(
     test.concurrent("a cluster is upgraded node by node under load, and goes back while one is of the first release", async ({
       lab,
     }) => {
-      const first = unpackFirstRelease(lab);
+      const first = unpackRelease(lab, "first");
       const cluster = await mixedCluster(lab, [first, first, first]);
       cluster.start();
       await cluster.leader();
@@ -114,5 +114,64 @@ describe.skipIf(firstReleaseMissing !== null)(
       await expectSound(lab, cluster, writers);
       await expectFirstClientWatches(first, b);
     });
+  },
+);
+
+describe.skipIf(firstReleaseMissing !== null)(
+  "nodes of 6b8edf9 and of the present release",
+  { timeout: 240_000 },
+  () => {
+    test.concurrent("serve under either kind of leader, and go forth and back under load", async ({
+      lab,
+    }) => {
+      const second = unpackRelease(lab, "second");
+      const cluster = await mixedCluster(lab, [second, second, PRESENT]);
+      cluster.start();
+      await cluster.leader();
+      const writers = new Writers(cluster);
+      for (const release of [second, PRESENT]) {
+        await leaderOf(release, cluster, writers);
+        await writers.more(30);
+      }
+      for (const release of [PRESENT, second]) {
+        await cluster.node("A").replaceBy(release);
+        await cluster.leader();
+        await writers.more(30);
+      }
+      await expectSound(lab, cluster, writers);
+      await expectLocks(cluster.node("A"));
+    });
+
+    test.concurrent.for(["second", "present"])(
+      "a snapshot of the %s release reaches a node of the other",
+      async (from, { lab }) => {
+        const second = unpackRelease(lab, "second");
+        const [sender, receiver] = from === "second" ? [second, PRESENT] : [PRESENT, second];
+        const cluster = await mixedCluster(lab, [sender]);
+        cluster.start();
+        const leader = await cluster.leader();
+        await writeLongLog(leader.url);
+        await until("the log is shortened", async () => (await logStartAt(leader.url)) > 0);
+
+        const [port] = await lab.ports(1);
+        const joiner = new ReleasedNode(lab, receiver, {
+          id: "B",
+          port: port!,
+          words: ["--join", leader.url],
+        });
+        cluster.add(joiner);
+        joiner.start();
+        await cluster.untilVoters(cluster.nodes);
+        expect(joiner.lines.join("\n")).toContain("Took in the snapshot");
+        await joiner.insist("SET after=snapshot");
+        await untilAllApplied(cluster);
+        const digest = await digestAt(leader.url);
+        await joiner.replaceBy(receiver);
+        await until(
+          "the same keys after a restart",
+          async () => (await digestAt(joiner.url).catch(() => null)) === digest,
+        );
+      },
+    );
   },
 );

@@ -7,14 +7,14 @@ import type { Lab } from "../../process/support/lab-room.ts";
 import { DEFAULT_TIMING } from "../../process/support/timings.ts";
 import type { ReleasedNode } from "./mixed-cluster.ts";
 import { mixedCluster } from "./mixed-cluster.ts";
-import { PRESENT, unpackFirstRelease } from "./release.ts";
+import { PRESENT, unpackRelease } from "./release.ts";
 
 /**
  * Three processes that are killed, stopped for a while, and upgraded or taken back to the first release. Node A stays
  * with the first release, so that the cluster's level does not rise and the others can go back.
  */
 export async function releasesStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<ReleasedNode>> {
-  const first = unpackFirstRelease(lab);
+  const first = unpackRelease(lab, "first");
   const cluster = await mixedCluster(lab, [first, PRESENT, random.pick([first, PRESENT])], DEFAULT_TIMING);
   const restart = async (node: ReleasedNode, forMs: number) => {
     await node.kill();

@@ -1,5 +1,8 @@
 import { createHash } from "node:crypto";
+import type { Cluster } from "../../process/support/cluster.ts";
 import { call } from "../../process/support/http.ts";
+import type { TestNode } from "../../process/support/test-node.ts";
+import { until } from "../../process/support/until.ts";
 
 /** Bodies so large that a few puts make a log that is shortened. */
 const LARGE_BYTES = 500_000;
@@ -40,4 +43,13 @@ export async function writeLongLog(url: string): Promise<void> {
       if (status !== 200) throw new Error(`put of ${key}: ${status} ${text}`);
     }
   }
+}
+
+/** As `Cluster.level`, for logs that begin at different entries. */
+export async function untilAllApplied(cluster: Cluster<TestNode>): Promise<void> {
+  await until("all nodes have applied all entries", async () => {
+    const statuses = await cluster.statuses("?log=0");
+    const last = Math.max(...statuses.map(({ raft }) => raft.lastIndex));
+    return statuses.every(({ leader, raft }) => leader !== null && raft.appliedIndex === last);
+  });
 }

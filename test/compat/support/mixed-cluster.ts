@@ -67,7 +67,7 @@ export async function mixedCluster(
   const nodes = releases.map((release, at) => {
     const peers = ports.filter((port) => port !== ports[at]).map((port) => `http://127.0.0.1:${port}`);
     const id = String.fromCharCode("A".charCodeAt(0) + at);
-    const words = ["--peers", peers.join(","), ...flags];
+    const words = [...(peers.length === 0 ? [] : ["--peers", peers.join(",")]), ...flags];
     return new ReleasedNode(lab, release, { id, port: ports[at]!, words });
   });
   return new Cluster(nodes);

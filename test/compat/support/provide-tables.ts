@@ -2,20 +2,31 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { gzipSync } from "node:zlib";
 import type { TestProject } from "vitest/node";
-import { storedContent, unpackMember } from "./first-release-data.ts";
+import type { Format } from "./content.ts";
+import { FORMATS } from "./content.ts";
+import { storedBackup, storedContent, unpackMember } from "./released-data.ts";
 
-/** Tests inside workerd read no files: they are given member B's tables as JSON, and what they hold. */
+/** Tests inside workerd read no files: they are given member B's tables as JSON, what they hold, and the backup. */
 export function setup({ provide }: TestProject): void {
   const give = provide as (name: string, value: string) => void;
-  give("firstReleaseTables", JSON.stringify(readTables()));
-  give("firstReleaseContent", storedContent());
+  for (const format of FORMATS) {
+    give(`tables${format}`, packed(JSON.stringify(readTables(format))));
+    give(`content${format}`, storedContent(format));
+  }
+  give("backup", packed(storedBackup()));
 }
 
-function readTables() {
+/** Every test file is sent all of this, and a log has megabytes. */
+function packed(content: string | Uint8Array): string {
+  return gzipSync(content).toString("base64");
+}
+
+function readTables(format: Format) {
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-test-"));
   try {
-    unpackMember("B", directory);
+    unpackMember("B", directory, format);
     const database = new DatabaseSync(join(directory, "raft.sqlite"));
     const schema = database.prepare("SELECT type, name, sql FROM sqlite_schema").all();
     const tables = schema.map(({ type, name, sql }) => {

@@ -7,17 +7,22 @@ import { CHECKOUT } from "../../process/support/lab-room.ts";
 /** The last state of the project whose nodes know no cluster level. Its clusters and its data must go on working. */
 const FIRST_RELEASE = "6143ac1da656353e030771cfdb95afc5cee912f2";
 
+/** The release with snapshots, members, sessions and locks: the levels up to 3. */
+const SECOND_RELEASE = "6b8edf9bd471b827237ffec3f71959fb8c65fb84";
+
+const COMMITS = { first: FIRST_RELEASE, second: SECOND_RELEASE };
+
 const PAGE = "shared/http/page-html.ts";
 
 /** The sources of one state of the project, from which a node can be run. */
 export interface Release {
-  readonly name: "first" | "present";
+  readonly name: keyof typeof COMMITS | "present";
   readonly folder: string;
 }
 
 export const PRESENT: Release = { name: "present", folder: CHECKOUT };
 
-/** Why the first release cannot be run here; null when it can. A shallow clone and a package lack the history. */
+/** Why the releases cannot be run here; null when they can. The second descends from the first. A shallow clone and a package lack the history. */
 export const firstReleaseMissing: string | null = findProblem();
 
 function findProblem(): string | null {
@@ -26,12 +31,12 @@ function findProblem(): string | null {
   return status === 0 ? null : `the history here lacks commit ${FIRST_RELEASE}`;
 }
 
-/** Puts the first release's sources into the lab's directory, with the dependencies of this checkout. */
-export function unpackFirstRelease(lab: Lab): Release {
-  const folder = lab.folder("first-release");
-  unpackCommit(FIRST_RELEASE, folder);
+/** Puts a release's sources into the lab's directory, with the dependencies of this checkout. */
+export function unpackRelease(lab: Lab, name: keyof typeof COMMITS, folderName = `${name}-release`): Release {
+  const folder = lab.folder(folderName);
+  unpackCommit(COMMITS[name], folder);
   mkdirSync(compileCacheOf(folder));
-  return { name: "first", folder };
+  return { name, folder };
 }
 
 /** Puts what a node of that commit needs into an existing folder, with the dependencies of this checkout. */

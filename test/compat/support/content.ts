@@ -1,0 +1,27 @@
+/** The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9, at the levels 2 and 3. */
+export const FORMATS = [2, 3, 4] as const;
+export type Format = (typeof FORMATS)[number];
+
+/**
+ * All that clients can see of a node's data, a line of JSON for each: keys with values, flags, indexes and locks, sessions, and
+ * the log's commands with their terms. Of a log that may be shortened only the end counts.
+ */
+export async function contentOf(
+  ask: (path: string) => Promise<unknown>,
+  format: Format,
+  query = "",
+): Promise<string> {
+  const keys = (await ask(`/v1/kv/?recurse${query}`)) as object[];
+  const sessions = format < 4 ? [] : ((await ask(`/v1/session/list?${query}`)) as object[]);
+  const { log } = (await ask(`/status?log=${format === 2 ? "all" : 30}`)) as { log: object[] };
+  return [...keys, ...sessions, ...log].map((item) => `${JSON.stringify(item)}\n`).join("");
+}
+
+/** The keys of such a content as a restored backup has them. Its sessions have ended, which changes the keys they held. */
+export function restoredKeys(content: string, newIndex: unknown): object[] {
+  const rows = content.split("\n").filter((line) => line.startsWith('{"Key"'));
+  return rows.map((line) => {
+    const { Session, ...row } = JSON.parse(line);
+    return Session === undefined ? row : { ...row, ModifyIndex: newIndex };
+  });
+}
