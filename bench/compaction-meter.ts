@@ -16,34 +16,29 @@ function spentMs(): number {
   return (user + system) / 1000;
 }
 
-const rounds = new WeakMap<Compaction, { from: number; spentMs: number; isSearching: boolean }>();
+const rounds = new WeakMap<Compaction, { from: number; spentMs: number }>();
 let afterCommit: (() => void) | null = null;
 
-const { search, write } = Compaction.prototype;
+const { poll, write } = Compaction.prototype;
 const { transactionSync } = SqliteStorage.prototype;
 
-function meteredSearch(this: Compaction): void {
-  const round = rounds.get(this);
-  const before = round?.isSearching ? spentMs() : 0;
-  search.call(this);
-  if (round?.isSearching) round.spentMs += spentMs() - before;
+function meteredPoll(this: Compaction, now: number): void {
+  const round = this.phase === "search" ? rounds.get(this) : undefined;
+  const before = round === undefined ? 0 : spentMs();
+  poll.call(this, now);
+  if (round !== undefined) round.spentMs += spentMs() - before;
 }
 
-function meteredWrite(this: Compaction, begins: boolean): void {
-  if (!begins && (!this.needsWrite || this.begins)) {
-    write.call(this, begins);
-    return;
-  }
-  const round = rounds.get(this) ?? { from: Date.now(), spentMs: 0, isSearching: false };
+function meteredWrite(this: Compaction, isFlushed: boolean): void {
+  if (!this.needsWrite) return;
+  const round = rounds.get(this) ?? { from: Date.now(), spentMs: 0 };
   if (!rounds.has(this)) console.log(BEGIN_LINE);
   rounds.set(this, round);
-  round.isSearching = false;
   const before = spentMs();
-  write.call(this, begins);
-  round.isSearching = begins;
+  write.call(this, isFlushed);
   const count = (): void => {
     round.spentMs += spentMs() - before;
-    if (begins || (this.needsWrite && !this.begins)) return;
+    if (this.phase !== "idle") return;
     rounds.delete(this);
     console.log(roundLine({ from: round.from, to: Date.now(), spentMs: round.spentMs }));
   };
@@ -59,7 +54,7 @@ function meteredTransaction<Result>(this: SqliteStorage, work: () => Result): Re
 }
 
 export function meterCompaction(): void {
-  Compaction.prototype.search = meteredSearch;
+  Compaction.prototype.poll = meteredPoll;
   Compaction.prototype.write = meteredWrite;
   SqliteStorage.prototype.transactionSync = meteredTransaction;
 }

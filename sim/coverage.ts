@@ -1,5 +1,6 @@
 import { Faults } from "./faults.ts";
 import { mustOccurWithLocks } from "./locks/coverage.ts";
+import { mustOccurWithQuota } from "./space/simulate-space.ts";
 import type { HistoryFigures } from "./store/figures.ts";
 import { isEvidence } from "./store/figures.ts";
 
@@ -24,6 +25,7 @@ export const mustOccur: readonly string[] = [
   "lost disks, while founding",
   "lost disks, later",
   "full disks",
+  ...mustOccurWithQuota,
   "steps of shortening a log",
   "snapshots taken in",
   "snapshots taken in by learners",

@@ -45,6 +45,7 @@ export class CrashingStorage extends SqliteStorage {
   #moved = 0;
   #open: Statement[] = [];
   #failure: RaftLiteError | null = null;
+  #usedBytes = 0;
   #failsNextWrite = false;
   #failsNextSync = false;
   #stalled: (() => void)[] | null = null;
@@ -69,6 +70,12 @@ export class CrashingStorage extends SqliteStorage {
   /** How many transactions are written and not durable. */
   get unsynced(): number {
     return this.#journal.length - this.#durable;
+  }
+
+  /** As `sql.databaseSize`, also after a failure. */
+  get usedBytes(): number {
+    if (this.#failure === null) this.#usedBytes = this.sql.databaseSize;
+    return this.#usedBytes;
   }
 
   sync(): Promise<void> {

@@ -1,6 +1,10 @@
 import type { Cluster } from "./machine.ts";
+import { LARGE_QUOTA } from "./machine.ts";
 import { Random } from "./random.ts";
 import { duringFaults } from "./world.ts";
+
+/** Less than the empty tables take. Runs in which the data itself fills the quota are in space/. */
+const FULL_QUOTA = 16 << 10;
 
 /** Milliseconds. */
 const meanGapMs = 2500;
@@ -9,7 +13,7 @@ const fullForMs = { low: 100, high: 2500 };
 const noticedWithinMs = 500;
 
 /**
- * In a quarter of the runs disks are full for a while: one of them, some or all. The returned function ends that, and returns the
+ * In a quarter of the runs quotas are too small for a while: one of them, some or all. The returned function ends that, and returns the
  * time until which nodes may still refuse values.
  */
 export function fillDisks(seed: number, cluster: Cluster): () => number {
@@ -18,18 +22,18 @@ export function fillDisks(seed: number, cluster: Cluster): () => number {
   let fullUntil = Number.NEGATIVE_INFINITY;
   if (random.chance(0.25)) duringFaults(cluster, random, meanGapMs, fill);
   return () => {
-    for (const machine of machines) machine.hasFullDisk = false;
+    for (const machine of machines) machine.quota = LARGE_QUOTA;
     return Math.min(fullUntil, scheduler.now) + noticedWithinMs;
   };
 
   function fill(): void {
     counts.add("full disks");
     for (const machine of random.shuffle(machines).slice(0, random.int(1, machines.length))) {
-      machine.hasFullDisk = true;
+      machine.quota = FULL_QUOTA;
       const forMs = random.between(fullForMs.low, fullForMs.high);
       fullUntil = Math.max(fullUntil, scheduler.now + forMs);
       scheduler.after(forMs, () => {
-        machine.hasFullDisk = false;
+        machine.quota = LARGE_QUOTA;
       });
     }
   }

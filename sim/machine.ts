@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../shared/errors.ts";
-import type { Timings } from "../shared/node/defaults.ts";
+import type { CompactionLimits, Timings } from "../shared/node/defaults.ts";
 import { RaftNode } from "../shared/node/node.ts";
 import type { ListedPeer } from "../shared/node/peers/peer-list.ts";
 import { REMOVED } from "../shared/node/peers/peer-refusals.ts";
@@ -31,6 +31,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
   readonly busyCommands?: number | undefined;
+  /** Left out: one of three small sets of limits, by the id. */
+  readonly compaction?: Partial<CompactionLimits>;
   readonly clock: MachineClock;
   readonly longestSyncMs: number;
   createStateMachine(): Machine;
@@ -44,6 +46,9 @@ export interface Cluster<Machine extends StateMachine = StateMachine> extends Wo
   /** Machines that join are added; none is taken out. */
   readonly machines: SimulatedMachine<Machine>[];
 }
+
+/** No run comes near it. */
+export const LARGE_QUOTA = 10e9;
 
 /** A host ends a process whose clean stop takes longer than this. */
 const stopWithinMs = 1800;
@@ -69,8 +74,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** How many times slower than usual the disk is. */
   diskSlowdown = 1;
   isStalled = false;
-  /** New values find no room, deletions do. */
-  hasFullDisk = false;
+  /** The bytes that its database may take. */
+  quota = LARGE_QUOTA;
   /** The disk is going to fail, and has not yet. */
   failureIsDue = false;
   /** The machine stays away for good. */
@@ -117,6 +122,11 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** The node, while it runs and has not given up. */
   get node(): RaftNode | null {
     return this.process === null || this.process.givenUp ? null : this.process.node;
+  }
+
+  /** The size of its database, without free pages. */
+  get usedBytes(): number {
+    return this.#storage.usedBytes;
   }
 
   get isLeader(): boolean {
@@ -169,13 +179,13 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       fallbackAddress: () => options.address,
       // Some machines write what they applied at once, others hardly ever in so short a run.
       flushEntries: 4 ** (id.charCodeAt(0) % 4),
-      compaction: COMPACTION[id.charCodeAt(0) % COMPACTION.length],
+      compaction: options.compaction ?? COMPACTION[id.charCodeAt(0) % COMPACTION.length],
       snapshotAfterBytes: 500 * 4 ** (id.charCodeAt(0) % 4),
       storage: process.disk,
       stateMachine: observeStateMachine(id, stateMachine, dump, witness),
       host: {
         ...createSimulatedHost(this, options.clock, process, { ...this.#world, witness }, this.#random),
-        diskSpace: () => ({ used: this.hasFullDisk ? 9.5e9 : 1e9, quota: 10e9, free: 10e9 }),
+        diskSpace: () => ({ used: this.usedBytes, quota: this.quota, free: LARGE_QUOTA }),
       },
       onEvent: (event) => witness.traced(id, event),
       recorder: this.#world.recordings?.recorder(id, process.clock),

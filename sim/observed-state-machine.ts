@@ -28,6 +28,9 @@ export function observeStateMachine(
     get leaderTimers() {
       return inner.leaderTimers;
     },
+    get reclaimer() {
+      return inner.reclaimer;
+    },
     prepare: (entry) => inner.prepare?.(entry) ?? true,
     apply(entry) {
       const result = inner.apply(entry);
@@ -37,7 +40,7 @@ export function observeStateMachine(
     },
     flush: () => inner.flush(),
     ...(snapshot && { snapshot: () => snapshot.call(inner) }),
-    ...(neededEntries && { neededEntries: () => neededEntries.call(inner) }),
+    ...(neededEntries && { neededEntries: (upTo) => neededEntries.call(inner, upTo) }),
     ...(forgetSome && { forgetSome: (upTo) => forgetSome.call(inner, upTo) }),
     ...(copy && { copy: () => copy.call(inner) }),
     ...(close && { close: () => close.call(inner) }),

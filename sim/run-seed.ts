@@ -6,6 +6,8 @@ import { figuresOfLockRun, kindsOfLockRun } from "./locks/coverage.ts";
 import { Random } from "./random.ts";
 import type { SimulationOptions, SimulationReport } from "./simulate.ts";
 import { simulate } from "./simulate.ts";
+import { simulateSpace } from "./space/simulate-space.ts";
+import type { SpaceOptions } from "./space/space-cluster.ts";
 import { callsOf, keyValueClients } from "./store/clients.ts";
 import type { HistoryFigures } from "./store/figures.ts";
 import { figuresOf, kindsOf } from "./store/figures.ts";
@@ -33,7 +35,7 @@ const shareOfMemberChanges = 0.4;
 const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
 /** Small, so that the store writes its table of keys in so short a run, while nodes crash. */
-const storeLimits = { dirtyKeys: 5, dirtyChanges: 30, keysPerFlush: 1, deletedKeys: 1 };
+const storeLimits = { dirtyKeys: 5, dirtyChanges: 30, keysPerFlush: 1, deletedKeys: 1, trimmedBytes: 0 };
 
 /** Looks keys up before any prefix is deleted. Others have their turn before an entry is applied. */
 class PreparingStore extends KeyValueStore {
@@ -53,12 +55,33 @@ class PreparingStore extends KeyValueStore {
 interface SeedOptions extends Omit<SimulationOptions, "seed"> {
   /** The clients use sessions, locks and transactions. Left out: in every seventh seed. */
   readonly locks?: boolean;
+  /** A second cluster is filled to its quota and emptied (space/). Left out: in every tenth seed. */
+  readonly space?: boolean;
 }
 
 /** Simulates the key-value store. Never rejects. */
 export async function runSeed(
   seed: number,
-  { locks = seed % 7 === 6, ...more }: SeedOptions = {},
+  { space = seed % 10 === 9, ...options }: SeedOptions = {},
+): Promise<SeedResult> {
+  const result = await runFaults(seed, options);
+  if (!space || result.failure !== null) return result;
+  const { counts, failure } = await runSpace(seed, options);
+  return { ...result, counts: [...result.counts, ...counts], failure };
+}
+
+/** The run with a quota alone. Never rejects. */
+export async function runSpace(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
+  try {
+    return resultOf(await simulateSpace(seed, options), [], figuresOf([], 0));
+  } catch (error) {
+    return noResult(seed, `the simulator failed: ${(error as Error)?.stack ?? error}`);
+  }
+}
+
+async function runFaults(
+  seed: number,
+  { locks = seed % 7 === 6, ...more }: SeedOptions,
 ): Promise<SeedResult> {
   const random = new Random(seed, "clients");
   const Store = seed % 10 === 7 ? PreparingStore : KeyValueStore;
@@ -84,7 +107,11 @@ export async function runSeed(
   }
 }
 
-function resultOf(report: SimulationReport, kinds: readonly string[], figures: HistoryFigures): SeedResult {
+function resultOf(
+  report: Omit<SimulationReport, "history" | "leaderChanges">,
+  kinds: readonly string[],
+  figures: HistoryFigures,
+): SeedResult {
   const { seed, violation, counts, events, virtualMs } = report;
   for (const kind of kinds) counts.add(kind);
   const failure = violation && {

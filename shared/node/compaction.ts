@@ -1,167 +1,282 @@
 import { FIRST_LEVEL } from "../raft/level.ts";
 import type { LogIndex } from "../raft/types.ts";
+import type { NeededEntries } from "../storage/log-sweep.ts";
 import type { CompactionLimits } from "./defaults.ts";
 import { DEFAULT_COMPACTION } from "./defaults.ts";
+import { LogRetention } from "./log-retention.ts";
 import type { NodeContext } from "./node-context.ts";
+import type { Peers } from "./peers/peers.ts";
 import type { Backups } from "./snapshots/backups.ts";
 import type { ServedSnapshots } from "./snapshots/served-snapshots.ts";
 
 /** The first level at which logs are shortened: every release that knows it can take in a snapshot. */
 const LEVEL_WITH_SNAPSHOTS = 2;
 
-/** From one round for a full disk to the next. */
-const FULL_DISK_PAUSE_MS = 10_000;
-
 /** The steps of a search that `leastEntries` pay for. By the defaults that is one entry for each key of the store. */
 const STEPS_PER_LEAST_ENTRIES = 100;
 
-type IsNeeded = (index: LogIndex) => boolean;
+/** How soon a round that could not begin is tried again, and how soon if the log presses. */
+const RETRY_MS = 1000;
+const PRESSED_RETRY_MS = 100;
+/** The pause between two rounds for deleted data is so many times as long as the first of them, within these limits. */
+const PAUSE_FACTOR = 10;
+const SHORTEST_PAUSE_MS = 1000;
+const LONGEST_PAUSE_MS = 10_000;
+/** Deleted data is worth a round when it is this share of the database, and this share of `leastBytes`. */
+const FREED_SHARE_OF_DATABASE = 1 / 4;
+const FREED_SHARE_OF_LEAST = 1 / 32;
+/** The log presses when it takes this share of the space that is left, and this share of the database. */
+const LOG_SHARE_OF_LEFT = 1 / 2;
+const LOG_SHARE_OF_DATABASE = 1 / 64;
+/** A round for space keeps the newest entries up to this share of `keptBytes`, and of the space that is left. */
+const KEPT_SHARE = 1 / 8;
+
+/** Why a round begins: the log has grown, or space is to be freed. */
+type Cause = "growth" | "space";
+
+type Phase =
+  | { readonly name: "idle" }
+  | { readonly name: "due"; readonly cause: Cause }
+  | { readonly name: "release"; readonly steps: Iterator<void> }
+  | { readonly name: "search"; readonly steps: Generator<void, NeededEntries> }
+  | { readonly name: "sweep"; readonly needed: NeededEntries; reached: LogIndex }
+  | { readonly name: "forget" }
+  | { readonly name: "shrink" };
+
+const IDLE: Phase = { name: "idle" };
 
 /**
  * Shortens the log, so that disk and start-up time follow the data that is there and not its history. Each node does that by
  * itself, in small steps, and no setting is needed.
  *
- * A round begins when there are as many new entries as the round before has left old ones and as it has read keys, or as many
- * new bytes as it has left. So its cost, which is that of reading all keys and all entries, is a few microseconds for each
+ * A round for *growth* begins when there are as many new entries as the round before has left old ones and as it has read keys, or
+ * as many new bytes as it has left. So its cost, which is that of reading all keys and all entries, is a few microseconds for each
  * entry, and the log is at most twice as large as it must be.
  *
- * First the state machine finds the entries that it still needs, then all others are removed, a part with each
- * write. Then the state machine forgets what it keeps about removed entries, and free space is given back.
+ * A round for *space* begins when much was deleted, when the log is large beside the space that is left, and on a full disk. It
+ * first lets the state machine release what was deleted, keeps few of the newest entries, and none for absent followers.
+ *
+ * In both, the state machine finds the entries that it still needs. Then all others are removed, a part with each write. Then the
+ * state machine forgets what it keeps about removed entries, and free space is given back.
  */
 export class Compaction {
   readonly #context: NodeContext;
   readonly #served: ServedSnapshots;
   readonly #backups: Backups;
   readonly #limits: CompactionLimits;
-  #search: Generator<void, IsNeeded> | null = null;
+  readonly #retention: LogRetention;
+  #phase: Phase = IDLE;
+  /** No round begins before this entry is applied: the state machine did not tell which entries it needs. */
+  #notBefore: LogIndex = 0;
   /** The steps of the last search. Batches put many keys into few entries, so the log does not tell how many there are. */
   #searchSteps = 0;
-  #isNeeded: IsNeeded | null = null;
   /** The round looks at the entries up to here. */
   #upTo: LogIndex = 0;
-  #reached: LogIndex = 0;
-  /** The log is shortened, and the state machine has still to forget something. */
-  #forgets = false;
-  /** After that: the storage may have space to give back. */
-  #shrinks = false;
-  /** No round begins before the log has this length: there was too little to remove. */
-  #notBefore: LogIndex = 0;
-  /** What was applied, and when, at the last round for a full disk. */
-  #pressed = { applied: 0, at: Number.NEGATIVE_INFINITY };
+  /** A round was wanted, and too little could be removed. */
+  #blocked = { until: Number.NEGATIVE_INFINITY, wasQuiet: false };
+  /** The last round for space: what was applied when it began, and its times. */
+  #forSpace = { applied: 0, begunAt: 0, pauseUntil: Number.NEGATIVE_INFINITY };
+  /** That round left work undone. The next one begins when the entries up to here may be removed. null: it left none. */
+  #unfinished: LogIndex | null = null;
 
-  constructor(context: NodeContext, served: ServedSnapshots, backups: Backups) {
+  constructor(context: NodeContext, peers: Peers, served: ServedSnapshots, backups: Backups) {
     this.#context = context;
     this.#served = served;
     this.#backups = backups;
     this.#limits = { ...DEFAULT_COMPACTION, ...context.options.compaction };
+    this.#retention = new LogRetention(context, peers, served, this.#limits);
+    // What was deleted just before this start is not counted anywhere. A node that was quiet had finished its work.
+    const { log, options } = context;
+    const mayHaveFreed = log.start.bytes + log.bytes >= FREED_SHARE_OF_LEAST * this.#limits.leastBytes;
+    if (mayHaveFreed && options.quiet !== true && "reclaimer" in options.stateMachine) this.#unfinished = 0;
   }
 
   /** Whether a write is wanted, for a part of the work that needs one. */
   get needsWrite(): boolean {
-    return this.begins || this.#canSweep || this.#canForget || this.#canShrink;
+    const phase = this.#phase;
+    if (phase.name === "idle" || phase.name === "search") return false;
+    if (phase.name === "shrink") return true;
+    if (this.#areCopiesRead) return false;
+    return phase.name !== "sweep" || this.#sweepLimit > phase.reached;
   }
 
-  get #canSweep(): boolean {
-    return this.#isNeeded !== null && this.#limit > this.#reached;
+  /**
+   * For the benchmark's meter.
+   *
+   * @internal
+   */
+  get phase(): Phase["name"] {
+    return this.#phase.name;
   }
 
-  get #canForget(): boolean {
-    return this.#forgets && !this.#areCopiesRead;
+  /** Whether the next write must contain all that was applied. */
+  get needsFlush(): boolean {
+    return (this.#phase.name === "due" || this.#phase.name === "release") && this.needsWrite;
   }
 
-  get #canShrink(): boolean {
-    return this.#shrinks && !this.#forgets;
+  /** Called in each turn. Decides whether a round is due, or takes the next step of the search. */
+  poll(now: number): void {
+    this.#retention.poll(now);
+    if (this.#phase.name === "search") this.#search(this.#phase.steps);
+    if (this.#phase.name !== "idle" || !this.#mayBegin) return;
+    const cause = this.#cause(now);
+    if (cause !== null) this.#phase = { name: "due", cause };
   }
 
-  /** Whether a round begins with the next write, which must then write all that was applied. */
-  get begins(): boolean {
-    const { log, raft } = this.#context;
-    const isUnderWay = this.#search !== null || this.#isNeeded !== null || this.#forgets || this.#shrinks;
-    if (isUnderWay || this.#areCopiesRead) return false;
-    if (log.applied < this.#notBefore && !this.#isPressed) return false;
-    const { start, bytes } = log;
-    const { leastEntries, leastBytes, keptEntries, keptBytes } = this.#limits;
-    const forSearch = (leastEntries * this.#searchSteps) / STEPS_PER_LEAST_ENTRIES;
-    const areMany =
-      log.applied - start.index >= keptEntries + Math.max(leastEntries, start.rows, forSearch) ||
-      bytes >= keptBytes + Math.max(leastBytes, start.bytes);
-    if (!areMany && !this.#isPressed) return false;
+  get #mayBegin(): boolean {
+    const { log, raft, applier } = this.#context;
+    if (log.applied < this.#notBefore || this.#areCopiesRead || applier.problem !== null) return false;
     const level = raft.configuration?.level ?? FIRST_LEVEL;
     return level >= LEVEL_WITH_SNAPSHOTS && raft.configurationIndex <= log.applied;
   }
 
-  /** The disk is full, and deletions may have made room since the last round. It takes few entries to delete much. */
-  get #isPressed(): boolean {
-    const { room, log, clock } = this.#context;
-    const { applied, at } = this.#pressed;
-    return room.isFull && log.applied > applied && clock.now() >= at + FULL_DISK_PAUSE_MS;
+  #cause(now: number): Cause | null {
+    const { log, raft, room } = this.#context;
+    const { applied, pauseUntil } = this.#forSpace;
+    const hasChanged = log.applied > applied;
+    // A quiet node has no timer, so it does not wait.
+    const isRested = now >= pauseUntil || (raft.quiet && hasChanged);
+    if (isRested && (this.#isMuchFreed || (room.isFull && hasChanged))) return "space";
+
+    const unfinished = isRested || raft.quiet ? this.#unfinished : null;
+    const presses = this.#logPresses;
+    const hasGrown = this.#hasGrown;
+    if (unfinished === null && !presses && !hasGrown) return null;
+    if (now < this.#blocked.until && raft.quiet === this.#blocked.wasQuiet) return null;
+    if (unfinished !== null && this.#retention.limit(now, true) >= unfinished) return "space";
+    const least = Math.max(1, (log.applied - log.start.index) / 4);
+    if (presses && this.#removable("space", now) - log.start.index >= least) return "space";
+    if (hasGrown && this.#removable("growth", now) - log.start.index >= least) return "growth";
+    this.#blocked = { until: now + (presses ? PRESSED_RETRY_MS : RETRY_MS), wasQuiet: raft.quiet };
+    return null;
   }
 
-  /** Takes the next step of the search, if there is one. */
-  search(): void {
-    const next = this.#search?.next();
-    if (next === undefined) return;
-    this.#searchSteps++;
-    this.#context.schedule();
-    if (!next.done) return;
-    this.#search = null;
-    this.#isNeeded = next.value;
+  get #hasGrown(): boolean {
+    const { start, bytes, applied } = this.#context.log;
+    const { leastEntries, leastBytes, keptEntries, keptBytes } = this.#limits;
+    const forSearch = (leastEntries * this.#searchSteps) / STEPS_PER_LEAST_ENTRIES;
+    return (
+      applied - start.index >= keptEntries + Math.max(leastEntries, start.rows, forSearch) ||
+      bytes >= keptBytes + Math.max(leastBytes, start.bytes)
+    );
   }
 
-  /** Does a part of the work, in the transaction of a write. `begins`: whether that was so before the transaction. */
-  write(begins: boolean): void {
-    if (begins) this.#begin();
-    else if (this.#canForget) this.#forgets = !this.#context.applier.forgetSome(this.#upTo);
-    else if (this.#canShrink) this.#shrinks = this.#context.options.storage.shrinkSome?.() ?? false;
-    else if (this.#isNeeded !== null && this.#canSweep) this.#sweep(this.#isNeeded);
+  get #logPresses(): boolean {
+    const { log, room } = this.#context;
+    return log.bytes >= Math.max(LOG_SHARE_OF_LEFT * room.left, LOG_SHARE_OF_DATABASE * this.#used);
   }
 
-  #begin(): void {
+  get #isMuchFreed(): boolean {
+    const freed = this.#context.options.stateMachine.reclaimer?.freedBytes ?? 0;
+    return (
+      freed >= Math.max(FREED_SHARE_OF_LEAST * this.#limits.leastBytes, FREED_SHARE_OF_DATABASE * this.#used)
+    );
+  }
+
+  get #used(): number {
+    const { log, room } = this.#context;
+    return room.space?.used ?? log.start.bytes + log.bytes;
+  }
+
+  /** The last entry that a round may remove now. */
+  #removable(cause: Cause, now: number): LogIndex {
+    const { log, applier } = this.#context;
+    const held = Math.min(this.#retention.limit(now, cause === "space"), applier.replayFrom);
+    return held <= log.start.index ? log.start.index : Math.min(held, this.#beforeNewest(cause));
+  }
+
+  /** The last entry before the newest ones, which stay. */
+  #beforeNewest(cause: Cause): LogIndex {
+    const { log, room } = this.#context;
+    const { keptEntries, keptBytes } = this.#limits;
+    const bytes = cause === "growth" ? keptBytes : KEPT_SHARE * Math.min(keptBytes, room.left);
+    let kept = Math.min(keptEntries, log.applied - log.start.index);
+    while (kept > 1 && log.bytesAfter(log.applied - kept) > bytes) kept = Math.floor(kept / 2);
+    return log.applied - kept;
+  }
+
+  /** Does a part of the work, in the transaction of a write. `isFlushed`: what `needsFlush` was before the transaction. */
+  write(isFlushed: boolean): void {
+    const { log, applier, options, clock } = this.#context;
+    const phase = this.#phase;
+    if (!this.needsWrite || (this.needsFlush && !isFlushed)) return;
+    switch (phase.name) {
+      case "due":
+        if (phase.cause === "growth") this.#beginSearch(this.#removable("growth", clock.now()));
+        else this.#beginRelease();
+        return;
+      case "release":
+        if (phase.steps.next().done) this.#endRelease();
+        return;
+      case "sweep":
+        phase.reached = log.sweep(phase.reached, this.#sweepLimit, phase.needed);
+        if (phase.reached >= this.#upTo) this.#phase = { name: "forget" };
+        return;
+      case "forget":
+        if (applier.forgetSome(this.#upTo)) this.#phase = { name: "shrink" };
+        return;
+      default:
+        if (options.storage.shrinkSome?.() !== true) this.#end();
+    }
+  }
+
+  #beginRelease(): void {
+    const { log, options, clock } = this.#context;
+    const { reclaimer } = options.stateMachine;
+    this.#forSpace = { applied: log.applied, begunAt: clock.now(), pauseUntil: Number.POSITIVE_INFINITY };
+    if (reclaimer === undefined) this.#endRelease();
+    else this.#phase = { name: "release", steps: reclaimer.release() };
+  }
+
+  #endRelease(): void {
+    const { room, options, clock } = this.#context;
+    // A deleted prefix may have turned out small.
+    if (!this.#isMuchFreed && !this.#logPresses && !room.isFull && this.#unfinished === null) {
+      this.#end();
+      return;
+    }
+    options.stateMachine.reclaimer?.recount();
+    const wanted = this.#beforeNewest("space");
+    this.#unfinished = this.#retention.limit(clock.now(), true) < wanted ? wanted : null;
+    this.#beginSearch(this.#removable("space", clock.now()));
+  }
+
+  #beginSearch(upTo: LogIndex): void {
     const { log, applier, raft, clock } = this.#context;
-    const { start, applied } = log;
-    const isPressed = this.#isPressed;
-    // Where room is scarce, the newest entry alone stays.
-    const newest = isPressed ? applied - 1 : this.#beforeNewest();
-    const upTo = Math.min(newest, this.#heldByFollowers(), applier.replayFrom);
-    const waiting = applied - start.index;
-    const least = isPressed ? 1 : waiting / 4;
-    if (isPressed) this.#pressed = { applied, at: clock.now() };
-    const search = upTo - start.index < least ? null : applier.neededEntries();
-    if (search === null) {
-      this.#notBefore = applied + Math.ceil(waiting / 8);
+    const steps = applier.neededEntries(upTo);
+    if (steps === null) this.#notBefore = log.applied + 1 + Math.floor((log.applied - log.start.index) / 8);
+    if (steps === null || upTo === 0) {
+      this.#end();
       return;
     }
     // From now on no message is filled with these entries.
     raft.step({ type: "shortened", index: upTo }, clock.now());
     this.#upTo = upTo;
-    this.#reached = 0;
-    this.#search = search;
     this.#searchSteps = 0;
-    this.search();
+    this.#phase = { name: "search", steps };
+    this.#search(steps);
   }
 
-  /** The last entry before the newest ones, which stay. */
-  #beforeNewest(): LogIndex {
-    const { log } = this.#context;
-    let kept = this.#limits.keptEntries;
-    while (kept > 1 && log.bytesAfter(log.applied - kept) > this.#limits.keptBytes)
-      kept = Math.floor(kept / 2);
-    return log.applied - kept;
+  #search(steps: Generator<void, NeededEntries>): void {
+    const next = steps.next();
+    this.#searchSteps++;
+    this.#context.schedule();
+    if (!next.done) return;
+    if (next.value.hasMoreSparse) this.#unfinished ??= 0;
+    this.#phase = { name: "sweep", needed: next.value, reached: 0 };
   }
 
-  /** At a leader: the last entry that all followers hold which it has heard lately. Infinity: they hold up too much. */
-  #heldByFollowers(): LogIndex {
-    const { log, raft } = this.#context;
-    let held = Number.POSITIVE_INFINITY;
-    for (const { id, matchIndex, contactMs } of raft.view().peers) {
-      const isHeard = contactMs !== null && contactMs < this.#limits.followerPatienceMs;
-      // It may be starting from its snapshot, and needs the entries after that next.
-      const last = Math.max(matchIndex, this.#served.givenTo(id));
-      if (isHeard && last >= log.start.index) held = Math.min(held, last);
-    }
-    const share = (log.lastIndex - held) / (log.lastIndex - log.start.index);
-    const isTooMuch = share * log.bytes > Math.max(this.#limits.followerBytes, log.start.bytes / 2);
-    return isTooMuch ? Number.POSITIVE_INFINITY : held;
+  #end(): void {
+    this.#phase = IDLE;
+    this.#context.room.lookAgain();
+    const forSpace = this.#forSpace;
+    if (forSpace.pauseUntil < Number.POSITIVE_INFINITY) return;
+    const now = this.#context.clock.now();
+    const pauseMs = Math.min(
+      LONGEST_PAUSE_MS,
+      Math.max(SHORTEST_PAUSE_MS, PAUSE_FACTOR * (now - forSpace.begunAt)),
+    );
+    forSpace.pauseUntil = now + pauseMs;
   }
 
   /** Whether a follower or a client reads this node's data. */
@@ -169,17 +284,8 @@ export class Compaction {
     return this.#served.areRead || this.#backups.areRead;
   }
 
-  /** What a list of the log still shows is not removed yet, and nothing while a copy is read. */
-  get #limit(): LogIndex {
-    if (this.#areCopiesRead) return 0;
+  /** What a list of the log still shows is not removed yet. */
+  get #sweepLimit(): LogIndex {
     return Math.min(this.#upTo, this.#context.tail.firstListed - 1);
-  }
-
-  #sweep(isNeeded: IsNeeded): void {
-    this.#reached = this.#context.log.sweep(this.#reached, this.#limit, isNeeded);
-    if (this.#reached < this.#upTo) return;
-    this.#isNeeded = null;
-    this.#forgets = true;
-    this.#shrinks = true;
   }
 }

@@ -1,3 +1,4 @@
+import { sizeText } from "../size-text.ts";
 import type { DiskSpace } from "./ports.ts";
 
 /** Values may fill so much of the quota. The rest is the reserve: for deletions, configurations, terms and votes. */
@@ -19,8 +20,14 @@ export function bytesLeft({ used, quota, free }: DiskSpace): number {
   return Math.max(0, Math.floor(Math.min(FOR_VALUES * quota - used, free - reserveOf(quota))));
 }
 
+export function lackingSpaceText(bytes: number): string {
+  return `this node needs about ${sizeText(bytes)} more free disk space to receive a snapshot`;
+}
+
 /** Whether this node's disk has room for clients' commands. It has to be known before a command is in any log. */
 export class DiskRoom {
+  /** The bytes that the file system lacks for the snapshot that this node needs (fetched-snapshot.ts). */
+  lackingForSnapshot = 0;
   readonly #look: (() => DiskSpace) | undefined;
   #lookedAt = Number.NEGATIVE_INFINITY;
   #space: DiskSpace | null = null;
@@ -28,6 +35,8 @@ export class DiskRoom {
   /** Bytes of commands that still fit: with values, and of deletions. */
   #forValues = Number.POSITIVE_INFINITY;
   #forDeletions = Number.POSITIVE_INFINITY;
+  /** Bytes that were taken since the last look. */
+  #taken = 0;
   #isFull = false;
   /** A full disk counts as full until more than this fits. */
   #enough = 0;
@@ -55,11 +64,31 @@ export class DiskRoom {
     return this.#isFull;
   }
 
-  /** Looks at the disk if that is due. To be called only while all commands that were taken are written. */
-  poll(now: number): void {
+  /** Bytes of values that still fit. */
+  get left(): number {
+    return this.#isFull ? 0 : Math.max(0, this.#forValues);
+  }
+
+  /** The bytes that the file system lacks for `bytes` of a snapshot. The quota does not limit snapshots. */
+  lacking(bytes: number): number {
+    return this.#space === null
+      ? 0
+      : Math.max(0, Math.ceil(bytes + WRITTEN_TIMES * this.#taken + this.#reserve - this.#space.free));
+  }
+
+  /**
+   * Looks at the disk if that is due. To be called only while all commands that were taken are written.
+   *
+   * `logBytes` is given while the database holds a second copy of the data: a snapshot that comes in, or what one has replaced. That
+   * copy does not count against the quota. The node's own data is taken to be as large as before, and as large as its log.
+   */
+  poll(now: number, logBytes: number | null = null): void {
     if (this.#look === undefined || now < this.#lookedAt + LOOK_EVERY_MS) return;
     this.#lookedAt = now;
-    this.#space = this.#look();
+    this.#taken = 0;
+    const space = this.#look();
+    const own = logBytes === null ? space.used : Math.max(logBytes, this.#space?.used ?? 0);
+    this.#space = { ...space, used: Math.min(space.used, own) };
     const { used, quota, free } = this.#space;
     this.#reserve = reserveOf(quota);
     this.#forValues = Math.min(FOR_VALUES * quota - used, (free - this.#reserve) / WRITTEN_TIMES);
@@ -87,8 +116,14 @@ export class DiskRoom {
     this.#enough = Math.max(this.#enough, refusedBytes + this.#reserve / 8);
   }
 
-  /** A command of so many bytes will be written. */
+  /** Space was freed: the next `poll` looks at the disk. */
+  lookAgain(): void {
+    this.#lookedAt = Number.NEGATIVE_INFINITY;
+  }
+
+  /** So many bytes will be written. */
   take(bytes: number): void {
+    this.#taken += bytes;
     this.#forValues -= bytes;
     this.#forDeletions -= bytes;
   }

@@ -17,12 +17,12 @@ export class DiskWatch {
     this.#peers = peers;
   }
 
-  /** To be called only while all commands that were taken are written. */
-  poll(now: number): void {
-    const { room, reporter, raft } = this.#context;
+  /** To be called only while all commands that were taken are written. `hasSecondCopy`: see `DiskRoom.poll`. */
+  poll(now: number, hasSecondCopy: boolean): void {
+    const { room, reporter, raft, log } = this.#context;
     // A quiet follower does not say when it has room again. It tells when it is awake.
     if (raft.quiet) this.#peers.directory.full.clear();
-    room.poll(now);
+    room.poll(now, hasSecondCopy ? log.start.bytes + log.bytes : null);
     const { space, isFull } = room;
     if (space !== null && isFull !== this.#wasFull) {
       this.#wasFull = isFull;

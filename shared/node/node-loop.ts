@@ -72,7 +72,7 @@ export class NodeLoop {
     this.#served = new ServedSnapshots(context, this.peers.exchanges);
     this.#fetched = new FetchedSnapshot(context, this.peers.exchanges);
     this.backups = new Backups(context);
-    this.#compaction = new Compaction(context, this.#served, this.backups);
+    this.#compaction = new Compaction(context, this.peers, this.#served, this.backups);
     this.status = new StatusReader(context, this.peers, this.clients, this.#writer);
     this.#leaving = new Leaving(context, this.clients, this.#writer);
     this.#disk = new DiskWatch(context, this.peers);
@@ -158,7 +158,7 @@ export class NodeLoop {
     const now = clock.now();
     context.wallTime = clock.wallTime();
     reporter.turnBegins(now);
-    if (this.#writer.isEmpty) this.#disk.poll(now);
+    if (this.#writer.isEmpty) this.#disk.poll(now, this.#fetched.takesSpace);
     for (const event of context.takeEvents()) this.#take(event, now);
     this.#reportDirectory(now);
     if (!directory.isLooking) this.#lookedAround.resolve();
@@ -193,7 +193,7 @@ export class NodeLoop {
     }
     const becomesQuiet = this.#becomesQuiet();
     if (becomesQuiet) this.#applySome(now);
-    this.#compaction.search();
+    this.#compaction.poll(now);
     const writesAt = clock.now();
     const isDue =
       this.#isNewlyBound() ||
@@ -399,9 +399,9 @@ export class NodeLoop {
     const { log, applier } = this.context;
     const { directory, history } = this.peers;
     if (directory.clusterId !== null && this.#isNewlyBound()) log.bindCluster(directory.clusterId);
-    const { begins } = this.#compaction;
-    applier.flush(all || begins || this.backups.needFlush);
-    this.#compaction.write(begins);
+    const { needsFlush } = this.#compaction;
+    applier.flush(all || needsFlush || this.backups.needFlush);
+    this.#compaction.write(needsFlush);
     this.#fetched.write();
     history.save(all);
   }

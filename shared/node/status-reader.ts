@@ -6,7 +6,7 @@ import type { LogEntry } from "../storage/entry.ts";
 import type { Health, LogLine, Metric, MetricFamily, PeerStatus, StatusPicture } from "./api.ts";
 import type { Clients } from "./clients/clients.ts";
 import { isLogChanged } from "./clients/refusals.ts";
-import { bytesLeft } from "./disk-room.ts";
+import { bytesLeft, lackingSpaceText } from "./disk-room.ts";
 import type { NodeContext } from "./node-context.ts";
 import { contradictionText, logProblem, oldProgramText } from "./observe/log-problem.ts";
 import { counter, gauge } from "./observe/metrics.ts";
@@ -73,6 +73,7 @@ export class StatusReader {
         problem:
           history.problem ??
           logProblem(view) ??
+          this.#spaceProblem() ??
           (applier.problem === null ? directory.problem() : oldProgramText(applier.problem)),
       },
     };
@@ -129,6 +130,8 @@ export class StatusReader {
     if (view.contradictedBy !== null)
       return { healthy: false, reason: contradictionText(view.contradictedBy) };
     if (applier.problem !== null) return { healthy: false, reason: oldProgramText(applier.problem) };
+    const spaceProblem = this.#spaceProblem();
+    if (spaceProblem !== null) return { healthy: false, reason: spaceProblem };
     const disk = room.isFull ? ({ diskFull: true } as const) : {};
     if (view.quiet) return { healthy: true, quiet: true, ...disk };
     const problem = directory.problem();
@@ -144,6 +147,11 @@ export class StatusReader {
     const behind = view.commitIndex - applier.applied;
     if (behind > 0) return { healthy: false, reason: `${behind} committed entries are not applied yet` };
     return { healthy: true, ...disk };
+  }
+
+  #spaceProblem(): string | null {
+    const { lackingForSnapshot } = this.#context.room;
+    return lackingForSnapshot === 0 ? null : lackingSpaceText(lackingForSnapshot);
   }
 
   /** In force now: the leader's heartbeat may have stretched this node's own. */

@@ -7,10 +7,13 @@
  *     1  commit 6143ac1
  *     2  configurations that carry their level, and deletions of many keys noted by their prefix; logs are shortened
  *     3  sessions, locks, transactions and flags of 64 bits; a put of what is there changes nothing
+ *     4  entries before the log's start, and so snapshots and backups, may be trimmed to their live values
  */
-export const KNOWN_LEVEL = 3;
+export const KNOWN_LEVEL = 4;
 
 /** The level of a configuration or a node that does not name one. */
 export const FIRST_LEVEL = 1;
 
 export const LEVEL_WITH_LOCKS = 3;
+
+export const LEVEL_WITH_TRIMMING = 4;

@@ -1,4 +1,5 @@
 import { invariant, RaftLiteError } from "../errors.ts";
+import { FIRST_LEVEL } from "../raft/level.ts";
 import type { HardState, LogIndex, Term, TermRun } from "../raft/types.ts";
 import { runSteps } from "../run-steps.ts";
 import type { LogEntry, UncountedEntry } from "./entry.ts";
@@ -8,6 +9,7 @@ import { entryAt, pageOf, readPage, verifyLog } from "./log-pages.ts";
 import type { LogStart } from "./log-start.ts";
 import { parseLogStart } from "./log-start.ts";
 import type { LogSummary, PlacedConfiguration } from "./log-summary.ts";
+import type { NeededEntries } from "./log-sweep.ts";
 import { sweepStep } from "./log-sweep.ts";
 import type { Meta } from "./meta.ts";
 import { checksumsAreKept, readHardState, readMeta, writeHardState, writeMeta } from "./meta.ts";
@@ -93,13 +95,16 @@ export class LogStore {
       );
     }
     const { hardState, summary } = yield* readState(sql, meta);
+    const log = new LogStore(sql, { ...meta, boot: meta.boot + 1 }, hardState, summary);
     storage.transactionSync(() => {
       writeMeta(sql, "boot", meta.boot + 1);
+      // A snapshot may have brought a higher level.
+      log.#raiseVersion(summary.configurations.at(-1)?.configuration.level ?? FIRST_LEVEL);
       // Only a start that has taken over another node's entries finds other counts than the stored ones.
       if (summary.start.index > 0) writeMeta(sql, "logStart", JSON.stringify(summary.start));
       if (meta.checkedBoot === meta.boot) writeMeta(sql, "checkedBoot", meta.boot + 1);
     });
-    return new LogStore(sql, { ...meta, boot: meta.boot + 1 }, hardState, summary);
+    return log;
   }
 
   /** Reads and verifies the storage of a node that does not run. Writes nothing, so the log must not be written to either. */
@@ -245,7 +250,7 @@ export class LogStore {
    * Shortens the log by one step, in the caller's transaction: removes the unneeded commands among the next entries after
    * `from`, up to `upTo`. Returns how far this step came.
    */
-  sweep(from: LogIndex, upTo: LogIndex, isNeeded: (index: LogIndex) => boolean): LogIndex {
+  sweep(from: LogIndex, upTo: LogIndex, isNeeded: NeededEntries): LogIndex {
     invariant(upTo <= this.#applied, "only applied entries are removed", () => `${upTo} of ${this.#applied}`);
     const { start, passed, reached } = sweepStep(this.#sql, this.start, from, upTo, isNeeded);
     writeMeta(this.#sql, "logStart", JSON.stringify(start));

@@ -1,8 +1,11 @@
 import type { LogIndex } from "../raft/types.ts";
 import { UNLISTED_SCHEMA } from "./entry.ts";
-import { COMMAND_KIND } from "./entry-row.ts";
+import { bindEntry, COMMAND_KIND, ENTRY_COLUMN_COUNT, ENTRY_COLUMNS } from "./entry-row.ts";
+import { entryAt } from "./log-pages.ts";
 import type { LogStart } from "./log-start.ts";
-import type { SqlStorage } from "./port.ts";
+import type { SqlBinding, SqlStorage } from "./port.ts";
+import type { BodyParts } from "./trimmed-entry.ts";
+import { trim } from "./trimmed-entry.ts";
 
 /**
  * Removes the commands that nothing refers to any more. Entries of other kinds stay: there are few, and they tell the term of
@@ -24,6 +27,20 @@ const READ_START = `
   FROM entries WHERE idx = ?`;
 const DELETE = "DELETE FROM entries WHERE idx BETWEEN ? AND ?";
 
+const INSERT = `INSERT INTO entries (${ENTRY_COLUMNS}) VALUES (${Array(ENTRY_COLUMN_COUNT).fill("?")})`;
+const CHECKSUM_COLUMN = ENTRY_COLUMNS.split(", ").indexOf("checksum");
+/** To trim an entry takes as long as to remove so many bytes more. */
+const TRIM_COST_BYTES = 32 << 10;
+
+/** Whether the body of an entry may still be read. */
+export interface NeededEntries {
+  (index: LogIndex): boolean;
+  /** Entries of which only these parts are read. The key-value store alone has them. */
+  readonly sparse?: ReadonlyMap<LogIndex, BodyParts>;
+  /** There are more sparse entries than one search keeps in memory. */
+  readonly hasMoreSparse?: boolean;
+}
+
 type Row = readonly [idx: LogIndex, kind: number, size: number, checksum: number];
 
 export interface SweepStep {
@@ -34,13 +51,16 @@ export interface SweepStep {
   readonly reached: LogIndex;
 }
 
-/** Removes the unneeded commands among the next entries after `from`, up to `upTo`, in the caller's transaction. */
+/**
+ * Removes the unneeded commands among the next entries after `from`, up to `upTo`, and trims the sparse ones, in the caller's
+ * transaction.
+ */
 export function sweepStep(
   sql: SqlStorage,
   start: LogStart,
   from: LogIndex,
   upTo: LogIndex,
-  isNeeded: (index: LogIndex) => boolean,
+  isNeeded: NeededEntries,
 ): SweepStep {
   const rows = JSON.parse(sql.exec<{ rows: string }>(READ, from, upTo).one().rows) as Row[];
   // SQLite promises no order within an aggregate.
@@ -49,7 +69,10 @@ export function sweepStep(
   let bytes = 0;
   let passed = 0;
   let end = 0;
-  for (; end < rows.length && bytes < STEP_BYTES; end++) bytes += rows[end]![2];
+  for (; end < rows.length && bytes < STEP_BYTES; end++) {
+    const [idx, , size] = rows[end]!;
+    bytes += isNeeded.sparse?.has(idx) ? size + TRIM_COST_BYTES : size;
+  }
   const last = rows[end - 1]?.[0] ?? 0;
   if (last > start.index) Object.assign(next, sql.exec(READ_START, last).one());
   let unneeded: LogIndex[] = [];
@@ -68,9 +91,26 @@ export function sweepStep(
       next.bytes += stays ? size : -size;
       next.sum = (next.sum ^ checksum) >>> 0;
     }
+    const parts = stays && isCommand ? isNeeded.sparse?.get(idx) : undefined;
+    if (parts !== undefined) {
+      const trimmed = trimRow(sql, idx, parts);
+      next.bytes += trimmed.size - size;
+      next.sum = (next.sum ^ checksum ^ trimmed.checksum) >>> 0;
+    }
     if (isNew) passed += size;
   }
   remove();
   const isLast = end === rows.length && rows.length < STEP_ROWS;
   return { start: next, passed, reached: isLast ? upTo : last };
+}
+
+function trimRow(sql: SqlStorage, index: LogIndex, parts: BodyParts): { size: number; checksum: number } {
+  const entry = entryAt(sql, index);
+  const body = trim(entry.data, parts);
+  const bindings: SqlBinding[] = [];
+  bindEntry({ ...entry, data: { ...entry.data, ...body } }, body.bytes, bindings);
+  // Not UPDATE: SQLite merges pages that are nearly empty only when a row is deleted.
+  sql.exec(DELETE, index, index);
+  sql.exec(INSERT, ...bindings);
+  return { size: body.bytes.length, checksum: bindings[CHECKSUM_COLUMN] as number };
 }

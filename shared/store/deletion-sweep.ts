@@ -1,3 +1,4 @@
+import type { FreedBytes } from "./freed-bytes.ts";
 import type { KeyCache } from "./key-cache.ts";
 import type { KeyRecord } from "./key-record.ts";
 import type { KeyTables } from "./key-tables.ts";
@@ -21,6 +22,7 @@ export class DeletionSweep {
   readonly #tables: KeyTables;
   readonly #cache: KeyCache;
   readonly #scans: OpenScans;
+  readonly #freed: FreedBytes;
   readonly #mostWaiting: number;
   /** The position of the current deletion in the oldest batch. */
   #at = 0;
@@ -33,8 +35,10 @@ export class DeletionSweep {
     tables: KeyTables,
     cache: KeyCache,
     scans: OpenScans,
+    freed: FreedBytes,
     mostWaiting: number,
   ) {
+    this.#freed = freed;
     this.#pending = pending;
     this.#tables = tables;
     this.#cache = cache;
@@ -42,12 +46,15 @@ export class DeletionSweep {
     this.#mostWaiting = mostWaiting;
   }
 
-  /** Writes about `rows` rows, or more if too many deletions wait, in the transaction of a flush. */
-  writeSome(rows: number): void {
+  /**
+   * Writes about `rows` rows, or more if too many deletions wait, in the transaction of a flush. Returns false if nothing more can
+   * be written now.
+   */
+  writeSome(rows: number): boolean {
     const least = PART_BEYOND * (this.#pending.length - this.#mostWaiting) * ROWS_PER_SEARCH;
     for (let left = Math.max(rows, least); left > 0; ) {
       const batch = this.#pending.oldest;
-      if (batch === undefined || batch.segment > this.#cache.writtenSegment) return;
+      if (batch === undefined || batch.segment > this.#cache.writtenSegment) return false;
       const deletion = batch.deletions[this.#at];
       if (deletion === undefined) {
         this.#pending.removeOldest();
@@ -56,9 +63,10 @@ export class DeletionSweep {
       }
       const [prefix, revision] = deletion;
       // A list that began before the deletion must still read these rows as they are.
-      if (this.#scans.oldest < revision) return;
+      if (this.#scans.oldest < revision) return false;
       left -= Math.max(ROWS_PER_SEARCH, this.#writePage(prefix, revision));
     }
+    return true;
   }
 
   #writePage(prefix: string, revision: number): number {
@@ -72,7 +80,10 @@ export class DeletionSweep {
       // The record in memory may already say that the key is deleted, or may have a newer value.
       const record = this.#cache.recordOf(state);
       const deletedAt = this.#pending.prefixes.of(record, revision);
-      if (deletedAt > 0) record.empty(deletedAt);
+      if (deletedAt > 0) {
+        this.#freed.note(record.keyLength, record.valueLength, null);
+        record.empty(deletedAt);
+      }
       deleted.push(record);
     }
     this.#tables.write(deleted, 0, deleted.length);

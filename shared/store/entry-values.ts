@@ -1,6 +1,8 @@
 import { invariant } from "../errors.ts";
 import { ENTRIES_AT_ONCE, entriesAt } from "../storage/log-pages.ts";
 import type { SqlStorage } from "../storage/port.ts";
+import type { Body } from "../storage/trimmed-entry.ts";
+import { partOf } from "../storage/trimmed-entry.ts";
 import { valueEntry } from "./key-extra.ts";
 import type { KeyState, KeyValue } from "./key-state.ts";
 
@@ -13,6 +15,14 @@ const TOGETHER_BYTES = 64 << 10;
 const BYTES_PER_TURN = 2 << 20;
 const BYTES_PER_ROW = 4096;
 
+const SIZES_PER_PAGE = 1000;
+const END_OF_PAGE = `SELECT max(idx) AS last FROM (
+  SELECT idx FROM entries WHERE idx > ? AND idx <= ? ORDER BY idx LIMIT ${SIZES_PER_PAGE})`;
+const SIZES = `
+  SELECT idx AS "index", length(body) AS size FROM entries WHERE idx > ? AND idx <= ? AND length(body) >= ?`;
+
+type EntrySize = { readonly index: number; readonly size: number };
+
 /**
  * Reads values from the bodies of the log's entries, and verifies each entry. The bodies that were used last are kept, because
  * some keys are read often, and thousands of keys may have their values in one entry.
@@ -20,8 +30,8 @@ const BYTES_PER_ROW = 4096;
 export class EntryValues {
   readonly #sql: SqlStorage;
   /** Bodies by revision, in two generations. A body that is not used for a whole generation is dropped. */
-  #young = new Map<number, Uint8Array>();
-  #old = new Map<number, Uint8Array>();
+  #young = new Map<number, Body>();
+  #old = new Map<number, Body>();
   #youngBytes = 0;
   #readBytes = 0;
 
@@ -37,6 +47,16 @@ export class EntryValues {
   /** The value, from memory where it is there. */
   of(state: KeyState): Uint8Array {
     return hasValue(state) ? state.value : this.read(state);
+  }
+
+  /** The entries up to `upTo` that have `leastBytes` or more, page by page. */
+  *entrySizes({ upTo, leastBytes }: { upTo: number; leastBytes: number }): Generator<EntrySize[], void> {
+    for (let after = 0; ; ) {
+      const { last } = this.#sql.exec<{ last: number | null }>(END_OF_PAGE, after, upTo).one();
+      if (last === null) return;
+      yield this.#sql.exec<EntrySize>(SIZES, after, last, leastBytes).toArray();
+      after = last;
+    }
   }
 
   /** Counts rows that were read in another way. */
@@ -55,13 +75,14 @@ export class EntryValues {
     const { valueOffset, valueLength } = state;
     const revision = valueEntry(state);
     const body = this.#held(revision) ?? this.#load([revision])[0]!;
+    const value = partOf(body, valueOffset, valueLength);
     // The log must keep an entry as long as a key refers to it. Otherwise reads would show a key as absent that is not.
     invariant(
-      valueOffset + valueLength <= body.length,
+      value !== null,
       "a key's value is in its entry",
       () => `entry ${revision} does not hold ${valueLength} bytes at ${valueOffset}`,
     );
-    return body.subarray(valueOffset, valueOffset + valueLength);
+    return value;
   }
 
   /** The states with their values, a few at a time, because one statement reads several entries at half the cost. */
@@ -89,7 +110,7 @@ export class EntryValues {
     return { ...state, value: state.valueLength > TOGETHER_BYTES ? this.#view(state) : this.read(state) };
   }
 
-  #held(revision: number): Uint8Array | undefined {
+  #held(revision: number): Body | undefined {
     const young = this.#young.get(revision);
     if (young !== undefined) return young;
     const old = this.#old.get(revision);
@@ -97,22 +118,22 @@ export class EntryValues {
     return old;
   }
 
-  #load(revisions: readonly number[]): Uint8Array[] {
+  #load(revisions: readonly number[]): Body[] {
     return entriesAt(this.#sql, revisions).map(({ index, data }) => {
-      this.#keep(index, data.bytes);
+      this.#keep(index, data);
       this.#readBytes += data.bytes.length + BYTES_PER_ROW;
-      return data.bytes;
+      return data;
     });
   }
 
-  #keep(revision: number, body: Uint8Array): void {
+  #keep(revision: number, body: Body): void {
     if (this.#youngBytes > GENERATION_BYTES) {
       this.#old = this.#young;
       this.#young = new Map();
       this.#youngBytes = 0;
     }
     this.#young.set(revision, body);
-    this.#youngBytes += body.length + OVERHEAD_BYTES;
+    this.#youngBytes += body.bytes.length + OVERHEAD_BYTES;
   }
 }
 

@@ -29,6 +29,8 @@ export interface KeySpaceLimits {
   readonly prefixesLookedUp: number;
   /** So many deletions of prefixes may wait to be carried out before flushes are made longer for them. */
   readonly deletionsWaiting: number;
+  /** A smaller entry is not trimmed to its live values. Left out: 256. */
+  readonly trimmedBytes?: number;
 }
 
 export const DEFAULT_LIMITS: KeySpaceLimits = {
@@ -214,13 +216,13 @@ export class KeyCache {
 
   /**
    * Writes `rows` keys of the current round, or begins one if it is due. Called in each flush, with the number of changes since
-   * the last.
+   * the last. `isForced`: a round is due however few keys are dirty.
    */
-  writeSome(changes: number, rows: number): void {
+  writeSome(changes: number, rows: number, isForced = false): void {
     this.#changes += changes;
     const { dirtyKeys, dirtyChanges } = this.#limits;
     if (this.#round.length === 0) {
-      if (this.#dirty.length < dirtyKeys && this.#changes < dirtyChanges) return;
+      if (!isForced && this.#dirty.length < dirtyKeys && this.#changes < dirtyChanges) return;
       this.#beginRound();
     }
     const end = Math.min(this.#round.length, this.#written + rows);

@@ -1,4 +1,5 @@
 import { damaged } from "../storage/entry-row.ts";
+import type { NeededEntries } from "../storage/log-sweep.ts";
 import { checksumsAreKept } from "../storage/meta.ts";
 import type { DurableStorage, SqlStorage } from "../storage/port.ts";
 import { ChangeLog } from "./change-log.ts";
@@ -6,6 +7,7 @@ import { DeletionSweep } from "./deletion-sweep.ts";
 import type { EntryValues } from "./entry-values.ts";
 import { hasValue } from "./entry-values.ts";
 import { ForgottenDeletions } from "./forgotten-deletions.ts";
+import { FreedBytes } from "./freed-bytes.ts";
 import type { KeyPlaces, KeySpaceLimits } from "./key-cache.ts";
 import { DEFAULT_LIMITS, KeyCache } from "./key-cache.ts";
 import type { KeyRecord } from "./key-record.ts";
@@ -28,6 +30,9 @@ const MOST_CHECKED_SUBSCRIPTIONS = 256;
 
 /** The part of the rows that are due which a flush writes, so that one large entry does not hold the event loop for long. */
 const PART_PER_FLUSH = 1 / 4;
+
+/** Trimming a smaller entry would free less than its row takes. */
+const DEFAULT_TRIMMED_BYTES = 256;
 
 interface KeySpaceParts {
   readonly tables: KeyTables;
@@ -58,6 +63,7 @@ export class KeySpace {
   readonly #deletions: PendingDeletions;
   readonly #sweep: DeletionSweep;
   readonly #forgotten: ForgottenDeletions;
+  readonly #freed = new FreedBytes();
   readonly values: EntryValues;
   /** Copies for other nodes. */
   readonly copies: StateCopies;
@@ -91,10 +97,10 @@ export class KeySpace {
     this.#lastChange = log.lastWritten;
     const scans = new OpenScans();
     this.#scans = scans;
-    this.#sweep = new DeletionSweep(deletions, tables, cache, scans, limits.deletionsWaiting);
+    this.#sweep = new DeletionSweep(deletions, tables, cache, scans, this.#freed, limits.deletionsWaiting);
     this.#forgotten = new ForgottenDeletions(tables, log, cache, scans, forgotten);
     this.copies = new StateCopies(sql, log, cache, deletions, this.#forgotten);
-    this.staged = new StagedChanges({ tables, cache, scans, deletions, limits });
+    this.staged = new StagedChanges({ tables, cache, scans, deletions, limits, freed: this.#freed });
   }
 
   /**
@@ -247,9 +253,43 @@ export class KeySpace {
     return this.#log.lastWritten > revision && this.lastChangeUnder(prefix) > revision;
   }
 
-  /** See `findNeededEntries`. */
-  neededEntries(): Generator<void, (index: number) => boolean> {
-    return findNeededEntries(this.#tables, this.#cache, this.#scans, this.#lastChange);
+  /** See `findNeededEntries`. Entries up to `trimsUpTo` may be trimmed. */
+  neededEntries(trimsUpTo = 0): Generator<void, NeededEntries> {
+    const leastBytes = this.#limits.trimmedBytes ?? DEFAULT_TRIMMED_BYTES;
+    const trimming = trimsUpTo === 0 ? null : { upTo: trimsUpTo, leastBytes };
+    return findNeededEntries(this.#tables, this.#cache, this.#scans, this.#lastChange, trimming);
+  }
+
+  /** See `Reclaimer.freedBytes`. The size of a deleted prefix is known only when its keys have been visited. */
+  get freedBytes(): number {
+    return this.#deletions.oldest === undefined ? this.#freed.bytes : Number.POSITIVE_INFINITY;
+  }
+
+  /** See `Reclaimer.recount`. */
+  recount(): void {
+    this.#freed.bytes = 0;
+  }
+
+  /**
+   * See `Reclaimer.release`. Until the table of keys has a deletion, its rows keep the deleted values in the log. Flushes write the
+   * table only as fast as new changes come, so an idle store would never get there.
+   */
+  *release(): Generator<void, void> {
+    const segment = this.#log.lastId;
+    const upTo = this.#lastChange;
+    const rows = this.#limits.keysPerFlush;
+    while (this.#cache.writtenSegment < segment) {
+      this.#cache.writeSome(0, rows, true);
+      this.#saveSums();
+      yield;
+    }
+    while (!this.copies.areOpen && (this.#deletions.oldest?.segment ?? segment + 1) <= segment) {
+      const hasMore = this.#sweep.writeSome(rows);
+      this.#saveSums();
+      yield;
+      if (!hasMore) break;
+    }
+    while (!this.forgetSome(upTo)) yield;
   }
 
   /**

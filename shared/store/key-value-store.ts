@@ -1,11 +1,12 @@
 import { invariant, RaftLiteError } from "../errors.ts";
-import type { StateCopy, StateMachine, Timers } from "../node/state-machine/state-machine.ts";
-import { FIRST_LEVEL, LEVEL_WITH_LOCKS } from "../raft/level.ts";
+import type { Reclaimer, StateCopy, StateMachine, Timers } from "../node/state-machine/state-machine.ts";
+import { FIRST_LEVEL, LEVEL_WITH_LOCKS, LEVEL_WITH_TRIMMING } from "../raft/level.ts";
 import type { Refusal } from "../refusal.ts";
 import { refusal } from "../refusal.ts";
 import { runSteps } from "../run-steps.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import { TEXT_SCHEMA, UNLISTED_SCHEMA } from "../storage/entry.ts";
+import type { NeededEntries } from "../storage/log-sweep.ts";
 import type { DurableStorage } from "../storage/port.ts";
 import type { CommandResult } from "./apply-command.ts";
 import { applyCommand } from "./apply-command.ts";
@@ -175,8 +176,12 @@ export class KeyValueStore implements StateMachine {
     this.#locks.sessions.table.flush();
   }
 
-  neededEntries(): Generator<void, (index: number) => boolean> {
-    return this.#space.neededEntries();
+  neededEntries(upTo = 0): Generator<void, NeededEntries> {
+    return this.#space.neededEntries(this.#level >= LEVEL_WITH_TRIMMING ? upTo : 0);
+  }
+
+  get reclaimer(): Reclaimer | undefined {
+    return this.#opened ?? undefined;
   }
 
   forgetSome(upTo: number): boolean {

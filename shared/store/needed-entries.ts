@@ -1,41 +1,121 @@
+import type { NeededEntries } from "../storage/log-sweep.ts";
+import { PART_OVERHEAD_BYTES } from "../storage/trimmed-entry.ts";
 import type { KeyCache } from "./key-cache.ts";
 import { valueEntry } from "./key-extra.ts";
+import type { KeyState } from "./key-state.ts";
 import { isAbsent } from "./key-state.ts";
 import type { KeyTables } from "./key-tables.ts";
 import type { OpenScans } from "./open-scans.ts";
 
 const BITS_PER_ENTRY = 16;
 const LEAST_BITS = 1 << 20;
+const LEAST_SUMS = 1 << 15;
 /** Two odd numbers that spread indexes over the filter. The golden ratio, and one from MurmurHash3. */
 const SPREAD_LOW = 0x9e3779b1;
 const SPREAD_HIGH = 0x85ebca6b;
+/** An entry is sparse when at most this share of its body is needed. */
+const SPARSE_SHARE = 1 / 2;
+/** The live bytes of all sparse entries of one search, and what each entry adds to them. Limits the memory for their parts. */
+const MOST_SPARSE_BYTES = 4 << 20;
+const BYTES_PER_SPARSE_ENTRY = 64;
+
+/** The place of a value, and the length of its key where that is known. */
+type Value = Pick<KeyState, "revision" | "extra" | "valueOffset" | "valueLength"> & {
+  readonly keyLength?: number;
+};
+
+/** Which entries may be trimmed: those up to `upTo` with `leastBytes` or more. */
+export interface Trimming {
+  readonly upTo: number;
+  readonly leastBytes: number;
+}
 
 /**
  * Finds the entries of the log whose bodies hold values of keys, as they are or as open lists show them, step by step. Returns
  * whether an entry may be one of them. That is sure for all entries that were flushed before the first step, although keys
  * change meanwhile. `salt`: another number than the last time.
  *
- *
  * - The states that are newer than the table are noted in the first step. All others are in the table then. Each stays there
  *   until its key changes, and a list that still needs it keeps it from then on.
  * - So the lists are asked last.
+ *
+ * If that shows sparse entries, a second pass of the same kind collects their values.
  */
 export function* findNeededEntries(
   tables: KeyTables,
   cache: KeyCache,
   scans: OpenScans,
   salt: number,
-): Generator<void, (index: number) => boolean> {
-  const newest = cache.dirtyInAnyOrder("");
+  trimming: Trimming | null = null,
+): Generator<void, NeededEntries> {
+  // Copies, because records change in place.
+  const newest = cache
+    .dirtyInAnyOrder("")
+    .filter((record) => !isAbsent(record))
+    .map(({ revision, extra, valueOffset, valueLength, keyLength }) => {
+      return { revision, extra, valueOffset, valueLength, keyLength };
+    });
+  function* visitValues(visit: (entry: number, value: Value) => void): Generator<void, void> {
+    for (const value of newest) visit(valueEntry(value), value);
+    yield;
+    for (const rows of tables.presentRows()) {
+      for (const row of rows) visit(valueEntry(row), row);
+      yield;
+    }
+    for (const state of scans.heldStates()) visit(valueEntry(state), state);
+  }
+
   const found = new IndexFilter(tables.blocks.rows + newest.length, salt);
-  for (const state of newest) if (!isAbsent(state)) found.add(valueEntry(state));
-  yield;
-  for (const rows of tables.presentRows()) {
-    for (const row of rows) found.add(valueEntry(row));
+  const live = new LiveBytes(tables.blocks.rows + newest.length, salt);
+  yield* visitValues((entry, { keyLength = 0, valueLength }) => {
+    found.add(entry);
+    // With its key, so that an entry whose values are all needed is never sparse.
+    live.add(entry, keyLength + valueLength + PART_OVERHEAD_BYTES);
+  });
+  const isNeeded = (index: number) => found.mayHave(index);
+  if (trimming === null) return isNeeded;
+
+  const sparse = new Map<number, Map<number, number>>();
+  let left = MOST_SPARSE_BYTES;
+  for (const sizes of tables.values.entrySizes(trimming)) {
+    for (const { index, size } of sizes) {
+      if (left <= 0 || !isNeeded(index) || live.atMost(index) > SPARSE_SHARE * size) continue;
+      sparse.set(index, new Map());
+      left -= live.atMost(index) + BYTES_PER_SPARSE_ENTRY;
+    }
     yield;
   }
-  for (const state of scans.heldStates()) found.add(valueEntry(state));
-  return (index) => found.mayHave(index);
+  if (sparse.size === 0) return isNeeded;
+  yield* visitValues((entry, { valueOffset, valueLength }) => {
+    if (valueLength > 0) sparse.get(entry)?.set(valueOffset, valueLength);
+  });
+  return Object.assign(isNeeded, { sparse, hasMoreSparse: left <= 0 });
+}
+
+function spread(index: number, salt: number): number {
+  const high = Math.floor(index / 2 ** 32);
+  return Math.imul((index ^ Math.imul(high + salt, SPREAD_HIGH)) | 0, SPREAD_LOW);
+}
+
+/** The needed bytes of each entry, in a few bytes for each key. Entries may share a sum, so it is an upper bound. */
+class LiveBytes {
+  readonly #sums: Float32Array;
+  readonly #shift: number;
+  readonly #salt: number;
+
+  constructor(keys: number, salt: number) {
+    this.#sums = new Float32Array(Math.max(LEAST_SUMS, 2 ** Math.ceil(Math.log2(keys + 1))));
+    this.#shift = 32 - Math.log2(this.#sums.length);
+    this.#salt = salt;
+  }
+
+  add(index: number, bytes: number): void {
+    this.#sums[spread(index, this.#salt) >>> this.#shift]! += bytes;
+  }
+
+  atMost(index: number): number {
+    return this.#sums[spread(index, this.#salt) >>> this.#shift]!;
+  }
 }
 
 /**
@@ -65,7 +145,6 @@ class IndexFilter {
   }
 
   #bitOf(index: number): number {
-    const high = Math.floor(index / 2 ** 32);
-    return Math.imul((index ^ Math.imul(high + this.#salt, SPREAD_HIGH)) | 0, SPREAD_LOW) >>> this.#shift;
+    return spread(index, this.#salt) >>> this.#shift;
   }
 }

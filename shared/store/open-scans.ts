@@ -74,7 +74,7 @@ export class OpenScans {
   }
 
   /** All states whose values may still be read for a list. */
-  *heldStates(): Generator<Pick<KeyState, "revision" | "extra">, void> {
+  *heldStates(): Generator<Kept, void> {
     for (const { newest, page, before } of this.#open) {
       yield* newest;
       yield* page;

@@ -1,5 +1,6 @@
 import type { FoundKey } from "./deletion-lookups.ts";
 import { DeletionLookups } from "./deletion-lookups.ts";
+import type { FreedBytes } from "./freed-bytes.ts";
 import type { KeyCache, KeySpaceLimits } from "./key-cache.ts";
 import { extraOf, extraText, valueEntry } from "./key-extra.ts";
 import { NONE } from "./key-pages.ts";
@@ -23,6 +24,7 @@ export interface StagedChangesParts {
   readonly scans: OpenScans;
   readonly deletions: PendingDeletions;
   readonly limits: KeySpaceLimits;
+  readonly freed: FreedBytes;
 }
 
 /** The changes of the entry that is being applied. They are made in the records, and can be undone. */
@@ -59,6 +61,7 @@ export class StagedChanges {
     if (deletedAt === deletions.stagedAt) this.delete(deletedAt, record);
     else {
       scans.keep(record, deletedAt);
+      this.#parts.freed.note(record.keyLength, record.valueLength, null);
       record.empty(deletedAt);
     }
     return record;
@@ -75,6 +78,7 @@ export class StagedChanges {
     extra: string | null,
   ): void {
     this.#stage(revision, record);
+    this.#parts.freed.note(record.keyLength, record.version === 0 ? null : record.valueLength, length);
     if (record.version === 0) record.createRevision = revision;
     record.version++;
     record.valueOffset = offset;
@@ -104,6 +108,7 @@ export class StagedChanges {
 
   delete(revision: number, record: KeyRecord): void {
     this.#stage(revision, record);
+    if (record.version > 0) this.#parts.freed.note(record.keyLength, record.valueLength, null);
     record.empty(revision);
     record.body = NO_VALUE;
   }

@@ -85,6 +85,8 @@ export const invariantNames = [
   "nobody-is-refused",
   /** After the faults have ended, the nodes agree, and all of them serve. */
   "liveness",
+  /** Clients are refused only when live data fills the quota, and deleted data gives its space back without further writes. */
+  "space-follows-data",
   /** At the end all replicas have stored the same data. */
   "replicas-agree",
   /** A node that waits does not keep its processor busy. */

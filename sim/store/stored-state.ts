@@ -1,4 +1,5 @@
 import type { SqlStorage } from "../../shared/storage/port.ts";
+import { partOf } from "../../shared/storage/trimmed-entry.ts";
 import { readSegment } from "../../shared/store/change-segment.ts";
 import { valueEntry } from "../../shared/store/key-extra.ts";
 
@@ -18,8 +19,16 @@ type Deletion = readonly [prefix: string, revision: number];
 
 /** The first key whose value is in none of the log's entries; null: all values are there. */
 export function keyWithoutValue(sql: SqlStorage): string | null {
-  const entries = new Set([...sql.exec<{ idx: number }>("SELECT idx FROM entries")].map(({ idx }) => idx));
-  const row = storedState(sql).find((one) => !entries.has(valueEntry(one)));
+  const rows = sql.exec<{ idx: number; schema: number; body: ArrayBuffer }>(
+    "SELECT idx, schema, body FROM entries",
+  );
+  const bodies = new Map(
+    [...rows].map(({ idx, schema, body }) => [idx, { schema, bytes: new Uint8Array(body) }]),
+  );
+  const row = storedState(sql).find((one) => {
+    const body = bodies.get(valueEntry(one));
+    return body === undefined || partOf(body, one.valueOffset, one.valueLength) === null;
+  });
   return row === undefined ? null : `${row.key}, put by entry ${valueEntry(row)}`;
 }
 

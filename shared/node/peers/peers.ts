@@ -47,8 +47,13 @@ export class Peers {
 
   #hasRoom(id: NodeId): boolean {
     if (id === this.#context.id) return !this.#context.room.isFull;
+    return !this.directory.full.has(id) && this.canReach(id);
+  }
+
+  /** Whether the last call to this member succeeded. */
+  canReach(id: NodeId): boolean {
     const address = this.directory.addressOf(id);
-    return !this.directory.full.has(id) && address !== null && this.reach.problemAt(address) === null;
+    return address !== null && this.reach.problemAt(address) === null;
   }
 
   /** Why no leader is known, as far as this node can tell. */

@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import { recordTakenOver } from "../../storage/take-over.ts";
+import { lackingSpaceText } from "../disk-room.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Exchanges } from "../peers/exchanges.ts";
 import type { SnapshotPart } from "../wire/messages.ts";
@@ -18,6 +19,8 @@ const PATIENCE_MS = 10_000;
 /** After a full part the node rests for this share of the time that it took, so that the leader has time for its clients. */
 const REST_SHARE = 0.75;
 const LONGEST_REST_MS = 50;
+/** A snapshot for which the disk was too small is asked for again after this time, because the data may have shrunk. */
+const RETRY_WITHOUT_SPACE_MS = 60_000;
 const ENTRIES = "entries";
 
 /** The snapshot that is being read. */
@@ -29,6 +32,10 @@ interface Reading {
   /** Its number at the sender; 0: not known yet. */
   number: number;
   offset: number;
+  /** The disk space that it takes, by its head; 0: not known. */
+  bytes: number;
+  /** The free disk space when the node began to read. */
+  readonly freeBefore: number;
   /** When the part that is on its way was asked for. null: none is. */
   askedAt: number | null;
   /** Frames that have arrived and are to be written. */
@@ -59,6 +66,8 @@ export class FetchedSnapshot {
   #applied: LogIndex = 0;
   /** No snapshot is asked for before that. */
   #notBefore = 0;
+  /** No snapshot is asked for until so much disk space is free, or until that time. */
+  #waitsFor = { free: 0, until: 0 };
   /** When the last part was asked for, if it was a full one and no rest has followed it yet. */
   #busySince: number | null = null;
   /** When the present rest is over; Infinity: there is none. */
@@ -77,23 +86,33 @@ export class FetchedSnapshot {
     return this.#reading === null ? this.#tables.areBegun : this.#reading.arrived.length > 0;
   }
 
+  /** Whether the database holds rows of a snapshot that is not complete, or rows that one has replaced. */
+  get takesSpace(): boolean {
+    return this.#tables.areBegun || this.#tables.areOldLeft;
+  }
+
   /** Asks for the next part, if there is one to ask for. */
   poll(now: number): void {
     const { raft, id, log, room } = this.#context;
     if (now >= this.restsUntil) this.restsUntil = Number.POSITIVE_INFINITY;
     const from = raft.snapshotFrom;
     if (from === null) {
+      room.lackingForSnapshot = 0;
       // The leader may have changed. The next one offers a snapshot too, unless it still has what this node needs.
       if (this.#reading !== null && log.lastIndex > this.#reading.lastIndex) this.#reading = null;
       return;
     }
     if (now < this.#notBefore) return;
+    if (now < this.#waitsFor.until && (room.space?.free ?? 0) < this.#waitsFor.free) return;
     if (this.#reading?.from !== from) this.#begin(from);
     const reading = this.#reading!;
     const isWaiting = reading.askedAt !== null && now < reading.askedAt + PATIENCE_MS;
     if (isWaiting || reading.arrived.length > 0 || reading.end !== null) return;
     // Rows that find no room would end the node.
-    if (room.isFull) return;
+    if (reading.offset > 0 && room.lacking(MOST_BYTES) > 0) {
+      this.#waitForSpace(reading, Math.max(MOST_BYTES, reading.bytes - reading.offset));
+      return;
+    }
     if (this.#busySince !== null) {
       this.restsUntil = now + Math.min(LONGEST_REST_MS, REST_SHARE * (now - this.#busySince));
       this.#notBefore = this.restsUntil;
@@ -107,7 +126,7 @@ export class FetchedSnapshot {
   }
 
   #begin(from: NodeId): void {
-    const { log, reporter } = this.#context;
+    const { log, reporter, room } = this.#context;
     reporter.report({ type: "snapshot-begun", from, after: log.lastIndex });
     this.#reading = {
       from,
@@ -115,6 +134,8 @@ export class FetchedSnapshot {
       frames: new FrameReader(),
       number: 0,
       offset: 0,
+      bytes: 0,
+      freeBefore: room.space?.free ?? 0,
       askedAt: null,
       arrived: [],
       hasOldTables: true,
@@ -147,7 +168,32 @@ export class FetchedSnapshot {
     } catch (error) {
       if (!(error instanceof RaftLiteError)) throw error;
       this.#giveUp(error.message);
+      return;
     }
+    this.#takeSpace(reading, bytes.length);
+  }
+
+  /** The first part tells the size of the snapshot, so a disk that is too small is not filled in vain. */
+  #takeSpace(reading: Reading, bytes: number): void {
+    const { room } = this.#context;
+    const [first] = reading.arrived;
+    if (first?.kind === "head" && first.head.after === 0) reading.bytes = first.head.bytes ?? 0;
+    const needed = first?.kind === "head" ? Math.max(bytes, reading.bytes) : 0;
+    if (needed > 0 && room.lacking(needed) > 0) {
+      this.#waitForSpace(reading, needed);
+      return;
+    }
+    room.lackingForSnapshot = 0;
+    room.take(bytes);
+  }
+
+  /** Gives the snapshot up, because `bytes` more of it do not fit into the file system. */
+  #waitForSpace({ freeBefore }: Reading, bytes: number): void {
+    const { room, clock } = this.#context;
+    const lacking = room.lacking(bytes);
+    room.lackingForSnapshot = lacking;
+    this.#waitsFor = { free: freeBefore + lacking, until: clock.now() + RETRY_WITHOUT_SPACE_MS };
+    this.#giveUp(lackingSpaceText(lacking));
   }
 
   #checkHead({ format, after }: SnapshotHead): void {

@@ -20,6 +20,8 @@ export interface SnapshotHead {
   readonly applied: LogIndex;
   /** The reader has the entries up to there from an earlier snapshot, and does not get them. */
   readonly after: LogIndex;
+  /** About how much disk space all of it takes. Earlier releases do not tell. */
+  readonly bytes?: number;
 }
 
 /** What the snapshot turned out to be. */
@@ -148,6 +150,7 @@ function readHead(fields: Fields): SnapshotHead {
     start: { index: start.count("index"), time: start.count("time"), commands: start.count("commands") },
     applied: fields.count("applied"),
     after: fields.count("after"),
+    ...(fields.has("bytes") && { bytes: fields.count("bytes") }),
   };
 }
 

@@ -40,7 +40,7 @@ export function* readSnapshot(
   try {
     const { index: first, time, commands } = log.start;
     const start = { index: first, time, commands };
-    const head = { format: SNAPSHOT_FORMAT, start, applied: log.applied, after };
+    const head = { format: SNAPSHOT_FORMAT, start, applied: log.applied, after, bytes: sql.databaseSize };
     yield frames.write({ kind: "head", head });
     const applied = Math.max(after, log.applied);
     for (const rows of entryRows(sql, after, applied)) yield frames.write({ kind: "rows", rows });

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
+import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { LogTail } from "../log-tail.ts";
 import { CommonVersion } from "./common-version.ts";
@@ -166,11 +167,11 @@ export class Applier {
    * Finds the entries whose bodies are still read, as `StateMachine.neededEntries` says. null: that is not known, so the log
    * must keep all of them.
    */
-  neededEntries(): Generator<void, (index: LogIndex) => boolean> | null {
+  neededEntries(upTo?: LogIndex): Generator<void, NeededEntries> | null {
     const { volatile, neededEntries } = this.#stateMachine;
     if (volatile) return this.#storedState === null ? null : findNone();
     if (!this.#checkTables()) return null;
-    return neededEntries?.call(this.#stateMachine) ?? (this.#tableCopies === null ? null : findNone());
+    return neededEntries?.call(this.#stateMachine, upTo) ?? (this.#tableCopies === null ? null : findNone());
   }
 
   /**

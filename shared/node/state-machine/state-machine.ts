@@ -1,4 +1,5 @@
 import type { LogEntry } from "../../storage/entry.ts";
+import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 
@@ -30,6 +31,19 @@ export interface Timers {
   onChange: ((name: string) => void) | null;
   /** A command of UNLISTED_SCHEMA that ends the timers which it takes from `due`. It takes one at least. */
   expiry(due: Iterable<string>): Uint8Array;
+}
+
+/** Lets the node free the space of deleted data without waiting for further commands (compaction.ts). */
+export interface Reclaimer {
+  /** By about how many bytes the state has shrunk since the last `recount`. Infinity: only `release` can tell. */
+  readonly freedBytes: number;
+  /** A compaction begins that frees all of them. */
+  recount(): void;
+  /**
+   * Removes what still refers to deleted data, in steps of some milliseconds. Each step follows a flush of all applied entries,
+   * in the same transaction.
+   */
+  release(): Generator<void, void>;
 }
 
 /**
@@ -117,9 +131,11 @@ export interface StateMachine {
   /**
    * Finds the entries whose bodies the state machine still reads, step by step, while later ones are applied. Returns
    * whether an entry may be one of them. The first step follows a flush at once; the log may then remove all other
-   * commands up to that flush. Left out: all are removed with `stateTables`, and none without.
+   * commands up to `upTo`, which is not beyond that flush. Left out: all are removed with `stateTables`, and none without.
    */
-  neededEntries?(): Generator<void, (index: number) => boolean>;
+  neededEntries?(upTo?: number): Generator<void, NeededEntries>;
+  /** Read after `open`. Left out: the log is shortened when it has grown, or when the disk fills up. */
+  readonly reclaimer?: Reclaimer | undefined;
   /**
    * Removes a part of what it keeps about the entries up to `upTo` alone, and does not need for its present state. Called in the
    * transaction of a write after the log was shortened up to there, until it returns true: there is no more. A part should take

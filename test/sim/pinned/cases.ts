@@ -1,11 +1,12 @@
 import { verifyRecordings } from "../../../shared/recording/verify.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
 import type { Recordings } from "../../../sim/recordings.ts";
-import type { runSeed, SeedResult } from "../../../sim/run-seed.ts";
+import type { runSeed, runSpace, SeedResult } from "../../../sim/run-seed.ts";
 
 /** The simulator of this tree, or of a mutant's copy. */
 export interface Simulator {
   readonly runSeed: typeof runSeed;
+  readonly runSpace: typeof runSpace;
   readonly Recordings: typeof Recordings;
 }
 
@@ -18,9 +19,9 @@ export interface PinnedCase {
   isShownBy(seed: number, simulator: Simulator): Promise<boolean>;
 }
 
-const PLAIN = { memberChanges: false, locks: false };
-const MEMBERS = { memberChanges: true, locks: false };
-const LOCKS = { memberChanges: false, locks: true };
+const PLAIN = { memberChanges: false, locks: false, space: false };
+const MEMBERS = { memberChanges: true, locks: false, space: false };
+const LOCKS = { memberChanges: false, locks: true, space: false };
 
 /**
  * Mutants, each with the only invariant that judges it. That invariant names the harm to the cluster, not the mutation: a node
@@ -70,6 +71,13 @@ const MUTANTS_OF_LOCKS: Mutants = [
   ["store-lock-delay-skipped", "lock-delay-is-kept"],
 ];
 
+const MUTANTS_OF_SPACE: Mutants = [
+  ["store-deletion-not-released", "space-follows-data"],
+  ["store-batch-not-trimmed", "space-follows-data"],
+  ["node-log-kept-for-absent", "space-follows-data"],
+  ["node-snapshot-against-quota", "liveness"],
+];
+
 /** Mutants that are judged by nothing but what the nodes recorded, each by one rule. */
 const RECORDED_MUTANTS = [
   ["core-second-vote-unguarded", "one-vote-per-term"],
@@ -115,6 +123,14 @@ function breaks(mutant: string, invariant: InvariantName, options: typeof PLAIN,
   };
 }
 
+function breaksWithQuota(mutant: string, invariant: InvariantName): PinnedCase {
+  return {
+    name: `${mutant} breaks ${invariant}`,
+    mutant,
+    isShownBy: async (seed, { runSpace }) => (await runSpace(seed)).failure?.invariant === invariant,
+  };
+}
+
 function isRefused(mutant: string, rule: string): PinnedCase {
   return {
     name: `the recordings of ${mutant} are refused by ${rule}`,
@@ -157,6 +173,7 @@ export const CASES: readonly PinnedCase[] = [
   ),
   ...MUTANTS_OF_MEMBERS.map(([mutant, invariant]) => breaks(mutant, invariant, MEMBERS)),
   ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
+  ...MUTANTS_OF_SPACE.map(([mutant, invariant]) => breaksWithQuota(mutant, invariant)),
   ...RECORDED_MUTANTS.map(([mutant, rule]) => isRefused(mutant, rule)),
   ...DIRECTORY_FAULTS.map(holdsWith),
   REPLACED_MEMBERS,

@@ -1,0 +1,68 @@
+import { invariant } from "../errors.ts";
+import type { Payload } from "./entry.ts";
+
+/**
+ * An entry before the log's start stays as long as one of its values is read. If most of its body is no longer needed, the body is
+ * replaced by the parts that are. Each part is still found by its offset in the original body. Numbers have 32 bits:
+ *
+ *     body = number of parts, (original offset, end within this body) of each part by ascending offset, bytes of all parts
+ */
+
+/** The schema of a trimmed entry. It is far from the numbers that programs choose. */
+const TRIMMED_SCHEMA = 0x3e55_7213;
+const COUNT_BYTES = 4;
+/** What a part takes in addition to its bytes. */
+export const PART_OVERHEAD_BYTES = 8;
+
+/** Parts of an entry's original body that do not overlap: the length of each, by its offset. */
+export type BodyParts = ReadonlyMap<number, number>;
+
+export type Body = Pick<Payload, "schema" | "bytes">;
+
+/** A body with these parts alone. `body` may be trimmed already. */
+export function trim(body: Body, parts: BodyParts): Body {
+  const sorted = [...parts].filter(([, length]) => length > 0).sort(([a], [b]) => a - b);
+  let end = placeOf(sorted.length);
+  const bytes = new Uint8Array(sorted.reduce((sum, [, length]) => sum + length, end));
+  const view = new DataView(bytes.buffer);
+  view.setUint32(0, sorted.length, true);
+  for (const [number, [offset, length]] of sorted.entries()) {
+    const part = partOf(body, offset, length);
+    invariant(
+      part !== null,
+      "a trimmed entry keeps what is needed",
+      () => `${length} bytes at ${offset} are missing`,
+    );
+    bytes.set(part, end);
+    end += length;
+    view.setUint32(placeOf(number), offset, true);
+    view.setUint32(placeOf(number) + 4, end, true);
+  }
+  return { schema: TRIMMED_SCHEMA, bytes };
+}
+
+/** A view of the `length` bytes that were at `offset` in the original body. null: the body does not hold them. */
+export function partOf({ schema, bytes }: Body, offset: number, length: number): Uint8Array | null {
+  if (schema !== TRIMMED_SCHEMA) {
+    return offset + length <= bytes.length ? bytes.subarray(offset, offset + length) : null;
+  }
+  if (length === 0) return bytes.subarray(0, 0);
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const count = view.getUint32(0, true);
+  for (let low = 0, high = count - 1; low <= high; ) {
+    const middle = (low + high) >>> 1;
+    const found = view.getUint32(placeOf(middle), true);
+    if (found < offset) low = middle + 1;
+    else if (found > offset) high = middle - 1;
+    else {
+      const start = middle === 0 ? placeOf(count) : view.getUint32(placeOf(middle) - 4, true);
+      const part = bytes.subarray(start, view.getUint32(placeOf(middle) + 4, true));
+      return part.length === length ? part : null;
+    }
+  }
+  return null;
+}
+
+function placeOf(part: number): number {
+  return COUNT_BYTES + part * PART_OVERHEAD_BYTES;
+}

@@ -1,0 +1,14 @@
+/** What a key takes on disk in addition to its name and value, about. */
+const ROW_BYTES = 32;
+
+/** By how much the live data has shrunk since it was largest. It tells the node when a compaction would free space. */
+export class FreedBytes {
+  bytes = 0;
+
+  /** The lengths of a key's value before and after a change. null: the key is absent. */
+  note(keyLength: number, before: number | null, after: number | null): void {
+    const freed = before === null ? 0 : keyLength + before + ROW_BYTES;
+    const taken = after === null ? 0 : keyLength + after + ROW_BYTES;
+    this.bytes = Math.max(0, this.bytes + freed - taken);
+  }
+}

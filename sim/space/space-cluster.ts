@@ -1,0 +1,140 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { defaultTimings } from "../../shared/node/defaults.ts";
+import { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import type { Operation } from "../../shared/store/operations.ts";
+import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/operations.ts";
+import { Counts } from "../counts.ts";
+import type { InvariantName } from "../invariants/violation.ts";
+import { Violation } from "../invariants/violation.ts";
+import { SimulatedMachine } from "../machine.ts";
+import { MachineClock } from "../machine-clock.ts";
+import { Monitor } from "../monitor.ts";
+import { Network } from "../network.ts";
+import type { Random } from "../random.ts";
+import { Scheduler } from "../scheduler.ts";
+import type { SimulationOptions } from "../simulate.ts";
+
+export type SpaceOptions = Pick<SimulationOptions, "trace" | "watched">;
+
+export const QUOTA = 3_000_000;
+
+const IDS = ["A", "B", "C"];
+/** Virtual milliseconds in which a command must be answered, or all members must catch up. */
+const PATIENCE_MS = 60_000;
+/** Few keys are deleted one by one, so that most deletions of a prefix are only noted. */
+const STORE_LIMITS = { deletedKeys: 20 };
+
+/** Three nodes with the product's limits of compaction and a small quota, under the simulator's invariants, and one client. */
+export class SpaceCluster {
+  readonly scheduler = new Scheduler(256);
+  readonly counts = new Counts();
+  readonly machines: readonly SimulatedMachine<KeyValueStore>[];
+  readonly #monitor: Monitor;
+
+  constructor(random: Random, { trace, watched }: SpaceOptions) {
+    const { scheduler } = this;
+    const text = (details: unknown) => (typeof details === "string" ? details : JSON.stringify(details));
+    // The events of this cluster are counted apart from those of the seed's run with faults.
+    const counts = new Counts();
+    const network = new Network(scheduler, random.fork("network"), counts, {
+      ...{ minDelayMs: 0.1, maxDelayMs: random.between(0.5, 5) },
+      ...{ lossRate: 0, duplicateRate: random.pick([0, 0.05]), longDelayRate: 0, longDelayMs: 0 },
+    });
+    this.#monitor = new Monitor(IDS, {
+      now: () => scheduler.now,
+      counts,
+      trace: trace
+        ? (id, what, details) =>
+            trace(`${scheduler.now.toFixed(3).padStart(11)} ${id} ${what} ${text(details)}`)
+        : null,
+      watched: watched ?? null,
+    });
+    const world = {
+      scheduler,
+      network,
+      monitor: this.#monitor,
+      counts,
+      recordings: null,
+      faultsHaveEnded: true,
+    };
+    const addressOf = (id: string) => `http://${id.toLowerCase()}.example:8000`;
+    this.machines = IDS.map((id) => {
+      const machine = new SimulatedMachine<KeyValueStore>(
+        {
+          ...{
+            id,
+            address: addressOf(id),
+            advertise: null,
+            timings: defaultTimings,
+            limits: {},
+            compaction: {},
+          },
+          peers: IDS.filter((other) => other !== id).map((other) => ({
+            address: addressOf(other),
+            id: other,
+          })),
+          electionPriority: "normal",
+          clock: new MachineClock(scheduler, { rate: 1, offsetMs: 0 }),
+          longestSyncMs: 2,
+          createStateMachine: () => new KeyValueStore(STORE_LIMITS),
+          // The data is too large to compare after every few entries.
+          dump: (store) => String(store.lastChange),
+          random: random.fork(`machine ${id}`),
+        },
+        world,
+      );
+      machine.quota = QUOTA;
+      network.add(machine, [addressOf(id)]);
+      machine.start();
+      return machine;
+    });
+  }
+
+  get leader(): SimulatedMachine<KeyValueStore> | undefined {
+    return this.machines.find(({ isLeader }) => isLeader);
+  }
+
+  /** Sends a batch to the leader until the outcome is known. Resolves with false if it is refused for lack of space. */
+  async write(operations: readonly Operation[]): Promise<boolean> {
+    const bytes = encodeOperations({ atomic: false, operations });
+    for (const end = this.scheduler.now + PATIENCE_MS; this.scheduler.now < end; await this.idle(100)) {
+      let outcome: string | null = null;
+      this.leader?.node?.execute(OPERATIONS_SCHEMA, bytes, { timeoutMs: 5000, forward: false }).then(
+        () => (outcome = "ok"),
+        (error: unknown) => (outcome = error instanceof RaftLiteError ? error.code : "failed"),
+      );
+      if (this.leader !== undefined) await this.#runUntil(() => outcome !== null, 6000);
+      if (outcome === "ok" || outcome === "storage-full") return outcome === "ok";
+    }
+    throw this.violation("liveness", `no write within ${PATIENCE_MS} ms`);
+  }
+
+  async idle(ms: number): Promise<void> {
+    const end = this.scheduler.now + ms;
+    await this.#runUntil(() => this.scheduler.now >= end, ms);
+  }
+
+  /** Waits until every member has applied what is committed, and all have heard from the leader. */
+  async catchUp(): Promise<void> {
+    const isThere = ({ node }: SimulatedMachine) => {
+      const status = node?.status(0);
+      return status?.leader != null && status.raft.appliedIndex >= this.#monitor.logs.committedIndex;
+    };
+    if (await this.#runUntil(() => this.machines.every(isThere), PATIENCE_MS)) return;
+    const behind = this.machines.filter((machine) => !isThere(machine)).map(({ id }) => id);
+    throw this.violation("liveness", `${behind} did not catch up within ${PATIENCE_MS} ms`);
+  }
+
+  violation(invariant: InvariantName, detail: string): Violation {
+    return new Violation(invariant, detail, this.scheduler.now);
+  }
+
+  async #runUntil(isDone: () => boolean, withinMs: number): Promise<boolean> {
+    const end = this.scheduler.now + withinMs;
+    while (!isDone()) {
+      if (this.scheduler.now > end || !(await this.scheduler.step())) return false;
+      if (this.#monitor.violation !== null) throw this.#monitor.violation;
+    }
+    return true;
+  }
+}
