@@ -131,7 +131,7 @@ export class Compaction {
   }
 
   #cause(now: number): Cause | null {
-    const { log, raft, room } = this.#context;
+    const { log, raft, room, applier, options } = this.#context;
     const { applied, pauseUntil } = this.#forSpace;
     const hasChanged = log.applied > applied;
     // A quiet node has no timer, so it does not wait.
@@ -139,13 +139,16 @@ export class Compaction {
     if (isRested && (this.#isMuchFreed || (room.isFull && hasChanged))) return "space";
 
     const unfinished = isRested || raft.quiet ? this.#unfinished : null;
-    const presses = this.#logPresses;
+    // The round begins with a flush, and keeps the newest entry.
+    const presses = applier.applied - 1 > log.start.index && this.#logPresses;
     const hasGrown = this.#hasGrown;
     if (unfinished === null && !presses && !hasGrown) return null;
     if (now < this.#blocked.until && raft.quiet === this.#blocked.wasQuiet) return null;
     if (unfinished !== null && this.#retention.limit(now, true) >= unfinished) return "space";
     const least = Math.max(1, (log.applied - log.start.index) / 4);
-    if (presses && this.#removable("space", now) - log.start.index >= least) return "space";
+    const replayFrom = options.stateMachine.volatile ? applier.replayFrom : applier.applied;
+    if (presses && Math.min(this.#retention.limit(now, true), replayFrom) - log.start.index >= least)
+      return "space";
     if (hasGrown && this.#removable("growth", now) - log.start.index >= least) return "growth";
     this.#blocked = { until: now + (presses ? PRESSED_RETRY_MS : RETRY_MS), wasQuiet: raft.quiet };
     return null;

@@ -35,8 +35,6 @@ export class DiskRoom {
   /** Bytes of commands that still fit: with values, and of deletions. */
   #forValues = Number.POSITIVE_INFINITY;
   #forDeletions = Number.POSITIVE_INFINITY;
-  /** Bytes that were taken since the last look. */
-  #taken = 0;
   #isFull = false;
   /** A full disk counts as full until more than this fits. */
   #enough = 0;
@@ -71,9 +69,7 @@ export class DiskRoom {
 
   /** The bytes that the file system lacks for `bytes` of a snapshot. The quota does not limit snapshots. */
   lacking(bytes: number): number {
-    return this.#space === null
-      ? 0
-      : Math.max(0, Math.ceil(bytes + WRITTEN_TIMES * this.#taken + this.#reserve - this.#space.free));
+    return this.#space === null ? 0 : Math.max(0, Math.ceil(bytes + this.#reserve - this.#space.free));
   }
 
   /**
@@ -85,7 +81,6 @@ export class DiskRoom {
   poll(now: number, logBytes: number | null = null): void {
     if (this.#look === undefined || now < this.#lookedAt + LOOK_EVERY_MS) return;
     this.#lookedAt = now;
-    this.#taken = 0;
     const space = this.#look();
     const own = logBytes === null ? space.used : Math.max(logBytes, this.#space?.used ?? 0);
     this.#space = { ...space, used: Math.min(space.used, own) };
@@ -116,14 +111,13 @@ export class DiskRoom {
     this.#enough = Math.max(this.#enough, refusedBytes + this.#reserve / 8);
   }
 
-  /** Space was freed: the next `poll` looks at the disk. */
+  /** Much was written or freed: the next `poll` looks at the disk. */
   lookAgain(): void {
     this.#lookedAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** So many bytes will be written. */
+  /** A command of so many bytes will be written. */
   take(bytes: number): void {
-    this.#taken += bytes;
     this.#forValues -= bytes;
     this.#forDeletions -= bytes;
   }

@@ -327,8 +327,7 @@ export class NodeLoop {
     if (raft.role !== "Leader") return;
     const member = directory.claimant();
     if (member) raft.step({ type: "claim", member }, now);
-    const level = directory.levels.next();
-    if (level) raft.step({ type: "level", ...level }, now);
+    for (const level of directory.levels.next()) raft.step({ type: "level", ...level }, now);
     const version = directory.levels.nextStateMachineVersion();
     if (version) raft.step({ type: "state-machine-version", ...version }, now);
   }

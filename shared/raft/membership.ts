@@ -72,7 +72,7 @@ export function raise(
   const leader = state.role;
   const granted = [settings.id, ...knownBy];
   if (voteResult(withoutOpenSlots(configuration), { granted, refused: [] }) !== "won") return;
-  const awaited = configuration.slots.filter(({ id }) => {
+  const awaited = [...configuration.slots, ...(configuration.learners ?? [])].filter(({ id }) => {
     if (id === null ? leader.needsLevel : granted.includes(id)) return false;
     return heardAt(leader, id) + upgradePatienceMs > state.now;
   });

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { joinBytes } from "../../shared/join-bytes.ts";
+import { DiskRoom } from "../../shared/node/disk-room.ts";
 import type { NodeContext } from "../../shared/node/node-context.ts";
 import type { Exchanges } from "../../shared/node/peers/exchanges.ts";
 import { FetchedSnapshot } from "../../shared/node/snapshots/fetched-snapshot.ts";
@@ -29,7 +30,7 @@ class Reader {
       applier: { dropUnflushed() {} },
       raft: this.raft,
       log: this.log,
-      room: { isFull: false },
+      room: new DiskRoom(undefined),
       clock: { now: () => this.now },
       reporter: {
         report: ({ problem }: { problem?: string }) => problem !== undefined && this.problems.push(problem),

@@ -73,14 +73,14 @@ test("a follower that lacks removed entries gets a snapshot, while others write"
   expect(dump(away)).toEqual(dump(world.leader));
 });
 
-test("a follower whose disk is nearly full waits for room with its snapshot", async () => {
+test("a follower whose file system is nearly full waits for room with its snapshot", async () => {
   const [world, away] = await withOneLeftBehind();
-  away.disk = { used: 9.5e9, quota: 10e9, free: 10e9 };
+  away.disk = { used: 1e9, quota: 10e9, free: 1e6 };
   await away.start();
   await world.until(() => away.eventsOf("snapshot-begun").length > 0);
   await world.run(30_000);
   expect(away.eventsOf("snapshot-taken")).toEqual([]);
-  away.disk = { ...away.disk, used: 1e9 };
+  away.disk = { ...away.disk, free: 1e9 };
   await world.until(() => isStarting(away));
   const { turns } = away;
   await world.until(() => away.eventsOf("snapshot-taken").length > 0);

@@ -5,6 +5,8 @@ import { FIRST_LEVEL } from "../../shared/raft/level.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
 import { bindEntry, ENTRY_COLUMNS } from "../../shared/storage/entry-row.ts";
+import { WHOLE_LOG } from "../../shared/storage/log-start.ts";
+import { sweepStep } from "../../shared/storage/log-sweep.ts";
 import type {
   DurableStorage,
   SqlBinding,
@@ -194,15 +196,15 @@ export class Bench {
   compact(): void {
     if (this.#search === null) {
       this.flush();
-      this.#search = { steps: this.store.neededEntries(), upTo: this.durable };
+      this.#search = { steps: this.store.neededEntries(this.durable), upTo: this.durable };
     }
     const { steps, upTo } = this.#search;
     const next = steps.next();
     if (!next.done) return;
     this.#search = null;
-    for (let index = 1; index <= upTo; index++) {
-      if (!next.value(index)) this.storage.sql.exec("DELETE FROM entries WHERE idx = ?", index);
-    }
+    const start = { ...WHOLE_LOG, index: upTo };
+    for (let from = 0; from < upTo; )
+      from = sweepStep(this.storage.sql, start, from, upTo, next.value).reached;
   }
 
   /** Removes a part of what the store keeps about deletions up to entry `upTo`, which must be flushed. */

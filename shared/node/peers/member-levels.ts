@@ -54,17 +54,21 @@ export class MemberLevels {
     return id === this.#self.id ? KNOWN_LEVEL : (this.#levels.get(id) ?? FIRST_LEVEL);
   }
 
-  /** The level that the cluster may rise to, and the members that are known to understand it; null: it is there. */
-  next(): { readonly level: number; readonly knownBy: readonly NodeId[] } | null {
-    if (this.inForce >= KNOWN_LEVEL) return null;
-    return { level: KNOWN_LEVEL, knownBy: this.#membersWhere((id) => this.of(id) >= KNOWN_LEVEL) };
+  /**
+   * The levels that the cluster may rise to, the highest first, each with the members that are known to understand it. Members of
+   * two releases agree on the level of the older one.
+   */
+  next(): { readonly level: number; readonly knownBy: readonly NodeId[] }[] {
+    if (this.inForce >= KNOWN_LEVEL) return [];
+    return [...new Set([KNOWN_LEVEL, ...this.#levels.values()])]
+      .filter((level) => level > this.inForce && level <= KNOWN_LEVEL)
+      .sort((a, b) => b - a)
+      .map((level) => ({ level, knownBy: this.#membersWhere((id) => this.of(id) >= level) }));
   }
 
   /** Whether all members know how nodes come and go. The cluster's level then rises as soon as that is needed. */
   get allowChanges(): boolean {
-    return (
-      this.inForce > FIRST_LEVEL || this.next()?.knownBy.length === this.#membersWhere(() => true).length
-    );
+    return this.inForce > FIRST_LEVEL || this.#membersWhere((id) => this.of(id) === FIRST_LEVEL).length === 0;
   }
 
   /** As `next`, for this node's version of the state machine. Members of the first level would not keep it. */
@@ -78,7 +82,8 @@ export class MemberLevels {
   }
 
   #membersWhere(holds: (id: NodeId) => boolean): NodeId[] {
-    const all = this.#configuration === null ? [] : members(this.#configuration);
+    const configuration = this.#configuration;
+    const all = configuration === null ? [] : [...members(configuration), ...(configuration.learners ?? [])];
     return all.map(({ id }) => id).filter(holds);
   }
 }

@@ -21,6 +21,8 @@ const REST_SHARE = 0.75;
 const LONGEST_REST_MS = 50;
 /** A snapshot for which the disk was too small is asked for again after this time, because the data may have shrunk. */
 const RETRY_WITHOUT_SPACE_MS = 60_000;
+/** The same rows may fill their pages less well here than at the sender. */
+const SIZE_MARGIN = 1.05;
 const ENTRIES = "entries";
 
 /** The snapshot that is being read. */
@@ -170,21 +172,21 @@ export class FetchedSnapshot {
       this.#giveUp(error.message);
       return;
     }
-    this.#takeSpace(reading, bytes.length);
+    this.#checkSpace(reading);
   }
 
   /** The first part tells the size of the snapshot, so a disk that is too small is not filled in vain. */
-  #takeSpace(reading: Reading, bytes: number): void {
+  #checkSpace(reading: Reading): void {
     const { room } = this.#context;
     const [first] = reading.arrived;
     if (first?.kind === "head" && first.head.after === 0) reading.bytes = first.head.bytes ?? 0;
-    const needed = first?.kind === "head" ? Math.max(bytes, reading.bytes) : 0;
-    if (needed > 0 && room.lacking(needed) > 0) {
+    const needed = SIZE_MARGIN * reading.bytes + MOST_BYTES;
+    if (first?.kind === "head" && room.lacking(needed) > 0) {
       this.#waitForSpace(reading, needed);
       return;
     }
     room.lackingForSnapshot = 0;
-    room.take(bytes);
+    room.lookAgain();
   }
 
   /** Gives the snapshot up, because `bytes` more of it do not fit into the file system. */

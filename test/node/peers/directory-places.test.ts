@@ -389,13 +389,20 @@ describe("the cluster's level", () => {
 
   test("may rise to the level known by the members that were heard, going by their last introduction", () => {
     const directory = bound();
-    expect(directory.levels.next()).toEqual({ level: KNOWN_LEVEL, knownBy: ["N"] });
+    expect(directory.levels.next()).toEqual([{ level: KNOWN_LEVEL, knownBy: ["N"] }]);
     directory.adopt(introduction("A", members));
     directory.adopt(introduction("B", members));
     directory.adopt(introduction("X", members));
-    expect(directory.levels.next()?.knownBy).toEqual(["N", "A", "B"]);
+    expect(directory.levels.next()[0]?.knownBy).toEqual(["N", "A", "B"]);
     directory.adopt(introduction("B", { ...members, ...old }));
-    expect(directory.levels.next()?.knownBy).toEqual(["N", "A"]);
+    expect(directory.levels.next()[0]?.knownBy).toEqual(["N", "A"]);
+    // With a member of the release before, the cluster rises to that one's level.
+    directory.levels.record(introduction("B", { level: KNOWN_LEVEL - 1 }));
+    expect(directory.levels.next()).toEqual([
+      { level: KNOWN_LEVEL, knownBy: ["N", "A"] },
+      { level: KNOWN_LEVEL - 1, knownBy: ["N", "A", "B"] },
+    ]);
+    expect(directory.levels.allowChanges).toBe(true);
   });
 
   test("is what this node introduces itself with", () => {
@@ -403,6 +410,6 @@ describe("the cluster's level", () => {
     expect(directory.introduction()).toMatchObject({ version: 1, level: KNOWN_LEVEL });
     directory.setConfiguration({ ...configurationOf(["N", "A", "B"]), level: KNOWN_LEVEL });
     expect(directory.introduction()).toMatchObject({ version: KNOWN_LEVEL, level: KNOWN_LEVEL });
-    expect(directory.levels.next()).toBe(null);
+    expect(directory.levels.next()).toEqual([]);
   });
 });

@@ -94,3 +94,17 @@ test.each([
   } while (!asksForQuiet(node) && node.now < patienceMs);
   expect(asksForQuiet(node)).toBe(true);
 });
+
+test("the level waits for a learner too, which an older release may run", () => {
+  const node = leader();
+  raise(node, "A", "B");
+  node.persist();
+  beat(node, 300, "A", "B");
+  node.step({ type: "join", learner: { id: "L", storeId: "store-L", address: "http://l", stays: true } });
+  node.persist();
+  beat(node, 300, "A", "B", "L");
+  node.step({ type: "level", level: 3, knownBy: ["N", "A", "B"] });
+  expect(levelOf(node)).toBe(2);
+  node.step({ type: "level", level: 3, knownBy: ["N", "A", "B", "L"] });
+  expect(levelOf(node)).toBe(3);
+});
