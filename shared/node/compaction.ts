@@ -61,6 +61,7 @@ const IDLE: Phase = { name: "idle" };
  */
 export class Compaction {
   readonly #context: NodeContext;
+  readonly #peers: Peers;
   readonly #served: ServedSnapshots;
   readonly #backups: Backups;
   readonly #limits: CompactionLimits;
@@ -81,6 +82,7 @@ export class Compaction {
 
   constructor(context: NodeContext, peers: Peers, served: ServedSnapshots, backups: Backups) {
     this.#context = context;
+    this.#peers = peers;
     this.#served = served;
     this.#backups = backups;
     this.#limits = { ...DEFAULT_COMPACTION, ...context.options.compaction };
@@ -117,6 +119,9 @@ export class Compaction {
   /** Called in each turn. Decides whether a round is due, or takes the next step of the search. */
   poll(now: number): void {
     this.#retention.poll(now);
+    if (this.#served.areRead && (this.#logPresses || this.#isMuchFreed)) {
+      this.#served.endIdle(now, (follower) => this.#peers.canReach(follower));
+    }
     if (this.#phase.name === "search") this.#search(this.#phase.steps);
     if (this.#phase.name !== "idle" || !this.#mayBegin) return;
     const cause = this.#cause(now);
@@ -131,7 +136,7 @@ export class Compaction {
   }
 
   #cause(now: number): Cause | null {
-    const { log, raft, room, applier, options } = this.#context;
+    const { log, raft, room, applier } = this.#context;
     const { applied, pauseUntil } = this.#forSpace;
     const hasChanged = log.applied > applied;
     // A quiet node has no timer, so it does not wait.
@@ -144,11 +149,9 @@ export class Compaction {
     const hasGrown = this.#hasGrown;
     if (unfinished === null && !presses && !hasGrown) return null;
     if (now < this.#blocked.until && raft.quiet === this.#blocked.wasQuiet) return null;
-    if (unfinished !== null && this.#retention.limit(now, true) >= unfinished) return "space";
+    if (unfinished !== null && this.#heldFrom(now) >= unfinished) return "space";
     const least = Math.max(1, (log.applied - log.start.index) / 4);
-    const replayFrom = options.stateMachine.volatile ? applier.replayFrom : applier.applied;
-    if (presses && Math.min(this.#retention.limit(now, true), replayFrom) - log.start.index >= least)
-      return "space";
+    if (presses && this.#heldFrom(now) - log.start.index >= least) return "space";
     if (hasGrown && this.#removable("growth", now) - log.start.index >= least) return "growth";
     this.#blocked = { until: now + (presses ? PRESSED_RETRY_MS : RETRY_MS), wasQuiet: raft.quiet };
     return null;
@@ -179,6 +182,12 @@ export class Compaction {
   get #used(): number {
     const { log, room } = this.#context;
     return room.space?.used ?? log.start.bytes + log.bytes;
+  }
+
+  /** In a round for space, followers or the next start need the entries after this one. */
+  #heldFrom(now: number): LogIndex {
+    const { applier, options } = this.#context;
+    return Math.min(this.#retention.limit(now, true), options.stateMachine.volatile ? applier.replayFrom : applier.applied);
   }
 
   /** The last entry that a round may remove now. */
@@ -224,8 +233,10 @@ export class Compaction {
   }
 
   #beginRelease(): void {
-    const { log, options, clock } = this.#context;
+    const { log, options, clock, room, applier } = this.#context;
     const { reclaimer } = options.stateMachine;
+    // A state in memory may have shrunk. The write-ahead log must have space for its new copy.
+    if (room.isFull && room.lacking(this.#used) === 0) applier.storeStateSoon();
     this.#forSpace = { applied: log.applied, begunAt: clock.now(), pauseUntil: Number.POSITIVE_INFINITY };
     if (reclaimer === undefined) this.#endRelease();
     else this.#phase = { name: "release", steps: reclaimer.release() };
@@ -240,7 +251,7 @@ export class Compaction {
     }
     options.stateMachine.reclaimer?.recount();
     const wanted = this.#beforeNewest("space");
-    this.#unfinished = this.#retention.limit(clock.now(), true) < wanted ? wanted : null;
+    this.#unfinished = this.#heldFrom(clock.now()) < wanted ? wanted : null;
     this.#beginSearch(this.#removable("space", clock.now()));
   }
 

@@ -129,11 +129,13 @@ export class NodeLoop {
     // A node that has failed meanwhile may have applied half an entry: a write would make it count as applied.
     if (!context.isRunning) return;
     this.clients.rejectAll((outcome) => unavailableError("stopping", this.context.id, outcome));
+    // An open copy of a state machine's tables would hold the last flush back.
+    this.backups.close();
+    this.#served.close();
     this.#writer.start(context.clock.now(), true);
     await this.#leaving.written();
     if (!context.isRunning) return;
     context.state = "stopped";
-    this.backups.close();
     context.options.recorder?.stopped();
     this.peers.exchanges.close();
     context.options.host.timer.clear();

@@ -92,8 +92,8 @@ export function sweepStep(
       next.sum = (next.sum ^ checksum) >>> 0;
     }
     const parts = stays && isCommand ? isNeeded.sparse?.get(idx) : undefined;
-    if (parts !== undefined) {
-      const trimmed = trimRow(sql, idx, parts);
+    const trimmed = parts === undefined ? null : trimRow(sql, idx, parts);
+    if (trimmed !== null) {
       next.bytes += trimmed.size - size;
       next.sum = (next.sum ^ checksum ^ trimmed.checksum) >>> 0;
     }
@@ -104,9 +104,11 @@ export function sweepStep(
   return { start: next, passed, reached: isLast ? upTo : last };
 }
 
-function trimRow(sql: SqlStorage, index: LogIndex, parts: BodyParts): { size: number; checksum: number } {
+function trimRow(sql: SqlStorage, index: LogIndex, parts: BodyParts): { size: number; checksum: number } | null {
   const entry = entryAt(sql, index);
   const body = trim(entry.data, parts);
+  // After a snapshot from two senders, an outdated row of the table of keys may name a value that is gone.
+  if (body === null) return null;
   const bindings: SqlBinding[] = [];
   bindEntry({ ...entry, data: { ...entry.data, ...body } }, body.bytes, bindings);
   // Not UPDATE: SQLite merges pages that are nearly empty only when a row is deleted.

@@ -1,4 +1,3 @@
-import { invariant } from "../errors.ts";
 import type { Payload } from "./entry.ts";
 
 /**
@@ -19,8 +18,8 @@ export type BodyParts = ReadonlyMap<number, number>;
 
 export type Body = Pick<Payload, "schema" | "bytes">;
 
-/** A body with these parts alone. `body` may be trimmed already. */
-export function trim(body: Body, parts: BodyParts): Body {
+/** A body with these parts alone. `body` may be trimmed already. null: it lacks one of them. */
+export function trim(body: Body, parts: BodyParts): Body | null {
   const sorted = [...parts].filter(([, length]) => length > 0).sort(([a], [b]) => a - b);
   let end = placeOf(sorted.length);
   const bytes = new Uint8Array(sorted.reduce((sum, [, length]) => sum + length, end));
@@ -28,11 +27,7 @@ export function trim(body: Body, parts: BodyParts): Body {
   view.setUint32(0, sorted.length, true);
   for (const [number, [offset, length]] of sorted.entries()) {
     const part = partOf(body, offset, length);
-    invariant(
-      part !== null,
-      "a trimmed entry keeps what is needed",
-      () => `${length} bytes at ${offset} are missing`,
-    );
+    if (part === null) return null;
     bytes.set(part, end);
     end += length;
     view.setUint32(placeOf(number), offset, true);

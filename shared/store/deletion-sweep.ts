@@ -46,6 +46,12 @@ export class DeletionSweep {
     this.#mostWaiting = mostWaiting;
   }
 
+  /** Whether a deletion waits, and no list holds it up. */
+  get isDue(): boolean {
+    const batch = this.#pending.oldest;
+    return batch !== undefined && this.#scans.oldest >= (batch.deletions[this.#at]?.[1] ?? 0);
+  }
+
   /**
    * Writes about `rows` rows, or more if too many deletions wait, in the transaction of a flush. Returns false if nothing more can
    * be written now.

@@ -33,6 +33,9 @@ const PART_PER_FLUSH = 1 / 4;
 
 /** Trimming a smaller entry would free less than its row takes. */
 const DEFAULT_TRIMMED_BYTES = 256;
+/** An entry is trimmed when at most this share of it is alive: in general, and when the node wants space. */
+const LIVE_SHARE = 1 / 2;
+const LIVE_SHARE_FOR_SPACE = 15 / 16;
 
 interface KeySpaceParts {
   readonly tables: KeyTables;
@@ -71,6 +74,10 @@ export class KeySpace {
   readonly staged: StagedChanges;
   readonly #limits: KeySpaceLimits;
   #lastChange: number;
+  /** Lists that began before this change kept deleted values through the last compaction. null: none did. */
+  #listedBefore: number | null = null;
+  /** The next search is that of a compaction for space. */
+  #wantsSpace = false;
   #askedLast = { prefix: "", at: -1, found: 0 };
   /** The changes since the last flush, in the order of revisions. A key is here once for each entry that changed it. */
   #unflushed: KeyRecord[] = [];
@@ -256,18 +263,25 @@ export class KeySpace {
   /** See `findNeededEntries`. Entries up to `trimsUpTo` may be trimmed. */
   neededEntries(trimsUpTo = 0): Generator<void, NeededEntries> {
     const leastBytes = this.#limits.trimmedBytes ?? DEFAULT_TRIMMED_BYTES;
-    const trimming = trimsUpTo === 0 ? null : { upTo: trimsUpTo, leastBytes };
+    const liveShare = this.#wantsSpace ? LIVE_SHARE_FOR_SPACE : LIVE_SHARE;
+    this.#wantsSpace = false;
+    const trimming = trimsUpTo === 0 ? null : { upTo: trimsUpTo, leastBytes, liveShare };
     return findNeededEntries(this.#tables, this.#cache, this.#scans, this.#lastChange, trimming);
   }
 
   /** See `Reclaimer.freedBytes`. The size of a deleted prefix is known only when its keys have been visited. */
   get freedBytes(): number {
-    return this.#deletions.oldest === undefined ? this.#freed.bytes : Number.POSITIVE_INFINITY;
+    const isReleasedByLists = this.#listedBefore !== null && this.#scans.oldest >= this.#listedBefore;
+    return this.#sweep.isDue || isReleasedByLists ? Number.POSITIVE_INFINITY : this.#freed.bytes;
   }
 
   /** See `Reclaimer.recount`. */
   recount(): void {
+    const { oldest } = this.#scans;
+    if (oldest >= (this.#listedBefore ?? 0)) this.#listedBefore = null;
+    if (this.#freed.bytes > 0 && oldest < this.#lastChange) this.#listedBefore = this.#lastChange;
     this.#freed.bytes = 0;
+    this.#wantsSpace = true;
   }
 
   /**

@@ -13,21 +13,20 @@ const LEAST_SUMS = 1 << 15;
 /** Two odd numbers that spread indexes over the filter. The golden ratio, and one from MurmurHash3. */
 const SPREAD_LOW = 0x9e3779b1;
 const SPREAD_HIGH = 0x85ebca6b;
-/** An entry is sparse when at most this share of its body is needed. */
-const SPARSE_SHARE = 1 / 2;
-/** The live bytes of all sparse entries of one search, and what each entry adds to them. Limits the memory for their parts. */
-const MOST_SPARSE_BYTES = 4 << 20;
-const BYTES_PER_SPARSE_ENTRY = 64;
+/** The live values of all sparse entries of one search, and as how many each entry itself counts: about 10 MB of memory. */
+const MOST_SPARSE_VALUES = 200_000;
+const VALUES_PER_SPARSE_ENTRY = 4;
 
 /** The place of a value, and the length of its key where that is known. */
 type Value = Pick<KeyState, "revision" | "extra" | "valueOffset" | "valueLength"> & {
   readonly keyLength?: number;
 };
 
-/** Which entries may be trimmed: those up to `upTo` with `leastBytes` or more. */
+/** Which entries may be trimmed: those up to `upTo` with `leastBytes` or more, of which at most `liveShare` is needed. */
 export interface Trimming {
   readonly upTo: number;
   readonly leastBytes: number;
+  readonly liveShare: number;
 }
 
 /**
@@ -66,9 +65,11 @@ export function* findNeededEntries(
   }
 
   const found = new IndexFilter(tables.blocks.rows + newest.length, salt);
-  const live = new LiveBytes(tables.blocks.rows + newest.length, salt);
+  const live = new EntrySums(tables.blocks.rows + newest.length, salt);
+  const values = new EntrySums(tables.blocks.rows + newest.length, salt);
   yield* visitValues((entry, { keyLength = 0, valueLength }) => {
     found.add(entry);
+    values.add(entry, 1);
     // With its key, so that an entry whose values are all needed is never sparse.
     live.add(entry, keyLength + valueLength + PART_OVERHEAD_BYTES);
   });
@@ -76,12 +77,12 @@ export function* findNeededEntries(
   if (trimming === null) return isNeeded;
 
   const sparse = new Map<number, Map<number, number>>();
-  let left = MOST_SPARSE_BYTES;
+  let left = MOST_SPARSE_VALUES;
   for (const sizes of tables.values.entrySizes(trimming)) {
     for (const { index, size } of sizes) {
-      if (left <= 0 || !isNeeded(index) || live.atMost(index) > SPARSE_SHARE * size) continue;
+      if (left <= 0 || !isNeeded(index) || live.atMost(index) > trimming.liveShare * size) continue;
       sparse.set(index, new Map());
-      left -= live.atMost(index) + BYTES_PER_SPARSE_ENTRY;
+      left -= values.atMost(index) + VALUES_PER_SPARSE_ENTRY;
     }
     yield;
   }
@@ -97,8 +98,8 @@ function spread(index: number, salt: number): number {
   return Math.imul((index ^ Math.imul(high + salt, SPREAD_HIGH)) | 0, SPREAD_LOW);
 }
 
-/** The needed bytes of each entry, in a few bytes for each key. Entries may share a sum, so it is an upper bound. */
-class LiveBytes {
+/** A sum for each entry, in a few bytes for each key. Entries may share a sum, so it is an upper bound. */
+class EntrySums {
   readonly #sums: Float32Array;
   readonly #shift: number;
   readonly #salt: number;
@@ -109,8 +110,8 @@ class LiveBytes {
     this.#salt = salt;
   }
 
-  add(index: number, bytes: number): void {
-    this.#sums[spread(index, this.#salt) >>> this.#shift]! += bytes;
+  add(index: number, amount: number): void {
+    this.#sums[spread(index, this.#salt) >>> this.#shift]! += amount;
   }
 
   atMost(index: number): number {

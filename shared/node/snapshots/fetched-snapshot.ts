@@ -106,6 +106,7 @@ export class FetchedSnapshot {
     }
     if (now < this.#notBefore) return;
     if (now < this.#waitsFor.until && (room.space?.free ?? 0) < this.#waitsFor.free) return;
+    this.#waitsFor.until = 0;
     if (this.#reading?.from !== from) this.#begin(from);
     const reading = this.#reading!;
     const isWaiting = reading.askedAt !== null && now < reading.askedAt + PATIENCE_MS;

@@ -8,6 +8,9 @@ import { readSnapshot } from "./snapshot.ts";
 
 /** A reader that has not asked for so long has gone. */
 const PATIENCE_MS = 30_000;
+/** The same where space is wanted, and where calls to the reader fail too. */
+const PRESSED_PATIENCE_MS = 5000;
+const UNREACHABLE_PATIENCE_MS = 500;
 /** So long a follower may take to start from its snapshot, and to ask for the entries after it. */
 const START_PATIENCE_MS = 600_000;
 const MOST_BYTES = 1 << 20;
@@ -100,6 +103,14 @@ export class ServedSnapshots {
   expire(now: number): void {
     for (const [follower, { askedAt, index }] of this.#served) {
       if (askedAt + (index === null ? PATIENCE_MS : START_PATIENCE_MS) <= now) this.#end(follower);
+    }
+  }
+
+  /** Forgets readers sooner, because the log that they hold up takes space. One that comes back keeps the entries that it has. */
+  endIdle(now: number, canReach: (follower: NodeId) => boolean): void {
+    for (const [follower, { askedAt, index }] of this.#served) {
+      const patienceMs = canReach(follower) ? PRESSED_PATIENCE_MS : UNREACHABLE_PATIENCE_MS;
+      if (index === null && askedAt + patienceMs <= now) this.#end(follower);
     }
   }
 

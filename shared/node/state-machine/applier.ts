@@ -184,6 +184,11 @@ export class Applier {
     this.#stateMachine.beginAnew?.(index);
   }
 
+  /** Has a volatile state machine's state stored again, however few entries were applied since. */
+  storeStateSoon(): void {
+    this.#storedState?.request();
+  }
+
   /** See `StateMachine.forgetSome`. */
   forgetSome(upTo: LogIndex): boolean {
     return this.#stateMachine.forgetSome?.(upTo) ?? true;

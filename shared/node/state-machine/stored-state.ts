@@ -156,6 +156,11 @@ export class StoredState {
     this.#weight += data.bytes.length + ENTRY_WEIGHT_BYTES;
   }
 
+  /** Makes the state due if any entry was applied since it was taken. */
+  request(): void {
+    if (this.#weight > 0) this.#weight = Number.POSITIVE_INFINITY;
+  }
+
   /** The state is to be taken: no entry is to be applied before that is done. */
   get isDue(): boolean {
     return this.#isStorable && this.#weight >= Math.max(this.#afterBytes, this.#bytes);
