@@ -187,7 +187,10 @@ export class Compaction {
   /** In a round for space, followers or the next start need the entries after this one. */
   #heldFrom(now: number): LogIndex {
     const { applier, options } = this.#context;
-    return Math.min(this.#retention.limit(now, true), options.stateMachine.volatile ? applier.replayFrom : applier.applied);
+    return Math.min(
+      this.#retention.limit(now, true),
+      options.stateMachine.volatile ? applier.replayFrom : applier.applied,
+    );
   }
 
   /** The last entry that a round may remove now. */

@@ -104,7 +104,11 @@ export function sweepStep(
   return { start: next, passed, reached: isLast ? upTo : last };
 }
 
-function trimRow(sql: SqlStorage, index: LogIndex, parts: BodyParts): { size: number; checksum: number } | null {
+function trimRow(
+  sql: SqlStorage,
+  index: LogIndex,
+  parts: BodyParts,
+): { size: number; checksum: number } | null {
   const entry = entryAt(sql, index);
   const body = trim(entry.data, parts);
   // After a snapshot from two senders, an outdated row of the table of keys may name a value that is gone.

@@ -165,6 +165,17 @@ test("a backup that begins while another is read has all acknowledged commands",
   expect(count(world.leader.storage.sql, "t")).toBe(0);
 });
 
+test("a clean stop writes all that was applied, also while a backup is read", async () => {
+  const world = await start(() => new Statements(), ["A"]);
+  await run(world, "CREATE TABLE t (a)", `INSERT INTO t SELECT i FROM ${upTo(5000)}`);
+  const { node, storage } = world.leader;
+  const backup = await backUp(world);
+  for (let part = 0; part < 5; part++) backup.next();
+  await run(world, "DELETE FROM t");
+  await world.answer(new Waiting(node.stop()));
+  expect(count(storage.sql, "t")).toBe(0);
+});
+
 test("a backup that begins while another is read waits for entries that are applied and not written", async () => {
   const world = await start(() => new Statements());
   const [follower] = world.followers as [Machine];
