@@ -30,8 +30,8 @@ export interface DiskNotice {
 
 /** The same as in the alert RaftLiteDiskFilling (docs/operations.md). */
 const NEARLY_FULL = 0.15;
-/** The share of the quota that values may fill (disk-room.ts). */
-const FOR_VALUES = 0.9;
+/** Values may fill so much of the quota. The rest is the reserve: for deletions, configurations, terms and votes. */
+export const FOR_VALUES = 0.9;
 const ADVICE =
   "Delete keys, free space on the disk, or raise the quota (--quota, or RAFT_QUOTA of a Worker).";
 

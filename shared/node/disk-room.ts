@@ -1,8 +1,7 @@
+import { FOR_VALUES } from "../disk-notice.ts";
 import { sizeText } from "../size-text.ts";
 import type { DiskSpace } from "./ports.ts";
 
-/** Values may fill so much of the quota. The rest is the reserve: for deletions, configurations, terms and votes. */
-const FOR_VALUES = 0.9;
 /** Enough for the write-ahead log of the Node host, for the largest group of writes and for a recording. */
 const LARGEST_RESERVE_BYTES = 128 << 20;
 /** Deletions may use up so much of the reserve. The last part is for terms and votes. */

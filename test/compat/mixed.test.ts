@@ -1,6 +1,6 @@
 import { writeSync } from "node:fs";
 import { describe, expect } from "vitest";
-import { KNOWN_LEVEL } from "../../shared/raft/level.ts";
+import { KNOWN_LEVEL, LEVEL_WITH_LOCKS } from "../../shared/raft/level.ts";
 import type { Cluster } from "../process/support/cluster.ts";
 import { test } from "../process/support/lab.ts";
 import { until } from "../process/support/until.ts";
@@ -147,15 +147,23 @@ describe.skipIf(firstReleaseMissing !== null)(
       async (from, { lab }) => {
         const second = unpackRelease(lab, "second");
         const [sender, receiver] = from === "second" ? [second, PRESENT] : [PRESENT, second];
-        const cluster = await mixedCluster(lab, [sender]);
+        // A member of each release keeps the cluster at the level that both know.
+        const cluster = await mixedCluster(lab, [sender, receiver]);
         cluster.start();
-        const leader = await cluster.leader();
+        const leader = await until("the sender leads", async () => {
+          const found = await cluster.leader();
+          if (found.release === sender) return found;
+          // A leader that stops hands over.
+          await found.replaceBy(receiver);
+          return null;
+        });
+        await until("level 3", async () => (await leader.status()).raft.level === LEVEL_WITH_LOCKS);
         await writeLongLog(leader.url);
         await until("the log is shortened", async () => (await logStartAt(leader.url)) > 0);
 
         const [port] = await lab.ports(1);
         const joiner = new ReleasedNode(lab, receiver, {
-          id: "B",
+          id: "C",
           port: port!,
           words: ["--join", leader.url],
         });
