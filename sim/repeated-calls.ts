@@ -10,6 +10,15 @@ const meanUntilCrashMs = 2;
 const downMs = { low: 1, high: 40 };
 
 /**
+ * Whether the run of this seed has such a proxy.
+ *
+ * @internal
+ */
+export function repeatsCalls(seed: number): boolean {
+  return new Random(seed, "repeated calls").chance(share);
+}
+
+/**
  * In some runs the machines call each other through a proxy that repeats a request when its connection breaks, without
  * telling the caller. There, leaders crash just after a request has reached them, and soon start again. The answer to the
  * second copy must not count as the answer to the first.

@@ -70,7 +70,11 @@ export async function runSeed(
   return { ...result, counts: [...result.counts, ...counts], failure };
 }
 
-/** The run with a quota alone. Never rejects. */
+/**
+ * The run with a quota alone. Never rejects.
+ *
+ * @internal
+ */
 export async function runSpace(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
   try {
     return resultOf(await simulateSpace(seed, options), [], figuresOf([], 0));

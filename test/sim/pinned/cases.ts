@@ -1,6 +1,7 @@
 import { verifyRecordings } from "../../../shared/recording/verify.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
 import type { Recordings } from "../../../sim/recordings.ts";
+import { repeatsCalls } from "../../../sim/repeated-calls.ts";
 import type { runSeed, runSpace, SeedResult } from "../../../sim/run-seed.ts";
 
 /** The simulator of this tree, or of a mutant's copy. */
@@ -15,6 +16,8 @@ export interface PinnedCase {
   readonly name: string;
   /** A patch in test/mutants. null: the sources as they are. */
   readonly mutant: string | null;
+  /** Only these seeds are run, and count in a search. Left out: all. */
+  readonly canShow?: (seed: number) => boolean;
   /** Throws if the seed shows a fault of the sources as they are: no other seed may stand in for that one. */
   isShownBy(seed: number, simulator: Simulator): Promise<boolean>;
 }
@@ -36,7 +39,6 @@ const MUTANTS: Mutants = [
   ["core-truncation-without-conflict", "committed-never-changes"],
   ["node-forward-applied-twice", "at-most-once"],
   ["node-outcome-guessed", "none-means-none"],
-  ["node-refusal-by-later-run", "none-means-none"],
   ["core-read-unconfirmed", "linearizability"],
   ["core-read-before-first-commit", "linearizability"],
   ["http-read-stale-by-default", "linearizability"],
@@ -168,6 +170,7 @@ const REPLACED_MEMBERS: PinnedCase = {
 
 export const CASES: readonly PinnedCase[] = [
   ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
+  { ...breaks("node-refusal-by-later-run", "none-means-none", PLAIN), canShow: repeatsCalls },
   ...["fault: clone", "fault: restored copy"].map((event) =>
     breaks("node-older-copy-heard", "refused-directory-stays-out", PLAIN, event),
   ),

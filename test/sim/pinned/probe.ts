@@ -10,7 +10,9 @@ const simulator: Simulator = { ...(await load("sim/run-seed.ts")), ...(await loa
 const pinned = CASES.find((one) => one.name === name)!;
 
 let found: number | null = null;
-for (let seed = Number(first); seed < Number(first) + Number(count) && found === null; seed++) {
+for (let seed = Number(first), left = Number(count); left > 0 && found === null; seed++) {
+  if (pinned.canShow?.(seed) === false) continue;
+  left--;
   if (await pinned.isShownBy(seed, simulator)) found = seed;
 }
 console.log(JSON.stringify(found));
