@@ -21,7 +21,8 @@ export class Query {
 
   /** For a write: `reads` are the guards that its route takes. */
   checkGuards(reads: readonly string[], isBatch = false): void {
-    if ([...this.#parameters.keys()].some((name) => !reads.includes(name) && isGuard(name, isBatch)))
+    const allowed = this.#parameters.has("wait") ? [...reads, "index"] : reads;
+    if ([...this.#parameters.keys()].some((name) => !allowed.includes(name) && isGuard(name, isBatch)))
       this.wrong();
   }
 
