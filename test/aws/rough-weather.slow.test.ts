@@ -9,6 +9,8 @@ import { ingress, inventory, leaks, shape, untagged } from "./support/inventory.
 import { mockClients } from "./support/mock-clients.ts";
 
 const RUNS = 200;
+/** In this seed an instance ends while its volume is being attached. */
+const INSTANCE_ENDS_WHILE_ATTACHING = 984_783_580;
 /** Runs of one command until it has come through. */
 const PATIENCE = 12;
 
@@ -89,7 +91,7 @@ async function insist(
 }
 
 describe("under any faults of AWS, the same cluster is made and destroyed", () => {
-  test.each(seeds(RUNS))("seed %i", async (seed) => {
+  test.each([INSTANCE_ENDS_WHILE_ATTACHING, ...seeds(RUNS)])("seed %i", async (seed) => {
     const random = new Random(seed, "weather");
     const d = roughDeployment(seed, random);
     const hasNothingToDo = ({ stdout }: Run): boolean => stdout.includes("nothing to do");

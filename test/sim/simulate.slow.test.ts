@@ -78,9 +78,13 @@ class Adders implements Clients<Counter, Operation<Counter>> {
   }
 }
 
-async function judged(create: () => Counter, seeds: readonly number[]): Promise<string | undefined> {
+async function judged(
+  create: () => Counter,
+  seeds: readonly number[],
+  faultRate = 1,
+): Promise<string | undefined> {
   for (const seed of seeds) {
-    const { violation } = await simulate(create, new Adders(), { seed });
+    const { violation } = await simulate(create, new Adders(), { seed, faultRate });
     if (violation !== null) return violation.invariant;
   }
   return undefined;
@@ -106,7 +110,8 @@ test("state-machine-safety: one that forgets to store what it applied is caught"
   class Forgetful extends Counter {
     override flush(): void {}
   }
-  expect(await judged(() => new Forgetful(), [1, 2, 3, 4, 5])).toBe("state-machine-safety");
+  // At the full rate many clusters commit nothing before their last crash.
+  expect(await judged(() => new Forgetful(), [1, 2, 3, 4, 5], 0.3)).toBe("state-machine-safety");
 });
 
 test("node-does-not-fail: one that throws is caught", async () => {

@@ -65,13 +65,17 @@ export async function attachVolume(work: Work, { node }: StepOf<"attach-volume">
       `${node} has no instance or no data volume: run \`raft-lite ec2 up\``,
     );
   }
-  await waitForInstance(account, instance.id, ["running", "stopped"]);
+  const untilReady = () => waitForInstance(account, instance.id, ["running", "stopped"]);
+  await untilReady();
   const attachment = { VolumeId: volume.id, InstanceId: instance.id, Device: DATA_DEVICE };
+  let attempts = 0;
   const attach = async (): Promise<boolean> => {
     const { Volumes = [] } = await account.ec2.describeVolumes({ VolumeIds: [volume.id] });
     const own = Volumes[0]?.Attachments?.find(({ InstanceId }) => InstanceId === instance.id);
     if (own !== undefined) return own.State === "attached";
     if (Volumes[0]?.State === "available") {
+      // The instance may have ended meanwhile, and is named as the cause then.
+      if (++attempts > 1) await untilReady();
       await account.ask(
         // Another run was faster, or the volume or the instance is not ready after all. The next look shows it.
         /^(VolumeInUse|IncorrectState|IncorrectInstanceState)$/,

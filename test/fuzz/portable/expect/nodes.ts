@@ -80,7 +80,9 @@ function introductionFaults(
   const version = told("version", 1);
   const level = told("level", levelUntold);
   if (!isCount(version) || !isCount(level)) faults.push(BAD_MESSAGE);
-  else if (Number(version) > LEVEL || Number(level) < LEVEL) faults.push(fault(403, "protocol-version"));
+  // A node that looks for a cluster is told which one there is, at any level.
+  else if (Number(version) > LEVEL || (Number(level) < LEVEL && clusterId !== null))
+    faults.push(fault(403, "protocol-version"));
   const size = own(body, "size");
   if (size !== undefined && !isCount(size)) faults.push(BAD_MESSAGE);
   const known = typeof id === "string" ? at.storeOf(id) : null;
