@@ -13,6 +13,8 @@ import { fuzzedTarget, SECRET } from "./support/fuzzed-target.ts";
  */
 const RUNS = 2;
 const STEPS_PER_RUN = 400;
+const MOST_ROUNDS = 6;
+const STATUSES = [200, 400, 401, 404, 405, 409, 413];
 
 const clusters: fc.Arbitrary<ClusterPlan> = fc.record({
   ids: fc.constant(["A", "B", "C"]),
@@ -26,20 +28,24 @@ it("no request breaks an object, and none that is refused changes anything", {
 }, async () => {
   const errors = vi.spyOn(console, "error");
   let count = 0;
-  const { requests, statuses, failure } = await fuzz({
-    ...{ seed: SEED, runs: RUNS, stepsPerRun: STEPS_PER_RUN, clusters },
-    raw: false,
-    shrinkMs: 30_000,
-    open: async (plan) => {
-      // One at a time: those of the run before are as good as switched off.
-      if (count > 0) await abortAllDurableObjects();
-      return fuzzedTarget(testEnv.FUZZED, ++count, plan);
-    },
-  });
-  expect(failure).toBeNull();
-  expect(errors.mock.calls).toEqual([]);
-  expect(requests).toBeGreaterThan((RUNS * STEPS_PER_RUN * 95) / 100);
-  for (const status of [200, 400, 401, 404, 405, 409, 413]) {
-    expect(statuses.get(status), `replies with status ${status}`).toBeGreaterThan(RUNS);
+  const seen = new Map(STATUSES.map((status) => [status, 0]));
+  const tooRare = () => STATUSES.filter((status) => seen.get(status)! <= RUNS);
+  // Some seeds need further runs until each kind of reply has come often enough.
+  for (let round = 0; round < MOST_ROUNDS && tooRare().length > 0; round++) {
+    const { requests, statuses, failure } = await fuzz({
+      ...{ seed: SEED + round, runs: RUNS, stepsPerRun: STEPS_PER_RUN, clusters },
+      raw: false,
+      shrinkMs: 30_000,
+      open: async (plan) => {
+        // One at a time: those of the run before are as good as switched off.
+        if (count > 0) await abortAllDurableObjects();
+        return fuzzedTarget(testEnv.FUZZED, ++count, plan);
+      },
+    });
+    expect(failure).toBeNull();
+    expect(requests).toBeGreaterThan((RUNS * STEPS_PER_RUN * 95) / 100);
+    for (const status of STATUSES) seen.set(status, seen.get(status)! + (statuses.get(status) ?? 0));
   }
+  expect(errors.mock.calls).toEqual([]);
+  expect(tooRare(), "statuses of too few replies").toEqual([]);
 });
