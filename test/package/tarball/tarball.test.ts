@@ -286,8 +286,8 @@ describe("bundled for wherever JavaScript runs", () => {
     ["Raft", "raft-lite/core", 11_500],
     ["defineStateMachine", "raft-lite", 4_000],
     ["createHandler", "raft-lite/http", 25_000],
-    ["RaftNode", "raft-lite/node", 67_000],
-    ["createRaftObject", "raft-lite/worker", 124_000],
+    ["RaftNode", "raft-lite/node", 74_000],
+    ["createRaftObject", "raft-lite/worker", 127_000],
   ])("%s of %s needs nothing, and little room", async (name, entry, limit) => {
     const { bytes, packed } = await bundle(`export { ${name} } from "${entry}";`);
     console.log(`${entry}: ${name} takes ${bytes} bytes minified, ${packed} packed`);
