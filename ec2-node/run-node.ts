@@ -13,6 +13,7 @@ import type { StateMachine } from "../shared/node/state-machine/state-machine.ts
 import type { JoinWish } from "../shared/node/wire/messages.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
+import { ownAddresses } from "./cli/self.ts";
 import { packageVersion } from "./cli/version.ts";
 import { BUSY_COMMANDS } from "./defaults.ts";
 import { withDirectory } from "./disk/data-directory.ts";
@@ -24,6 +25,7 @@ import { PeerConnections } from "./http/peer-connections.ts";
 import { listen } from "./http/server.ts";
 import { withPage } from "./http/with-page.ts";
 import { followJoining, pauseUntil } from "./join-cluster.ts";
+import { ownPeerAddresses } from "./peers/own-addresses.ts";
 import { PeerStreamsIn } from "./peers/peer-streams-in.ts";
 import { PeerTransport } from "./peers/peer-transport.ts";
 import type { KnownLeader } from "./peers/peer-watch.ts";
@@ -119,7 +121,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     const recorder = createRecorder(settings, host.clock, onEvent);
     undo.push(() => recorder?.close());
     let url = "";
-    let announcedAddress: string | undefined;
+    let addresses: readonly string[] = [];
     // The port opens last: an answer always comes from a node that has read and verified its log.
     const node: RaftNode = await RaftNode.open({
       id: settings.id,
@@ -127,7 +129,8 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
       advertise: settings.advertise,
       tlsOnly: tls?.isOptional === false,
       fallbackAddress: () => url,
-      announcedAddress: () => announcedAddress,
+      announcedAddress: () => addresses[0],
+      otherAddresses: () => addresses.slice(1),
       joins: settings.joins ?? undefined,
       neverFounds: settings.joins !== null,
       timings: settings.timings,
@@ -203,15 +206,16 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
             hasFastLane,
           });
     url = server.url;
-    announcedAddress = settings.advertise ?? `:${server.port}`;
+    const { port } = server;
+    const clientPort = clients?.port ?? null;
+    const certificate = tls?.isOptional === false ? tls.identity.pem.cert : undefined;
+    addresses = ownPeerAddresses({ ...settings, port, clientPort, certificate, interfaces: ownAddresses() });
     node.start();
     const stopped = new AbortController();
     if (settings.joins !== null) {
       const tell = (told: NodeTrace) => onEvent({ now: host.clock.now(), trace: told });
       followJoining(node, settings.joins.stays === true, tell, pauseUntil(stopped.signal)).catch(onFatal);
     }
-    const clientPort = clients?.port ?? null;
-    const { port } = server;
     const trace = { type: "started", port, ...(clientPort !== null && { clientPort }) } as const;
     onEvent({ now: host.clock.now(), trace });
 

@@ -1,9 +1,7 @@
 import { nodeIdProblem } from "../shared/ids.ts";
+import { OBJECT_BASE } from "../shared/node/peers/member-addresses.ts";
 import type { ListedPeer } from "../shared/node/peers/peer-list.ts";
 import type { Config } from "./config.ts";
-
-/** Stands for the Worker's URL where RAFT_URL is not set. Objects reach each other without a URL. */
-const STAND_IN = "http://object";
 
 /**
  * The nodes' addresses in the log and in each other's lists. An object's address is the Worker's URL and the object's
@@ -16,7 +14,7 @@ export class Addresses {
 
   constructor(config: Config) {
     this.#config = config;
-    this.#base = config.url ?? STAND_IN;
+    this.#base = config.url ?? OBJECT_BASE;
   }
 
   of(id: string): string {
@@ -30,7 +28,7 @@ export class Addresses {
    */
   objectAt(address: string): string | null {
     if (this.#config.nodes.some(({ url }) => url === address)) return null;
-    for (const base of [this.#base, STAND_IN]) {
+    for (const base of [this.#base, OBJECT_BASE]) {
       const id = address.startsWith(`${base}/`) ? address.slice(base.length + 1) : "";
       if (nodeIdProblem(id) === null) return id;
     }
@@ -43,6 +41,6 @@ export class Addresses {
 
   /** A text with addresses, as a client sees it that reached the Worker at `workerUrl` (without a slash at the end). */
   shown(text: string, workerUrl: string): string {
-    return text.replaceAll(`${STAND_IN}/`, `${workerUrl}/`);
+    return text.replaceAll(`${OBJECT_BASE}/`, `${workerUrl}/`);
   }
 }

@@ -7,6 +7,7 @@ import { NodeChild } from "./node-child.ts";
 import { commandLine } from "./shell-text.ts";
 import type { LocalNode, StartOptions } from "./start-options.ts";
 import type { StartScreen } from "./start-screen.ts";
+import { WIPED_EXIT_CODE } from "./supervision.ts";
 
 /** Time for the answer to leave a process or a port that the request is about to end. */
 const ANSWER_MS = 50;
@@ -123,6 +124,8 @@ export class LocalCluster {
 }
 
 function farewell({ id, args }: LocalNode, how: string): string[] {
+  if (how === `exit code ${WIPED_EXIT_CODE}`)
+    return [`[Node ${id}] Ended: it has lost its data. Type the line above in another terminal.`];
   // A node that was removed from the cluster also exits with 0. It has printed that it cannot come back.
   if (how === "exit code 0")
     return [`[Node ${id}] Ended. Unless it was removed, start it again with:`, `  ${commandLine(args)}`];

@@ -16,15 +16,12 @@ export function nodeCommand(): Command {
       append,
     )
     .option("--join <list>", "come into a living cluster: any of its nodes, http://host:port,...", append)
-    .option("--replace <id>", "with --join: take the place of this member")
+    .option("--replace <id>", "with --join: take the place of this member; its own id after a lost disk")
     .option("--learner", "with --join: never get a vote")
     .option("--host <host>", "address to listen on", DEFAULT_HOST)
     .option("--data-dir <dir>", "where the node keeps its state (default: .raft-lite/<id>)")
     .option("--quota <size>", "how much its data may take, e.g. 10GB or 512MiB (default: its file system)")
-    .option(
-      "--advertise <url>",
-      "URL under which clients reach this node, if not the one in the peers' lists",
-    )
+    .option("--advertise <url>", "URL under which this node is reached; with --client-port: by clients")
     .option("--heartbeat <ms>", "pause between the leader's heartbeats (default: 100)")
     .option("--election-timeout <min-max>", "silence in ms before an election (default: 500-1000)")
     .option("--lab-timing", "the handout's timing: heartbeat 50, election timeout 150-300")
@@ -50,10 +47,10 @@ export function nodeCommand(): Command {
     )
     .option("--verbose", "log every event and every entry")
     .option("--log <text|json>", "format of the log: text or json", "text")
-    .action(async (flags: NodeFlags) => {
+    .action(async (flags: NodeFlags, command: Command) => {
       const options = readNodeOptions(flags, process.env);
       // Loaded now, so that the other commands start without it.
       const { runNodeProcess } = await import("./node-process.ts");
-      process.exitCode = await runNodeProcess(options);
+      process.exitCode = await runNodeProcess(options, command);
     });
 }

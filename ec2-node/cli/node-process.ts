@@ -1,7 +1,8 @@
+import type { Command } from "commander";
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { NodeTrace } from "../../shared/node/observe/events.ts";
+import type { NodeEvent, NodeTrace } from "../../shared/node/observe/events.ts";
 import { LogLines } from "../../shared/node/observe/log-lines.ts";
-import { REMOVED } from "../../shared/node/peers/peer-refusals.ts";
+import { keepIdAdvice, REMOVED } from "../../shared/node/peers/peer-refusals.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { terminalLine } from "../../shared/terminal-line.ts";
 import { allowsChaos, NodeChaos } from "../chaos/node-chaos.ts";
@@ -11,11 +12,12 @@ import { LastingNode } from "../lasting-node.ts";
 import { LineOutput } from "../line-output.ts";
 import { NodeTls } from "../tls/node-tls.ts";
 import { followCredentials } from "./credential-files.ts";
+import { nodeLine } from "./node-line.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { printError } from "./output.ts";
 import { openStdout } from "./stdout.ts";
 import { onStopSignals } from "./stop-signals.ts";
-import { isSupervised, onSupervisorGone } from "./supervision.ts";
+import { isSupervised, onSupervisorGone, WIPED_EXIT_CODE } from "./supervision.ts";
 import { packageVersion } from "./version.ts";
 
 /** How often the log is asked for its summary of entries that were too many to log one by one. */
@@ -28,8 +30,9 @@ const TOKEN_ALONE =
   "give all nodes the same --secret-file";
 
 /** Runs one node until it is stopped or fails. Resolves with the exit code; throws when it could not start. */
-export async function runNodeProcess(options: NodeOptions): Promise<number> {
-  const chaos = allowsChaos(isSupervised()) ? new NodeChaos(isSupervised()) : null;
+export async function runNodeProcess(options: NodeOptions, command: Command): Promise<number> {
+  const supervised = isSupervised();
+  const chaos = allowsChaos(supervised) ? new NodeChaos(supervised) : null;
   const isJson = options.logFormat === "json";
   const stdout = openStdout();
   const output = new LineOutput(stdout, OUTPUT_BUFFER_BYTES, (lines) =>
@@ -82,11 +85,29 @@ export async function runNodeProcess(options: NodeOptions): Promise<number> {
     ...(token && tokenFile && { token: followCredentials("--token-file", tokenFile, token, tell) }),
   };
 
+  let hasAdvised = options.joins?.replaces === options.id;
+  /** A node whose directory was wiped is refused. It never replaces its earlier self unasked: the disk may only be unmounted. */
+  const advise = ({ trace }: NodeEvent) => {
+    if (hasAdvised || trace.type !== "refused" || !trace.message.endsWith(keepIdAdvice(options.id))) return;
+    hasAdvised = true;
+    const others = options.peers.map(({ address }) => address).join(",");
+    const line = nodeLine(command, { "--peers": null, "--join": others || "URL", "--replace": options.id });
+    const stays = !supervised && options.joins === null;
+    tell(
+      `If the data of ${options.id} is lost, ${stays ? "stop this process and " : ""}bring it back with: ${line}`,
+    );
+    // No user can stop one process of `start`, and the line needs its port.
+    if (supervised) void node.stop().finally(() => end(WIPED_EXIT_CODE));
+  };
+
   let stopping = false;
   const node = new LastingNode(settings, {
     parts: () => ({
       stateMachine: new KeyValueStore(),
-      onEvent: (event) => log.report(event),
+      onEvent: (event) => {
+        log.report(event);
+        advise(event);
+      },
       countEntries: log.count.bind(log),
       onRequestError: complain,
       facts: { chaos: chaos?.actions ?? [], release: packageVersion() },

@@ -1,6 +1,9 @@
 /** `start` sets this variable of its nodes to its own process id. */
 const SUPERVISOR = "RAFT_LITE_SUPERVISOR";
 
+/** Of a node of `start` whose data directory was wiped. It has printed the line that brings it back. */
+export const WIPED_EXIT_CODE = 78;
+
 /** The environment for a child that must end with this process. The child also needs an IPC channel. */
 export function supervisedEnvironment(): NodeJS.ProcessEnv {
   return { ...process.env, [SUPERVISOR]: String(process.pid) };

@@ -1,4 +1,5 @@
 import { defaultLimits } from "../raft/core.ts";
+import { hashText } from "../raft/encoding.ts";
 import { Raft } from "../raft/raft.ts";
 import { commitAtStart } from "../raft/start-commit.ts";
 import type { NodeId, RaftEvent, RaftView } from "../raft/types.ts";
@@ -90,6 +91,15 @@ export class NodeContext {
 
   get id(): NodeId {
     return this.options.id;
+  }
+
+  /**
+   * Numbers of reads and calls are derived from it, so that a late answer to an earlier start passes for none of this one. A node
+   * that takes over an id may get answers to the earlier member, whose starts were counted from 1 too.
+   */
+  get callBase(): number {
+    const { boot, storeId } = this.log;
+    return this.options.joins?.replaces === this.id ? boot + 2 ** 21 + (hashText(storeId) % 2 ** 21) : boot;
   }
 
   /** Whether the node runs turns. */

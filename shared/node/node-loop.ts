@@ -199,7 +199,7 @@ export class NodeLoop {
     const writesAt = clock.now();
     const isDue =
       this.#isNewlyBound() ||
-      history.hasUnsavedLoss ||
+      history.needsWrite ||
       this.#compaction.needsWrite ||
       this.backups.needFlush ||
       this.#fetched.needsWrite ||
@@ -269,7 +269,7 @@ export class NodeLoop {
       case "ReadIndexResponse":
         reporter.counters.messages++;
         // Another exchange may have bound this node since the message arrived.
-        if (this.peers.directory.founds(event)) raft.step({ type: "message", message: event }, now);
+        if (this.peers.directory.admits(event)) raft.step({ type: "message", message: event }, now);
         return;
       case "MembersRequest":
         this.clients.members.answer(event, now);
@@ -318,6 +318,7 @@ export class NodeLoop {
   #reportDirectory(now: number): void {
     const { raft } = this.context;
     const { directory } = this.peers;
+    this.peers.checkCluster();
     if (raft.configurationIndex === 0) {
       const configuration = directory.provisional();
       const key = JSON.stringify(configuration);
@@ -329,6 +330,7 @@ export class NodeLoop {
     if (raft.role !== "Leader") return;
     const member = directory.claimant();
     if (member) raft.step({ type: "claim", member }, now);
+    this.peers.exchanges.admissions.poll(now);
     for (const level of directory.levels.next()) raft.step({ type: "level", ...level }, now);
     const version = directory.levels.nextStateMachineVersion();
     if (version) raft.step({ type: "state-machine-version", ...version }, now);
@@ -367,10 +369,9 @@ export class NodeLoop {
     const { raft, applier, tail, reporter } = this.context;
     const { directory } = this.peers;
     applier.commitTo(last);
-    const { configuration, configurationIndex, role } = raft;
-    if (configuration && directory.clusterId === null) directory.bind(configuration.clusterId);
-    if (configuration && configurationIndex >= first && configurationIndex <= last)
-      directory.setCommitted(configuration);
+    const { committedConfiguration: committed, configurationIndex, role } = raft;
+    if (committed && directory.clusterId === null) directory.bind(committed.clusterId);
+    if (committed && configurationIndex >= first) directory.setCommitted(committed);
     const end = tail.ordinalAfter(last);
     const commands = { count: end - tail.ordinalAfter(first - 1), ordinal: end - 1 };
     reporter.committed(commands, role === "Leader", () => tail.range(first, last));

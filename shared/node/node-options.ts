@@ -25,6 +25,8 @@ export interface NodeOptions {
    * that its calls come from. Asked for when the node has been started; left out, it does not say.
    */
   readonly announcedAddress?: () => string | undefined;
+  /** Further addresses of that kind. A leader tries them in this order if a joining node does not answer at the first. */
+  readonly otherAddresses?: (() => readonly string[]) | undefined;
   /** How the node comes into a cluster that is there; undefined: it is one of those that found it together. */
   readonly joins?: JoinWish | undefined;
   /** With `joins`: there must be a cluster already, and without one the node waits. */

@@ -32,3 +32,16 @@ export function findNode({ slots, learners }: Configuration, id: NodeId): Member
 export function nodesOf({ slots, learners = [] }: Configuration): Member[] {
   return [...slots, ...learners].filter((one): one is Member => one.id !== null);
 }
+
+/** Whether this data directory is the voter or learner with that id. */
+export function hasNode(
+  configuration: Configuration,
+  { id, storeId }: Pick<Member, "id" | "storeId">,
+): boolean {
+  return findNode(configuration, id)?.storeId === storeId;
+}
+
+/** The number of removed members that had this id. A member keeps its generation for life. */
+export function generationOf({ removed = [] }: Configuration, id: NodeId): number {
+  return removed.filter((one) => one.id === id).length;
+}

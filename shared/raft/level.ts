@@ -8,8 +8,9 @@
  *     2  configurations that carry their level, and deletions of many keys noted by their prefix; logs are shortened
  *     3  sessions, locks, transactions and flags of 64 bits; a put of what is there changes nothing
  *     4  entries before the log's start, and so snapshots and backups, may be trimmed to their live values
+ *     5  a member may have the id of a removed one
  */
-export const KNOWN_LEVEL = 4;
+export const KNOWN_LEVEL = 5;
 
 /** The level of a configuration or a node that does not name one. */
 export const FIRST_LEVEL = 1;
@@ -17,3 +18,5 @@ export const FIRST_LEVEL = 1;
 export const LEVEL_WITH_LOCKS = 3;
 
 export const LEVEL_WITH_TRIMMING = 4;
+
+export const LEVEL_WITH_REUSED_IDS = 5;

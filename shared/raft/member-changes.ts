@@ -1,8 +1,9 @@
-import { findNode, makeConfiguration, nodesOf } from "./configuration.ts";
+import { findNode, generationOf, makeConfiguration, nodesOf } from "./configuration.ts";
 import type { Core, LeaderState } from "./core.ts";
-import { electionTimeoutMinMs } from "./core.ts";
-import { FIRST_LEVEL } from "./level.ts";
+import { configurationOf, electionTimeoutMinMs } from "./core.ts";
+import { FIRST_LEVEL, LEVEL_WITH_REUSED_IDS } from "./level.ts";
 import { changeableConfiguration, changeConfiguration } from "./membership.ts";
+import type { Progress } from "./progress.ts";
 import { recordActivity } from "./quiescence.ts";
 import { findMember, members } from "./quorum.ts";
 import { heardAt } from "./replication.ts";
@@ -17,6 +18,9 @@ import type { ChangeRefusal, Configuration, Learner, Member, NodeId } from "./ty
  * another gets its vote first, and the other one goes after that. If the other one does not answer, it goes first: with a
  * fourth voter beside a dead one, one more failure would stop the cluster.
  *
+ * An id belongs to one member at a time. A node that reuses an id is added only after the removal of the earlier member is
+ * committed, and so inherits neither its vote nor its match index.
+ *
  * What is to be done next follows from the configuration alone, so every leader goes on where the last one stopped.
  */
 
@@ -28,6 +32,8 @@ export function addLearner(core: Core, learner: Learner): ChangeRefusal | null {
   const configuration = configurationFor(core);
   if (typeof configuration === "string") return configuration;
   if (findNode(configuration, learner.id) !== undefined) return null;
+  if (generationOf(configuration, learner.id) > 0 && configuration.level! < LEVEL_WITH_REUSED_IDS)
+    return "older-members";
   // A slot of a node that never came must not count any more. It is in no majority, so it may go in the same entry.
   const slots = members(configuration);
   change(core, { ...configuration, slots, learners: [...(configuration.learners ?? []), learner] });
@@ -40,6 +46,20 @@ export function removeNode(core: Core, id: NodeId): ChangeRefusal | null {
   if (typeof configuration === "string") return configuration;
   if (findNode(configuration, id) === undefined) return null;
   return remove(core, core.state.role as LeaderState, configuration, id);
+}
+
+/** Stores another address of a voter or a learner. null: the configuration has that address, or no such member. */
+export function setAddress(core: Core, id: NodeId, address: string): ChangeRefusal | null {
+  const configuration = configurationFor(core);
+  if (typeof configuration === "string") return configuration;
+  if ((findNode(configuration, id)?.address ?? address) === address) return null;
+  const { slots, learners = [] } = configuration;
+  change(core, {
+    ...configuration,
+    slots: slots.map((one) => (one.id === id ? { ...one, address } : one)),
+    learners: learners.map((one) => (one.id === id ? { ...one, address } : one)),
+  });
+  return null;
 }
 
 /** The configuration that is to be changed, or why that cannot be done now. */
@@ -103,6 +123,10 @@ function rollCall(core: Core, leader: LeaderState, left: readonly Member[]): Cha
 export function advanceMembers(core: Core): void {
   const { role, commitIndex } = core.state;
   if (role.type !== "leader") return;
+  for (const { id, stays } of configurationOf(core.state)?.learners ?? []) {
+    const progress = role.progress.find((one) => one.id === id);
+    if (progress !== undefined && !stays) advanceCatchUp(core, progress);
+  }
   takeNextStep(core, role);
   role.beatCommit = commitIndex;
 }
@@ -148,11 +172,29 @@ function patienceMs(core: Core): number {
   return AWAY_TIMEOUTS * electionTimeoutMinMs(core);
 }
 
-/** It holds what was committed at the heartbeat before, and answers. That can be so under load too. */
+/**
+ * A learner catches up in rounds (thesis 4.2.1). A round ends when the learner holds what was committed as the round began. The
+ * learner keeps pace if a round takes no longer than the one before. A fixed limit of one heartbeat or one election timeout
+ * would exclude a distant learner, whose rounds take two or three round trips.
+ */
+function advanceCatchUp(core: Core, progress: Progress): void {
+  const { commitIndex } = core.state;
+  const mostBeats = Math.ceil(patienceMs(core) / core.settings.heartbeatMs);
+  const round = progress.catchUp ?? { index: commitIndex, beats: 0, beatsBefore: 1, keepsPace: false };
+  const beats = Math.min(round.beats + 1, mostBeats + 1);
+  progress.catchUp =
+    progress.matchIndex < round.index
+      ? { ...round, beats, keepsPace: round.keepsPace && beats <= round.beatsBefore }
+      : {
+          index: commitIndex,
+          beats: 0,
+          beatsBefore: beats,
+          keepsPace: beats <= Math.min(round.beatsBefore, mostBeats) || progress.matchIndex >= commitIndex,
+        };
+}
+
 function hasCaughtUp(core: Core, leader: LeaderState, id: NodeId): boolean {
   const progress = leader.progress.find((one) => one.id === id);
   if (progress === undefined || progress.state !== "replicate" || !progress.answered) return false;
-  return (
-    progress.matchIndex >= Math.min(core.state.commitIndex, leader.beatCommit) && isHeard(core, leader, id)
-  );
+  return progress.catchUp?.keepsPace === true && isHeard(core, leader, id);
 }

@@ -39,6 +39,17 @@ export interface Progress {
   away: boolean;
   /** The most bytes in one message. Halved by every loss, so that a message gets through a slow link in time. */
   maxBytes: number;
+  /** Of a learner that is to get a vote: its present round of catching up (member-changes.ts). */
+  catchUp?: CatchUpRound;
+}
+
+interface CatchUpRound {
+  /** The round ends when the learner holds the log up to here. */
+  readonly index: LogIndex;
+  /** The heartbeats that this round has taken so far, and those of the round before. */
+  readonly beats: number;
+  readonly beatsBefore: number;
+  readonly keepsPace: boolean;
 }
 
 /** The least value of `maxBytes` on a slow link. */

@@ -19,7 +19,7 @@ import {
 } from "./election.ts";
 import { clonePlain, encodeState, hashText } from "./encoding.ts";
 import { onAppendEntries } from "./follower.ts";
-import { addLearner, advanceMembers, removeNode } from "./member-changes.ts";
+import { addLearner, advanceMembers, removeNode, setAddress } from "./member-changes.ts";
 import { claimSlot, onDiscovered, raise } from "./membership.ts";
 import { onLeaderAbsent, recordActivity, wake } from "./quiescence.ts";
 import { seedRandom } from "./random.ts";
@@ -27,6 +27,7 @@ import { onRead, onReadIndexRequest, onReadIndexResponse } from "./reads.ts";
 import {
   advanceCommit,
   flushLeader,
+  forgiveSilence,
   onAppendEntriesResponse,
   onLeaderDeadline,
   onUnreachable,
@@ -187,6 +188,9 @@ export class Raft {
       case "remove":
         wake(core);
         return answerTo(removeNode(core, event.id));
+      case "address":
+        wake(core);
+        return answerTo(setAddress(core, event.id, event.address));
       case "shortened":
         shortenLog(core, event.index);
         return accepted;
@@ -263,12 +267,7 @@ export class Raft {
     state.lateWakeGranted = true;
     trace(this.#core, { type: "late-wake", lateMs });
     if (state.role.type === "leader") {
-      // The followers could not reach this node in that time, so it does not count. The limit makes a leader that is always
-      // late, and gets no answers, step down all the same.
-      const leastContactAt = state.now + settings.heartbeatMs - electionTimeoutMinMs(this.#core);
-      for (const progress of state.role.progress) {
-        progress.contactAt = Math.max(leastContactAt, Math.min(state.now, progress.contactAt + lateMs));
-      }
+      forgiveSilence(this.#core, state.role, lateMs);
       if (state.role.transfer) state.role.transfer.deadline = state.now + settings.heartbeatMs;
       state.role.heartbeatDue = true;
       state.role.heartbeatDeadline = state.now + settings.heartbeatMs;
@@ -389,6 +388,12 @@ export class Raft {
 
   get configuration(): Configuration | null {
     return configurationOf(this.#core.state);
+  }
+
+  /** The newest configuration that this node knows to be committed. */
+  get committedConfiguration(): Configuration | undefined {
+    const { configurations, commitIndex } = this.#core.state;
+    return configurations.findLast(({ index }) => index <= commitIndex)?.configuration;
   }
 
   get configurationIndex(): LogIndex {

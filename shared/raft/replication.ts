@@ -246,6 +246,21 @@ export function heardAt(leader: LeaderState, id: NodeId | null): number {
   return Math.max(contactAt, leader.awakeSince);
 }
 
+/**
+ * The leader did not run for `lateMs`, so that time does not count as silence of its followers. Those that were in contact
+ * before get one heartbeat at least to answer. The others stay as long overdue as they were, so that waits for them do end.
+ */
+export function forgiveSilence(core: Core, leader: LeaderState, lateMs: number): void {
+  const { now } = core.state;
+  const overdueAt = now - electionTimeoutMinMs(core);
+  for (const progress of leader.progress) {
+    const wasInContact = heardAt(leader, progress.id) + lateMs >= overdueAt - 1;
+    progress.contactAt = Math.min(now, progress.contactAt + lateMs);
+    if (wasInContact)
+      progress.contactAt = Math.max(progress.contactAt, overdueAt + core.settings.heartbeatMs);
+  }
+}
+
 /** Sends each follower what is due: new entries, a commit index, a confirmation round or a heartbeat. */
 export function flushLeader(core: Core): void {
   const { state } = core;

@@ -43,7 +43,7 @@ export interface Configuration {
   /** The version of the state machine that all members run. Absent: 1. */
   readonly stateMachineVersion?: number;
   readonly learners?: readonly Learner[];
-  /** Nodes that were removed. Their data directories must never take part again. */
+  /** Nodes that were removed. Their data directories must never take part again. From level 5 on their ids may. */
   readonly removed?: readonly Pick<Member, "id" | "storeId">[];
 }
 
@@ -206,6 +206,8 @@ export type RaftEvent =
   | { readonly type: "join"; readonly learner: Learner }
   /** Removes a voter or a learner. Leader only. */
   | { readonly type: "remove"; readonly id: NodeId }
+  /** Stores the address at which a voter or a learner has answered. Leader only. */
+  | { readonly type: "address"; readonly id: NodeId; readonly address: string }
   /** `knownBy`: the members that understand `level`, this node included. Leader only. */
   | { readonly type: "level"; readonly level: number; readonly knownBy: readonly NodeId[] }
   /** A client needs the next level, so the cluster is to rise without waiting for open slots. Leader only. */

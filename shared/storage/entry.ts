@@ -1,7 +1,7 @@
 import type { Entry } from "../raft/types.ts";
 
 /**
- * The node that first accepted a command, the number of that node's start (`boot`, stored and rising) and the command's
+ * The node that first accepted a command, the number of that node's start (`boot`, rising also where an id is reused) and the command's
  * number within it. A forwarded command keeps its origin, so that it is applied once. Commands of this origin below `floor`
  * are finished: they are never sent again, and state machines may forget them.
  */

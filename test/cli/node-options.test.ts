@@ -189,12 +189,13 @@ test("a node that joins names any nodes of the cluster, and how it wants to come
     joins: { replaces: "B" },
   });
   expect(read({ join: ["127.0.0.1:8000"], learner: true }).joins).toEqual({ stays: true });
+  const own = read({ join: ["127.0.0.1:8000"], replace: "D", learner: true });
+  expect(own.joins).toEqual({ replaces: "D", stays: true });
   for (const [flags, message] of [
     [{ join: ["127.0.0.1:8000"], peers: ["127.0.0.1:8001"] }, /--join and --peers: /],
     [{ replace: "B" }, /--replace needs --join/],
     [{ learner: true }, /--learner needs --join/],
     [{ join: ["127.0.0.1:8000"], replace: "B", learner: true }, /a learner replaces no voter/],
-    [{ join: ["127.0.0.1:8000"], replace: "D" }, /needs a name of its own/],
     [{ join: ["nowhere"] }, /--join: /],
     [{ join: ["127.0.0.1:8003"] }, /--join names no other node/],
   ] as const)

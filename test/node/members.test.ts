@@ -1,35 +1,11 @@
 import { expect, test } from "vitest";
-import type { MemberStatus } from "../../shared/node/api.ts";
 import type { Machine } from "./support/machine.ts";
 import { addressOf } from "./support/machine.ts";
+import { join, membersAt, remove, rolesOf, untilVoters } from "./support/members.ts";
 import { Waiting } from "./support/waiting.ts";
 import { cluster, isCaughtUp, World } from "./support/world.ts";
 
 /** Nodes that come into a cluster that serves, and nodes that leave it. */
-
-const membersAt = (world: World, machine: Machine): Promise<readonly MemberStatus[]> =>
-  world.answer(new Waiting(machine.node.members(null, 5000)));
-const remove = (world: World, machine: Machine, id: string): Promise<readonly MemberStatus[]> =>
-  world.answer(new Waiting(machine.node.members(id, 20_000)));
-const rolesOf = (members: readonly MemberStatus[]): string[] =>
-  members.map(({ id, role }) => `${id} ${role}`).sort();
-
-async function join(world: World, id: string, via: string, wish = {}): Promise<Machine> {
-  const machine = world.add(id, [via]);
-  machine.joins = wish;
-  await machine.start();
-  return machine;
-}
-
-async function untilVoters(world: World, ...ids: string[]): Promise<void> {
-  const wanted = ids.map((id) => `${id} voter`).sort();
-  for (let tries = 0; tries < 200; tries++) {
-    const found = rolesOf(await membersAt(world, world.leader));
-    if (found.join() === wanted.join()) return;
-    await world.run(100);
-  }
-  throw new Error(`voters: ${rolesOf(await membersAt(world, world.leader))}`);
-}
 
 test("a node joins through any member, catches up and gets a vote, while others write", async () => {
   const world = await cluster();

@@ -1,12 +1,14 @@
-import { writeFileSync } from "node:fs";
+import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
+import { KNOWN_LEVEL } from "../../shared/raft/level.ts";
 import { call } from "./support/http.ts";
 import type { Lab } from "./support/lab.ts";
 import { test } from "./support/lab.ts";
 import type { LabNode } from "./support/node.ts";
 import type { Running } from "./support/running.ts";
 import { LONG_ELECTION_TIMEOUT } from "./support/timings.ts";
+import { until } from "./support/until.ts";
 
 /** Members as an operator changes them. test/histories does it under load and faults. */
 
@@ -99,4 +101,99 @@ test("with a secret and a token: refusals, a learner, removals, and a join after
   const second = await start(lab, "S", "--join", restored.url);
   await joined(second);
   expect(await second.insist("GET x")).toMatchObject({ result: "1" });
+});
+
+/** The words after `node` of the line that a wiped node has printed. */
+async function advisedWords(running: Running): Promise<string[]> {
+  await running.line(/bring it back with: /);
+  return running.lines
+    .findLast((line) => line.includes("bring it back with: "))!
+    .split(/ node (?=--id)/)[1]!
+    .split(" ");
+}
+
+test("a wiped member prints the line that brings it back under its id", async ({ lab }) => {
+  const cluster = await lab.cluster("ABC", LOCAL);
+  cluster.start();
+  const leader = await cluster.leader();
+  const [node, other] = cluster.others(leader) as [LabNode, LabNode];
+  await node.insist("SET x=1");
+  await cluster.untilVoters(cluster.nodes);
+  await node.kill();
+  renameSync(node.dataDirectory, join(lab.directory, "old"));
+  const words = await advisedWords(node.start());
+  await node.kill();
+
+  const back = lab.raftLite("the advised line", ["node", ...words]);
+  await back.line(`[Node ${node.id}] Has joined the cluster as a voter`);
+  expect(back.stdout).not.toContain("wiped");
+  await other.kill();
+  expect(await node.insist("GET x")).toMatchObject({ result: "1" });
+  await node.insist("SET x=2");
+  const old = await start(lab, node.id, "--data-dir", "old", "--join", leader.url);
+  expect(await succeeds(old.process)).toContain("was removed from its cluster");
+});
+
+test("a node of `start` whose directory was removed leaves its port to the line that it prints", async ({
+  lab,
+}) => {
+  const [port] = await lab.ports(3);
+  const words = ["start", "--port", String(port)];
+  const first = lab.raftLite("start", words);
+  await until("three voters at one level", async () => {
+    const { raft } = JSON.parse((await call(`http://127.0.0.1:${port! + 1}/status`)).text);
+    return raft.level === KNOWN_LEVEL && raft.appliedIndex === raft.lastIndex;
+  });
+  first.signal("SIGINT");
+  await first.ended();
+  rmSync(join(lab.directory, ".raft-lite", "B"), { recursive: true });
+  const second = lab.raftLite("start again", words);
+  const advised = await advisedWords(second);
+  await second.line(/Ended: it has lost its data/);
+  await lab
+    .raftLite("the advised line", ["node", ...advised])
+    .line("[Node B] Has joined the cluster as a voter");
+});
+
+test("nodes with a client port and a host of their own are stored with their nodes' ports", async ({
+  lab,
+}) => {
+  const ports = await lab.ports(6);
+  const nodes: LabNode[] = [];
+  for (const [at, id] of ["A", "B", "C"].entries()) {
+    const [port, clientPort] = ports.slice(2 * at) as [number, number];
+    // Only Linux has further loopback addresses by default.
+    const host = process.platform === "linux" ? `127.0.0.${2 + at}` : "127.0.0.1";
+    const words = [
+      "--host",
+      host,
+      "--client-port",
+      String(clientPort),
+      "--advertise",
+      `http://${host}:${clientPort}`,
+    ];
+    const via = at === 0 ? [] : ["--join", nodes[at - 1]!.url];
+    const node = lab.node({
+      id,
+      port,
+      host,
+      words: [...words, ...via, "--election-timeout", LONG_ELECTION_TIMEOUT],
+    });
+    nodes.push(node);
+    node.start();
+    await (at === 0 ? node.started() : joined(node));
+  }
+  const [a, b, c] = nodes as [LabNode, LabNode, LabNode];
+  await c.kill();
+  c.start();
+  await c.insist("SET x=1");
+  const { raft } = JSON.parse((await call(`${c.url}/status`)).text);
+  expect(raft.peers).toMatchObject([{ address: a.url }, { address: b.url }]);
+});
+
+test("--join on the directory of another cluster ends with the reason", async ({ lab }) => {
+  const [a, d] = await Promise.all([start(lab, "A"), start(lab, "D")]);
+  await Promise.all([a.insist("SET x=a"), d.insist("SET x=d")]);
+  await d.stop();
+  await fails((await start(lab, "D", "--join", a.url)).process, `the node at ${a.url} is of another`);
 });

@@ -86,7 +86,7 @@ describe("LogStore.open", () => {
 
   it("refuses tables of a newer release", () => {
     const { storage } = openA();
-    storage.sql.exec("UPDATE meta SET value = 6, checksum = 0 WHERE key = 'schemaVersion'");
+    storage.sql.exec("UPDATE meta SET value = 7, checksum = 0 WHERE key = 'schemaVersion'");
     storage.sql.exec("ALTER TABLE entries ADD COLUMN surprise");
     const before = dump(storage);
     const attempt = () => LogStore.open(storage, A);

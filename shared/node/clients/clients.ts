@@ -53,10 +53,10 @@ export class Clients {
   constructor(context: NodeContext, peers: Peers) {
     this.#context = context;
     this.#peers = peers;
-    const { id, log, options } = context;
+    const { id, options } = context;
     const whyNoLeader = () => peers.whyNoLeader();
-    this.commands = new Commands(id, log.boot, whyNoLeader);
-    this.reads = new ClientReads(log.boot, whyNoLeader);
+    this.commands = new Commands(id, null, whyNoLeader);
+    this.reads = new ClientReads(context.callBase, whyNoLeader);
     this.waits = new Waits(options.maxWaits ?? DEFAULT_MAX_WAITS);
     this.members = new MemberRequests(context, peers);
     this.timers = new LeaderTimers(context, this.reads);

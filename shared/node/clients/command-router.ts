@@ -1,4 +1,5 @@
 import type { RaftLiteError } from "../../errors.ts";
+import { generationOf, hasNode } from "../../raft/configuration.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
 import type { Origin, Payload } from "../../storage/entry.ts";
 import type { NodeContext } from "../node-context.ts";
@@ -11,6 +12,8 @@ import { outcomeOf } from "./open-calls.ts";
 import { deposedError, overloadedError, STORAGE_FULL } from "./refusals.ts";
 import { UnappliedCommands } from "./unapplied-commands.ts";
 import type { Waits } from "./waits.ts";
+
+const BOOTS_PER_GENERATION = 2 ** 32;
 
 interface WaitingClients {
   readonly commands: Commands;
@@ -90,8 +93,9 @@ export class CommandRouter {
     this.#routedAt = now;
     if (reads.isDue(now) && leader !== null) raft.step({ type: "read", readId: reads.start(now) }, now);
     if (!commands.hasUnsent || now < commands.holdUntil) return;
+    commands.boot ??= this.#originBoot();
     if (role === "Leader") {
-      if (raft.isFounded && !this.#gathering.holds(now)) this.#proposeOwn(now);
+      if (commands.boot !== null && !this.#gathering.holds(now)) this.#proposeOwn(now);
       return;
     }
     commands.rejectStaying((outcome): RaftLiteError => {
@@ -99,10 +103,21 @@ export class CommandRouter {
       return deposedError(outcome, leader, address, () => this.#peers.whyNoLeader());
     });
     // One call at a time: what comes meanwhile goes with the next.
-    if (leader === null || !exchanges.isIdle(leader)) return;
+    if (leader === null || commands.boot === null || !exchanges.isIdle(leader)) return;
     const batch = commands.takeUnsent(raft.settings.maxMessageBytes);
     if (batch.length > 0)
       exchanges.post(commands.forward(batch, leader, directory.runs.get(leader), now), false);
+  }
+
+  /**
+   * Applied commands are recorded by id and boot (sessions.ts). So the boots of a member are counted above those of all earlier
+   * members with its id. null: no committed configuration has this node yet, and its generation may still change.
+   */
+  #originBoot(): number | null {
+    const { raft, log } = this.#context;
+    const configuration = raft.committedConfiguration;
+    if (configuration === undefined || !hasNode(configuration, log)) return null;
+    return generationOf(configuration, log.id) * BOOTS_PER_GENERATION + log.boot;
   }
 
   #proposeOwn(now: number): void {

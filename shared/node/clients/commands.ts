@@ -49,7 +49,8 @@ const mostStale = 64;
 
 export class Commands {
   readonly #node: NodeId;
-  readonly #boot: number;
+  /** Of the origin of all commands. null: not known yet, so none may be sent (command-router.ts). */
+  boot: number | null;
   readonly #pending = new SequenceMap<PendingCommand>();
   /** Sequences of the commands that wait for a leader, in order. Some may have been answered since. */
   #unsent: number[] = [];
@@ -66,9 +67,9 @@ export class Commands {
   readonly #whyNoLeader: () => string | null;
 
   /** `whyNoLeader`: the cause, as far as this node can tell. */
-  constructor(node: NodeId, boot: number, whyNoLeader: () => string | null) {
+  constructor(node: NodeId, boot: number | null, whyNoLeader: () => string | null) {
     this.#node = node;
-    this.#boot = boot;
+    this.boot = boot;
     this.#whyNoLeader = whyNoLeader;
   }
 
@@ -117,7 +118,7 @@ export class Commands {
   }
 
   origin(pending: PendingCommand): Origin {
-    return { node: this.#node, boot: this.#boot, sequence: pending.sequence, floor: this.#floor() };
+    return { node: this.#node, boot: this.boot!, sequence: pending.sequence, floor: this.#floor() };
   }
 
   /** The oldest sequence that may still be sent. */
@@ -194,7 +195,7 @@ export class Commands {
       type: "Forward",
       from: this.#node,
       to,
-      boot: this.#boot,
+      boot: this.boot!,
       call,
       ...(toRun !== undefined && { toRun }),
       commands: commands.map(({ sequence, schema, bytes }) => ({ sequence, floor, schema, bytes })),
@@ -209,7 +210,7 @@ export class Commands {
 
   /** The leader's answer about forwarded commands. */
   recordAnswer({ boot, call, run, results }: ForwardResponse, now: number): void {
-    if (boot !== this.#boot) return;
+    if (boot !== this.boot) return;
     for (const result of results) {
       const pending = this.#pending.get(result.sequence);
       if (!pending) continue;
@@ -257,7 +258,7 @@ export class Commands {
   /** This node's own command has been applied: its client is answered, if it still waits. */
   complete(entry: LogEntry, leader: NodeId, result: unknown): void {
     const { origin } = entry.data;
-    if (origin === null || origin.node !== this.#node || origin.boot !== this.#boot) return;
+    if (origin === null || origin.node !== this.#node || origin.boot !== this.boot) return;
     const pending = this.#remove(origin.sequence);
     pending?.resolve({ index: entry.index, ordinal: entry.ordinal, term: entry.term, leader, result });
   }

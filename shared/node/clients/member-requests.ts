@@ -38,7 +38,7 @@ export class MemberRequests {
     this.#context = context;
     this.#peers = peers;
     // A late answer to an earlier start must not pass for the answer to a request of this one.
-    this.#last = context.log.boot * CALLS_PER_START;
+    this.#last = context.callBase * CALLS_PER_START;
   }
 
   /** Resolves with all members; with `remove` once that one has gone. */

@@ -50,7 +50,7 @@ export class Renewals {
     this.#peers = peers;
     this.#timers = timers;
     // A late answer to an earlier start must not pass for the answer to a call of this one.
-    this.#last = context.log.boot * CALLS_PER_START;
+    this.#last = context.callBase * CALLS_PER_START;
   }
 
   /** How many wait. */

@@ -15,8 +15,8 @@ import type {
 } from "../wire/messages.ts";
 import { decodeRequest, decodeResponse, encodeExchange } from "../wire/wire.ts";
 import { KnownHeads, packExchange, unpackRequest, unpackResponse } from "../wire/wire-packed.ts";
+import { Admissions } from "./admissions.ts";
 import { Dialing } from "./dialing.ts";
-import { considerJoining } from "./newcomers.ts";
 import { OpenReplies } from "./open-replies.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import type { PeerHistory } from "./peer-history.ts";
@@ -24,13 +24,8 @@ import type { Lane } from "./peer-link.ts";
 import { PeerLink } from "./peer-link.ts";
 import type { PeerReach } from "./peer-reach.ts";
 import type { Refusal } from "./peer-refusals.ts";
-import {
-  expectedIdRefusal,
-  expectedStoreRefusal,
-  REMOVED,
-  refusalBy,
-  unreadableRefusal,
-} from "./peer-refusals.ts";
+import { expectedIdRefusal, REMOVED, refusalBy, unreadableRefusal, wipedRefusal } from "./peer-refusals.ts";
+import { probe } from "./probe.ts";
 import { problemReply } from "./problem-reply.ts";
 import { transferMs } from "./transfer-time.ts";
 
@@ -40,6 +35,7 @@ const lanes: readonly Lane[] = ["control", "entries"];
  * This node's side of all exchanges: it calls peers, answers their calls, and learns which node is at which address.
  */
 export class Exchanges {
+  readonly admissions: Admissions;
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
   readonly #reach: PeerReach;
@@ -66,6 +62,9 @@ export class Exchanges {
     this.#callTimeoutMs = context.options.timings.electionTimeoutMinMs;
     this.#self = directory.introduction();
     this.#replies = new OpenReplies(this.#links, context.clock, this.#callTimeoutMs / 2);
+    this.admissions = new Admissions(context, directory, (address, storeId) =>
+      probe(context, { ...directory.introduction(), to: address }, storeId),
+    );
     this.#dialing = new Dialing(context, directory, (address) =>
       this.#exchange(address, [], this.#callTimeoutMs, null, null),
     );
@@ -201,6 +200,7 @@ export class Exchanges {
     }
     this.#history.recordAnswer(response, call);
     if (!this.#history.isKnown(response)) return false;
+    this.#directory.recordStart(response.storeId, true);
     if (response.denied && call.asksFor !== undefined)
       this.#history.recordCopy(response.storeId, call.asksFor);
     for (const message of response.messages) this.#context.enqueue(message);
@@ -266,12 +266,14 @@ export class Exchanges {
     } catch (error) {
       return Promise.resolve(problemReply(error));
     }
+    const isForAnother = request.toStoreId !== undefined && request.toStoreId !== this.#self.storeId;
+    this.#directory.notice(request, from);
     const refusal =
-      expectedStoreRefusal(this.#self, request) ??
-      this.#directory.refusalOf(request, null) ??
-      this.#history.refusalOf(request);
+      isForAnother && !this.#directory.mayBeOfAnother(request.toStoreId)
+        ? wipedRefusal(this.#self.id, request.id)
+        : (this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request));
     if (refusal !== null) return Promise.resolve(this.#refuse(request, refusal));
-    const { leaderAt, refused } = considerJoining(this.#context, this.#directory, request, from);
+    const { leaderAt, refused } = this.admissions.consider(request, from);
     if (refused !== null) return Promise.resolve(this.#refuse(request, refused));
     const noPlace = this.#directory.placeRefusalOf(request, null);
     const reply = (messages: readonly NodeMessage[], peer: NodeId | null, also?: Partial<ResponseHead>) => {
@@ -284,7 +286,9 @@ export class Exchanges {
       // No error: the caller has to learn that there is a cluster, or it may found another.
       return Promise.resolve(reply([], null, { noPlace: true }));
     }
-    if (request.id === this.#self.id) return Promise.resolve(reply([], null));
+    // The introduction in the reply tells such a caller which node is here.
+    if (isForAnother || request.id === this.#self.id || this.#directory.isReturning(request))
+      return Promise.resolve(reply([], null));
     this.#directory.adopt(request);
     this.#directory.recordCall(request, request.to, from);
     // A stranger that will never be let in must not keep the cluster awake.
@@ -295,7 +299,13 @@ export class Exchanges {
     }
     if (request.asksFor !== undefined && !this.#history.isOwn(request.asksFor))
       return Promise.resolve(reply([], request.id, { denied: true }));
-    if (request.messages.length === 0) return Promise.resolve(reply([], request.id));
+    if (request.messages.length === 0) {
+      if (request.asksFor === undefined && !this.#history.isKnown(request)) {
+        this.#directory.recordStart(request.storeId, false);
+        this.#dialing.askSoon();
+      }
+      return Promise.resolve(reply([], request.id));
+    }
     const take = () => this.converse(request.id, request.messages, (messages) => reply(messages, request.id));
     // A member that came while this node was away is not in its log yet, and nothing is known that it could be a copy of.
     const isNew = this.#directory.storeIdOf(request.id) === null;
@@ -339,7 +349,7 @@ export class Exchanges {
   ): Promise<Reply> {
     return new Promise((resolve) => {
       this.#replies.open(peer, this.#link(peer), messages, (answers) => resolve(answer(answers)));
-      for (const message of messages) if (this.#directory.founds(message)) this.#context.enqueue(message);
+      for (const message of messages) if (this.#directory.admits(message)) this.#context.enqueue(message);
     });
   }
 

@@ -1,5 +1,5 @@
 import { httpsAddress } from "../../https-address.ts";
-import { findNode } from "../../raft/configuration.ts";
+import { findNode, generationOf, hasNode, nodesOf } from "../../raft/configuration.ts";
 import { members } from "../../raft/quorum.ts";
 import type { Configuration, Member, NodeId } from "../../raft/types.ts";
 import type { Introduction } from "../wire/messages.ts";
@@ -9,7 +9,7 @@ import { PeerList } from "./peer-list.ts";
 import { hasOpenPlace } from "./places.ts";
 import type { SelfOptions } from "./self-introduction.ts";
 
-export interface KnownPeersOptions extends Pick<SelfOptions, "id" | "advertise"> {
+export interface KnownPeersOptions extends Pick<SelfOptions, "id" | "storeId" | "advertise"> {
   readonly peers: readonly ListedPeer[];
   /** See `NodeOptions`. */
   readonly tlsOnly?: boolean | undefined;
@@ -24,6 +24,11 @@ export class KnownPeers {
   protected configuration: Configuration | null = null;
   /** Nodes of this cluster that have called and are not in this node's log yet. */
   readonly #newcomers = new Map<NodeId, Member>();
+  /** Members that have taken over an id, while this node's log still has the earlier member. */
+  readonly #successors = new Map<NodeId, { readonly storeId: string; readonly generation: number }>();
+  /** The data directories whose present start this node has recorded (peer-history.ts), and the other members. */
+  readonly #recorded = new Set<string>();
+  #unrecorded: readonly Member[] = [];
   readonly #options: KnownPeersOptions;
 
   constructor(options: KnownPeersOptions) {
@@ -37,8 +42,85 @@ export class KnownPeers {
   }
 
   /** The address with the scheme by which it is called. */
-  protected asCalled(address: string): string {
+  asCalled(address: string): string {
     return this.#options.tlsOnly ? httpsAddress(address) : address;
+  }
+
+  /** The configuration in the log: in force from the moment it is there. */
+  setConfiguration(configuration: Configuration | null): void {
+    const before = this.configuration;
+    this.configuration = configuration;
+    this.#findUnrecorded();
+    if (configuration === null) return;
+    for (const member of nodesOf(configuration)) {
+      const { id, storeId } = member;
+      const generation = generationOf(configuration, id);
+      const successor = this.#successors.get(id);
+      if (successor !== undefined && successor.generation <= generation) this.#successors.delete(id);
+      else if (successor === undefined && generation > 0 && !(before && hasNode(before, member)))
+        this.#forgetPredecessor(id, storeId);
+    }
+  }
+
+  /**
+   * A member may have taken over its id while this node was away. It must be heard, because it may be the leader. Its votes and
+   * acknowledgements do not count before this node's log has it (`hasSuccessor`).
+   */
+  protected noticeSuccessor(other: Introduction, from?: string): void {
+    const { id, storeId, generation = 0 } = other;
+    if (generation === 0 || id === this.#options.id || (this.storeIdOf(id) ?? storeId) === storeId) return;
+    const known = this.#successors.get(id)?.generation ?? this.#generationInLog(id);
+    if (generation <= known) return;
+    this.#successors.set(id, { storeId, generation });
+    this.#forgetPredecessor(id, storeId);
+    this.recordNewcomer(other, from);
+  }
+
+  /** Of the member that the log has under this id, or had last. */
+  #generationInLog(id: NodeId): number {
+    if (this.configuration === null) return 0;
+    return generationOf(this.configuration, id) - (this.#inLog(id) === undefined ? 1 : 0);
+  }
+
+  /** Whether messages under this id come from a later member than the one in this node's log. */
+  protected hasSuccessor(id: NodeId): boolean {
+    return this.#successors.has(id);
+  }
+
+  #forgetPredecessor(id: NodeId, storeId: string): void {
+    this.list.forgetPredecessor(id, storeId);
+    this.moved.forget(id);
+    this.#newcomers.delete(id);
+  }
+
+  /** Whether the node asks to take over its id from a member, and has not been added yet. */
+  isReturning(other: Introduction): boolean {
+    return other.joins?.replaces === other.id && !this.hasTakenIn(other);
+  }
+
+  /** `isRecorded`: whether this node has recorded the start that now runs from this data directory. */
+  recordStart(storeId: string, isRecorded: boolean): void {
+    if (isRecorded === this.#recorded.has(storeId)) return;
+    if (isRecorded) this.#recorded.add(storeId);
+    else this.#recorded.delete(storeId);
+    this.#findUnrecorded();
+  }
+
+  #findUnrecorded(): void {
+    const { configuration } = this;
+    // The configurations before this node's own name addresses that may be long out of use.
+    const members = configuration && hasNode(configuration, this.#options) ? nodesOf(configuration) : [];
+    this.#unrecorded = members.filter(
+      ({ id, storeId }) => id !== this.#options.id && !this.#recorded.has(storeId),
+    );
+  }
+
+  /** Adds the addresses of the members whose present start is not recorded. Followers do not call each other otherwise. */
+  protected addUnrecordedAddresses(addresses: string[]): void {
+    for (const { id } of this.#unrecorded) {
+      const address = this.hasSuccessor(id) ? null : this.addressOf(id);
+      if (address !== null && !addresses.includes(address)) addresses.push(address);
+    }
   }
 
   /** Where to reach a member: an address given to this node wins over one that came with the log. */
@@ -56,7 +138,9 @@ export class KnownPeers {
   }
 
   storeIdOf(id: NodeId): string | null {
-    return (this.#inLog(id) ?? this.list.foundAs(id) ?? this.#newcomers.get(id))?.storeId ?? null;
+    const known =
+      this.#successors.get(id) ?? this.#inLog(id) ?? this.list.foundAs(id) ?? this.#newcomers.get(id);
+    return known?.storeId ?? null;
   }
 
   /** A member, or found at a listed address, with this very data directory. */
@@ -88,6 +172,11 @@ export class KnownPeers {
     const address = text === undefined ? null : announcedAddress({ text, from }, null);
     if (address !== null && this.#newcomers.size < MOST_NEWCOMERS)
       this.#newcomers.set(id, { id, storeId, address });
+  }
+
+  /** The address that this node's list gives for an id. */
+  listedAddressOf(id: NodeId): string | undefined {
+    return this.list.all.find(({ expectedId }) => expectedId === id)?.address;
   }
 
   /** Whether this node's list leads to that one. */
@@ -123,8 +212,8 @@ export class KnownPeers {
   }
 
   protected isLearner(): boolean {
-    const { id } = this.#options;
-    return this.configuration?.learners?.some((learner) => learner.id === id) === true;
+    const { storeId } = this.#options;
+    return this.configuration?.learners?.some((learner) => learner.storeId === storeId) === true;
   }
 
   protected hasChanged(): boolean {

@@ -1,4 +1,4 @@
-import { FIRST_LEVEL, KNOWN_LEVEL } from "../../raft/level.ts";
+import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../raft/level.ts";
 import { members } from "../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
 import type { Introduction } from "../wire/messages.ts";
@@ -69,6 +69,12 @@ export class MemberLevels {
   /** Whether all members know how nodes come and go. The cluster's level then rises as soon as that is needed. */
   get allowChanges(): boolean {
     return this.inForce > FIRST_LEVEL || this.#membersWhere((id) => this.of(id) === FIRST_LEVEL).length === 0;
+  }
+
+  /** Whether all members but the one with this id know that an id may be reused. */
+  allowReuseOf(id: NodeId): boolean {
+    const isOlder = (one: NodeId) => one !== id && this.of(one) < LEVEL_WITH_REUSED_IDS;
+    return this.inForce >= LEVEL_WITH_REUSED_IDS || this.#membersWhere(isOlder).length === 0;
   }
 
   /** As `next`, for this node's version of the state machine. Members of the first level would not keep it. */

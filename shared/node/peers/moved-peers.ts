@@ -85,6 +85,11 @@ export class MovedPeers {
     return known.isFound;
   }
 
+  /** The id has passed to another data directory. */
+  forget(id: NodeId): void {
+    this.#known.delete(id);
+  }
+
   #of(id: NodeId): Known {
     let known = this.#known.get(id);
     if (known === undefined) {
@@ -108,6 +113,13 @@ export class MovedPeers {
   addressOf(id: NodeId): string | null {
     const known = this.#known.get(id);
     return known?.isFound ? known.address : null;
+  }
+
+  /** The members that were found at another address than their usual one. */
+  get found(): { readonly id: NodeId; readonly address: string }[] {
+    const found = [];
+    for (const [id, { isFound, address }] of this.#known) if (isFound && address) found.push({ id, address });
+    return found;
   }
 
   /** Where members say that they are, moved or not, as far as they have told this node. */
@@ -145,7 +157,7 @@ export function announcedAddress({ text, from }: Saying, usual: string | null): 
   return baseUrlOf(`http://${ip.includes(":") ? `[${ip}]` : ip}${text}`);
 }
 
-function baseUrlOf(text: string): string | null {
+export function baseUrlOf(text: string): string | null {
   if (!/^https?:\/\//.test(text) || !URL.canParse(text)) return null;
   const { origin, pathname } = new URL(text);
   return origin + pathname.replace(/\/+$/, "");

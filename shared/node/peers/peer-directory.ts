@@ -1,16 +1,15 @@
-import { findNode } from "../../raft/configuration.ts";
+import { findNode, generationOf, hasNode, nodesOf } from "../../raft/configuration.ts";
 import { FIRST_LEVEL } from "../../raft/level.ts";
-import { isMember } from "../../raft/quorum.ts";
-import type { Configuration, Learner, Member, NodeId, Slot } from "../../raft/types.ts";
+import { findMember } from "../../raft/quorum.ts";
+import type { Configuration, Member, NodeId, Slot } from "../../raft/types.ts";
 import type { Introduction, NodeMessage } from "../wire/messages.ts";
-import { joinRefusal } from "./joining.ts";
 import type { KnownPeersOptions } from "./known-peers.ts";
 import { KnownPeers } from "./known-peers.ts";
 import { MemberLevels } from "./member-levels.ts";
-import { announcedAddress } from "./moved-peers.ts";
 import type { Listed } from "./peer-list.ts";
 import type { Refusal } from "./peer-refusals.ts";
 import {
+  FOREIGN_CLUSTER,
   introductionRefusal,
   onlyItselfRefusal,
   REMOVED,
@@ -56,6 +55,8 @@ export class PeerDirectory extends KnownPeers {
   #removed = new Set<string>();
   /** A committed configuration names this node. */
   #isTakenIn = false;
+  /** Of this node, as far as its log names it. */
+  #generation = 0;
 
   constructor(options: DirectoryOptions) {
     super(options);
@@ -74,23 +75,43 @@ export class PeerDirectory extends KnownPeers {
     return this.asCalled(this.#self.advertisedAddress);
   }
 
-  /** The configuration in the log: in force from the moment it is there. */
-  setConfiguration(configuration: Configuration | null): void {
-    this.configuration = configuration;
+  /** See `SelfIntroduction`. */
+  get likelyAddress(): string {
+    return this.asCalled(this.#self.likelyAddress);
+  }
+
+  override setConfiguration(configuration: Configuration | null): void {
+    super.setConfiguration(configuration);
     this.levels.setConfiguration(configuration);
+    const isNamed = configuration !== null && hasNode(configuration, this.#options);
+    this.#generation = isNamed ? generationOf(configuration, this.#options.id) : 0;
   }
 
   /** A configuration is committed: nodes that it has removed are told so from now on. */
   setCommitted(configuration: Configuration): void {
     this.#removed = new Set(configuration.removed?.map(({ storeId }) => storeId));
-    this.#isTakenIn = findNode(configuration, this.#options.id) !== undefined;
+    this.#isTakenIn = hasNode(configuration, this.#options);
   }
 
   /** The entry that took this node in may be lost with its leader, after the node has got a part of the log. */
   #mustAskAgain(): boolean {
-    const { joins, hasLeader, id } = this.#options;
+    const { joins, hasLeader, id, storeId } = this.#options;
     if (this.#isTakenIn || joins === undefined || this.configuration === null) return false;
-    return !isMember(this.configuration, id) && hasLeader?.() === false;
+    return findMember(this.configuration, id)?.storeId !== storeId && hasLeader?.() === false;
+  }
+
+  /** This node is to take over its id, and its log does not have it yet. Peers may still know the earlier member. */
+  #isReturning(): boolean {
+    const { id, joins } = this.#options;
+    return joins?.replaces === id && !(this.configuration && hasNode(this.configuration, this.#options));
+  }
+
+  /** Whether a caller that expects this data directory here may mean another member, such as the one that this node replaces. */
+  mayBeOfAnother(storeId: string): boolean {
+    const { neverFounds, joins } = this.#options;
+    if (!this.#isTakenIn) return neverFounds === true || joins?.replaces !== undefined;
+    const { removed = [] } = this.configuration!;
+    return [...nodesOf(this.configuration!), ...removed].some((one) => one.storeId === storeId);
   }
 
   /** The entry that carries the id is committed: from now on this node belongs to that cluster. */
@@ -105,7 +126,8 @@ export class PeerDirectory extends KnownPeers {
       this.levels.inForce,
       clusterId,
       clusterId === null ? this.#knownSize() : undefined,
-      clusterId === null || this.#mustAskAgain(),
+      clusterId === null || this.#mustAskAgain() || this.#isReturning(),
+      this.#generation,
     );
   }
 
@@ -137,6 +159,7 @@ export class PeerDirectory extends KnownPeers {
       for (const { address } of [...this.peers(), ...this.list.others])
         if (!addresses.includes(address)) addresses.push(address);
     this.moved.addAddressesToAsk(addresses);
+    if (this.#clusterId !== null) this.addUnrecordedAddresses(addresses);
     return addresses;
   }
 
@@ -217,6 +240,7 @@ export class PeerDirectory extends KnownPeers {
    * claim an open slot.
    */
   recordAnswer(address: string, other: Introduction): Refusal | null {
+    this.notice(other);
     if (this.knows(other) && this.moved.recordAnswer(address, other)) return this.refusalOf(other, address);
     const listed = this.list.at(address);
     if (listed) listed.tried = true;
@@ -226,6 +250,7 @@ export class PeerDirectory extends KnownPeers {
       listed.isSelf = isSelf;
       if (isSelf) return this.#findsOnlyItself() ? onlyItselfRefusal(id, address) : null;
     }
+    if (this.isReturning(other)) return this.refusalOf(other, address);
     const refusal =
       (this.isAtHome(other, address) ? null : this.list.refusalOf(address, other)) ??
       this.refusalOf(other, address) ??
@@ -248,6 +273,12 @@ export class PeerDirectory extends KnownPeers {
     return refusal;
   }
 
+  /** To be called with every introduction, before it is judged. `from`: the IP address of a caller. */
+  notice(other: Introduction, from?: string): void {
+    if (other.clusterId !== null && (this.#clusterId ?? other.clusterId) === other.clusterId)
+      this.noticeSuccessor(other, from);
+  }
+
   /**
    * Why this node does not deal with the one introduced; null when it does. `address`: where that one was found; null
    * for a caller.
@@ -257,7 +288,9 @@ export class PeerDirectory extends KnownPeers {
     const self = { id, storeId, clusterId: this.#clusterId, level: this.levels.inForce };
     if (address === null && this.#countsTooMany()) return wrongListRefusal(id);
     if (this.#removed.has(other.storeId)) return removedRefusal(other.id);
-    const refusal = introductionRefusal(self, other, address, this.storeIdOf(other.id));
+    // A node that takes over an id is no impostor, and is not heard before it is a member.
+    const sharesId = this.isReturning(other) || (other.id === id && this.#isReturning());
+    const refusal = introductionRefusal(self, other, address, this.storeIdOf(other.id), sharesId);
     // The length of its list matters only to a node that may get a place.
     const joins = other.joins !== undefined && this.#clusterId !== null;
     if (refusal !== null || joins || this.placeRefusalOf(other, address) !== null) return refusal;
@@ -298,10 +331,11 @@ export class PeerDirectory extends KnownPeers {
    * counts once that stranger is found.
    */
   recordCall(other: Introduction, dialled: string, from?: string): void {
-    if (this.#clusterId !== null && other.clusterId === this.#clusterId && this.knows(other))
+    const isOurs = this.#clusterId !== null && other.clusterId === this.#clusterId;
+    // A member that was never reached is not bound yet, and may have been started with a corrected address.
+    if ((isOurs || (other.joins && this.hasTakenIn(other))) && this.knows(other))
       this.moved.recordCall(other, from);
-    else if (this.#clusterId !== null && other.clusterId === this.#clusterId)
-      this.recordNewcomer(other, from);
+    else if (isOurs) this.recordNewcomer(other, from);
     const listed = this.list.all.find(
       ({ found }) => found?.id === other.id && found.storeId === other.storeId,
     );
@@ -312,15 +346,16 @@ export class PeerDirectory extends KnownPeers {
     this.#self.recordDialled(other.id, dialled, () => this.hears(other) && this.knows(other));
   }
 
-  /** A node asks to be taken in. `from`: the IP address that the call came from. */
-  learnerFor(other: Introduction, from: string | undefined): Learner | Refusal {
-    const listed = this.list.all.find(({ expectedId }) => expectedId === other.id)?.address ?? null;
-    const address =
-      listed ?? (other.address === undefined ? null : announcedAddress({ text: other.address, from }, null));
-    const refusal = joinRefusal(this.configuration!, this.levels.allowChanges, other, address);
-    return (
-      refusal ?? { id: other.id, storeId: other.storeId, address: this.asCalled(address!), ...other.joins }
-    );
+  /**
+   * This node is to join the cluster at its listed addresses, and all that answer there are of another cluster than its data:
+   * the first such address. undefined: not all addresses have been asked yet.
+   */
+  foreignCluster(): string | null | undefined {
+    if (!this.list.isKnown) return undefined;
+    const answered = this.list.others.filter(({ isHint, found, problem }) => !isHint && (found ?? problem));
+    return answered.every(({ problem }) => problem?.code === FOREIGN_CLUSTER)
+      ? (answered[0]?.address ?? null)
+      : null;
   }
 
   /** The leader of the cluster that this node asks to be taken into is said to be there. */
@@ -342,8 +377,13 @@ export class PeerDirectory extends KnownPeers {
     return this.knows(other) && messages.every(({ type }) => type === "SnapshotRequest");
   }
 
-  /** A bound node's cluster has one first entry; a leader that founds another is none of its own. */
-  founds(message: NodeMessage): boolean {
+  /**
+   * Whether the core may take in the message. An answer counts only from the member that the log has. A bound node's cluster has
+   * one first entry, so a leader that founds another is not its leader.
+   */
+  admits(message: NodeMessage): boolean {
+    if (message.type === "RequestVoteResponse" || message.type === "AppendEntriesResponse")
+      return !this.hasSuccessor(message.from);
     if (message.type !== "AppendEntries" || this.#clusterId === null) return true;
     return message.logClusterId === undefined || message.logClusterId === this.#clusterId;
   }
@@ -357,7 +397,7 @@ export class PeerDirectory extends KnownPeers {
     if (this.#findsOnlyItself()) return null;
     // A listed node that is in a cluster proves that there is one: this node is to join it, not to found another.
     if (others.some(({ clusterId }) => clusterId !== null)) return null;
-    const self: Member = { id, storeId, address: this.advertisedAddress };
+    const self: Member = { id, storeId, address: this.asCalled(this.#self.peerAddress) };
     const slots = others.map((listed): Slot => {
       const { address, found, problem } = listed;
       return found && problem === null && this.#agrees(listed)
@@ -397,7 +437,10 @@ export class PeerDirectory extends KnownPeers {
   #isOutdated({ expectedId, found, problem, isHint }: Listed): boolean {
     if (!this.#isTakenIn) return false;
     if (isHint || problem?.code === REMOVED) return true;
-    return this.configuration?.removed?.some(({ id }) => id === (found?.id ?? expectedId)) === true;
+    const id = found?.id ?? expectedId;
+    const { configuration } = this;
+    if (id === null || configuration === null || findNode(configuration, id) !== undefined) return false;
+    return generationOf(configuration, id) > 0;
   }
 
   /**

@@ -15,6 +15,9 @@ import { REMOVED } from "./peer-refusals.ts";
  * that the store held. Every exchange names what its sender remembers. A store that lacks any of it is an older copy:
  * it takes no part from then on.
  *
+ * Every start calls all members, and each of them calls back, so that followers know each other's starts too. They learn each
+ * other's entries from the leader. Any majority may be the one that meets after a power failure.
+ *
  * A call from a start that is not the remembered one waits until the peer's address was asked (exchanges.ts). Where
  * another start answers there, and does not know the caller's, the caller runs from a second copy.
  */
@@ -36,7 +39,7 @@ export class PeerHistory {
   /** What peers remember, where this store was found to have all of it: it need not be compared again. */
   readonly #confirmed = new WeakSet<readonly KnownStore[]>();
   /** What changed since the last save. */
-  readonly #unsaved = { loss: false, start: false, position: false };
+  readonly #unsaved = { urgent: false, position: false };
 
   constructor(context: NodeContext) {
     this.#context = context;
@@ -87,7 +90,7 @@ export class PeerHistory {
       const known = stores.get(storeId);
       if (known === undefined || this.#termAt(lost.index) !== lost.term) continue;
       stores.set(storeId, { ...known, ...lost });
-      this.#unsaved.start = true;
+      this.#saveNow();
     }
   }
 
@@ -123,7 +126,7 @@ export class PeerHistory {
   }
 
   /** Checks whether this store has what the peer remembers of it. */
-  #compare({ id, known }: Introduction): void {
+  #compare({ id, known, clusterId }: Introduction): void {
     if (known === undefined || this.#confirmed.has(known)) return;
     const { storeId } = this.#context.log;
     const seen = known.find((one) => one.storeId === storeId);
@@ -132,12 +135,13 @@ export class PeerHistory {
       problem = `is an older copy, or runs twice: node ${id} has seen a later start of it`;
     else if (seen !== undefined && seen.index > 0 && this.#termAt(seen.index) !== seen.term)
       problem = `is an older copy, or has lost data: node ${id} has seen entry ${seen.index} of term ${seen.term} in it`;
-    if (problem === null) this.#confirmed.add(known);
-    else if (this.#records.problem === null) {
+    if (problem === null) {
+      this.#confirmed.add(known);
+      if (clusterId === this.#context.log.clusterId)
+        for (const one of known) this.#recordPosition(one.storeId, one.run, one);
+    } else if (this.#records.problem === null) {
       this.#records.problem = problem;
-      this.#toldAt = Number.NEGATIVE_INFINITY;
-      this.#unsaved.loss = true;
-      this.#context.schedule();
+      this.#tellNow();
     }
   }
 
@@ -177,9 +181,17 @@ export class PeerHistory {
 
   /** Notes what the remembered start of a peer holds, by what it says in a call or an answer. */
   recordHeld({ storeId, run, held }: Introduction): void {
+    if (held !== undefined) this.#recordPosition(storeId, run, held);
+  }
+
+  #recordPosition(
+    storeId: string,
+    run: string | undefined,
+    { index, term }: Pick<KnownStore, "index" | "term">,
+  ): void {
     const known = this.#records.stores.get(storeId);
-    if (known === undefined || known.run !== run || held === undefined || held.index <= known.index) return;
-    this.#records.stores.set(storeId, { ...known, ...held });
+    if (known === undefined || known.run !== run || index <= known.index) return;
+    this.#records.stores.set(storeId, { ...known, index, term });
     this.#unsaved.position = true;
   }
 
@@ -232,30 +244,35 @@ export class PeerHistory {
 
   #tellNow(): void {
     this.#toldAt = Number.NEGATIVE_INFINITY;
-    this.#unsaved.start = true;
+    this.#saveNow();
   }
 
-  /** A loss is written at once: the next start must know of it, also when no peer is there. */
-  get hasUnsavedLoss(): boolean {
-    return this.#unsaved.loss;
+  #saveNow(): void {
+    this.#unsaved.urgent = true;
+    this.#context.schedule();
+  }
+
+  /** Starts and losses are written at once. An idle cluster writes nothing else that would take them along. */
+  get needsWrite(): boolean {
+    return this.#unsaved.urgent;
   }
 
   /** Inside the caller's transaction. `all`: also positions, which are not worth a row in every write. */
   save(all: boolean): void {
-    const { loss, start, position } = this.#unsaved;
-    if (!loss && !start && !(all && position)) return;
-    Object.assign(this.#unsaved, { loss: false, start: false, position: false });
+    const { urgent, position } = this.#unsaved;
+    if (!urgent && !(all && position)) return;
+    Object.assign(this.#unsaved, { urgent: false, position: false });
     this.#records.save();
   }
 }
 
 function problemText(id: NodeId, problem: string): string {
-  return `node ${id} takes no part: its data directory ${problem}. Put its newest directory back, or leave it stopped`;
+  return `node ${id} takes no part: its data directory ${problem}. Put its newest directory back, or replace it: an empty directory, --join and --replace ${id}`;
 }
 
 function removedError(id: NodeId): RaftLiteError {
   const message =
     `node ${id} was removed from its cluster, and its data must not be used again. A new node comes with an empty data ` +
-    "directory, a new id and --join";
+    `directory and --join, under a new id or with --replace ${id}`;
   return new RaftLiteError(REMOVED, message);
 }

@@ -112,6 +112,15 @@ export class PeerList {
         );
   }
 
+  /** The id has passed to the data directory `storeId`. What was found of an earlier one no longer holds. */
+  forgetPredecessor(id: NodeId, storeId: string): void {
+    for (const listed of this.all) {
+      if ((listed.found?.id ?? listed.expectedId) !== id || listed.found?.storeId === storeId) continue;
+      listed.found = null;
+      listed.problem = null;
+    }
+  }
+
   /** Has the addresses asked once more at which no node has answered. */
   forgetSilence(): void {
     for (const listed of this.all) {

@@ -81,7 +81,7 @@ export class PeerReach {
   }
 }
 
-function problemOf(error: unknown): string {
+export function problemOf(error: unknown): string {
   const { failure, cause } = error instanceof TransportError ? error : { failure: "broken", cause: error };
   const { code } = (cause ?? {}) as { readonly code?: unknown };
   if (failure === "unresolved") return "has a name that cannot be resolved";

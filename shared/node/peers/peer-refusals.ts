@@ -3,7 +3,7 @@ import { FIRST_LEVEL, KNOWN_LEVEL } from "../../raft/level.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { ExchangeBody } from "../ports.ts";
 import { parseObject } from "../wire/fields.ts";
-import type { ExchangeRequest, Introduction } from "../wire/messages.ts";
+import type { Introduction } from "../wire/messages.ts";
 
 /** Why a node does not deal with another: each reason is one line that makes sense by itself. */
 
@@ -33,6 +33,8 @@ export function onlyItselfRefusal(id: NodeId, address: string): Refusal {
 /** Code of the refusals of a node that was removed from the cluster. */
 export const REMOVED = "removed";
 
+export const FOREIGN_CLUSTER = "foreign-cluster";
+
 export function removedRefusal(id: NodeId): Refusal {
   return refuse(REMOVED, `node ${id} was removed from the cluster`);
 }
@@ -48,12 +50,14 @@ interface Self {
 
 /**
  * Why the introduced node is refused; null when it is not. `knownStoreId`: of the member known under its id, if any.
+ * `sharesId`: one of the two nodes is about to take over the id.
  */
 export function introductionRefusal(
   { id, storeId, clusterId, level }: Self,
   other: Introduction,
   address: string | null,
   knownStoreId: string | null,
+  sharesId: boolean,
 ): Refusal | null {
   const who = named(other, address);
   if (other.version > KNOWN_LEVEL) {
@@ -62,7 +66,7 @@ export function introductionRefusal(
       `${who} belongs to a cluster of level ${other.version}, this release knows up to ${KNOWN_LEVEL}: upgrade this node`,
     );
   }
-  if (other.id === id && other.storeId !== storeId) {
+  if (other.id === id && other.storeId !== storeId && !sharesId) {
     return refuse(
       "duplicate-id",
       `another node answers as ${id}${at(address)}: give each node an id of its own`,
@@ -70,15 +74,14 @@ export function introductionRefusal(
   }
   if (clusterId !== null && other.clusterId !== null && other.clusterId !== clusterId) {
     return refuse(
-      "foreign-cluster",
+      FOREIGN_CLUSTER,
       `${who} belongs to cluster ${other.clusterId}, this node to ${clusterId}: check both peer lists`,
     );
   }
-  if (knownStoreId !== null && knownStoreId !== other.storeId) {
+  if (knownStoreId !== null && knownStoreId !== other.storeId && !sharesId) {
     return refuse(
       "wrong-store",
-      `${who} has another data directory than the node that joined as ${other.id}: it was wiped or replaced; ` +
-        "bring it back with its own data, or under a new id with --join and --replace",
+      `${who} has another data directory than the node that joined as ${other.id}: ${wipedText(other.id)}`,
     );
   }
   const knownLevel = other.level ?? FIRST_LEVEL;
@@ -105,14 +108,21 @@ export function sizeRefusal(
   );
 }
 
-/** The caller expects another data directory here: this one was wiped, or stands at the wrong address. */
-export function expectedStoreRefusal(self: Introduction, { id, toStoreId }: ExchangeRequest): Refusal | null {
-  if (toStoreId === undefined || toStoreId === self.storeId) return null;
+/** The node `caller` expects another data directory under this node's id. */
+export function wipedRefusal(id: NodeId, caller: NodeId): Refusal {
   return refuse(
     "wrong-store",
-    `node ${id} knows this node, ${self.id}, with another data directory: it was wiped or replaced; ` +
-      "bring it back with its own data, or under a new id with --join and --replace",
+    `node ${caller} knows this node, ${id}, with another data directory: ${wipedText(id)}`,
   );
+}
+
+function wipedText(id: NodeId): string {
+  return `it was wiped or replaced; bring it back with its own data, or under a new id with --join and --replace. ${keepIdAdvice(id)}`;
+}
+
+/** Ends each refusal that this line would overcome. The command line looks for it, and prints the whole line. */
+export function keepIdAdvice(id: NodeId): string {
+  return `A process keeps its id with --join URL --replace ${id}`;
 }
 
 /** `expected`: the node that was called at `address`; null when the call asked which node is there. */

@@ -1,3 +1,4 @@
+import { RaftLiteError } from "../../errors.ts";
 import { quorumValue, withoutOpenSlots } from "../../raft/quorum.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { damaged } from "../../storage/entry-row.ts";
@@ -9,6 +10,7 @@ import { MajorityWatch } from "./majority-watch.ts";
 import { PeerDirectory } from "./peer-directory.ts";
 import { PeerHistory } from "./peer-history.ts";
 import { PeerReach } from "./peer-reach.ts";
+import { FOREIGN_CLUSTER } from "./peer-refusals.ts";
 
 /** What a node knows of its peers, and its exchanges with them. */
 export class Peers {
@@ -18,14 +20,30 @@ export class Peers {
   readonly majority: MajorityWatch;
   readonly exchanges: Exchanges;
   readonly #context: NodeContext;
+  /** The node was told to join, has data of a cluster, and does not know yet whether that is the same cluster. */
+  #checksCluster: boolean;
 
   constructor(context: NodeContext) {
     this.#context = context;
+    this.#checksCluster = context.options.neverFounds === true && context.log.clusterId !== null;
     this.history = new PeerHistory(context);
     this.directory = createDirectory(context, this.history);
     this.reach = new PeerReach(context, this.directory);
     this.majority = new MajorityWatch(context, this.directory, this.reach, this.history);
     this.exchanges = new Exchanges(context, this.directory, this.reach, this.history);
+  }
+
+  /** Throws `foreign-cluster` if this node was told to join another cluster than that of its data. */
+  checkCluster(): void {
+    const foreign = this.#checksCluster ? this.directory.foreignCluster() : undefined;
+    if (foreign === undefined) return;
+    // Later another cluster may get the address of a member. A node that is alone has no member that could vouch for it.
+    this.#checksCluster = this.directory.peers().length === 0;
+    if (foreign === null) return;
+    const advice =
+      "To join that one, start the node with an empty data directory. To serve this one, leave out --join";
+    const message = `node ${this.#context.id} cannot join: its data is of cluster ${this.directory.clusterId}, and the node at ${foreign} is of another. ${advice}`;
+    throw new RaftLiteError(FOREIGN_CLUSTER, message);
   }
 
   /**
@@ -88,6 +106,7 @@ function createDirectory(context: NodeContext, history: PeerHistory): PeerDirect
     tlsOnly: options.tlsOnly,
     fallbackAddress,
     announcedAddress,
+    otherAddresses: options.otherAddresses,
     candidateClusterId: mintId(host),
     clusterId: log.clusterId,
     run: runs.run,
@@ -99,7 +118,7 @@ function createDirectory(context: NodeContext, history: PeerHistory): PeerDirect
     hasLeader: () => hasLeader(context),
   });
   directory.setConfiguration(log.configurations.at(-1)?.configuration ?? null);
-  const committed = log.configurations.filter(({ index }) => index <= log.applied).at(-1);
-  if (committed) directory.setCommitted(committed.configuration);
+  const committed = context.raft.committedConfiguration;
+  if (committed) directory.setCommitted(committed);
   return directory;
 }

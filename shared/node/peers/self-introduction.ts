@@ -14,6 +14,8 @@ export interface SelfOptions {
   readonly fallbackAddress: () => string;
   /** What this node says of its address: `Introduction.address`. */
   readonly announcedAddress?: (() => string | undefined) | undefined;
+  /** See `Introduction.otherAddresses`. */
+  readonly otherAddresses?: (() => readonly string[]) | undefined;
   /** Id of this start of the node. */
   readonly run?: string;
   /** What this node says of histories; the same object until that changes. */
@@ -43,12 +45,25 @@ export class SelfIntroduction {
     return this.#options.advertise ?? this.#learnedAddress ?? this.#options.fallbackAddress();
   }
 
+  /** For the configuration. `--advertise` may be for clients only, so the address at which a peer has called comes first. */
+  get peerAddress(): string {
+    return this.#learnedAddress ?? this.likelyAddress;
+  }
+
+  /** Where peers should reach this node, by its own settings. */
+  get likelyAddress(): string {
+    const { announcedAddress, advertise, fallbackAddress } = this.#options;
+    const announced = announcedAddress?.() ?? advertise;
+    return announced === null || announced.startsWith(":") ? fallbackAddress() : announced;
+  }
+
   /** The same object as long as nothing of it changes. `isJoining`: it tells its wish to join. */
   make(
     version: number,
     clusterId: string | null,
     size: number | undefined,
     isJoining: boolean,
+    generation: number,
   ): Introduction {
     const address = this.#options.announcedAddress?.();
     const histories = this.#options.histories?.();
@@ -60,6 +75,7 @@ export class SelfIntroduction {
       made.clusterId === clusterId &&
       made.size === size &&
       made.joins === joins &&
+      (made.generation ?? 0) === generation &&
       made.address === address &&
       made.diskFull === diskFull &&
       this.#histories === histories
@@ -67,6 +83,7 @@ export class SelfIntroduction {
       return made;
     this.#histories = histories;
     const { id, storeId, run, stateMachineVersion = 1 } = this.#options;
+    const otherAddresses = (joins && this.#options.otherAddresses?.()) ?? [];
     this.#made = {
       version,
       level: KNOWN_LEVEL,
@@ -77,6 +94,8 @@ export class SelfIntroduction {
       ...(size !== undefined && { size }),
       ...(joins !== undefined && { joins }),
       ...(address !== undefined && { address }),
+      ...(otherAddresses.length > 0 && { otherAddresses }),
+      ...(generation > 0 && { generation }),
       ...(run !== undefined && { run }),
       ...(diskFull && { diskFull }),
       ...histories,

@@ -136,7 +136,7 @@ export interface Histories {
 
 /** How a node wants to be taken into a cluster. */
 export interface JoinWish {
-  /** The voter whose place it is to take. */
+  /** The voter whose place it is to take. Its own id: the member that had this id before. */
   readonly replaces?: NodeId;
   /** It is to stay without a vote. */
   readonly stays?: true;
@@ -163,6 +163,13 @@ export interface Introduction extends Histories {
    * machine that the call comes from.
    */
   readonly address?: string;
+  /** With `joins`: further addresses of that kind, to be tried in this order if the sender does not answer at `address`. */
+  readonly otherAddresses?: readonly string[];
+  /**
+   * The number of removed members that had the sender's id, if the sender's log names it as their successor. Their removals
+   * are committed then. Absent: 0.
+   */
+  readonly generation?: number;
   /** The sender's disk has no room for new values. The leader counts such members (peers.ts). */
   readonly diskFull?: true;
   /** The sender asks to be taken into the receiver's cluster. */

@@ -72,6 +72,8 @@ function decodeIntroduction(fields: Fields): Introduction {
     ...(fields.has("size") && { size: fields.count("size") }),
     ...(fields.has("run") && { run: fields.name("run") }),
     ...(fields.has("address") && { address: fields.name("address") }),
+    ...(fields.has("otherAddresses") && { otherAddresses: fields.list("otherAddresses").map(decodeAddress) }),
+    ...(fields.has("generation") && { generation: fields.count("generation") }),
     ...(fields.booleanOr("diskFull", false) && { diskFull: true }),
     ...(fields.has("joins") && { joins: decodeWish(fields.object("joins")) }),
     ...(fields.has("leaderAt") && { leaderAt: fields.name("leaderAt") }),
@@ -80,6 +82,10 @@ function decodeIntroduction(fields: Fields): Introduction {
     ...(fields.has("known") && { known: fields.list("known").map(decodeKnownStore) }),
     ...(fields.has("problem") && { problem: fields.name("problem") }),
   };
+}
+
+function decodeAddress(address: unknown): string {
+  return Fields.of({ address }, "otherAddresses").name("address");
 }
 
 function decodeWish(fields: Fields): JoinWish {

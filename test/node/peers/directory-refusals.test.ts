@@ -89,7 +89,7 @@ describe.each<[string, string, () => PeerDirectory, Introduction]>([
     const byAnswer = directory.recordAnswer(a, other)?.message;
     const byCall = directory.refusalOf(other, null)?.message;
     for (const message of [byAnswer, byCall]) {
-      expect(message).toMatch(/^[^\n]{20,200}$/);
+      expect(message).toMatch(/^[^\n]{20,250}$/);
       expect(message).toContain(other.id);
     }
     expect(byAnswer).toContain(a);

@@ -129,6 +129,7 @@ describe("the address that a member announces", () => {
     expect(directory.addressOf("B")).toBe(addressOf("B"));
     expect(directory.recordAnswer(MOVED, B(MOVED))).toBe(null);
     expect(directory.addressOf("B")).toBe(MOVED);
+    directory.recordStart(B(MOVED).storeId, true);
     expect(directory.addressesToAsk()).toEqual([addressOf("B")]);
     expect(directory.recordAnswer(addressOf("B"), B(MOVED))).toBe(null);
     expect(directory.addressOf("B")).toBe(addressOf("B"));

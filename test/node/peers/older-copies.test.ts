@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { bodyOf, exchangeAs } from "../support/by-hand.ts";
 import { Machine } from "../support/machine.ts";
+import { join, untilVoters } from "../support/members.ts";
 import { Waiting } from "../support/waiting.ts";
 import type { World } from "../support/world.ts";
 import { cluster, isCaughtUp } from "../support/world.ts";
@@ -100,6 +101,70 @@ describe("a node that comes back with an older copy of its directory is out", ()
     const others = world.machines.filter((one) => one !== node);
     await world.until(() => others.some((one) => one.leads));
     await expectOut(world, node, others, "older-copy");
+  });
+});
+
+describe("after a power failure an older copy and the other follower elect no leader", () => {
+  /** The leader and `node` hold a write that `other` lacks. Then all lose power, and `node` comes back from `copy`. */
+  async function expectKept(
+    world: World,
+    node: Machine,
+    other: Machine,
+    copy: Machine["storage"],
+  ): Promise<void> {
+    const { leader } = world;
+    other.crash();
+    await world.answer(leader.execute("SET kept=1"));
+    for (const machine of [leader, node]) machine.crash();
+    node.storage = copy;
+    for (const machine of [node, other]) await machine.start();
+    await world.run(10_000);
+    expect(world.leaders).toEqual([]);
+    expect(node.raft.problem).toContain("older copy");
+    await leader.start();
+    await world.until(() => isCaughtUp(world, other));
+    expect(other.log).toContain("SET kept=1");
+  }
+
+  test.each([false, true])(
+    "when the follower ran at a later start of it (both have joined: %s)",
+    async (haveJoined) => {
+      const world = await cluster(haveJoined ? ["A"] : ["A", "B", "C"]);
+      if (haveJoined) for (const id of ["B", "C"]) await join(world, id, "A");
+      await untilVoters(world, "A", "B", "C");
+      const [node, other] = world.followers as [Machine, Machine];
+      await world.run(3000);
+      const copy = node.storage.copy();
+      await restart(world, node);
+      await world.run(100);
+      await expectKept(world, node, other, copy);
+    },
+  );
+
+  test("when the follower was started after it", async () => {
+    const world = await cluster(["A"]);
+    const [node, other] = [await join(world, "B", "A"), await join(world, "C", "A")];
+    await untilVoters(world, "A", "B", "C");
+    await world.run(3000);
+    const copy = node.storage.copy();
+    other.crash();
+    await restart(world, node);
+    await restart(world, other);
+    await world.run(100);
+    await expectKept(world, node, other, copy);
+  });
+
+  test("when the follower has heard from the leader of entries that the copy lacks", async () => {
+    const world = await cluster();
+    const [node, other] = world.followers as [Machine, Machine];
+    await world.run(3000);
+    const copy = node.storage.copy();
+    world.fate = ({ body }, to) => (to === other && body.includes('"entries":[{') ? "lost" : "arrives");
+    await write(world, 5);
+    await world.run(4000);
+    await world.answer(new Waiting(other.node.stop()));
+    world.heal();
+    await expectKept(world, node, other, copy);
   });
 });
 

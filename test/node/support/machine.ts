@@ -44,6 +44,10 @@ export class Machine {
   readonly id: string;
   /** Changed while it is down: the machine moves. */
   address: string;
+  /** Where its next start says that it is; null: at its address. */
+  announced: readonly string[] | null = null;
+  /** What its next start takes for its address before a peer has called; null: its address. */
+  guessed: string | null = null;
   /** Whom its next start lists. */
   peers: readonly string[];
   readonly timings: Timings;
@@ -137,8 +141,9 @@ export class Machine {
       id: this.id,
       peers: this.peers.map((id) => ({ address: addressOf(id), id: null })),
       advertise: null,
-      fallbackAddress: () => this.address,
-      announcedAddress: () => this.address,
+      fallbackAddress: () => this.guessed ?? this.address,
+      announcedAddress: () => this.announced?.[0] ?? this.address,
+      otherAddresses: () => this.announced?.slice(1) ?? [],
       timings: this.timings,
       ...(this.maxWaitingBytes !== undefined && { maxWaitingBytes: this.maxWaitingBytes }),
       limits: this.limits,

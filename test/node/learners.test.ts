@@ -1,0 +1,55 @@
+import { expect, test } from "vitest";
+import type { Machine } from "./support/machine.ts";
+import { configurationAt, join, untilVoters } from "./support/members.ts";
+import { cluster, isCaughtUp, World } from "./support/world.ts";
+
+/** When a learner gets its vote, and how long a leader waits for a member that is away. */
+
+/** Returns whether D got its vote within 20 s of writes. */
+async function votesUnderLoad(world: World, roundTripMs: number, writesPerSecond: number): Promise<boolean> {
+  const { leader } = world;
+  world.fate = ({ from }, to) => (from.id === "D" || to?.id === "D" ? { afterMs: roundTripMs } : "arrives");
+  for (let n = 0; n < 20 * writesPerSecond; n++) {
+    if (n === writesPerSecond) await join(world, "D", leader.id);
+    leader.execute(`SET x=${n}`);
+    await world.run(1000 / writesPerSecond);
+    if (configurationAt(leader).slots.length === 4) return true;
+  }
+  return false;
+}
+
+test.each([10, 120, 220, 450])(
+  "a learner that keeps pace over a round trip of %i ms gets its vote",
+  async (ms) => {
+    expect(await votesUnderLoad(await cluster(), ms, 50)).toBe(true);
+  },
+);
+
+test("a learner whose lag grows gets its vote only when the writes stop", async () => {
+  const world = await cluster(["A", "B", "C"], { limits: { maxMessageEntries: 1, maxInflightMessages: 2 } });
+  expect(await votesUnderLoad(world, 100, 30)).toBe(false);
+  await world.until(() => isCaughtUp(world, world.machine("D")));
+  await untilVoters(world, "A", "B", "C", "D");
+});
+
+test("stalls of the leader do not restart its wait for a lost voter", async () => {
+  const world = new World(["A", "B", "C", "D", "E"]);
+  const [A, B, lost] = world.machines as [Machine, Machine, Machine];
+  for (const machine of [A, B, lost]) await machine.start();
+  await world.until(() => [A, B, lost].every((machine) => isCaughtUp(world, machine)));
+  for (const machine of [A, B, lost]) machine.crash();
+  for (const machine of [A, B]) await machine.start();
+  await world.run(5000);
+  const { leader } = world;
+  const { term } = leader.status;
+  for (let stall = 0; stall < 3; stall++) {
+    expect(leader.raft.level).toBe(1);
+    leader.pause();
+    await world.run(2000);
+    await leader.resume();
+    await world.run(205_000);
+  }
+  expect(leader.eventsOf("late-wake")).toHaveLength(3);
+  expect(leader.status.term).toBe(term);
+  expect(leader.raft.level).toBeGreaterThan(1);
+});

@@ -1,0 +1,142 @@
+import { expect, test } from "vitest";
+import type { Machine } from "./support/machine.ts";
+import { addressOf } from "./support/machine.ts";
+import { join, storedAddresses, untilVoters } from "./support/members.ts";
+import { cluster, isCaughtUp, World } from "./support/world.ts";
+
+/** The configuration holds addresses at which the members have answered. */
+
+async function joinAnnouncing(world: World, ...announced: string[]): Promise<Machine> {
+  const D = world.add("D", [world.leader.id]);
+  D.joins = {};
+  D.announced = announced.map(addressOf);
+  await D.start();
+  return D;
+}
+
+test("a node that is not at the address that it gives is refused, and joins once its line is corrected", async () => {
+  const world = await cluster();
+  const D = await joinAnnouncing(world, "wrong", "A");
+  await world.until(() => D.raft.problem !== null);
+  expect(D.raft.problem).toContain(
+    "http://wrong.example refuses connections, http://a.example leads to another node, A",
+  );
+  expect(storedAddresses(world.leader)).not.toHaveProperty("D");
+  D.crash();
+  D.announced = null;
+  D.events = [];
+  await D.start();
+  await untilVoters(world, "A", "B", "C", "D");
+  expect(D.eventsOf("refused")).toEqual([]);
+});
+
+test("of several addresses the first that leads to the node is stored", async () => {
+  const world = await cluster();
+  await joinAnnouncing(world, "wrong", "B", "D", "other");
+  await untilVoters(world, "A", "B", "C", "D");
+  expect(storedAddresses(world.leader).D).toBe(addressOf("D"));
+  expect(world.machines.flatMap((machine) => machine.eventsOf("refused"))).toEqual([]);
+});
+
+test("a node whose name resolves after a few seconds joins", async () => {
+  const world = await cluster();
+  const until = world.now + 6000;
+  world.fate = (_, to) => (to?.id === "D" && world.now < until ? { failure: "unresolved" } : "arrives");
+  const D = await join(world, "D", "A");
+  await untilVoters(world, "A", "B", "C", "D");
+  expect(D.eventsOf("refused")).toEqual([]);
+});
+
+test.each(["before its first entry", "as a voter"])(
+  "a member that moves %s has its address corrected",
+  async (when) => {
+    const world = await cluster();
+    if (when !== "as a voter")
+      world.fate = ({ body }, to) => (to?.id === "D" && body.includes("AppendEntries") ? "lost" : "arrives");
+    const D = await join(world, "D", "A");
+    await world.until(() => storedAddresses(world.leader).D !== undefined);
+    if (when === "as a voter") await untilVoters(world, "A", "B", "C", "D");
+    D.crash();
+    await world.run(100);
+    world.heal();
+    D.address = addressOf("elsewhere");
+    await D.start();
+    await world.until(() => storedAddresses(world.machine("C")).D === D.address && isCaughtUp(world, D));
+    await untilVoters(world, "A", "B", "C", "D");
+  },
+);
+
+test.each(["http://127.0.0.1:8000", addressOf("wrong")])(
+  "a node that was alone replaces its guess %s when another joins",
+  async (guess) => {
+    const world = new World(["A"]);
+    const A = world.machine("A");
+    A.guessed = guess;
+    A.announced = [":8000"];
+    await A.start();
+    await world.until(() => A.leads);
+    expect(storedAddresses(A)).toEqual({ A: guess });
+    const B = await join(world, "B", "A");
+    await untilVoters(world, "A", "B");
+    expect(storedAddresses(B)).toEqual({ A: A.address, B: B.address });
+  },
+);
+
+test("a founder stores the address at which its peers have called it", async () => {
+  const world = new World(["A", "B", "C"]);
+  for (const machine of world.machines) {
+    machine.announced = [addressOf("clients")];
+    await machine.start();
+  }
+  await world.until(() => world.machines.every((machine) => isCaughtUp(world, machine)));
+  expect(storedAddresses(world.leader)).toEqual({ A: addressOf("A"), B: addressOf("B"), C: addressOf("C") });
+});
+
+async function twoClusters(): Promise<World> {
+  const world = await cluster(["A", "B"]);
+  const X = world.add("X", []);
+  await X.start();
+  await world.until(() => X.raft.clusterId !== null);
+  await world.run(2000);
+  return world;
+}
+
+async function restartToJoin(machine: Machine, ...via: string[]): Promise<void> {
+  machine.crash();
+  machine.peers = via;
+  machine.joins = {};
+  await machine.start();
+}
+
+test.each([
+  ["X", "A"],
+  ["B", "X"],
+])("%s, which has data of a cluster, ends when it is to join %s of another", async (id, via) => {
+  const world = await twoClusters();
+  const node = world.machine(id);
+  await restartToJoin(node, via, "nowhere");
+  await world.until(() => node.fatal !== null, 100);
+  expect(node.fatal).toMatchObject({
+    code: "foreign-cluster",
+    message: expect.stringContaining(addressOf(via)),
+  });
+});
+
+test("a node that is alone also ends when the other cluster answers later; a member goes on", async () => {
+  const world = await twoClusters();
+  const [A, B, X] = world.machines as [Machine, Machine, Machine];
+  world.isolate(X);
+  await restartToJoin(X, "A");
+  await restartToJoin(B, "X");
+  await world.run(5000);
+  world.heal();
+  await world.until(() => X.fatal !== null);
+  X.crash();
+  X.joins = undefined;
+  X.peers = [];
+  await X.start();
+  await world.run(5000);
+  expect(B.fatal).toBeNull();
+  await restartToJoin(B, "X", A.id);
+  await world.answer(B.execute("SET x=1"));
+});
