@@ -181,7 +181,7 @@ test("nodes with a client port and a host of their own are stored with their nod
     });
     nodes.push(node);
     node.start();
-    await (at === 0 ? node.started() : joined(node));
+    await (at === 0 ? node.process.line(/Started on port/) : joined(node));
   }
   const [a, b, c] = nodes as [LabNode, LabNode, LabNode];
   await c.kill();

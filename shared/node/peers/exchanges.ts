@@ -266,10 +266,11 @@ export class Exchanges {
     } catch (error) {
       return Promise.resolve(problemReply(error));
     }
-    const isForAnother = request.toStoreId !== undefined && request.toStoreId !== this.#self.storeId;
+    const { toStoreId = this.#self.storeId } = request;
+    const isForAnother = toStoreId !== this.#self.storeId;
     this.#directory.notice(request, from);
     const refusal =
-      isForAnother && !this.#directory.mayBeOfAnother(request.toStoreId)
+      isForAnother && !this.#directory.mayBeOfAnother(toStoreId)
         ? wipedRefusal(this.#self.id, request.id)
         : (this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request));
     if (refusal !== null) return Promise.resolve(this.#refuse(request, refusal));
