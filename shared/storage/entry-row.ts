@@ -8,6 +8,7 @@ import type { SqlBinding, SqlValue } from "./port.ts";
 const KIND_NUMBERS: Readonly<Record<EntryKind, number>> = { noop: 1, configuration: 2, command: 3 };
 const KINDS: readonly (EntryKind | undefined)[] = [undefined, "noop", "configuration", "command"];
 export const COMMAND_KIND = KIND_NUMBERS.command;
+export const CONFIGURATION_KIND = KIND_NUMBERS.configuration;
 
 /** A row of `entries`. In a damaged file the values may have other types. */
 export interface EntryRow extends Record<string, SqlValue> {

@@ -19,6 +19,8 @@ export interface Meta {
   readonly checkedBoot: number | null;
   /** `LogStart` as JSON. null: there is no row, because the log has not been shortened. */
   readonly logStart: string | null;
+  /** As JSON, the ids and addresses in the backup from which this storage was filled. null: there is no row. */
+  readonly formerNodes: string | null;
 }
 
 type MetaRow = { key: string; value: string | number; checksum: number };
@@ -47,6 +49,7 @@ export function readMeta(sql: SqlStorage): Meta {
     clusterId: values.has("clusterId") ? textOf(values, "clusterId") : null,
     checkedBoot: values.has("checkedBoot") ? numberOf(values, "checkedBoot") : null,
     logStart: values.has("logStart") ? textOf(values, "logStart") : null,
+    formerNodes: values.has("formerNodes") ? textOf(values, "formerNodes") : null,
   };
 }
 

@@ -160,7 +160,7 @@ export class KeyValueStore implements StateMachine {
     return true;
   }
 
-  /** The sessions of the old cluster end, because their clients may still renew them there. */
+  /** The sessions of the old cluster end, so that no holder can renew one, or write under it, in the new cluster. */
   beginAnew(index: number): void {
     this.#locks.endAll(index);
     this.flush();

@@ -1,20 +1,15 @@
 import { expect, test } from "vitest";
 import { programState } from "../../ec2-node/backup/program-state.ts";
-import type { Backup } from "../../shared/node/api.ts";
-import { FrameReader } from "../../shared/node/snapshots/frames.ts";
 import { openApplier } from "../../shared/node/snapshots/offline.ts";
-import { restoreBackup } from "../../shared/node/snapshots/restore.ts";
 import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
 import { defineStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
-import type { DurableStorage } from "../../shared/storage/port.ts";
-import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/operations.ts";
 import { CrashingStorage } from "../../sim/crashing-storage.ts";
 import { acquire, create, ONE, TWO } from "../store/locks/commands.ts";
+import { begin, partsOf, restored } from "./support/backups.ts";
 import { commandEntry, noopEntry, openLog, origin } from "./support/entries.ts";
 import { renew, send } from "./support/locks.ts";
 import type { Machine } from "./support/machine.ts";
-import { addressOf } from "./support/machine.ts";
 import { Waiting } from "./support/waiting.ts";
 import type { World } from "./support/world.ts";
 import { cluster } from "./support/world.ts";
@@ -25,47 +20,6 @@ const KEYS = Array.from({ length: 40 }, (_, n) => `key${String(n).padStart(3, "0
 
 const dump = ({ store }: Machine) =>
   [...store.dump()].map(({ value, ...rest }) => ({ ...rest, value: new TextDecoder().decode(value) }));
-
-function begin(world: World, machine: Machine, stale = false): Promise<Backup> {
-  return world.answer(new Waiting(machine.node.backup({ timeoutMs: 5000, forward: true, stale })));
-}
-
-function partsOf(backup: Backup): Uint8Array[] {
-  const parts: Uint8Array[] = [];
-  for (let part = backup.next(); part !== null; part = backup.next()) parts.push(part);
-  backup.end();
-  return parts;
-}
-
-/** A new cluster of one machine, made of a backup. */
-async function restored(
-  world: World,
-  parts: readonly Uint8Array[],
-  { id = "N", program }: { id?: string; program?: Machine["program"] } = {},
-): Promise<Machine> {
-  const machine = world.machines.find((one) => one.id === id) ?? world.add(id, []);
-  if (machine.isUp) machine.crash();
-  machine.crash({ wipe: true });
-  machine.peers = [];
-  const reader = new FrameReader();
-  async function* frames() {
-    for (const part of parts) yield* reader.read(part);
-  }
-  const { storage } = machine;
-  const names = { clusterId: "new-cluster", storeId: `store-${Math.random()}`, address: addressOf(id) };
-  const now = Date.now();
-  // The storage of a world's machine syncs in virtual time.
-  const synced = {
-    sql: storage.sql,
-    transactionSync: <Result>(work: () => Result) => storage.transactionSync(work),
-    sync: () => Promise.resolve(),
-  } as DurableStorage;
-  await restoreBackup(synced, frames(), program ? programState : new KeyValueStore(), { id, now, ...names });
-  if (program) machine.program = program;
-  await machine.start();
-  await world.until(() => machine.leads && machine.raft.appliedIndex === machine.raft.lastIndex);
-  return machine;
-}
 
 /** More starts than a restore counts: commands of the new cluster's first starts would pass for old ones. */
 async function startOften(world: World): Promise<void> {
@@ -159,8 +113,8 @@ test("what is restored keeps its numbers, and the new cluster's are above all of
   await world.until(() => copy.leads && copy.raft.appliedIndex === copy.raft.lastIndex);
   expect(dump(copy)[0]).toMatchObject({ value: "new", modifyRevision: index });
 
-  // And again, from the copy.
-  const again = await restored(world, partsOf(await begin(world, copy)), { id });
+  // And again, from the copy, on a machine whose clock is behind.
+  const again = await restored(world, partsOf(await begin(world, copy)), { id, now: Date.now() - 3_600_000 });
   expect(dump(again)[0]).toMatchObject({ value: "new", modifyRevision: index });
   expect(again.node.firstIndex).toBeGreaterThanOrEqual(first + 2 ** 32);
 });
@@ -282,8 +236,10 @@ test("a restore ends all sessions; locks and the status work with its indexes ab
     await send(world, acquire(behavior, id));
   }
   const machine = await restored(world, partsOf(await begin(world, world.leader)), { id: "A" });
-  expect([...machine.store.sessions, ...machine.store.takenKeys()]).toEqual([]);
+  expect([...machine.store.sessions]).toEqual([]);
   expect(dump(machine)).toMatchObject([{ key: "release", value: "v" }]);
+  await world.run(181_000);
+  expect([...machine.store.takenKeys()]).toEqual([]);
   await send(world, create(TWO, { ttlMs: 2000 }));
   expect(await send(world, acquire("release", TWO))).toMatchObject({ token: machine.raft.lastIndex });
   expect(machine.raft.lastIndex).toBeGreaterThan(2 ** 32);

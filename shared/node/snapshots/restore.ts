@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
+import { nodesOf } from "../../raft/configuration.ts";
 import { KNOWN_LEVEL } from "../../raft/level.ts";
 import type { Configuration, LogIndex, NodeId } from "../../raft/types.ts";
 import { runSteps } from "../../run-steps.ts";
@@ -33,15 +34,19 @@ export interface NewCluster {
 /** So many frames are written before they are made durable, which lets the storage shorten its own log. */
 const FRAMES_PER_SYNC = 64;
 const TOGETHER_BYTES = 1 << 20;
-/** The old cluster may go on after the backup. It will not write so many entries more. */
-const ENTRIES_LEFT_OUT = 2 ** 32;
+/** No cluster writes so many entries, so its indexes stay below those of every later restore. */
+const ENTRIES_PER_MS = 1000;
+/** Commit 6b8edf9 began up to 2^32 entries further ahead of the clock with each restore. This is above 4,096 such restores. */
+const ABOVE_EARLIER_RELEASES = 2 ** 44;
+/** More entries than a cluster is expected to write after a backup or a restore. */
+const MANY_ENTRIES = 2 ** 32;
 
 /**
  * Fills an empty storage from a backup, as the only member of a new cluster. `frames`: all of the backup, with its end. All its
  * entries are applied, also those that were not committed. `isStandIn`: the state machine only stands for that of a program,
  * which applies the entries after the state when its node starts.
  *
- * The new log begins far above the old one, and above that of any earlier restore of the same backup. So no index is ever
+ * The new log begins far above the old one, and above that of any earlier restore (`firstIndexAfter`). So no index is ever
  * given twice, and clients that wait for changes since an old index notice that all may have changed.
  */
 export async function restoreBackup(
@@ -123,13 +128,26 @@ function* all(): Generator<void, () => boolean> {
   return () => true;
 }
 
+/**
+ * The index of the new cluster's first entry. Indexes are fencing tokens, and the clock is all that restores of different
+ * files have in common. So the index follows from the clock alone, unless that has gone back. Throws `clock-wrong`.
+ */
+function firstIndexAfter(last: LogIndex, now: number): LogIndex {
+  const byClock = ABOVE_EARLIER_RELEASES + ENTRIES_PER_MS * Math.floor(now);
+  const first = byClock > last ? byClock : last + MANY_ENTRIES;
+  if (Number.isSafeInteger(first + MANY_ENTRIES)) return first;
+  const message = `the new indexes would be too large: check this machine's clock, which says ${new Date(now).toISOString()}`;
+  throw new RaftLiteError("clock-wrong", message);
+}
+
 /** Makes the storage that of the new cluster's first member. */
 function found(storage: DurableStorage, old: LogStore, applier: Applier, cluster: NewCluster): void {
   const { sql } = storage;
   const { id, storeId, address, clusterId, now } = cluster;
-  const first = Math.max(old.lastIndex + ENTRIES_LEFT_OUT, 1000 * now);
+  const first = firstIndexAfter(old.lastIndex, now);
   const term = old.hardState.term + 1;
-  const { stateMachineVersion } = old.configurations.at(-1)!.configuration;
+  const former = old.configurations.at(-1)!.configuration;
+  const { stateMachineVersion } = former;
   const configuration: Configuration = {
     clusterId,
     slots: [{ id, storeId, address }],
@@ -144,6 +162,11 @@ function found(storage: DurableStorage, old: LogStore, applier: Applier, cluster
     writeHardState(sql, { term, votedFor: null });
     writeMeta(sql, "logStart", JSON.stringify(start));
     writeMeta(sql, "applied", start.index);
+    writeMeta(
+      sql,
+      "formerNodes",
+      JSON.stringify(nodesOf(former).map(({ id, address }) => ({ id, address }))),
+    );
     applier.beginAnew(first);
   });
   const log = LogStore.open(storage, { id, mintStoreId: () => storeId });

@@ -101,10 +101,14 @@ export class LockSessions {
     if (!this.isDelayed(key)) this.#list(key, this.holderOf(key));
   }
 
-  /** Ends a session, if it is there. Releases or deletes its keys by staged changes, which the caller commits. */
-  end(revision: number, id: string): void {
-    const session = this.live.get(id);
-    if (session === undefined) return;
+  /**
+   * Ends a session, if it is there. Releases or deletes its keys by staged changes, which the caller commits. `moreDelayMs` is
+   * added to its lock-delay.
+   */
+  end(revision: number, id: string, moreDelayMs = 0): void {
+    const live = this.live.get(id);
+    if (live === undefined) return;
+    const session = { ...live, lockDelayMs: live.lockDelayMs + moreDelayMs };
     const { staged, values } = this.#space;
     values.countRows(this.keysOf(id).size);
     for (const key of this.keysOf(id)) {

@@ -91,10 +91,15 @@ export class Locks {
     return command.type === "expire" ? command.timers : [command.id];
   }
 
-  /** Ends all sessions, without lock-delays. */
+  /**
+   * Ends all sessions without the knowledge of their holders. Each may just have been renewed, so its keys stay taken for as long
+   * as if its holder had died now: two TTLs and the lock-delay. Lock-delays that are running stay as they are.
+   */
   endAll(revision: number): void {
-    for (const id of this.sessions.live.keys()) this.timers.expire(revision, id);
-    for (const id of this.sessions.ended.keys()) this.timers.expire(revision, delayTimer(id));
+    for (const [id, { ttlMs }] of this.sessions.live) {
+      this.sessions.end(revision, id, 2 * ttlMs);
+      this.timers.follow(id);
+    }
     this.#space.commit(revision);
   }
 
