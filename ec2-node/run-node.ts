@@ -13,6 +13,7 @@ import type { StateMachine } from "../shared/node/state-machine/state-machine.ts
 import type { JoinWish } from "../shared/node/wire/messages.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
+import { checkRestoredStart } from "./backup/restored-start.ts";
 import { packageVersion } from "./cli/version.ts";
 import { BUSY_COMMANDS } from "./defaults.ts";
 import { withDirectory } from "./disk/data-directory.ts";
@@ -108,6 +109,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
   try {
     const storage = openNodeStorage(settings.dataDirectory);
     undo.push(() => storage.close());
+    await checkRestoredStart(storage.sql, settings);
     const { tls } = settings;
     const calling = { secret: settings.secret ?? undefined };
     const secure = tls && new TlsTransport(tls, calling);

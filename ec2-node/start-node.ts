@@ -64,7 +64,7 @@ export class HostedNode<Machine extends StateMachine> extends EmbeddedNode<Machi
  * Resolves once it listens; `execute` and `read` then wait for a leader by themselves.
  *
  * Throws RaftLiteErrors of one line each: `wrong-usage`, `bad-tls-file` and `bad-credential` for options, `port-in-use` and its like,
- * `directory-in-use`, `directory-unusable`, `storage-damaged`, `sqlite-missing` for what is found on this machine.
+ * `directory-in-use`, `directory-unusable`, `storage-damaged`, `restored-directory`, `sqlite-missing` for what is found on this machine.
  *
  * @example
  * const node = await startNode({ id: "A", port: 9001, peers: ["B=127.0.0.1:9002", "C=127.0.0.1:9003"], dataDir: "data/A" });

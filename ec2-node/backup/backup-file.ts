@@ -1,9 +1,11 @@
 import { createReadStream } from "node:fs";
+import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Frame, SnapshotEnd } from "../../shared/node/snapshots/frames.ts";
 import { FrameReader, SNAPSHOT_FORMAT } from "../../shared/node/snapshots/frames.ts";
 import { isReserved } from "../../shared/storage/table-names.ts";
-import { CopiedKeys } from "../../shared/store/copied-keys.ts";
+import type { KeyColumns } from "../../shared/store/copied-keys.ts";
+import { CopiedKeys, keysIn } from "../../shared/store/copied-keys.ts";
 import { KEYS } from "../../shared/store/state-copies.ts";
 
 const READ_BYTES = 256 << 10;
@@ -67,20 +69,42 @@ export interface BackupContent {
   readonly keys: number | null;
 }
 
-/** Verifies a whole backup. Throws what `readBackupFile` throws. */
+/** Verifies a whole backup, and reads it only once. Throws what `readBackupFile` throws. */
 export async function inspectBackup(file: string, open: Open = fromDisk): Promise<BackupContent> {
   const copied = new CopiedKeys();
+  /** Compressed, because there may be millions of keys, and they can be counted only at the end. */
+  const pages: Uint8Array[] = [];
   let end: SnapshotEnd | undefined;
   for await (const frame of readBackupFile(file, open)) {
-    if (frame.kind === "rows" && !frame.rows.isTagged) readKeys(file, () => copied.noteChanges(frame.rows));
     if (frame.kind === "end") end = frame.end;
+    if (frame.kind !== "rows" || frame.rows.isTagged) continue;
+    readKeys(file, () => {
+      copied.noteChanges(frame.rows);
+      const found = keysIn(frame.rows);
+      // The result of zlib is a view of a larger buffer.
+      if (found !== null) pages.push(new Uint8Array(deflateRawSync(JSON.stringify(found), { level: 1 })));
+    });
   }
   if (!hasKeys(end!)) return { end: end!, keys: null };
-  let keys = readKeys(file, () => copied.changed);
-  for await (const frame of readBackupFile(file, open)) {
-    if (frame.kind === "rows") keys += readKeys(file, () => copied.count(frame.rows));
-  }
-  return { end: end!, keys };
+  const count = (page: Uint8Array) => copied.count(JSON.parse(inflateRawSync(page).toString()) as KeyColumns);
+  return {
+    end: end!,
+    keys: readKeys(file, () => pages.reduce((sum, page) => sum + count(page), copied.changed)),
+  };
+}
+
+/** Like `inspectBackup`, and gives each part to `write` on the way. Errors of `write` must be RaftLiteErrors. */
+export function copyBackup(
+  name: string,
+  parts: ReturnType<Open>,
+  write: (bytes: Uint8Array) => Promise<void>,
+): Promise<BackupContent> {
+  return inspectBackup(name, async function* () {
+    for await (const part of parts) {
+      yield part;
+      await write(part);
+    }
+  });
 }
 
 /** The store's readers trust their rows, and may throw any error for others. */

@@ -1,18 +1,23 @@
 import { randomBytes } from "node:crypto";
-import { existsSync, readdirSync, renameSync, rmdirSync } from "node:fs";
-import { join } from "node:path";
+import { readdirSync, renameSync } from "node:fs";
+import { open } from "node:fs/promises";
+import { dirname, join } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { restoreBackup } from "../../shared/node/snapshots/restore.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { makeDataDirectory, syncDirectory } from "../disk/data-directory.ts";
 import { DATABASE_FILE, openNodeStorage } from "../disk/storage.ts";
 import type { BackupContent } from "./backup-file.ts";
-import { hasKeys, hasStateTables, inspectBackup, readBackupFile } from "./backup-file.ts";
+import { copyBackup, hasKeys, hasStateTables, inspectBackup, readBackupFile } from "./backup-file.ts";
+import type { InputPipe } from "./pipes.ts";
 import { programState, programTables } from "./program-state.ts";
-import { withUnfinished } from "./unfinished.ts";
+import { withDataDirectory, withUnfinished } from "./unfinished.ts";
+import { notWritten } from "./write-backup.ts";
 
 /** The database is built in this subdirectory, and moved into the data directory when it is complete. */
 const UNFINISHED = "restore.unfinished";
+/** In that subdirectory: the backup that came from a pipe. */
+const PIPED = "backup";
 /** These may be in an empty directory. A file system of its own has `lost+found`. */
 const IGNORED = [UNFINISHED, "lost+found"];
 
@@ -28,36 +33,62 @@ export interface RestoreTarget {
  * Throws errors of one line.
  */
 export async function restoreDirectory(
-  file: string,
-  { directory, id, address }: RestoreTarget,
+  source: string | InputPipe,
+  target: RestoreTarget,
 ): Promise<BackupContent> {
+  const { directory } = target;
   checkEmpty(directory);
-  const content = await inspectBackup(file);
-  const isNew = !existsSync(directory);
-  makeDataDirectory(directory);
   const unfinished = join(directory, UNFINISHED);
+  const isFile = typeof source === "string";
+  const file = isFile ? source : join(unfinished, PIPED);
+  const inspected = isFile ? await inspectBackup(source) : null;
   try {
-    await withUnfinished(unfinished, async () => {
-      const storage = openNodeStorage(unfinished);
-      const isStore = hasKeys(content.end);
-      const standIn = hasStateTables(content.end) ? programTables(storage.sql) : programState;
-      const stateMachine = isStore ? new KeyValueStore() : standIn;
-      const cluster = { id, address, clusterId: randomId(), storeId: randomId(), now: Date.now() };
-      try {
-        await restoreBackup(storage, readBackupFile(file), stateMachine, cluster, !isStore);
-      } catch (error) {
-        await storage.close().catch(() => undefined);
-        throw error;
-      }
-      await storage.close();
-      renameSync(join(unfinished, DATABASE_FILE), join(directory, DATABASE_FILE));
-      syncDirectory(directory);
-    });
+    return await withDataDirectory(directory, () =>
+      withUnfinished(unfinished, async () => {
+        const content = isFile ? inspected! : await saveInput(source, file);
+        await build(unfinished, file, content, target);
+        renameSync(join(unfinished, DATABASE_FILE), join(directory, DATABASE_FILE));
+        syncDirectory(directory);
+        return content;
+      }),
+    );
   } catch (error) {
-    if (isNew) rmdirSync(directory);
-    throw explain(error, file);
+    throw explain(error, isFile ? source : source.name);
   }
-  return content;
+}
+
+/** Only the end of a backup tells what it is a backup of, so a pipe is read into a file first. */
+async function saveInput({ name, stream }: InputPipe, file: string): Promise<BackupContent> {
+  makeDataDirectory(dirname(file));
+  const fail = (error: unknown): never => {
+    throw notWritten(error, file);
+  };
+  const saved = await open(file, "wx", 0o600).catch(fail);
+  try {
+    return await copyBackup(name, stream, (part) => saved.appendFile(part).catch(fail));
+  } finally {
+    await saved.close();
+  }
+}
+
+async function build(
+  directory: string,
+  file: string,
+  { end }: BackupContent,
+  { id, address }: RestoreTarget,
+): Promise<void> {
+  const storage = openNodeStorage(directory);
+  const isStore = hasKeys(end);
+  const standIn = hasStateTables(end) ? programTables(storage.sql) : programState;
+  const stateMachine = isStore ? new KeyValueStore() : standIn;
+  const cluster = { id, address, clusterId: randomId(), storeId: randomId(), now: Date.now() };
+  try {
+    await restoreBackup(storage, readBackupFile(file), stateMachine, cluster, !isStore);
+  } catch (error) {
+    await storage.close().catch(() => undefined);
+    throw error;
+  }
+  await storage.close();
 }
 
 function checkEmpty(directory: string): void {

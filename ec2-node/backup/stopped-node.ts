@@ -13,6 +13,7 @@ import { KEYS } from "../../shared/store/state-copies.ts";
 import { withDirectory } from "../disk/data-directory.ts";
 import type { NodeStorage } from "../disk/storage.ts";
 import { DATABASE_FILE, openNodeStorage } from "../disk/storage.ts";
+import type { OutputPipe } from "./pipes.ts";
 import { programState, programTables } from "./program-state.ts";
 import type { BackupSummary, WriteOptions } from "./write-backup.ts";
 import { writeBackup } from "./write-backup.ts";
@@ -23,7 +24,7 @@ import { writeBackup } from "./write-backup.ts";
  * afterwards. Throws errors of one line.
  */
 export async function backUpDirectory(
-  file: string,
+  file: string | OutputPipe,
   directory: string,
   options: WriteOptions,
 ): Promise<BackupSummary> {

@@ -3,8 +3,11 @@ import { writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { syncDirectory } from "../disk/data-directory.ts";
-import { inspectBackup } from "./backup-file.ts";
+import { copyBackup, inspectBackup } from "./backup-file.ts";
+import type { OutputPipe } from "./pipes.ts";
 import { withUnfinished } from "./unfinished.ts";
+
+type Parts = () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 /** What is in a file that was written. */
 export interface BackupSummary {
@@ -24,13 +27,14 @@ export interface WriteOptions {
 
 /**
  * Writes a backup to `file`. It gets that name only when all of it is durable and has been read again, so `file` never holds
- * half a backup. Throws errors of one line.
+ * half a backup. A pipe gets the parts as they come. Throws errors of one line.
  */
 export async function writeBackup(
-  file: string,
-  parts: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  file: string | OutputPipe,
+  parts: Parts,
   { replace }: WriteOptions,
 ): Promise<BackupSummary> {
+  if (typeof file !== "string") return await writeToPipe(file, parts);
   checkFree(file, replace);
   const unfinished = `${file}.unfinished`;
   return await withUnfinished(unfinished, async () => {
@@ -43,9 +47,22 @@ export async function writeBackup(
       syncDirectory(dirname(file));
       return { keys, bytes, index: end.index, term: end.term };
     } catch (error) {
-      throw explain(error, file);
+      throw notWritten(error, file);
     }
   });
+}
+
+async function writeToPipe(pipe: OutputPipe, parts: Parts): Promise<BackupSummary> {
+  let bytes = 0;
+  const fail = (error: unknown): never => {
+    throw notWritten(error, pipe.name);
+  };
+  const { keys, end } = await copyBackup(`the backup on ${pipe.name}`, parts(), (part) => {
+    bytes += part.length;
+    return pipe.write(part).catch(fail);
+  });
+  await pipe.finish().catch(fail);
+  return { keys, bytes, index: end.index, term: end.term };
 }
 
 /**
@@ -64,13 +81,15 @@ function checkFree(file: string, replace: boolean): void {
 
 const REASONS = new Map<string | undefined, string>([
   ["ENOENT", "its directory does not exist"],
+  ["EPIPE", "its reader has gone"],
   ["ENOSPC", "there is no room for it"],
   ["EDQUOT", "there is no room for it"],
   ["EACCES", "this user may not write there"],
   ["EPERM", "this user may not write there"],
 ]);
 
-function explain(error: unknown, file: string): unknown {
+/** An error of the system as one line. Other errors stay as they are. */
+export function notWritten(error: unknown, file: string): unknown {
   const { code, message, syscall } = error as NodeJS.ErrnoException;
   if (error instanceof RaftLiteError || syscall === undefined) return error;
   const reason = REASONS.get(code) ?? code ?? message;

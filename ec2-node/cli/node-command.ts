@@ -50,10 +50,13 @@ export function nodeCommand(): Command {
     )
     .option("--verbose", "log every event and every entry")
     .option("--log <text|json>", "format of the log: text or json", "text")
-    .action(async (flags: NodeFlags) => {
+    .action(async (flags: NodeFlags, command: Command) => {
       const options = readNodeOptions(flags, process.env);
       // Loaded now, so that the other commands start without it.
       const { runNodeProcess } = await import("./node-process.ts");
-      process.exitCode = await runNodeProcess(options);
+      process.exitCode = await runNodeProcess(options).catch(async (error: unknown) => {
+        const { explainRestored } = await import("./restored-lines.ts");
+        return explainRestored(error, command, options);
+      });
     });
 }

@@ -1,4 +1,3 @@
-import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import { baseUrl } from "../../shared/config/base-url.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
@@ -19,7 +18,7 @@ import type { PeerAddress } from "./peers.ts";
 import { parsePeers } from "./peers.ts";
 import { secretOf } from "./secrets.ts";
 import type { SelfDescription } from "./self.ts";
-import { withoutSelf } from "./self.ts";
+import { ownAddresses, withoutSelf } from "./self.ts";
 
 export const ALLOW_ORIGIN_HELP = "other sites whose pages may ask the nodes: https://tools.example,...";
 export const HOST_NAME_HELP = "names under which browsers may reach the nodes, beside the advertised ones";
@@ -203,9 +202,4 @@ export function readHost(text: string, name = "--host"): string {
   const host = text.replace(/^\[(.*)\]$/, "$1");
   if (/^[\p{L}\p{N}:._%-]+$/u.test(host) && !/^[^:]*:[^:]*$/.test(host)) return host;
   throw usageError(`${name}: "${text}" is not an address or name to listen on, such as 0.0.0.0`);
-}
-
-/** The addresses of this machine's interfaces. */
-export function ownAddresses(): string[] {
-  return Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((entry) => entry.address));
 }

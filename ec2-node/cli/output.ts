@@ -10,9 +10,9 @@ export function errorLine(error: unknown): string {
   return printable(`raft-lite: ${error.name}: ${error.message}${known}`);
 }
 
-/** Writes lines to stdout, safe for a terminal. */
-export function print(lines: readonly string[]): void {
-  process.stdout.write(`${lines.map(printable).join("\n")}\n`);
+/** Writes lines that are safe for a terminal. */
+export function print(lines: readonly string[], to: NodeJS.WriteStream = process.stdout): void {
+  to.write(`${lines.map(printable).join("\n")}\n`);
 }
 
 export function printError(error: unknown): void {

@@ -1,4 +1,5 @@
 import { isIPv4 } from "node:net";
+import { networkInterfaces } from "node:os";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { PeerAddress } from "./peers.ts";
 
@@ -55,4 +56,9 @@ function boundTo(host: string, name: string, interfaces: readonly string[]): boo
 
 function isLoopback(address: string): boolean {
   return address === "::1" || (isIPv4(address) && address.startsWith("127."));
+}
+
+/** The addresses of this machine's interfaces. */
+export function ownAddresses(): string[] {
+  return Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((entry) => entry.address));
 }

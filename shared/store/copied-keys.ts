@@ -8,9 +8,15 @@ import { DELETIONS, KEYS, SEGMENTS } from "./state-copies.ts";
 
 type CopiedState = Pick<KeyState, "key" | "revision" | "version">;
 
+export interface KeyColumns {
+  readonly keys: readonly string[];
+  readonly revisions: readonly number[];
+  readonly versions: readonly number[];
+}
+
 /**
  * Counts the keys in a copy of the store's tables (state-copies.ts). First `noteChanges` gets all rows, and then `count` gets
- * them again, because the rows of keys come before what may have changed them.
+ * what `keysIn` found in them, because the rows of keys come before what may have changed them.
  */
 export class CopiedKeys {
   readonly #changed = new Map<string, CopiedState>();
@@ -34,12 +40,8 @@ export class CopiedKeys {
     return [...this.#changed.values()].filter((state) => this.#isPresent(state)).length;
   }
 
-  /** The number of keys among these rows that did not change after them. */
-  count(copied: TableRows): number {
-    if (copied.table !== KEYS.table) return 0;
-    const revisions = column(copied, "revision") as number[];
-    const versions = column(copied, "version") as number[];
-    const keys = column(copied, "key").map((bytes) => decodeKey(bytes as Uint8Array));
+  /** The number of these keys that did not change after their rows. */
+  count({ keys, revisions, versions }: KeyColumns): number {
     return keys.filter((key, at) => {
       const state = { key, revision: revisions[at]!, version: versions[at]! };
       return !this.#changed.has(key) && this.#isPresent(state);
@@ -49,6 +51,16 @@ export class CopiedKeys {
   #isPresent(state: CopiedState): boolean {
     return !isAbsent(state) && this.#deletions.of(state) === 0;
   }
+}
+
+/** null: these are no rows of keys. */
+export function keysIn(copied: TableRows): KeyColumns | null {
+  if (copied.table !== KEYS.table) return null;
+  return {
+    keys: column(copied, "key").map((bytes) => decodeKey(bytes as Uint8Array)),
+    revisions: column(copied, "revision") as number[],
+    versions: column(copied, "version") as number[],
+  };
 }
 
 function column({ columns, rows }: TableRows, name: string): unknown[] {

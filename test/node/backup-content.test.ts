@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { FrameReader } from "../../shared/node/snapshots/frames.ts";
 import { restoreBackup } from "../../shared/node/snapshots/restore.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
-import { CopiedKeys } from "../../shared/store/copied-keys.ts";
+import { CopiedKeys, keysIn } from "../../shared/store/copied-keys.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { Operation } from "../../shared/store/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/operations.ts";
@@ -80,6 +80,8 @@ test.each([1, 2, 3, 4, 5, 6])("a backup during random writes is what the log say
   const copied = new CopiedKeys();
   const rows = frames.flatMap((frame) => (frame.kind === "rows" ? [frame.rows] : []));
   for (const some of rows) copied.noteChanges(some);
-  const keys = rows.reduce((sum, some) => sum + copied.count(some), copied.changed);
+  const keys = rows
+    .flatMap((some) => keysIn(some) ?? [])
+    .reduce((sum, some) => sum + copied.count(some), copied.changed);
   expect(keys).toBe(shown(expected).length);
 });

@@ -1,0 +1,80 @@
+import type { Command } from "commander";
+import type { Joiner } from "../backup/joiners.ts";
+import { emptyDirectoryFor, hostOf, isLoopback } from "../backup/joiners.ts";
+import { RestoredStartError } from "../backup/restored-start.ts";
+import type { NodeOptions } from "./node-options.ts";
+import { print } from "./output.ts";
+import { parsePeers } from "./peers.ts";
+import { commandLine } from "./shell-text.ts";
+
+/** Values of flags, by their long names. null: the flag is left out. */
+type Changes = Readonly<Record<string, string | number | null>>;
+
+/**
+ * Prints why a restored directory does not start with the flags of `command`, and the lines to type. Returns the exit code.
+ * Throws any other error again.
+ */
+export function explainRestored(error: unknown, command: Command, node: NodeOptions): number {
+  if (!(error instanceof RestoredStartError)) throw error;
+  print(restoredLines(command, node, error.joiners), process.stderr);
+  return 1;
+}
+
+function restoredLines(command: Command, node: NodeOptions, joiners: readonly Joiner[]): string[] {
+  const cause = `raft-lite: ${node.dataDirectory} was restored from a backup, and is a cluster of its own`;
+  const line = (changes: Changes) => `  ${commandLine(["node", ...changedFlags(command, changes)])}`;
+  const alone = line({ "--peers": null, "--join": null, "--replace": null, "--learner": null });
+  if (joiners.length === 0) {
+    return [
+      `${cause}: it cannot join another one.`,
+      "A node joins with an empty directory, and gets the data from the cluster:",
+      line({ "--data-dir": emptyDirectoryFor(node.id, node) }),
+      "Only if no other node was started from the backup, start the new cluster here:",
+      alone,
+    ];
+  }
+  return [
+    `${cause}: --peers names nodes that are no members of it.`,
+    "Start one restored node without --peers. If several nodes print these lines, follow those of one only:",
+    alone,
+    ...joiners.flatMap((joiner) => [
+      `Then on ${joiner.machine}, with an empty directory:`,
+      line(changesFor(joiner, command, node)),
+    ]),
+  ];
+}
+
+function changesFor(joiner: Joiner, command: Command, node: NodeOptions): Changes {
+  // A file or directory that is named after this node stands for one that is named after the other.
+  const ownName = new RegExp(`(?<![A-Za-z0-9])${node.id}(?![A-Za-z0-9])`, "g");
+  const renamed = (path: string | undefined) => path?.replace(ownName, joiner.id) ?? null;
+  const { trace, tlsCert, tlsKey } = command.opts<Record<string, string | undefined>>();
+  const listed = parsePeers(command.getOptionValue("peers") as string[]);
+  const ownEntry = listed.find(
+    ({ address }) => !node.peers.some((peer) => peer.address === address),
+  )?.address;
+  const isReached = ownEntry !== undefined && isLoopback(hostOf(ownEntry)) === isLoopback(joiner.machine);
+  return {
+    "--id": joiner.id,
+    "--port": joiner.port,
+    "--client-port": joiner.clientPort,
+    "--peers": null,
+    "--join": isReached ? ownEntry : joiner.join,
+    ...(joiner.host !== node.host && { "--host": joiner.host }),
+    "--data-dir": joiner.dataDirectory,
+    "--advertise": joiner.advertise,
+    "--tls-cert": renamed(tlsCert),
+    "--tls-key": renamed(tlsKey),
+    "--trace": trace === "off" ? trace : null,
+  };
+}
+
+/** The flags that were given, with these changes. */
+function changedFlags(command: Command, changes: Changes): string[] {
+  return command.options.flatMap((option) => {
+    const [flag, name] = [option.long!, option.attributeName()];
+    const given = command.getOptionValueSource(name) === "default" ? null : command.getOptionValue(name);
+    const values: unknown[] = [(flag in changes ? changes[flag] : given) ?? []].flat();
+    return values.flatMap((value) => (value === true ? [flag] : [flag, String(value)]));
+  });
+}
