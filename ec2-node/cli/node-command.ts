@@ -51,6 +51,9 @@ export function nodeCommand(): Command {
       const options = readNodeOptions(flags, process.env);
       // Loaded now, so that the other commands start without it.
       const { runNodeProcess } = await import("./node-process.ts");
-      process.exitCode = await runNodeProcess(options, command);
+      process.exitCode = await runNodeProcess(options, command).catch(async (error: unknown) => {
+        const { explainRestored } = await import("./restored-lines.ts");
+        return explainRestored(error, command, options);
+      });
     });
 }
