@@ -44,7 +44,11 @@ export function presented(
       return members.map(withShownAddress);
     },
     observe: (seen) => node.observe(seen),
-    health: () => node.health(),
+    health() {
+      const health = node.health();
+      if (!health.healthy) return { ...health, reason: show(health.reason) };
+      return health.warning === undefined ? health : { ...health, warning: show(health.warning) };
+    },
     metrics: () => node.metrics(),
     metricFamilies: () => node.metricFamilies(),
     countRefusal: (code) => node.countRefusal(code),
@@ -55,12 +59,13 @@ export function presented(
   };
 
   function shown<Status extends Pick<NodeStatus, "raft">>(status: Status): Status {
-    const { leaderAddress, peers, problem } = status.raft;
+    const { leaderAddress, peers, problem, writeProblem = null } = status.raft;
     const problems = [...(problem === null ? [] : [problem]), ...problemsOf(status.raft)];
     const raft = {
       ...withShownAddress(status.raft),
       leaderAddress: showOrNull(leaderAddress),
       peers: peers.map(withShownAddress),
+      writeProblem: showOrNull(writeProblem),
       problem: problems.length === 0 ? null : show(problems.join("; ")),
     };
     return { ...status, raft };

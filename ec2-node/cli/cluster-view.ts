@@ -7,18 +7,55 @@ import { textTable } from "./text-table.ts";
 export interface ClusterView {
   /** The leader of the newest term among those that answered. */
   readonly leader: ReportedStatus | null;
-  /** Whether a majority follows one leader. */
+  /** Whether the nodes are of one cluster, in which a majority follows one leader and takes its entries. */
   readonly quorum: boolean;
   /** The quorum's leader, or why there is no quorum: one line. */
   readonly summary: string;
 }
 
+/** Judges the nodes' answers. */
+export function judgeCluster(reports: readonly NodeReport[]): ClusterView {
+  const answers = reports.flatMap(({ status }) => status ?? []);
+  const clusters = Map.groupBy(
+    answers.filter(({ clusterId }) => clusterId !== undefined),
+    ({ clusterId }) => clusterId,
+  );
+  if (clusters.size > 1) {
+    const named = [...clusters].map(([id, nodes]) => `${nodes.map(({ node }) => node).join(", ")} of ${id}`);
+    const summary = printable(`the nodes are of different clusters: ${named.join("; ")}`);
+    return { leader: null, quorum: false, summary };
+  }
+  const view = judgeMajority(reports);
+  const problem = view.quorum ? writeProblem(answers, view.leader) : null;
+  return problem === null
+    ? view
+    : { ...view, quorum: false, summary: printable(`writes cannot commit: ${problem}`) };
+}
+
+/** The leader knows, and tells its followers. For a leader of an earlier release, what the followers lack must do. */
+function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus | null): string | null {
+  if (leader?.writeProblem !== undefined) return leader.writeProblem;
+  const term = Math.max(...answers.map((status) => status.term));
+  const voters = answers.filter((status) => status.term === term && !status.isLearner);
+  const told = answers.find((status) => status.term === term && status.writeProblem)?.writeProblem;
+  if (told || leader === null) return told ?? null;
+  const names = (nodes: readonly ReportedStatus[]) => [...new Set(nodes.map(({ node }) => node))];
+  const behind = names(voters.filter(({ lacksEntries }) => lacksEntries));
+  const able = leader.clusterSize - behind.length - leader.peers.filter(isDown).length;
+  if (behind.length === 0 || able > leader.clusterSize / 2) return null;
+  return `no majority takes the entries of leader ${leader.node}: ${behind.join(", ")} must catch up first`;
+
+  function isDown({ id, problem }: ReportedStatus["peers"][number]): boolean {
+    return problem !== undefined && id !== null && !answers.some(({ node }) => node === id);
+  }
+}
+
 /**
- * Judges the nodes' answers. There is a quorum where a majority names the same leader of the same term, and that leader
+ * There is a quorum where a majority names the same leader of the same term, and that leader
  * answers. Where only some nodes of a cluster were asked, one healthy node of the newest term is enough: it heard a
  * majority, or its leader, within an election timeout.
  */
-export function judgeCluster(reports: readonly NodeReport[]): ClusterView {
+function judgeMajority(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.filter((report) => report.status !== null);
   if (answers.length === 0) return { leader: null, quorum: false, summary: "no quorum: no node answers" };
   const newest = Math.max(...answers.map(({ status }) => status.term));
@@ -29,6 +66,7 @@ export function judgeCluster(reports: readonly NodeReport[]): ClusterView {
   const followers = new Set(
     answers
       .filter(({ status }) => leader !== null && status.leader === leader.node && status.term === leader.term)
+      .filter(({ status }) => !status.isLearner)
       .map(({ status }) => status.node),
   );
   if (followers.size >= needed) {
@@ -65,15 +103,23 @@ export function judgeDisks(reports: readonly NodeReport[]): DiskNotice | null {
 export function clusterTable(reports: readonly NodeReport[]): string[] {
   const { leader } = judgeCluster(reports);
   const rows = reports.map((report) => row(report, reports, leader));
-  const problems = reports.flatMap(({ status }) =>
-    status === null || status.problem === null ? [] : `${status.node}: ${status.problem}`,
-  );
+  const problems = reports.flatMap(problemLines);
   const disks = judgeDisks(reports);
   return [
     ...textTable([["node", "role", "term", "leader", "log", "commit", "lag", "address"], ...rows]),
     ...problems.map(printable),
     ...(disks === null ? [] : [disks.title, ...disks.lines.map((line) => `  ${printable(line)}`)]),
   ];
+}
+
+/** What the summary says already is left out: that there is no leader, or why writes cannot commit. */
+function problemLines(report: NodeReport): string[] {
+  if (report.status === null) return [];
+  const { node, leader, problem, writeProblem } = report.status;
+  const { healthNote = null } = report;
+  const isSaid = healthNote === writeProblem || (leader === null && !healthNote?.includes("("));
+  const line = problem ?? (isSaid ? null : healthNote);
+  return line === null ? [] : [`${node}: ${line}`];
 }
 
 function row(

@@ -19,6 +19,8 @@ export interface ReportedStatus {
     readonly id: string | null;
     readonly address: string;
     readonly lag: number | null;
+    /** Why calls to it fail. */
+    readonly problem?: string;
   }[];
   /** The cluster sends no heartbeats until the next request. */
   readonly quiet: boolean;
@@ -26,11 +28,24 @@ export interface ReportedStatus {
   readonly problem: string | null;
   /** The first release does not tell. */
   readonly disk?: DiskStatus | undefined;
+  /** Absent while it is in no cluster. */
+  readonly clusterId?: string;
+  readonly isLearner?: true;
+  /** It lacks entries that were committed an election timeout ago. */
+  readonly lacksEntries?: true;
+  /** Why writes cannot commit; null when they can. Absent: its release does not tell. */
+  readonly writeProblem?: string | null;
 }
 
 /** A node's answer, or why there is none. */
 export type NodeReport =
-  | { readonly url: string; readonly status: ReportedStatus; readonly healthy: boolean }
+  /** `healthNote`: the reason or the warning of its /health. */
+  | {
+      readonly url: string;
+      readonly status: ReportedStatus;
+      readonly healthy: boolean;
+      readonly healthNote?: string;
+    }
   | { readonly url: string; readonly status: null; readonly reason: string };
 
 /** Asks the node at `url` for its status. Never rejects. */
@@ -49,7 +64,14 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
     }
     const status = reply.status === 200 ? readStatus(reply.body) : null;
     if (status === null) return { url, status: null, reason: `is no node of ours (HTTP ${reply.status})` };
-    return { url, status, healthy: health.status === 200 };
+    const { reason, warning } = members(health.body);
+    const note = reason ?? warning;
+    return {
+      url,
+      status,
+      healthy: health.status === 200,
+      ...(typeof note === "string" && { healthNote: note }),
+    };
   } catch (error) {
     const details = error instanceof RaftLiteError ? error.details : {};
     return { url, status: null, reason: String(details.reason ?? error) };
@@ -79,6 +101,12 @@ export function readStatus(body: unknown): ReportedStatus | null {
     quiet: raft.quiet === true,
     problem: typeof raft.problem === "string" ? raft.problem : null,
     disk: readDisk(raft.disk),
+    ...(typeof raft.clusterId === "string" && { clusterId: raft.clusterId }),
+    ...(raft.learner === true && { isLearner: true }),
+    ...(raft.lacksEntries === true && { lacksEntries: true }),
+    ...((raft.writeProblem === null || typeof raft.writeProblem === "string") && {
+      writeProblem: raft.writeProblem,
+    }),
   };
 }
 
@@ -95,9 +123,14 @@ function readDisk(disk: unknown): DiskStatus | undefined {
 }
 
 function readPeers(list: unknown): ReportedStatus["peers"] {
-  return (Array.isArray(list) ? list : []).map(members).flatMap(({ id, address, lag }) => {
+  return (Array.isArray(list) ? list : []).map(members).flatMap(({ id, address, lag, problem }) => {
     if (typeof address !== "string") return [];
-    return { id: typeof id === "string" ? id : null, address, lag: isNumber(lag) ? lag : null };
+    return {
+      id: typeof id === "string" ? id : null,
+      address,
+      lag: isNumber(lag) ? lag : null,
+      ...(typeof problem === "string" && { problem }),
+    };
   });
 }
 

@@ -10,10 +10,12 @@ import { callingCommand, DEFAULT_URL, readNodeUrl } from "./trusted-ca.ts";
 
 const TIMEOUT_MS = 2000;
 
-/** `raft-lite status`: shows the leader, the followers, and nodes that do not answer. Exit code 1 without a quorum. */
+/** `raft-lite status`: shows the leader, the followers, and nodes that do not answer. Exit code 1 when writes cannot commit. */
 export function statusCommand(): Command {
   return callingCommand("status")
-    .description("show the nodes of a cluster; exit code 1 when no majority follows a leader")
+    .description(
+      "show the nodes of a cluster; exit code 1 when writes cannot commit, or the nodes are of different clusters",
+    )
     .argument("[url...]", `nodes to ask (default: ${DEFAULT_URL} and the peers it names)`)
     .option(...TOKEN_FLAG)
     .option("--json", "print JSON")
@@ -33,6 +35,7 @@ export function statusCommand(): Command {
               quorum: view.quorum,
               leader: view.leader?.node ?? null,
               writesRefused,
+              summary: view.summary,
               nodes: reports,
             }),
           ]

@@ -1,5 +1,6 @@
 import { toBase64 } from "../base64.ts";
 import type { RaftLiteError } from "../errors.ts";
+import { NO_CONTACT_MS } from "../node/defaults.ts";
 import { flagsText } from "../store/flags.ts";
 import type { StoredKey } from "../store/stored-key.ts";
 import type { HttpContext } from "./context.ts";
@@ -55,9 +56,6 @@ export function rowText(row: StoredKey, hasNull = false): string {
 export function indexHeaders(index: number): Headers {
   return { "x-consul-index": String(index), "cache-control": "no-store" };
 }
-
-/** Without a leader the age of an answer is unknown. A client that bounds it must not take it for fresh. */
-const NO_CONTACT_MS = 2 ** 31 - 1;
 
 /** These headers tell a client how old the answer to a `?stale` read may be. The leader has confirmed any other read. */
 export function readHeaders({ node }: HttpContext, index: number, isStale = false): Headers {

@@ -56,7 +56,11 @@ export function healthRoute({ node, host }: NodeContext, certificateEndsAt?: () 
       const { reason } = health;
       throw httpError(503, "unhealthy", reason, { node: node.id, reason, ...warning });
     }
-    const notes = { ...(health.quiet && { quiet: true }), ...(health.diskFull && { diskFull: true }) };
+    const notes = {
+      ...(health.quiet && { quiet: true }),
+      ...(health.diskFull && { diskFull: true }),
+      ...(health.warning !== undefined && { warning: health.warning }),
+    };
     return jsonReply(host, { ok: true, node: node.id, ...notes, ...warning });
   };
 }

@@ -108,6 +108,12 @@ export interface NodeStatus {
     readonly appliedIndex: LogIndex;
     /** The cluster is quiet until it is needed, as far as this node knows. */
     readonly quiet: boolean;
+    /** This node has no vote. */
+    readonly learner?: true;
+    /** This node lacks entries that its leader had committed an election timeout ago. */
+    readonly lacksEntries?: true;
+    /** Why writes cannot commit although there is a leader, in one line; null when they can. Absent in earlier releases. */
+    readonly writeProblem?: string | null;
     /** Room for this node's data. Absent where the host does not tell. */
     readonly disk?: DiskStatus;
     readonly peers: readonly PeerStatus[];
@@ -124,9 +130,9 @@ export interface StatusPicture extends Omit<NodeStatus, "log"> {
 export type Health =
   /**
    * `quiet`: the cluster sends no heartbeats, because it has no work; the next request wakes it. `diskFull`: new values are
-   * refused here.
+   * refused here. `warning`: calls between nodes are refused on their way, or the leader cannot commit.
    */
-  | { readonly healthy: true; readonly quiet?: true; readonly diskFull?: true }
+  | { readonly healthy: true; readonly quiet?: true; readonly diskFull?: true; readonly warning?: string }
   /** `reason` says what is missing, e.g. "no leader heard for 2.1 s". */
   | { readonly healthy: false; readonly reason: string };
 
@@ -180,7 +186,10 @@ export interface NodeApi {
   renew?(timer: string, options: RequestOptions): Promise<void>;
   /** When a timer runs out unless it is renewed. null: only the leader knows. */
   timeLeftMs?(timer: string): number | null;
-  /** Milliseconds since the leader was heard; 0 at the leader, and in a quiet cluster. null: none is known. */
+  /**
+   * Milliseconds since the leader was heard; 0 at the leader, and in a quiet cluster. null: none is known. At a node that is
+   * catching up: since it was last up to date, and 2^31-1 if it has not been since its start.
+   */
   leaderContactMs?(): number | null;
   /**
    * Waits until the state machine has changed, or for one of the other ends. `subscribe` is called at once: a change
@@ -192,7 +201,7 @@ export interface NodeApi {
   /**
    * For a read that does not ask the others: what it may lack although it was acknowledged. null when it lacks nothing
    * that is in this node's own log; the same object each time until then. Left out: never anything. Throws `not-a-member`
-   * 503 at a node that is in no cluster and finds no place in one.
+   * 503 at a node that is in no cluster and finds no place in one, and `no-data` 503 at one that has no data yet.
    */
   undecided?(): Undecided | null;
   /**

@@ -35,6 +35,9 @@ export const labTimings: Timings = {
 export const DEFAULT_TIMEOUT_MS = 5_000;
 export const MAX_TIMEOUT_MS = 60_000;
 
+/** Stands for an unknown age of a stale answer. A client that bounds the age must not take it for fresh. */
+export const NO_CONTACT_MS = 2 ** 31 - 1;
+
 /**
  * Clients that may wait for a change at one node at a time; more are refused with 429. With its connection one takes
  * about 25 KiB: half a gigabyte is what a small machine can spare.

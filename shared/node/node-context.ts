@@ -4,6 +4,7 @@ import { commitAtStart } from "../raft/start-commit.ts";
 import type { NodeId, RaftEvent, RaftView } from "../raft/types.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import type { RunHistory } from "../storage/run-history.ts";
+import { CatchUp } from "./catch-up.ts";
 import { DiskRoom } from "./disk-room.ts";
 import { LogTail } from "./log-tail.ts";
 import type { NodeOptions } from "./node-options.ts";
@@ -48,6 +49,7 @@ export class NodeContext {
   readonly applier: Applier;
   readonly raft: Raft;
   readonly room: DiskRoom;
+  readonly catchUp: CatchUp;
   /** The core as it would be found after a crash: not moved while a term or a vote is on its way to the disk. */
   view: RaftView;
   /** `draining`: clients get answers to what they asked before, and nothing new is begun. */
@@ -86,10 +88,17 @@ export class NodeContext {
     this.room = new DiskRoom(options.host.diskSpace);
     this.view = this.raft.view();
     this.applier.commitTo(this.view.commitIndex);
+    this.catchUp = new CatchUp(this);
   }
 
   get id(): NodeId {
     return this.options.id;
+  }
+
+  /** In force now: the leader's heartbeat may have stretched this node's own. */
+  get longestElectionTimeoutMs(): number {
+    const { electionTimeoutMinMs, electionTimeoutMaxMs } = this.options.timings;
+    return (this.raft.electionTimeoutMs() * electionTimeoutMaxMs) / electionTimeoutMinMs;
   }
 
   /** Whether the node runs turns. */

@@ -1,4 +1,4 @@
-import type { LogIndex, RaftTrace, Work } from "../raft/types.ts";
+import type { LogIndex, Message, RaftTrace, Work } from "../raft/types.ts";
 import { inTurns } from "../run-steps.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import { LogStore } from "../storage/log-store.ts";
@@ -181,6 +181,7 @@ export class NodeLoop {
     this.clients.router.route(now);
     this.#work(raft.takeWork());
     majority.poll(now);
+    this.peers.commits.poll(now);
     exchanges.settle(this.#writes.durable, now);
     if (!raft.quiet) exchanges.dial(now);
     this.#served.expire(now);
@@ -211,6 +212,7 @@ export class NodeLoop {
     const appliesAt = clock.now();
     this.#applySome(appliesAt);
     this.#writer.excuse(clock.now() - appliesAt);
+    context.catchUp.poll(now);
     tail.evict(Math.min(raft.durableIndex, applier.passed), raft.replicatedIndex);
     this.#setTimer();
     reporter.turnEnds();
@@ -268,8 +270,7 @@ export class NodeLoop {
       case "ReadIndex":
       case "ReadIndexResponse":
         reporter.counters.messages++;
-        // Another exchange may have bound this node since the message arrived.
-        if (this.peers.directory.founds(event)) raft.step({ type: "message", message: event }, now);
+        this.#takeMessage(event, now);
         return;
       case "MembersRequest":
         this.clients.members.answer(event, now);
@@ -304,6 +305,16 @@ export class NodeLoop {
       default:
         raft.step(event, now);
     }
+  }
+
+  #takeMessage(message: Message, now: number): void {
+    const { raft, catchUp } = this.context;
+    // Another exchange may have bound this node since the message arrived.
+    if (!this.peers.directory.founds(message)) return;
+    raft.step({ type: "message", message }, now);
+    if (message.type === "ReadIndexResponse") catchUp.recordReadIndex(message, now);
+    const question = message.type === "AppendEntries" ? catchUp.recordAppend(message, now) : null;
+    if (question !== null) this.peers.exchanges.post(question, false);
   }
 
   #takeFailedCall({ peer, messages, neverArrived }: CallFailed, now: number): void {

@@ -21,6 +21,7 @@ import type {
   WaitOptions,
 } from "./api.ts";
 import { unavailableError } from "./clients/refusals.ts";
+import { NO_CONTACT_MS } from "./defaults.ts";
 import { NodeLoop } from "./node-loop.ts";
 import type { NodeOptions } from "./node-options.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
@@ -146,10 +147,11 @@ export class RaftNode implements NodeApi {
   }
 
   leaderContactMs(): number | null {
-    const { raft, clock } = this.#loop.context;
+    const { raft, clock, catchUp } = this.#loop.context;
     if (raft.leader === null) return null;
     const heardAt = raft.role === "Leader" ? null : raft.contactAt();
-    return heardAt === null ? 0 : Math.max(0, Math.round(clock.now() - heardAt));
+    if (heardAt === null) return 0;
+    return Math.min(NO_CONTACT_MS, Math.round(Math.max(0, clock.now() - heardAt, catchUp.behindMs)));
   }
 
   wait(subscribe: Subscribe, options: WaitOptions): Promise<WaitEnd> {
@@ -162,7 +164,10 @@ export class RaftNode implements NodeApi {
   }
 
   async backup({ stale, ...options }: BackupOptions): Promise<Backup> {
-    if (stale) return this.#loop.backups.open(true);
+    if (stale) {
+      this.#loop.clients.requireData();
+      return this.#loop.backups.open(true);
+    }
     await this.read(options);
     return await this.#loop.backups.begin();
   }

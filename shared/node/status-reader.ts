@@ -40,9 +40,9 @@ export class StatusReader {
   }
 
   #status(logLimit: number): StatusPicture {
-    const { id, log, raft, applier, tail, view } = this.#context;
+    const { id, log, raft, applier, tail, view, catchUp } = this.#context;
     const space = this.#space();
-    const { directory, reach, history } = this.#peers;
+    const { directory, reach, history, commits } = this.#peers;
     // The view may be older than a truncation that is on its way to the disk.
     const durableIndex = Math.min(view.durableIndex, raft.durableIndex);
     // What a crash would take back is not shown, except where a majority holds it.
@@ -68,6 +68,9 @@ export class StatusReader {
         commitIndex: view.commitIndex,
         appliedIndex: applier.applied,
         quiet: view.quiet,
+        ...(view.configuration?.learners?.some((learner) => learner.id === id) && { learner: true }),
+        ...(view.leader !== null && catchUp.lacksEntries && { lacksEntries: true }),
+        writeProblem: commits.writeProblem(),
         ...(space !== null && { disk: this.#diskStatus(space) }),
         peers: directory.peers().map((peer) => peerStatus(peer, view, reach.problemAt(peer.address))),
         problem:
@@ -112,7 +115,7 @@ export class StatusReader {
       run: runs.run,
       time: clock.wallTime(),
       heardMs: contactAt === null ? null : Math.max(0, Math.round(clock.now() - contactAt)),
-      electionTimeoutMs: this.#longestElectionTimeoutMs(),
+      electionTimeoutMs: this.#context.longestElectionTimeoutMs,
       votes: reporter.recent.voters,
       learners: view.configuration?.learners?.map((learner) => learner.id) ?? [],
       syncMs: reporter.syncTimes.summary(),
@@ -124,8 +127,8 @@ export class StatusReader {
   }
 
   health(): Health {
-    const { clock, raft, applier, view, room } = this.#context;
-    const { directory, history } = this.#peers;
+    const { clock, raft, applier, view, room, catchUp } = this.#context;
+    const { directory, history, commits } = this.#peers;
     if (history.problem !== null) return { healthy: false, reason: history.problem };
     if (view.contradictedBy !== null)
       return { healthy: false, reason: contradictionText(view.contradictedBy) };
@@ -134,31 +137,28 @@ export class StatusReader {
     if (spaceProblem !== null) return { healthy: false, reason: spaceProblem };
     const disk = room.isFull ? ({ diskFull: true } as const) : {};
     if (view.quiet) return { healthy: true, quiet: true, ...disk };
-    const problem = directory.problem();
-    const because = problem === null ? "" : ` (${problem})`;
+    const callProblem = commits.callProblem();
+    const cause = directory.problem() ?? callProblem;
+    const because = cause === null ? "" : ` (${cause})`;
     // When the leader, or at a leader its majority, was last heard.
     const contactAt = raft.contactAt();
     if (contactAt === null) return { healthy: false, reason: `no leader is known${because}` };
     const silentMs = clock.now() - contactAt;
-    if (silentMs > this.#longestElectionTimeoutMs()) {
+    if (silentMs > this.#context.longestElectionTimeoutMs) {
       const whom = view.role === "Leader" ? "no majority" : `nothing of leader ${view.leader}`;
       return { healthy: false, reason: `${whom} was heard for ${(silentMs / 1000).toFixed(1)} s${because}` };
     }
-    const behind = view.commitIndex - applier.applied;
-    if (behind > 0) return { healthy: false, reason: `${behind} committed entries are not applied yet` };
-    return { healthy: true, ...disk };
+    const writeProblem = commits.writeProblem();
+    if (writeProblem !== null && view.role === "Leader") return { healthy: false, reason: writeProblem };
+    const behind = catchUp.problem;
+    if (behind !== null) return { healthy: false, reason: `${behind}${because}` };
+    const warning = writeProblem ?? callProblem;
+    return { healthy: true, ...disk, ...(warning !== null && { warning }) };
   }
 
   #spaceProblem(): string | null {
     const { lackingForSnapshot } = this.#context.room;
     return lackingForSnapshot === 0 ? null : lackingSpaceText(lackingForSnapshot);
-  }
-
-  /** In force now: the leader's heartbeat may have stretched this node's own. */
-  #longestElectionTimeoutMs(): number {
-    const { raft, options } = this.#context;
-    const { electionTimeoutMinMs, electionTimeoutMaxMs } = options.timings;
-    return (raft.electionTimeoutMs() * electionTimeoutMaxMs) / electionTimeoutMinMs;
   }
 
   metrics(): readonly Metric[] {
@@ -220,7 +220,7 @@ export class StatusReader {
 
   metricFamilies(): readonly MetricFamily[] {
     const { id, view, reporter } = this.#context;
-    const timeoutMs = this.#longestElectionTimeoutMs();
+    const timeoutMs = this.#context.longestElectionTimeoutMs;
     return [
       {
         name: "build_info",

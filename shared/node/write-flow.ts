@@ -95,6 +95,7 @@ export class WriteFlow {
       leaderCommit: message.leaderCommit,
       heartbeatMs: message.heartbeatMs,
       round: message.round,
+      pastCommit: this.#context.catchUp.pastCommit,
     };
     const named = logClusterId === undefined ? filled : { ...filled, logClusterId };
     if (snapshot) return { ...named, snapshot };

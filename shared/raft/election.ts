@@ -46,6 +46,8 @@ type VoteRefusal = Extract<RaftTrace, { type: "vote-refused" }>["reason"];
 export function onElectionDeadline(core: Core): void {
   const { state } = core;
   if (!isPromotable(core)) {
+    // A learner stands for no election, but its leader is as silent as a voter's.
+    forgetLeader(state);
     resetElectionDeadline(core);
     return;
   }

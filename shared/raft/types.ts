@@ -122,6 +122,8 @@ interface AppendEntriesHeader extends Envelope {
 /** Paper 5.3, as a follower receives it: with the entries. */
 export interface AppendEntries extends AppendEntriesHeader {
   readonly entries: readonly Entry[];
+  /** The leader's commit index one election timeout ago. The node loop adds and reads it, for health checks alone. */
+  readonly pastCommit?: LogIndex;
 }
 
 /** Paper 5.3, as the leader's core hands it out: with a range, in whose place the node loop puts the entries at once. */

@@ -19,6 +19,7 @@ import { LeaderTimers } from "./leader-timers.ts";
 import { MemberRequests } from "./member-requests.ts";
 import { NewerCommands } from "./newer-commands.ts";
 import {
+  noDataError,
   notAMemberError,
   notLeaderError,
   oldProgramError,
@@ -118,10 +119,18 @@ export class Clients {
     if (outside !== null) throw notAMemberError(outside.message, "none");
     const { problem } = this.#context.applier;
     if (problem !== null) throw oldProgramError(problem, "none");
+    this.requireData();
     if (this.undecidedCommands.isEmpty) return null;
     // Only a node that takes part finds out what was committed.
     this.#context.wake();
     return this.undecidedCommands;
+  }
+
+  /** Throws `no-data` 503 while a read that asks no majority would miss keys that this node has never held. */
+  requireData(): void {
+    if (this.#context.catchUp.hasData) return;
+    this.#context.wake();
+    throw noDataError(this.#context.id);
   }
 
   #refusal(options: RequestOptions, bytes: number): RaftLiteError | null {

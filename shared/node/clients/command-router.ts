@@ -100,7 +100,9 @@ export class CommandRouter {
     });
     // One call at a time: what comes meanwhile goes with the next.
     if (leader === null || !exchanges.isIdle(leader)) return;
-    const batch = commands.takeUnsent(raft.settings.maxMessageBytes);
+    // The last batch may have been too large for a proxy, and a leader of an earlier release takes no parts.
+    const share = this.#peers.reach.problemAt(directory.addressOf(leader) ?? "") === null ? 1 : 1 / 4;
+    const batch = commands.takeUnsent(share * raft.settings.maxMessageBytes);
     if (batch.length > 0)
       exchanges.post(commands.forward(batch, leader, directory.runs.get(leader), now), false);
   }

@@ -61,7 +61,7 @@ export class EmbeddedNode<Machine extends StateMachine> {
   /**
    * A read that does not ask the others: calls `look` with what this node has applied, which may be behind. Rejects with
    * `commit-unknown` 503 while the node's own log holds commands from before its start of which it has not found out
-   * whether they were acknowledged, and with what `look` throws.
+   * whether they were acknowledged, with `no-data` 503 while it has no data yet, and with what `look` throws.
    */
   async readStale<Value>(look: (stateMachine: Machine) => Value): Promise<Value> {
     if (this.#node.undecided?.()) throw commitUnknownError();

@@ -92,6 +92,12 @@ export function commitUnknownError(): RaftLiteError {
   return new RaftLiteError("commit-unknown", message, { status: 503, details: { outcome: "none" } });
 }
 
+/** For a read that asks no majority, at a node that has not got the cluster's data yet. */
+export function noDataError(id: NodeId): RaftLiteError {
+  const message = `node ${id} has no data yet: ask another node, or wait until its /health answers 200`;
+  return new RaftLiteError("no-data", message, { status: 503, details: { outcome: "none" } });
+}
+
 export function isLogChanged(error: unknown): boolean {
   return error instanceof RaftLiteError && error.code === "log-changed";
 }

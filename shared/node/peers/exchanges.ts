@@ -2,22 +2,24 @@ import { RaftLiteError } from "../../errors.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { ExchangeReply } from "../api.ts";
 import type { NodeContext } from "../node-context.ts";
-import type { ExchangeBody, TransportReply } from "../ports.ts";
+import type { ExchangeBody } from "../ports.ts";
 import { wasNeverSent } from "../ports.ts";
 import type {
-  ExchangeHead,
   ExchangeRequest,
-  ExchangeResponse,
   Introduction,
   NodeMessage,
   RequestHead,
   ResponseHead,
 } from "../wire/messages.ts";
-import { decodeRequest, decodeResponse, encodeExchange } from "../wire/wire.ts";
-import { KnownHeads, packExchange, unpackRequest, unpackResponse } from "../wire/wire-packed.ts";
+import { decodeRequest } from "../wire/wire.ts";
+import { KnownHeads, unpackRequest } from "../wire/wire-packed.ts";
+import { PartReceiver } from "./call-parts.ts";
+import type { CommitWatch } from "./commit-watch.ts";
 import { Dialing } from "./dialing.ts";
 import { considerJoining } from "./newcomers.ts";
 import { OpenReplies } from "./open-replies.ts";
+import type { CallEnd } from "./peer-calls.ts";
+import { encode, PeerCalls } from "./peer-calls.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import type { PeerHistory } from "./peer-history.ts";
 import type { Lane } from "./peer-link.ts";
@@ -32,7 +34,6 @@ import {
   unreadableRefusal,
 } from "./peer-refusals.ts";
 import { problemReply } from "./problem-reply.ts";
-import { transferMs } from "./transfer-time.ts";
 
 const lanes: readonly Lane[] = ["control", "entries"];
 
@@ -42,7 +43,8 @@ const lanes: readonly Lane[] = ["control", "entries"];
 export class Exchanges {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
-  readonly #reach: PeerReach;
+  readonly #calls: PeerCalls;
+  readonly #commits: CommitWatch;
   readonly #history: PeerHistory;
   /** Of one call on the control lane; entries may take twice as long. */
   readonly #callTimeoutMs: number;
@@ -52,16 +54,23 @@ export class Exchanges {
   /** The introduction that goes before the messages of a call, by address: it hardly ever changes. */
   readonly #heads = new Map<string, { readonly of: Introduction; readonly head: RequestHead }>();
   readonly #knownRequests = new KnownHeads();
-  readonly #knownReplies = new KnownHeads();
+  readonly #parts = new PartReceiver();
   readonly #replies: OpenReplies;
   /** Number of messages that came by a route of their own (`converseApart`). */
   #apart = 0;
   #closed = false;
 
-  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerReach, history: PeerHistory) {
+  constructor(
+    context: NodeContext,
+    directory: PeerDirectory,
+    reach: PeerReach,
+    history: PeerHistory,
+    commits: CommitWatch,
+  ) {
     this.#context = context;
     this.#directory = directory;
-    this.#reach = reach;
+    this.#calls = new PeerCalls(context, reach);
+    this.#commits = commits;
     this.#history = history;
     this.#callTimeoutMs = context.options.timings.electionTimeoutMinMs;
     this.#self = directory.introduction();
@@ -134,29 +143,26 @@ export class Exchanges {
     peer: NodeId | null,
     asksFor?: string,
   ): Promise<boolean> {
-    const { transport } = this.#context.options.host;
     const { discoveries } = this.#directory;
-    const isPacked = transport.carriesBytes?.(address) ?? false;
     const known = this.#headTo(address, toStoreId);
     const head = asksFor === undefined ? known : { ...known, asksFor };
-    const body = encode(head, messages, isPacked);
-    return transport.post(address, body, timeoutMs + transferMs(body.length)).then(
-      (reply) => {
-        this.#reach.recordReply(address, reply.status);
-        return this.#takeReply(head, reply, peer, messages.length > 0, discoveries);
-      },
-      (error: unknown) => {
-        if (!this.#closed) this.#reach.recordFailure(address, error);
-        throw error;
-      },
-    );
+    return this.#calls
+      .post(head, messages, timeoutMs)
+      .then((end) => this.#takeReply(head, end, peer, messages.length > 0, discoveries));
   }
 
   #headTo(address: string, toStoreId: string | null): RequestHead {
     const introduction = this.#directory.introduction();
+    const notes = this.#commits.notesFor(address);
     const known = this.#heads.get(address);
-    if (known?.of === introduction && known.head.toStoreId === (toStoreId ?? undefined)) return known.head;
-    const head = { ...introduction, to: address, ...(toStoreId !== null && { toStoreId }) };
+    if (
+      known?.of === introduction &&
+      known.head.toStoreId === (toStoreId ?? undefined) &&
+      known.head.writeProblem === notes.writeProblem &&
+      known.head.callProblem === notes.callProblem
+    )
+      return known.head;
+    const head = { ...introduction, to: address, ...(toStoreId !== null && { toStoreId }), ...notes };
     this.#heads.set(address, { of: introduction, head });
     return head;
   }
@@ -164,26 +170,18 @@ export class Exchanges {
   /** Whether the reply could be taken in. `carried`: the call had messages. */
   #takeReply(
     call: RequestHead,
-    { status, body }: TransportReply,
+    end: CallEnd,
     peer: NodeId | null,
     carried: boolean,
     discoveries: number,
   ): boolean {
     if (this.#closed) return false;
     const address = call.to;
-    if (status !== 200) {
-      this.#recordRefusedBy(address, status, body, peer, carried, discoveries);
+    if (end.type !== "exchange") {
+      this.#recordRefusedBy(address, end, peer, carried, discoveries);
       return false;
     }
-    let response: ExchangeResponse;
-    try {
-      const { id } = this.#self;
-      response =
-        typeof body === "string" ? decodeResponse(body, id) : unpackResponse(body, id, this.#knownReplies);
-    } catch (error) {
-      this.#recordRefusal(peer, address, unreadableRefusal(address, error));
-      return false;
-    }
+    const { response } = end;
     const refusal =
       this.#directory.recordAnswer(address, response) ?? expectedIdRefusal(peer, response.id, address);
     if (refusal !== null) {
@@ -209,17 +207,20 @@ export class Exchanges {
 
   #recordRefusedBy(
     address: string,
-    status: number,
-    body: ExchangeBody,
+    end: Exclude<CallEnd, { type: "exchange" }>,
     peer: NodeId | null,
     carried: boolean,
     discoveries: number,
   ): void {
+    const { status, body } = end.reply;
     // A 5xx or 429 comes from a node that stops or is overloaded, or from a proxy: it says nothing about this node's
-    // identity. Neither does an error about one of the messages.
-    const isAboutIdentity = status === 401 || status === 403 || !carried;
-    if (status >= 500 || status === 429 || !isAboutIdentity) {
+    // identity. Neither does an error about one of the messages, or a proxy's answer to them.
+    if (status >= 500 || status === 429 || (carried && end.type !== "refusal")) {
       this.#directory.recordSilence(address, discoveries);
+      return;
+    }
+    if (end.type === "unreadable") {
+      this.#recordRefusal(peer, address, unreadableRefusal(address, end.error));
       return;
     }
     const { refusal, clusterId } = refusalBy(address, status, body);
@@ -271,6 +272,10 @@ export class Exchanges {
       this.#directory.refusalOf(request, null) ??
       this.#history.refusalOf(request);
     if (refusal !== null) return Promise.resolve(this.#refuse(request, refusal));
+    if (request.part !== undefined) {
+      const whole = this.#parts.take(request.id, request.part, this.#context.clock.now());
+      return typeof whole === "string" ? this.receive(whole, from) : Promise.resolve(whole);
+    }
     const { leaderAt, refused } = considerJoining(this.#context, this.#directory, request, from);
     if (refused !== null) return Promise.resolve(this.#refuse(request, refused));
     const noPlace = this.#directory.placeRefusalOf(request, null);
@@ -302,6 +307,7 @@ export class Exchanges {
     if (!isNew && !this.#history.isKnown(request))
       return this.#askBack(request).then((refused) => refused ?? take());
     this.#history.recordHeld(request);
+    this.#commits.recordCall(request);
     return take();
   }
 
@@ -363,6 +369,7 @@ export class Exchanges {
   /** Everything up to the write `written` is durable. */
   settle(written: number, now: number): void {
     this.#replies.settle(written, now);
+    this.#parts.expire(now);
     this.#forgetStrangers();
   }
 
@@ -376,10 +383,7 @@ export class Exchanges {
   /** Ends all exchanges: open replies leave empty, and nothing is sent any more. */
   close(): void {
     this.#closed = true;
+    this.#calls.close();
     this.#replies.close();
   }
-}
-
-function encode(head: ExchangeHead, messages: readonly NodeMessage[], isPacked: boolean): ExchangeBody {
-  return isPacked ? packExchange(head, messages) : encodeExchange({ ...head, messages });
 }

@@ -106,6 +106,14 @@ export class PeerLink {
 /** Payloads of one call. In JSON a byte may become six, and a call's body is at most 16 MiB. */
 const batchBytes = 2 << 20;
 
+/** Whether a call with these messages has entries or commands, and so may be large. */
+export function hasPayload(messages: readonly NodeMessage[]): boolean {
+  return messages.some(
+    (message) =>
+      message.type === "Forward" || (message.type === "AppendEntries" && message.entries.length > 0),
+  );
+}
+
 function payloadBytes(message: NodeMessage): number {
   if (message.type === "AppendEntries") return message.entries.reduce((sum, { size }) => sum + size, 0);
   if (message.type === "Forward") return message.commands.reduce((sum, { bytes }) => sum + bytes.length, 0);

@@ -4,6 +4,7 @@ import { damaged } from "../../storage/entry-row.ts";
 import type { NodeContext } from "../node-context.ts";
 import { logProblem } from "../observe/log-problem.ts";
 import { mintId } from "../ports.ts";
+import { CommitWatch } from "./commit-watch.ts";
 import { Exchanges } from "./exchanges.ts";
 import { MajorityWatch } from "./majority-watch.ts";
 import { PeerDirectory } from "./peer-directory.ts";
@@ -16,6 +17,7 @@ export class Peers {
   readonly history: PeerHistory;
   readonly reach: PeerReach;
   readonly majority: MajorityWatch;
+  readonly commits: CommitWatch;
   readonly exchanges: Exchanges;
   readonly #context: NodeContext;
 
@@ -25,7 +27,8 @@ export class Peers {
     this.directory = createDirectory(context, this.history);
     this.reach = new PeerReach(context, this.directory);
     this.majority = new MajorityWatch(context, this.directory, this.reach, this.history);
-    this.exchanges = new Exchanges(context, this.directory, this.reach, this.history);
+    this.commits = new CommitWatch(context, this.directory, this.reach);
+    this.exchanges = new Exchanges(context, this.directory, this.reach, this.history, this.commits);
   }
 
   /**
@@ -53,7 +56,7 @@ export class Peers {
   /** Whether the last call to this member succeeded. */
   canReach(id: NodeId): boolean {
     const address = this.directory.addressOf(id);
-    return address !== null && this.reach.problemAt(address) === null;
+    return address !== null && this.reach.answersAt(address);
   }
 
   /** Why no leader is known, as far as this node can tell. */

@@ -105,17 +105,19 @@ function flags(...all: readonly Flag[]): Part {
   };
 }
 
-/** The last field of a packed message, which the first release does not read. */
-function lastName(name: string): Part {
+/** The last field of a packed message, which earlier releases neither write nor read. */
+function last(name: string, kind: "name" | "count"): Part {
   return {
     read: (fields, draft) => {
-      if (fields.has(name)) draft[name] = fields.name(name);
+      if (fields.has(name)) draft[name] = fields[kind](name);
     },
     pack: (message, writer) => {
-      if (message[name] !== undefined) writer.text(message[name] as string);
+      const value = message[name];
+      if (typeof value === "string") writer.text(value);
+      else if (typeof value === "number") writer.number(value);
     },
     unpack: (reader, draft) => {
-      if (!reader.atEnd) draft[name] = reader.text();
+      if (!reader.atEnd) draft[name] = kind === "name" ? reader.text() : reader.count();
     },
   };
 }
@@ -281,6 +283,7 @@ const PACKED_FORMS: Readonly<Record<string, PackedForm>> = {
       count("round", 0),
       clusterAndRequests,
       entries,
+      last("pastCommit", "count"),
     ],
   },
   AppendEntriesResponse: {
@@ -295,8 +298,8 @@ const PACKED_FORMS: Readonly<Record<string, PackedForm>> = {
       count("round"),
     ],
   },
-  Forward: { kind: 3, parts: [count("boot"), count("call"), commands, lastName("toRun")] },
-  ForwardResponse: { kind: 4, parts: [count("boot"), count("call"), results, lastName("run")] },
+  Forward: { kind: 3, parts: [count("boot"), count("call"), commands, last("toRun", "name")] },
+  ForwardResponse: { kind: 4, parts: [count("boot"), count("call"), results, last("run", "name")] },
   SnapshotPart: { kind: 5, parts: [count("snapshot"), count("offset"), flags(["must", "isLast"]), bytes] },
 };
 

@@ -173,13 +173,33 @@ export interface Introduction extends Histories {
   readonly noPlace?: true;
 }
 
-export interface ExchangeRequest extends Introduction {
+/** What a leader tells a follower for people to read (commit-watch.ts). */
+export interface LeaderNotes {
+  /** Why writes cannot commit. */
+  readonly writeProblem?: string;
+  /** What the receiver's address does to other calls than this one: "answers with status 413". */
+  readonly callProblem?: string;
+}
+
+/** A piece of a call that is too large for a proxy (call-parts.ts). */
+export interface CallPart {
+  /** Names the call among those of its sender. */
+  readonly call: string;
+  /** The position of `data` in the call's body, and the size of that body, in bytes. */
+  readonly offset: number;
+  readonly total: number;
+  /** Base64. */
+  readonly data: string;
+}
+
+export interface ExchangeRequest extends Introduction, LeaderNotes {
   /** The address the sender dialled: how its list reaches the receiver. */
   readonly to: string;
   /** The data directory that the sender expects there, where it knows. */
   readonly toStoreId?: string;
   /** A start that has called in the receiver's name: is it one of the receiver's own directory? */
   readonly asksFor?: string;
+  readonly part?: CallPart;
   readonly messages: readonly NodeMessage[];
 }
 

@@ -6,6 +6,7 @@ import type { KnownStore } from "../../storage/peer-records.ts";
 import { badMessage, Fields, parseObject } from "./fields.ts";
 import { decodeMessage } from "./message-forms.ts";
 import type {
+  CallPart,
   ExchangeRequest,
   ExchangeResponse,
   Introduction,
@@ -20,6 +21,9 @@ import { encodeEntry, encodePayload } from "./wire-entry.ts";
 
 /** The version of an exchange that names none. A named version is the level of the sender's log (level.ts). */
 export const protocolVersion = FIRST_LEVEL;
+
+/** In characters. /health and /status repeat what a leader notes. */
+const LONGEST_NOTE = 2000;
 
 export function encodeExchange(exchange: ExchangeRequest | ExchangeResponse): string {
   const { messages, ...introduction } = exchange;
@@ -49,6 +53,18 @@ export function decodeRequestHead(fields: Fields): RequestHead {
     to: fields.has("to") ? fields.name("to") : "",
     ...(fields.has("toStoreId") && { toStoreId: fields.text("toStoreId") }),
     ...(fields.has("asksFor") && { asksFor: fields.name("asksFor") }),
+    ...(fields.has("part") && { part: decodePart(fields.object("part")) }),
+    ...(fields.has("writeProblem") && { writeProblem: fields.text("writeProblem").slice(0, LONGEST_NOTE) }),
+    ...(fields.has("callProblem") && { callProblem: fields.text("callProblem").slice(0, LONGEST_NOTE) }),
+  };
+}
+
+function decodePart(fields: Fields): CallPart {
+  return {
+    call: fields.name("call"),
+    offset: fields.count("offset"),
+    total: fields.count("total"),
+    data: fields.text("data"),
   };
 }
 

@@ -1,0 +1,149 @@
+import { findNode } from "../raft/configuration.ts";
+import { probeReadId } from "../raft/quiescence.ts";
+import type { Raft } from "../raft/raft.ts";
+import type {
+  AppendEntries,
+  LogIndex,
+  NodeId,
+  RaftView,
+  ReadIndexRequest,
+  ReadIndexResponse,
+  Term,
+} from "../raft/types.ts";
+import type { LogStore } from "../storage/log-store.ts";
+import { CommitHistory } from "./commit-history.ts";
+import type { Clock } from "./ports.ts";
+
+/** The parts of a node's context that are read here. */
+interface Replica {
+  readonly id: NodeId;
+  readonly clock: Clock;
+  readonly log: LogStore;
+  readonly raft: Raft;
+  readonly view: RaftView;
+  readonly applier: { readonly applied: LogIndex };
+  readonly longestElectionTimeoutMs: number;
+}
+
+/**
+ * Whether this node has caught up: it has applied what its leader had committed one election timeout ago.
+ *
+ * A follower cannot tell that from `leaderCommit`, which ends where its own log does. So the leader's messages carry
+ * `pastCommit`. A leader of 6b8edf9 or before sends none, and is asked for a read index instead. That keeps a cluster from
+ * becoming quiet, so it is asked only when its messages suggest that it has more.
+ */
+export class CatchUp {
+  readonly #context: Replica;
+  readonly #history: CommitHistory;
+  readonly #lastIndexAtStart: LogIndex;
+  readonly #commitAtStart: LogIndex;
+  /** The term of the leader that was heard last, and when that was. */
+  #heard: { readonly term: Term; at: number } = { term: 0, at: 0 };
+  /** The highest index that this leader has named as due. null: it has not answered yet. */
+  #told: LogIndex | null = null;
+  #askedAt = Number.NEGATIVE_INFINITY;
+  /** The leader may have committed more than it has answered last. */
+  #mayHaveMore = false;
+  #caughtUpAt: number | null = null;
+  #hasData = false;
+
+  constructor(context: Replica) {
+    this.#context = context;
+    this.#lastIndexAtStart = context.log.lastIndex;
+    this.#commitAtStart = context.view.commitIndex;
+    this.#history = new CommitHistory(this.#commitAtStart);
+  }
+
+  /** This node's commit index one election timeout ago. */
+  get pastCommit(): LogIndex {
+    const { clock, longestElectionTimeoutMs } = this.#context;
+    return this.#history.before(clock.now(), longestElectionTimeoutMs);
+  }
+
+  /** The index that this node must have applied by now. null: its leader has not said yet. */
+  get dueIndex(): LogIndex | null {
+    const { raft, view } = this.#context;
+    const told = raft.role === "Leader" ? 0 : this.#told;
+    // Committed entries from before the start are old, although this start has just learned that they are committed.
+    const old = Math.min(view.commitIndex, this.#lastIndexAtStart);
+    return told === null ? null : Math.max(told, old, this.pastCommit);
+  }
+
+  /** Why this node has not caught up; null when it has. */
+  get problem(): string | null {
+    const { raft, applier } = this.#context;
+    if (raft.snapshotFrom !== null) return `it is reading a snapshot from leader ${raft.snapshotFrom}`;
+    const { dueIndex } = this;
+    if (dueIndex === null) return "its leader has not said yet how much is committed";
+    const behind = dueIndex - applier.applied;
+    if (behind > 0) return `it is catching up: ${behind} committed entries are not applied yet`;
+    return this.hasData ? null : "it has no data yet";
+  }
+
+  /** Whether entries that are due have not even arrived. Such a follower cannot confirm new ones. */
+  get lacksEntries(): boolean {
+    const { raft, view } = this.#context;
+    return raft.snapshotFrom !== null || (this.dueIndex ?? 0) > view.lastIndex;
+  }
+
+  /** How long this node has been behind: Infinity if since its start, 0 if it is not. */
+  get behindMs(): number {
+    const { raft, applier, clock } = this.#context;
+    if (raft.snapshotFrom === null && (this.dueIndex ?? 0) <= applier.applied) return 0;
+    return clock.now() - (this.#caughtUpAt ?? Number.NEGATIVE_INFINITY);
+  }
+
+  /**
+   * Whether the state is worth reading, however old it is. A new member's is not before the entry that took it in, which
+   * follows all earlier data. A node that started empty must also have caught up once.
+   */
+  get hasData(): boolean {
+    if (this.#hasData) return true;
+    const { id, log, applier } = this.#context;
+    const reached = Math.max(applier.applied, this.#commitAtStart);
+    if (this.#lastIndexAtStart === 0 && reached < (this.dueIndex ?? Number.POSITIVE_INFINITY)) return false;
+    this.#hasData = log.configurations.some(
+      ({ index, configuration }) => index <= reached && findNode(configuration, id)?.storeId === log.storeId,
+    );
+    return this.#hasData;
+  }
+
+  /** To be called in every turn, after entries were applied. */
+  poll(now: number): void {
+    const { view, longestElectionTimeoutMs } = this.#context;
+    this.#history.record(view.commitIndex, now, longestElectionTimeoutMs);
+    if (this.hasData && this.dueIndex !== null && this.behindMs === 0) this.#caughtUpAt = now;
+  }
+
+  /** The core has taken in the message. Returns the question that is to be sent to the leader, if any. */
+  recordAppend(message: AppendEntries, now: number): ReadIndexRequest | null {
+    const { id, raft, view, longestElectionTimeoutMs: timeoutMs } = this.#context;
+    const { from, term, pastCommit, prevLogIndex, entries, leaderCommit } = message;
+    if (from !== raft.leader || term !== raft.term) return null;
+    if (term !== this.#heard.term || now - this.#heard.at > timeoutMs) this.#told = null;
+    this.#heard = { term, at: now };
+    if (pastCommit !== undefined) {
+      // Heartbeats overtake messages with entries.
+      this.#told = Math.max(this.#told ?? 0, pastCommit);
+      return null;
+    }
+    // A leader asks for quiet only when the follower holds its whole log.
+    if (message.quiesce) this.#told = leaderCommit;
+    const isOld = entries.length > 0 && leaderCommit === prevLogIndex + entries.length;
+    this.#mayHaveMore ||= isOld || leaderCommit > view.lastIndex + entries.length;
+    if (this.#told !== null && !this.#mayHaveMore) return null;
+    if (now - this.#askedAt < raft.electionTimeoutMs() / 2) return null;
+    this.#askedAt = now;
+    return { type: "ReadIndex", from: id, to: from, term, readId: probeReadId };
+  }
+
+  /** A read index is the leader's commit index, whichever read it is for. */
+  recordReadIndex({ from, term, readIndex }: ReadIndexResponse, now: number): void {
+    const { raft, longestElectionTimeoutMs } = this.#context;
+    if (readIndex === null || from !== raft.leader || term !== this.#heard.term) return;
+    this.#history.record(readIndex, now, longestElectionTimeoutMs);
+    // What the leader had before this node heard it is not known, so all of it is due.
+    this.#told ??= readIndex;
+    this.#mayHaveMore = readIndex > this.#context.view.lastIndex;
+  }
+}
