@@ -84,6 +84,7 @@ async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId
 
 /** The node answers, takes part, and has nearly all entries of the leader. */
 function isCaughtUp({ status, lag }: NodeHealth): boolean {
+  if (status?.lacksEntries) return false;
   return status !== null && status.problem === null && lag !== null && lag <= CAUGHT_UP_LAG;
 }
 

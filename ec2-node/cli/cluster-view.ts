@@ -26,7 +26,7 @@ export function judgeCluster(reports: readonly NodeReport[]): ClusterView {
     return { leader: null, quorum: false, summary };
   }
   const view = judgeMajority(reports);
-  const problem = view.quorum ? writeProblem(answers, view.leader) : null;
+  const problem = view.quorum ? writeProblem(answers, view.leader) : (view.leader?.writeProblem ?? null);
   return problem === null
     ? view
     : { ...view, quorum: false, summary: printable(`writes cannot commit: ${problem}`) };

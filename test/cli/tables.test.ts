@@ -21,6 +21,8 @@ interface Said {
   problem?: string | null;
   quiet?: boolean;
   lags?: Record<string, number>;
+  /** Further fields under `raft`. */
+  raft?: object;
 }
 
 /** A node's answer, by way of the JSON that it would send. */
@@ -50,6 +52,7 @@ function said(node: string, said: Said = {}): NodeReport {
           quiet: said.quiet ?? false,
           peers,
           problem: said.problem ?? null,
+          ...said.raft,
         },
       }),
     ),
@@ -108,6 +111,32 @@ describe("a quorum", () => {
     ["one follower asked, out of touch", [said("B", { healthy: false })], false],
   ])("%s: %#", (_name, reports, quorum) => {
     expect(judgeCluster(reports).quorum).toBe(quorum);
+  });
+
+  test("is not made of nodes of different clusters, even if one of these is sound", () => {
+    const of = (clusterId: string) => ({ raft: { clusterId } });
+    const reports = [
+      said("A", { state: "Leader", ...of("one") }),
+      said("B", of("one")),
+      said("C", of("two")),
+    ];
+    expect(judgeCluster(reports)).toMatchObject({
+      quorum: false,
+      summary: "the nodes are of different clusters: A, B of one; C of two",
+    });
+  });
+
+  test("has no learner in it", () => {
+    expect(judgeCluster([leaderA(), said("D", { raft: { learner: true } }), away("B")]).quorum).toBe(false);
+  });
+
+  test("is judged by the followers under a leader that does not tell whether it can commit", () => {
+    const behind = { raft: { lacksEntries: true } };
+    expect(judgeCluster([leaderA(), said("B", behind), said("C")]).quorum).toBe(true);
+    expect(judgeCluster([leaderA(), said("B", behind), said("C", behind)])).toMatchObject({
+      quorum: false,
+      summary: "writes cannot commit: no majority takes the entries of leader A: B, C must catch up first",
+    });
   });
 
   test("is a majority of different nodes, not of addresses", () => {

@@ -73,6 +73,8 @@ export class PartSender {
    * calls are cut smaller. Resolves with whether they are.
    */
   async shrink(head: RequestHead, bytes: number, timeoutMs: number): Promise<boolean> {
+    // The smallest parts do not pass either. They would only slow calls down once the cause is gone.
+    if (bytes === LEAST_LIMIT_BYTES) this.#limits.set(head.to, { bytes, until: 0 });
     if (bytes <= LEAST_LIMIT_BYTES) return false;
     const empty = partBody(head, { call: "", offset: 0, total: 1, data: "" });
     const reply = await this.#post(head, empty, timeoutMs).catch(() => null);

@@ -45,6 +45,8 @@ interface Trouble {
   isAnswer: boolean;
   /** Only calls with entries or commands have failed. */
   isOfPayload: boolean;
+  /** Another call has succeeded since the last failure. */
+  isPassed: boolean;
   isReported: boolean;
 }
 
@@ -63,6 +65,7 @@ export class PeerReach {
   recordSuccess(address: string, hasPayload: boolean): void {
     const trouble = this.#troubles.get(address);
     if (trouble === undefined) return;
+    trouble.isPassed = true;
     if (trouble.isOfPayload && !hasPayload && this.#presentAt(address) !== undefined) return;
     this.#troubles.delete(address);
     if (!trouble.isReported) return;
@@ -78,10 +81,12 @@ export class PeerReach {
       problem,
       isAnswer,
       isOfPayload: true,
+      isPassed: false,
       isReported: false,
     };
     this.#troubles.set(address, trouble);
     trouble.lastAt = now;
+    trouble.isPassed = false;
     trouble.isAnswer = isAnswer;
     trouble.isOfPayload &&= call.hasPayload;
     const hasSize = isRefusal || trouble.isOfPayload;
@@ -111,9 +116,9 @@ export class PeerReach {
     return this.#presentAt(address)?.problem ?? null;
   }
 
-  /** Whether calls without entries or commands get through, as far as is known. */
+  /** Whether the last call to `address` succeeded, or none is made. */
   answersAt(address: string): boolean {
-    return this.#presentAt(address)?.isOfPayload ?? true;
+    return this.#presentAt(address)?.isPassed ?? true;
   }
 
   /** As `problemAt`, but only a lasting one that is more than a peer that is down. */

@@ -69,7 +69,7 @@ const appendEntries = fc
     heartbeatMs: fc.nat(60_000),
     round: count,
     logClusterId: text,
-    silence: fc.constantFrom({}, { quiesce: true as const }),
+    silence: fc.constantFrom({}, { quiesce: true as const }, { pastCommit: 7 }),
   })
   .map(({ bodies, silence, prevLogIndex, prevLogTerm, above, ...rest }): NodeMessage => {
     const previous = prevLogIndex === 0 ? 0 : prevLogTerm;

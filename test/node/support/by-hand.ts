@@ -32,6 +32,7 @@ export function append(
     prevLogIndex,
     prevLogTerm,
     leaderCommit: prevLogIndex,
+    pastCommit: 0,
     heartbeatMs: 100,
     round: 1,
     entries,

@@ -93,6 +93,7 @@ const MESSAGES: Readonly<Record<string, MessageRules>> = {
       prevLogIndex: count,
       prevLogTerm: count,
       leaderCommit: count,
+      pastCommit: maybe(count),
       heartbeatMs: maybe((value) => count(value) && (value as number) <= LONGEST_HEARTBEAT_MS),
       logClusterId: maybe(text),
       round: maybe(count),
