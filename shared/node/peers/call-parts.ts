@@ -28,7 +28,7 @@ const FIRST_LIMIT_BYTES = 1_000_000;
 /** Smaller parts would make a large value take hundreds of calls. */
 const LEAST_LIMIT_BYTES = 16_000;
 /** A limit is forgotten after this time, because the proxy may have been changed. To find it again costs a few calls. */
-const LIMIT_KEPT_MS = 600_000;
+const LIMIT_KEPT_MS = 60_000;
 /** What a receiver holds of one call at most, as much as POST /raft takes at once, and of how many calls. */
 const MOST_CALL_BYTES = 16 << 20;
 const MOST_OPEN_CALLS = 16;
@@ -38,7 +38,7 @@ const PATIENCE_MS = 30_000;
 
 const utf8 = new TextEncoder();
 
-export function byteLength(body: ExchangeBody): number {
+function byteLength(body: ExchangeBody): number {
   return typeof body === "string" ? utf8.encode(body).length : body.length;
 }
 
@@ -73,8 +73,6 @@ export class PartSender {
    * calls are cut smaller. Resolves with whether they are.
    */
   async shrink(head: RequestHead, bytes: number, timeoutMs: number): Promise<boolean> {
-    // The smallest parts do not pass either. They would only slow calls down once the cause is gone.
-    if (bytes === LEAST_LIMIT_BYTES) this.#limits.set(head.to, { bytes, until: 0 });
     if (bytes <= LEAST_LIMIT_BYTES) return false;
     const empty = partBody(head, { call: "", offset: 0, total: 1, data: "" });
     const reply = await this.#post(head, empty, timeoutMs).catch(() => null);

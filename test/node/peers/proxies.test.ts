@@ -79,20 +79,14 @@ describe("large values", () => {
     expect(parts).toBe(0);
   });
 
-  test("go in few calls again when a limit that no part passed is raised", async () => {
+  test("go whole again a minute after the limit was found", async () => {
     const world = await cluster();
-    const value = "x".repeat(MIB);
-    limitBodies(world, 4000);
-    const first = world.leader.execute(`SET k=${value}`, { timeoutMs: 60_000 });
-    await world.until(() => said(world.leader).length === 2 && world.now > 5000);
-    let parts = 0;
-    world.fate = ({ body }) => {
-      parts += Number(body.includes('"part":'));
-      return "arrives";
-    };
-    await world.answer(first);
-    // The search for a limit began anew, so the smallest parts, 90 for each follower, are not used.
-    expect(parts).toBeLessThan(150);
+    const write = () => world.answer(world.leader.execute(`SET k=${"x".repeat(MIB)}`));
+    limitBodies(world, MIB);
+    await write();
+    await world.run(61_000);
+    world.fate = ({ body }) => (body.includes('"part":') ? "lost" : "arrives");
+    await write();
   });
 
   test("in numbers pass to peers that know no parts", async () => {
