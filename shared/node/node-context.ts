@@ -2,9 +2,10 @@ import { defaultLimits } from "../raft/core.ts";
 import { hashText } from "../raft/encoding.ts";
 import { Raft } from "../raft/raft.ts";
 import { commitAtStart } from "../raft/start-commit.ts";
-import type { NodeId, RaftEvent, RaftView } from "../raft/types.ts";
+import type { LogIndex, NodeId, RaftEvent, RaftView } from "../raft/types.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import type { RunHistory } from "../storage/run-history.ts";
+import { CatchUp } from "./catch-up.ts";
 import { DiskRoom } from "./disk-room.ts";
 import { LogTail } from "./log-tail.ts";
 import type { NodeOptions } from "./node-options.ts";
@@ -49,6 +50,7 @@ export class NodeContext {
   readonly applier: Applier;
   readonly raft: Raft;
   readonly room: DiskRoom;
+  readonly catchUp: CatchUp;
   /** The core as it would be found after a crash: not moved while a term or a vote is on its way to the disk. */
   view: RaftView;
   /** `draining`: clients get answers to what they asked before, and nothing new is begun. */
@@ -87,6 +89,7 @@ export class NodeContext {
     this.room = new DiskRoom(options.host.diskSpace);
     this.view = this.raft.view();
     this.applier.commitTo(this.view.commitIndex);
+    this.catchUp = new CatchUp(this);
   }
 
   get id(): NodeId {
@@ -100,6 +103,17 @@ export class NodeContext {
   get callBase(): number {
     const { boot, storeId } = this.log;
     return this.options.joins?.replaces === this.id ? boot + 2 ** 21 + (hashText(storeId) % 2 ** 21) : boot;
+  }
+
+  /** In force now: the leader's heartbeat may have stretched this node's own. */
+  get longestElectionTimeoutMs(): number {
+    const { electionTimeoutMinMs, electionTimeoutMaxMs } = this.options.timings;
+    return (this.raft.electionTimeoutMs() * electionTimeoutMaxMs) / electionTimeoutMinMs;
+  }
+
+  /** The number of entries after `matchIndex`. The log of a restored cluster does not begin at 1. */
+  lagOf(matchIndex: LogIndex): number {
+    return Math.max(0, this.view.lastIndex - Math.max(matchIndex, this.log.firstIndex - 1));
   }
 
   /** Whether the node runs turns. */

@@ -131,7 +131,7 @@ export class MemberRequests {
     const { raft, id: self } = this.#context;
     const { directory } = this.#peers;
     const configuration = raft.configuration!;
-    const { peers, lastIndex } = raft.view();
+    const { peers } = raft.view();
     return nodesOf(configuration).map(({ id }) => {
       const known = peers.find((peer) => peer.id === id);
       const isSelf = id === self;
@@ -140,7 +140,7 @@ export class MemberRequests {
         role: findMember(configuration, id) === undefined ? "learner" : "voter",
         state: id === raft.leader ? "Leader" : "Follower",
         address: (isSelf ? directory.advertisedAddress : directory.addressOf(id)) ?? "",
-        lag: isSelf ? 0 : known === undefined ? null : lastIndex - known.matchIndex,
+        lag: isSelf ? 0 : known === undefined ? null : this.#context.lagOf(known.matchIndex),
         contactMs: isSelf ? 0 : wholeMs(known?.contactMs),
       };
     });

@@ -11,6 +11,7 @@ const SAID_EVERY_MS = 10_000;
 const FIRST_SAID_AFTER_MS = 5_000;
 /** Of a peer that can be called. With its vote, or that of another such peer, this node would be the leader. */
 const NO_VOTE = "answers, but does not vote for this node";
+const NOT_ADDED = "answers, but no leader has added and reached this node";
 
 /**
  * Knows which peers a node without a majority waits for, and reports them now and then. It has no timer: a node that
@@ -44,8 +45,11 @@ export class MajorityWatch {
     this.#reportAt += SAID_EVERY_MS;
     // After a pause of the process, the lines that it missed are not made up for.
     if (this.#reportAt <= now) this.#reportAt = now + SAID_EVERY_MS;
+    const { neverFounds } = this.#context.options;
+    // A node that joins asks for no votes.
+    const silence = neverFounds && this.#directory.clusterId === null ? NOT_ADDED : NO_VOTE;
     const awaited =
-      this.#unreached() ?? this.#others().map((peer) => ({ ...peer, problem: peer.problem ?? NO_VOTE }));
+      this.#unreached() ?? this.#others().map((peer) => ({ ...peer, problem: peer.problem ?? silence }));
     if (awaited.length > 0) this.#context.reporter.report({ type: "no-majority", peers: awaited });
   }
 
