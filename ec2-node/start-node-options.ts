@@ -47,7 +47,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly peers?: readonly string[] | undefined;
   /** Any nodes of a living cluster that this node is to come into. It never founds one then. In the place of `peers`. */
   readonly join?: readonly string[] | undefined;
-  /** With `join`: the member whose place it takes. */
+  /** With `join`: the member whose place it takes. Its own id: it has lost its data, and comes back with an empty directory. */
   readonly replace?: string | undefined;
   /** With `join`: it never gets a vote. */
   readonly learner?: boolean | undefined;

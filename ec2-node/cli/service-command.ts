@@ -33,7 +33,12 @@ export function serviceCommand(): Command {
     });
 }
 
-function checkForService({ port, clientPort, secret, secretFile }: NodeOptions): void {
+function checkForService({ id, joins, port, clientPort, secret, secretFile }: NodeOptions): void {
+  if (joins?.replaces === id) {
+    throw usageError(
+      `--replace ${id}: a unit would replace its own member whenever its disk is missing; run that line once with node, and make the unit without --replace`,
+    );
+  }
   if (secret !== null && secretFile === undefined) {
     throw usageError("RAFT_SECRET is not put into a unit, which every user may read: give --secret-file");
   }
