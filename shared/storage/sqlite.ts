@@ -23,12 +23,12 @@ const MAX_BINDINGS = 100;
 const MAX_PREPARED = 500;
 
 /**
- * Statements for transactions, locks and files, which only the adapter may run. Durable Objects refuse most of them too. The one
- * pragma that passes ends with its transaction.
+ * Statements for transactions, locks and files, which only the adapter may run. Durable Objects refuse most of them too. The
+ * pragmas that pass describe a table, or end with their transaction.
  */
 const RESERVED =
   /^(BEGIN|COMMIT|END|ROLLBACK|SAVEPOINT|RELEASE|ATTACH|DETACH|VACUUM|PRAGMA(?! defer_foreign_keys = ON$))\b/i;
-const READS = /^(SELECT|VALUES|EXPLAIN)\b/i;
+const READS = /^(SELECT|VALUES|EXPLAIN|PRAGMA (table_xinfo|index_xinfo|foreign_key_list))\b/i;
 const LEADING_BLANKS = /^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/)+/;
 /** Quoted strings and names, comments, and everything else character by character. */
 const TOKENS = /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?\*\/|[\s\S]/g;
@@ -170,7 +170,8 @@ export abstract class SqliteStorage implements DurableStorage {
     const known = this.#prepared.get(query);
     if (known !== undefined) return known;
     const text = query.replace(LEADING_BLANKS, "");
-    if (RESERVED.test(text)) throw new Error(`not to be run through this port: ${text.slice(0, 40)}`);
+    if (RESERVED.test(text) && !READS.test(text))
+      throw new Error(`not to be run through this port: ${text.slice(0, 40)}`);
     const several = isSeveral(text);
     const prepared: Prepared = {
       statement: several ? null : this.#guard(() => this.#database.prepare(query)),

@@ -1,4 +1,4 @@
-import type { SqlStorage } from "./port.ts";
+import type { SqlStorage, SqlValue } from "./port.ts";
 import { foldCase, quoteName } from "./table-names.ts";
 
 /** A table, index, view or trigger, with the statement that creates it. */
@@ -79,19 +79,31 @@ function namesIn(statement: string): string[] {
   );
 }
 
+type Column = { name: string; pk: number; hidden: number };
+
+/** Cloudflare documents these pragmas as statements, and not as functions such as `pragma_table_xinfo`. */
+function describe<Row extends Record<string, SqlValue>>(
+  sql: SqlStorage,
+  pragma: "table_xinfo" | "index_xinfo" | "foreign_key_list",
+  table: string,
+): Row[] {
+  return sql.exec<Row>(`PRAGMA ${pragma}(${quoteName(table)})`).toArray();
+}
+
+/** `pk`: its place in the primary key, or 0. `hidden`: not 0 for a generated column. */
+export function columnsOf(sql: SqlStorage, table: string): Column[] {
+  return describe(sql, "table_xinfo", table);
+}
+
 /** The columns that take values: all but generated ones. */
 export function storedColumns(sql: SqlStorage, table: string): string[] {
-  const query = "SELECT name FROM pragma_table_info(?)";
-  return sql
-    .exec<{ name: string }>(query, table)
-    .toArray()
-    .map(({ name }) => name);
+  return columnsOf(sql, table).flatMap(({ name, hidden }) => (hidden ? [] : name));
 }
 
 /** The name under which the rowid can be read. null: the table has no rowid, or columns have all of its names. */
 export function rowidName(sql: SqlStorage, table: string): string | null {
   if (clusteredKey(sql, table).length > 0) return null;
-  const columns = sql.exec<{ name: string }>("SELECT name FROM pragma_table_xinfo(?)", table).toArray();
+  const columns = columnsOf(sql, table);
   return ROWID_NAMES.find((rowid) => columns.every(({ name }) => foldCase(name) !== rowid)) ?? null;
 }
 
@@ -104,18 +116,20 @@ export function keyOf(sql: SqlStorage, table: string): KeyColumn[] {
 
 /** The primary key of a table WITHOUT ROWID. Empty for other tables. */
 function clusteredKey(sql: SqlStorage, table: string): KeyColumn[] {
-  const query = 'SELECT name, coll, "desc" FROM pragma_index_xinfo(?) WHERE "key" ORDER BY seqno';
-  return sql
-    .exec<{ name: string; coll: string; desc: number }>(query, table)
-    .toArray()
+  return describe<{ name: string; coll: string; desc: number; key: number }>(sql, "index_xinfo", table)
+    .filter(({ key }) => key === 1)
     .map(({ name, coll, desc }) => ({ name: quoteName(name), collation: coll, isDescending: desc === 1 }));
 }
 
 /** One item for each column of each foreign key. The names of parents are in lower case. */
 export function foreignKeys(sql: SqlStorage, table: string): ForeignKey[] {
-  const query =
-    'SELECT id, lower("table") AS parent, "from" AS "column", on_delete AS onDelete FROM pragma_foreign_key_list(?)';
-  return sql.exec<ForeignKey>(query, table).toArray();
+  type Row = { id: number; table: string; from: string; on_delete: string };
+  return describe<Row>(sql, "foreign_key_list", table).map((row) => ({
+    id: row.id,
+    parent: foldCase(row.table),
+    column: row.from,
+    onDelete: row.on_delete,
+  }));
 }
 
 /** The foreign keys of all tables, as the names of child and parent in lower case. */

@@ -66,3 +66,7 @@ test("RAFT_SECRET is refused, because the node would run without it", () => {
   vi.stubEnv("RAFT_SECRET", "swordfish");
   expect(() => service()).toThrow("give --secret-file");
 });
+
+test("--replace with the node's own id is refused, because the unit would repeat it unasked", () => {
+  expect(() => service("--join", "10.0.0.2:8000", "--replace", "A")).toThrow("run that line once");
+});

@@ -6,6 +6,7 @@ import { deleteSome, insertRows } from "../../storage/table-pages.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
 import {
+  columnsOf,
   dropObjects,
   foreignKeys,
   hasTable,
@@ -223,8 +224,8 @@ function deferForeignKeys(sql: SqlStorage, tables: readonly string[]): string[] 
 function endCascades(sql: SqlStorage, table: string): void {
   for (const { column, onDelete } of foreignKeys(sql, table)) {
     // A rowid cannot be set to NULL.
-    const isKey = "SELECT 1 FROM pragma_table_xinfo(?) WHERE name = ? AND (pk OR hidden)";
-    if (onDelete !== "CASCADE" || sql.exec(isKey, table, column).toArray().length > 0) continue;
+    const isKey = columnsOf(sql, table).some(({ name, pk, hidden }) => name === column && (pk || hidden));
+    if (onDelete !== "CASCADE" || isKey) continue;
     sql.exec(`UPDATE OR IGNORE ${quoteName(table)} SET ${quoteName(column)} = NULL`);
   }
 }

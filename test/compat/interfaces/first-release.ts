@@ -18,7 +18,7 @@ import type { Bench } from "./bench.ts";
 
 /**
  * Every interface that users implement, with exactly the members that commit 6143ac1 defined. When this file no longer compiles
- * or runs, users' programs do not either: mend the package, not this file.
+ * or runs, users' programs do not either: fix the package, not this file.
  */
 
 const encoder = new TextEncoder();

@@ -5,7 +5,7 @@ import type { Bench } from "./bench.ts";
 import type { Sum } from "./first-release.ts";
 import * as first from "./first-release.ts";
 
-/** The same as first-release.ts for commit 6b8edf9: with the members that it added. Mend the package, not this file. */
+/** The same as first-release.ts for commit 6b8edf9: with the members that it added. Fix the package, not this file. */
 
 export const send = first.send;
 
