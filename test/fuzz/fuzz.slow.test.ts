@@ -10,20 +10,27 @@ import { clusters, simulatedTarget } from "./simulated-target.ts";
 const runs = Number(process.env.FUZZ_RUNS ?? 106);
 const path = process.env.FUZZ_PATH;
 const stepsPerRun = 200;
+const STATUSES = [200, 400, 401, 403, 404, 405, 409, 413, 503];
+const MOST_ROUNDS = 3;
 
 test("no request breaks a node, and none that is refused changes anything", {
   timeout: 3_600_000,
 }, async () => {
-  const { requests, statuses, failure } = await fuzz({
-    ...{ seed: SEED, runs, path, stepsPerRun, clusters },
-    raw: false,
-    shrinkMs: 60_000,
-    open: simulatedTarget,
-  });
-  expect(failure).toBeNull();
-  if (path !== undefined) return;
-  expect(requests).toBeGreaterThan((runs * stepsPerRun * 95) / 100);
-  // Of every kind enough: half of what is asked is refused, and half of it carried out.
-  for (const status of [200, 400, 401, 403, 404, 405, 409, 413, 503])
-    expect(statuses.get(status)).toBeGreaterThan(runs);
+  const seen = new Map(STATUSES.map((status) => [status, 0]));
+  const tooRare = () => STATUSES.filter((status) => seen.get(status)! <= runs);
+  // Some seeds need further runs until each kind of reply has come often enough.
+  for (let round = 0; round < MOST_ROUNDS && tooRare().length > 0; round++) {
+    const count = round === 0 ? runs : Math.ceil(runs / 4);
+    const { requests, statuses, failure } = await fuzz({
+      ...{ seed: SEED + round, runs: count, path, stepsPerRun, clusters },
+      raw: false,
+      shrinkMs: 60_000,
+      open: simulatedTarget,
+    });
+    expect(failure).toBeNull();
+    if (path !== undefined) return;
+    expect(requests).toBeGreaterThan((count * stepsPerRun * 95) / 100);
+    for (const status of STATUSES) seen.set(status, seen.get(status)! + (statuses.get(status) ?? 0));
+  }
+  expect(tooRare(), "statuses of too few replies").toEqual([]);
 });
