@@ -99,6 +99,13 @@ export function judgeDisks(reports: readonly NodeReport[]): DiskNotice | null {
   return diskNotice(disks, Math.max(1, ...answers.map(({ clusterSize }) => clusterSize)));
 }
 
+/** The last line of `status`, and its exit code. */
+export function statusVerdict(reports: readonly NodeReport[]): { summary: string; exitCode: 0 | 1 } {
+  const { quorum, summary } = judgeCluster(reports);
+  if (!quorum || !judgeDisks(reports)?.writesRefused) return { summary, exitCode: quorum ? 0 : 1 };
+  return { summary: `${summary}, but the cluster is full and refuses writes`, exitCode: 1 };
+}
+
 /** The table of `status` and `start`: a heading, a line for each node, one for each problem, and a notice of full disks. */
 export function clusterTable(reports: readonly NodeReport[]): string[] {
   const { leader } = judgeCluster(reports);

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { listItems } from "../../shared/config/lists.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
-import { clusterTable, judgeCluster, judgeDisks } from "./cluster-view.ts";
+import { clusterTable, judgeCluster, judgeDisks, statusVerdict } from "./cluster-view.ts";
 import type { NodeReport } from "./node-report.ts";
 import { reportOf } from "./node-report.ts";
 import { print } from "./output.ts";
@@ -28,6 +28,7 @@ export function statusCommand(): Command {
           ? await Promise.all([...urls].map((text) => ask(readNodeUrl("status", text))))
           : await discover(ask);
       const view = judgeCluster(reports);
+      const { summary, exitCode } = statusVerdict(reports);
       const writesRefused = judgeDisks(reports)?.writesRefused ?? false;
       const lines = flags.json
         ? [
@@ -35,13 +36,13 @@ export function statusCommand(): Command {
               quorum: view.quorum,
               leader: view.leader?.node ?? null,
               writesRefused,
-              summary: view.summary,
+              summary,
               nodes: reports,
             }),
           ]
-        : [...clusterTable(reports), view.summary];
+        : [...clusterTable(reports), summary];
       print(lines);
-      if (!view.quorum) process.exitCode = 1;
+      process.exitCode = exitCode;
     });
 }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { clusterTable, judgeCluster } from "../../ec2-node/cli/cluster-view.ts";
+import { clusterTable, judgeCluster, statusVerdict } from "../../ec2-node/cli/cluster-view.ts";
 import type { NodeReport } from "../../ec2-node/cli/node-report.ts";
 import { readStatus } from "../../ec2-node/cli/node-report.ts";
 import { diskNotice } from "../../shared/disk-notice.ts";
@@ -38,6 +38,7 @@ test("status names the nodes that fill up, and says that writes are refused exac
     await world.until(() => !write.isPending);
     const metric = leader.node.metrics().find(({ name }) => name === "writes_refused");
     expect(metric?.value).toBe(Number(write.isRefused));
+    expect(statusVerdict(world.machines.map(reportOf)).exitCode).toBe(Number(write.isRefused));
     return write.isRefused;
   };
   expect(notice(world.machines)).toEqual([]);
