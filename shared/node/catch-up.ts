@@ -12,6 +12,7 @@ import type {
 } from "../raft/types.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import { CommitHistory } from "./commit-history.ts";
+import type { LogTail } from "./log-tail.ts";
 import type { Clock } from "./ports.ts";
 
 /** The parts of a node's context that are read here. */
@@ -19,6 +20,7 @@ interface Replica {
   readonly id: NodeId;
   readonly clock: Clock;
   readonly log: LogStore;
+  readonly tail: LogTail;
   readonly raft: Raft;
   readonly view: RaftView;
   readonly applier: { readonly applied: LogIndex };
@@ -45,7 +47,9 @@ export class CatchUp {
   /** The leader may have committed more than it has answered last. */
   #mayHaveMore = false;
   #caughtUpAt: number | null = null;
-  #hasData = false;
+  #isTakenIn = false;
+  /** No client's command has reached the state, and the cluster was not restored from a backup. */
+  #isEmpty = true;
 
   constructor(context: Replica) {
     this.#context = context;
@@ -95,22 +99,32 @@ export class CatchUp {
 
   /**
    * Whether the state is worth reading, however old it is. A new member's is not before the entry that took it in, which
-   * follows all earlier data. A node that started empty must also have caught up once.
+   * follows all earlier data. A node that started empty must also have caught up once. A founder is taken in before there
+   * is any data: its state is not worth reading while it is still empty and known to be behind.
    */
   get hasData(): boolean {
-    if (this.#hasData) return true;
-    const { id, log, applier } = this.#context;
-    const reached = Math.max(applier.applied, this.#commitAtStart);
-    if (this.#lastIndexAtStart === 0 && reached < (this.dueIndex ?? Number.POSITIVE_INFINITY)) return false;
-    this.#hasData = log.configurations.some(
+    const { id, log, raft } = this.#context;
+    const reached = this.#reached;
+    const { dueIndex } = this;
+    const isBehind = raft.snapshotFrom !== null || reached < (dueIndex ?? 0);
+    if (isBehind && this.#isEmpty) return false;
+    if (this.#isTakenIn) return true;
+    if (this.#lastIndexAtStart === 0 && (isBehind || dueIndex === null)) return false;
+    this.#isTakenIn = log.configurations.some(
       ({ index, configuration }) => index <= reached && findNode(configuration, id)?.storeId === log.storeId,
     );
-    return this.#hasData;
+    return this.#isTakenIn;
+  }
+
+  /** What was applied, in this start or in an earlier one. */
+  get #reached(): LogIndex {
+    return Math.max(this.#context.applier.applied, this.#commitAtStart);
   }
 
   /** To be called in every turn, after entries were applied. */
   poll(now: number): void {
-    const { view, longestElectionTimeoutMs } = this.#context;
+    const { log, tail, view, longestElectionTimeoutMs } = this.#context;
+    this.#isEmpty &&= log.firstIndex === 1 && tail.ordinalAfter(this.#reached) === 0;
     this.#history.record(view.commitIndex, now, longestElectionTimeoutMs);
     if (this.hasData && this.dueIndex !== null && this.behindMs === 0) this.#caughtUpAt = now;
   }

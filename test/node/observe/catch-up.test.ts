@@ -164,6 +164,29 @@ describe("a node without data", () => {
     expect(await readStale(node)).toBe(true);
   });
 
+  test.each([
+    ["was down", true],
+    ["was cut off", false],
+  ])("is a founder that %s from before the first write, until it has caught up", async (_name, isDown) => {
+    const world = await cluster(["A", "B", "C"], { compaction });
+    const [node] = world.followers as [Machine];
+    await world.run(5000);
+    expect(await readStale(node)).toBe(false);
+    if (isDown) node.crash();
+    else world.isolate(node);
+    await write(world, 100);
+    await world.run(4000);
+    await write(world, 100);
+    world.heal();
+    world.fate = (call) => (asksForSnapshot(call) ? "lost" : "arrives");
+    if (isDown) await node.start();
+    await world.until(() => node.eventsOf("snapshot-begun").length > 0);
+    await expectNoData(node);
+    world.heal();
+    await world.until(() => isHealthy(node));
+    expect(await readStale(node)).toBe(true);
+  });
+
   test("is one that has found no cluster yet", async () => {
     const world = new World(["A", "B", "C"]);
     await world.machine("A").start();
