@@ -61,7 +61,7 @@ const SECRET_HINT = ": give every node the same one, by --secret-file or RAFT_SE
 const NOT_WITHOUT_SECRET =
   "the nodes' routes are closed here: they open to those who know RAFT_SECRET, once it is set";
 const NOT_HERE =
-  "the nodes' routes are closed here: this port is for clients; list this node in --peers by the port that its --port names";
+  "the nodes' routes are closed here: this port is for clients; list this node in --peers or --join by the port that its --port names";
 
 function closed(message: string): Guard {
   return () => {

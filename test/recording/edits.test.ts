@@ -65,8 +65,8 @@ describe("refused as changed", () => {
 
   test("a bit that was flipped", async () => {
     await expectRefused((file) => {
-      // Without the very last newline a file is cut, not changed.
-      const at = random.int(0, file.bytes.length - 2);
+      // Without its last newline a file is cut, not changed. A record that a crash has cut has no checksum, and is left out.
+      const at = random.int(0, file.bytes.lastIndexOf(0x0a) - 1);
       file.bytes[at] = file.bytes[at]! ^ (1 << random.int(0, 7));
     });
   });

@@ -91,7 +91,7 @@ describe("LogStore.open", () => {
     const before = dump(storage);
     const attempt = () => LogStore.open(storage, A);
     expect(attempt).toThrow(expect.objectContaining({ code: "storage-too-new" }));
-    expect(attempt).toThrow(/newer Raft Lite \(schema 6.*Run the newer version/);
+    expect(attempt).toThrow(/newer Raft Lite \(schema 7.*Run the newer version/);
     expect(dump(storage)).toEqual(before);
   });
 
