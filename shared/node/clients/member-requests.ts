@@ -139,7 +139,7 @@ export class MemberRequests {
         id,
         role: findMember(configuration, id) === undefined ? "learner" : "voter",
         state: id === raft.leader ? "Leader" : "Follower",
-        address: (isSelf ? directory.advertisedAddress : directory.addressOf(id)) ?? "",
+        address: (isSelf ? directory.memberAddress : directory.addressOf(id)) ?? "",
         lag: isSelf ? 0 : known === undefined ? null : this.#context.lagOf(known.matchIndex),
         contactMs: isSelf ? 0 : wholeMs(known?.contactMs),
       };

@@ -75,6 +75,10 @@ export class PeerDirectory extends KnownPeers {
     return this.asCalled(this.#self.advertisedAddress);
   }
 
+  get memberAddress(): string {
+    return this.asCalled(this.#self.memberAddress);
+  }
+
   /** See `SelfIntroduction`. */
   get likelyAddress(): string {
     return this.asCalled(this.#self.likelyAddress);

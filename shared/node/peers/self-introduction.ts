@@ -50,6 +50,12 @@ export class SelfIntroduction {
     return this.#learnedAddress ?? this.likelyAddress;
   }
 
+  /** For the list of members: as advertised, unless that is the clients' port. */
+  get memberAddress(): string {
+    const { advertise } = this.#options;
+    return advertise === null || advertise === this.likelyAddress ? this.advertisedAddress : this.peerAddress;
+  }
+
   /** Where peers should reach this node, by its own settings. */
   get likelyAddress(): string {
     const { announcedAddress, advertise, fallbackAddress } = this.#options;

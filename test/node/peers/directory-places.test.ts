@@ -251,6 +251,17 @@ describe("this node's own address", () => {
     expect(told.advertisedAddress).toBe("http://told");
   });
 
+  test("among the members is the advertised one, unless that is for clients", () => {
+    const withPeersAt = (announced: string) => {
+      const options = { advertise: "http://told:9000", announcedAddress: () => announced };
+      const directory = find(directoryOf(listOf("A"), options), "A");
+      directory.recordCall(introduction("A"), "http://as-seen-by-a");
+      return directory.memberAddress;
+    };
+    expect(withPeersAt("http://told:9000")).toBe("http://told:9000");
+    expect(withPeersAt(":8000")).toBe("http://as-seen-by-a");
+  });
+
   test("is not taken from a caller that this node has not found", () => {
     const directory = directoryOf(listOf("A"));
     directory.recordCall(introduction("Z"), "http://evil");
