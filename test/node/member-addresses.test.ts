@@ -82,6 +82,33 @@ test.each(["http://127.0.0.1:8000", addressOf("wrong")])(
   },
 );
 
+test.each([1, 2, 5])(
+  "a node joins through a balancer that turns after %i calls, and then passes it by",
+  async (calls) => {
+    const world = await cluster();
+    const members = [...world.machines];
+    let count = 0;
+    world.balancers.set(addressOf("balancer"), () => members[Math.floor(count++ / calls) % 3]!.address);
+    const D = await join(world, "D", "balancer");
+    await untilVoters(world, "A", "B", "C", "D");
+    // D has to call each of them, as its leader or as its follower.
+    for (const member of [...members, ...members]) {
+      member.crash();
+      await world.run(3000);
+      await member.start();
+      await world.answer(D.execute("SET x=1"));
+    }
+    await world.run(3000);
+    const before = count;
+    await world.run(10_000);
+    expect(count).toBe(before);
+    expect(D.raft.peers.map(({ address }) => address).sort()).toEqual(members.map(({ address }) => address));
+    expect(D.raft.problem).toBeNull();
+    // The call that shows the balancer up may have been meant for the member that answered there before.
+    expect(D.eventsOf("refused").filter(({ code }) => code !== "wrong-id")).toEqual([]);
+  },
+);
+
 test("a founder stores the address at which its peers have called it", async () => {
   const world = new World(["A", "B", "C"]);
   for (const machine of world.machines) {

@@ -129,12 +129,14 @@ export class KnownPeers {
   }
 
   #usualAddressOf(id: NodeId): string | null {
-    const listed = this.list.all.find((one) => !one.isSelf && one.found?.id === id && one.problem === null);
+    const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    const found = this.list.all.filter((one) => !one.isSelf && one.found?.id === id && one.problem === null);
+    // A balancer, or the root of a Worker, may lead to another member the next time.
+    const listed = found.find(({ address, isShared }) => !isShared && member?.address !== `${address}/${id}`);
     if (listed) return listed.address;
     const expected = this.list.all.find((one) => one.expectedId === id && one.problem === null);
     if (expected) return expected.address;
-    const member = this.#inLog(id) ?? this.#newcomers.get(id);
-    return member === undefined ? null : this.asCalled(member.address);
+    return member === undefined ? (found[0]?.address ?? null) : this.asCalled(member.address);
   }
 
   storeIdOf(id: NodeId): string | null {

@@ -255,6 +255,8 @@ export class PeerDirectory extends KnownPeers {
       if (isSelf) return this.#findsOnlyItself() ? onlyItselfRefusal(id, address) : null;
     }
     if (this.isReturning(other)) return this.refusalOf(other, address);
+    if (this.#options.neverFounds && listed?.expectedId === null && (listed.found ?? other).id !== other.id)
+      listed.isShared = true;
     const refusal =
       (this.isAtHome(other, address) ? null : this.list.refusalOf(address, other)) ??
       this.refusalOf(other, address) ??

@@ -31,6 +31,8 @@ export interface Listed {
   isTwin: boolean;
   /** A member named it as the leader's. It may be a second address of a listed node, and is then no mistake of the list. */
   readonly isHint?: true;
+  /** A node joins by this address, and several members have answered there: a balancer stands in front of them. */
+  isShared?: true;
 }
 
 export class PeerList {
@@ -86,7 +88,7 @@ export class PeerList {
   /** Why the list contradicts the node found at an address; null when it does not. */
   refusalOf(address: string, other: Introduction): Refusal | null {
     const listed = this.at(address);
-    if (!listed || listed.isHint) return null;
+    if (!listed || listed.isHint || listed.isShared) return null;
     if (listed.expectedId !== null && listed.expectedId !== other.id) {
       return refuse(
         "wrong-id",
@@ -99,7 +101,9 @@ export class PeerList {
         `${address} answered as node ${listed.found.id} and now answers as node ${other.id}`,
       );
     }
-    const twin = this.all.find((one) => one !== listed && !one.isHint && one.found?.id === other.id);
+    const twin = this.all.find(
+      (one) => one !== listed && !one.isHint && !one.isShared && one.found?.id === other.id,
+    );
     if (!twin) return null;
     return twin.found?.storeId === other.storeId
       ? refuse(

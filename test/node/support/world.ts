@@ -37,6 +37,8 @@ export class World implements Surroundings {
   readonly machines: Machine[];
   /** Links that lose everything, as `A>B`. */
   readonly cut = new Set<string>();
+  /** By its address: where a balancer sends the next call. */
+  readonly balancers = new Map<string, () => string>();
   /** Decides on every call whose link is not cut. */
   fate: (call: Call, to: Machine | undefined) => Fate = () => "arrives";
 
@@ -131,7 +133,8 @@ export class World implements Surroundings {
       this.scheduler.after(latencyMs, () => finish((resolve) => resolve(reply)));
 
     this.scheduler.after(timeoutMs, () => fail("timeout"));
-    const there = this.machines.filter((machine) => machine.address === address);
+    const target = this.balancers.get(address)?.() ?? address;
+    const there = this.machines.filter((machine) => machine.address === target);
     const to = there.find(({ isUp }) => isUp) ?? there[0];
     const isCut = to !== undefined && this.cut.has(`${from.id}>${to.id}`);
     const fate = isCut ? "lost" : this.fate(call, to);
