@@ -1,6 +1,10 @@
 import { expect } from "vitest";
+import { Cluster } from "../process/support/cluster.ts";
 import { call, post } from "../process/support/http.ts";
 import { test } from "../process/support/lab.ts";
+import { allQuiet } from "../process/support/quiet.ts";
+import type { TestNode } from "../process/support/test-node.ts";
+import { until } from "../process/support/until.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
 /** RAFT_NODES says otherwise than the log of a cluster that exists. */
@@ -57,6 +61,52 @@ test("a process joins objects, and the leading object is removed through the Wor
     [...edge.cluster.others(leader), d].map(({ id }) => id),
   );
   expect(await d.insist("GET x")).toMatchObject({ result: "1" });
+});
+
+test.for([
+  ["its root", ""],
+  ["one object", "/A"],
+])("a process joins a Worker without RAFT_URL through %s, and can lead it", async ([, path], { lab }) => {
+  const env = { RAFT_SECRET: "swordfish" };
+  const edge = await MiniflareEdge.open(lab, { vars: { ...env, RAFT_QUIESCE_AFTER: "500" } });
+  const { cluster } = edge;
+  // A has to name the leader to the process.
+  const a = cluster.node("A");
+  await cluster.leader();
+  await a.kill();
+  await cluster.node("B").insist("SET x=1");
+  await a.start();
+  await a.insist("SET x=2");
+  const [port] = await lab.ports(1);
+  const own = ["--host", "127.0.0.1", "--advertise", `http://127.0.0.1:${port}`, "--quiesce-after", "500"];
+  const d = lab.node({ id: "D", port: port!, words: [...own, "--join", edge.url + path], env });
+  await d.start().line("[Node D] Has joined the cluster as a voter");
+  const all = new Cluster<TestNode>([...cluster.nodes, d]);
+  const expectSound = async () => {
+    for (const node of all.nodes) await node.insist(`SET at-${node.id}=x`);
+    await all.level();
+    const { peers, problem } = (await d.status()).raft;
+    const shown = peers.map(({ id, address }) => `${id} ${address}`).sort();
+    expect(shown).toEqual(cluster.nodes.map(({ id, url }) => `${id} ${url}`));
+    expect(problem).toBeNull();
+    await allQuiet(all);
+  };
+  await expectSound();
+  expect((await a.status()).raft.problem).toContain(`D=${d.url}`);
+
+  await edge.restart({ RAFT_NODES: `A=do,B=do,C=do,D=${d.url}`, RAFT_ELECTION_PRIORITY: "low" });
+  await until("D leads", async () => {
+    await d.insist("SET y=1");
+    return (await all.leader()) === d;
+  });
+  await expectSound();
+  await d.stop();
+  d.start();
+  await expectSound();
+  expect(d.lines.filter((line) => line.includes("http://object"))).toEqual([]);
+
+  await d.kill();
+  for (const node of cluster.nodes) await node.insist(`SET without-D-at-${node.id}=x`);
 });
 
 test("a name that is added to RAFT_NODES joins, and one can take another's place", async ({ lab }) => {

@@ -5,7 +5,7 @@ import type { NodeContext } from "../node-context.ts";
 import type { ExchangeRequest } from "../wire/messages.ts";
 import { joinRefusal, joinRefused } from "./joining.ts";
 import type { MemberAddress, Probe } from "./member-addresses.ts";
-import { candidatesOf, correctionsFor, movedMember } from "./member-addresses.ts";
+import { asSeenFrom, candidatesOf, correctionsFor, movedMember } from "./member-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import type { Refusal } from "./peer-refusals.ts";
 
@@ -69,7 +69,10 @@ export class Admissions {
     if (refused === null) context.wake();
     const named = raft.leader ?? missed;
     const leaderAt = named === null ? null : directory.addressOf(named);
-    return { refused: null, ...(leaderAt !== null && { leaderAt }) };
+    return {
+      refused: null,
+      ...(leaderAt !== null && { leaderAt: asSeenFrom(request.to, context.id, leaderAt) }),
+    };
   }
 
   /** Calls the node back. Returns the refusal that earlier calls have led to. */

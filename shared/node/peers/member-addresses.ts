@@ -45,12 +45,11 @@ export async function correctionsFor(
   const reachedAt = baseUrlOf(directory.asCalled(dialled));
   if (reachedAt === null || isObject(reachedAt)) return [];
   if (nodes.some(({ address }) => isObject(address))) {
-    const base = reachedAt.endsWith(`/${id}`) ? reachedAt.slice(0, -id.length - 1) : reachedAt;
     return nodes
       .filter(({ address }) => isObject(address))
       .map((node) => {
         const known = node.id === id ? directory.likelyAddress : directory.addressOf(node.id)!;
-        return { id: node.id, address: isObject(known) ? `${base}/${node.id}` : known };
+        return { id: node.id, address: asSeenFrom(reachedAt, id, known) };
       });
   }
   const stored = nodes.find((node) => node.id === id)?.address ?? "";
@@ -61,6 +60,14 @@ export async function correctionsFor(
   if (nodes.length > 1 && !isTooLocal(stored) && !isForClients) return [];
   const answers = !isTooLocal(likely) && (await probe(likely, log.storeId)) === null;
   return [{ id, address: answers ? likely : reachedAt }];
+}
+
+/** `address` for a caller that has reached node `self` at `dialled`: the Worker's URL in the place of its stand-in. */
+export function asSeenFrom(dialled: string, self: string, address: string): string {
+  const reachedAt = isObject(address) ? baseUrlOf(dialled) : null;
+  if (reachedAt === null) return address;
+  const base = reachedAt.endsWith(`/${self}`) ? reachedAt.slice(0, -self.length - 1) : reachedAt;
+  return base + address.slice(OBJECT_BASE.length);
 }
 
 /** A member that has answered at a new address, which the configuration lacks. */

@@ -18,6 +18,7 @@ export interface Status {
     readonly lastIndex: number;
     readonly commitIndex: number;
     readonly appliedIndex: number;
+    readonly peers: readonly { readonly id: string | null; readonly address: string }[];
     readonly problem: string | null;
   };
 }
