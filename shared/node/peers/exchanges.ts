@@ -26,7 +26,14 @@ import type { Lane } from "./peer-link.ts";
 import { PeerLink } from "./peer-link.ts";
 import type { PeerReach } from "./peer-reach.ts";
 import type { Refusal } from "./peer-refusals.ts";
-import { expectedIdRefusal, REMOVED, refusalBy, unreadableRefusal, wipedRefusal } from "./peer-refusals.ts";
+import {
+  expectedIdRefusal,
+  REMOVED,
+  refusalBy,
+  refusalOfReturn,
+  unreadableRefusal,
+  wipedRefusal,
+} from "./peer-refusals.ts";
 import { probe } from "./probe.ts";
 import { problemReply } from "./problem-reply.ts";
 
@@ -225,7 +232,9 @@ export class Exchanges {
     }
     const { refusal, clusterId } = refusalBy(address, status, body);
     if (refusal.code === REMOVED && clusterId === this.#directory.clusterId) this.#history.recordRemoval();
-    this.#recordRefusal(peer, address, refusal, clusterId);
+    const { id, joins } = this.#directory.introduction();
+    const meant = joins?.replaces === id ? refusalOfReturn(id, address, refusal) : refusal;
+    this.#recordRefusal(peer, address, meant, clusterId);
   }
 
   #recordRefusal(peer: NodeId | null, address: string, refusal: Refusal, clusterId?: string | null): void {

@@ -120,9 +120,20 @@ function wipedText(id: NodeId): string {
   return `it was wiped or replaced; bring it back with its own data, or under a new id with --join and --replace. ${keepIdAdvice(id)}`;
 }
 
+const KEEPS_ID = "A process keeps its id with --join URL --replace";
+
 /** Ends each refusal that this line would overcome. The command line looks for it, and prints the whole line. */
 export function keepIdAdvice(id: NodeId): string {
-  return `A process keeps its id with --join URL --replace ${id}`;
+  return `${KEEPS_ID} ${id}`;
+}
+
+/** A refusal as node `id` understands it while it takes over its id. Commit 6b8edf9 knows no such wish, and calls the node wiped. */
+export function refusalOfReturn(id: NodeId, address: string, refusal: Refusal): Refusal {
+  if (refusal.code !== "wrong-store" || refusal.message.includes(KEEPS_ID)) return refusal;
+  return refuse(
+    "join-refused",
+    `node ${id} cannot join: ${address} runs a release in which a new node needs a new id; upgrade all members, or give this node another id`,
+  );
 }
 
 /** `expected`: the node that was called at `address`; null when the call asked which node is there. */
