@@ -8,29 +8,11 @@ import { Writers } from "../process/support/writers.ts";
 import { expectSound } from "./support/evidence.ts";
 import { expectFirstClientWatches, expectFirstRules, expectLocks } from "./support/level-rules.ts";
 import { digestAt, logStartAt, untilAllApplied, writeLongLog } from "./support/long-log.ts";
-import { mixedCluster, ReleasedNode } from "./support/mixed-cluster.ts";
+import { leaderOf, mixedCluster, ReleasedNode } from "./support/mixed-cluster.ts";
 import type { Release } from "./support/release.ts";
 import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
 
 if (firstReleaseMissing !== null) writeSync(2, `skipped: no first release: ${firstReleaseMissing}\n`);
-
-/** Kills leaders until one of `release` leads: what is written in between keeps the killed one from coming back first. */
-async function leaderOf(
-  release: Release,
-  cluster: Cluster<ReleasedNode>,
-  writers: Writers,
-): Promise<ReleasedNode> {
-  for (let attempt = 0; attempt < 20; attempt++) {
-    const leader = await cluster.leader();
-    if (leader.release === release) return leader;
-    await leader.kill();
-    await cluster.leader();
-    await writers.more(20);
-    leader.start();
-    await leader.started();
-  }
-  throw new Error(`20 elections, and no leader of the ${release.name} release`);
-}
 
 async function killEach(cluster: Cluster<ReleasedNode>, writers: Writers): Promise<void> {
   for (const node of cluster.nodes) {

@@ -5,8 +5,23 @@ import { PINNED_NODE } from "../../process/support/lab-room.ts";
 import type { Launcher, NodeSpec } from "../../process/support/node.ts";
 import { LabNode } from "../../process/support/node.ts";
 import type { Running, RunOptions } from "../../process/support/running.ts";
+import type { Writers } from "../../process/support/writers.ts";
 import type { Release } from "./release.ts";
 import { compileCacheOf } from "./release.ts";
+
+/** `raft-lite …` of that release. */
+export function runRelease(
+  lab: Lab,
+  { name: release, folder }: Release,
+  name: string,
+  args: readonly string[],
+  options: Partial<RunOptions> = {},
+): Running {
+  const env =
+    release === "present" ? process.env : { ...process.env, NODE_COMPILE_CACHE: compileCacheOf(folder) };
+  const words = [join(folder, "bin/raft-lite.js"), ...args];
+  return lab.run(`${name}, ${release} release`, PINNED_NODE, words, { env, ...options });
+}
 
 /** What is installed on one machine: the next start runs it. */
 class Installation implements Launcher {
@@ -21,11 +36,7 @@ class Installation implements Launcher {
   }
 
   raftLite(name: string, args: readonly string[], options: Partial<RunOptions> = {}): Running {
-    const { name: release, folder } = this.release;
-    const env =
-      release === "present" ? process.env : { ...process.env, NODE_COMPILE_CACHE: compileCacheOf(folder) };
-    const words = [join(folder, "bin/raft-lite.js"), ...args];
-    return this.#lab.run(`${name}, ${release} release`, PINNED_NODE, words, { env, ...options });
+    return runRelease(this.#lab, this.release, name, args, options);
   }
 }
 
@@ -71,4 +82,22 @@ export async function mixedCluster(
     return new ReleasedNode(lab, release, { id, port: ports[at]!, words });
   });
   return new Cluster(nodes);
+}
+
+/** Kills leaders until one of `release` leads: what is written in between keeps the killed one from coming back first. */
+export async function leaderOf(
+  release: Release,
+  cluster: Cluster<ReleasedNode>,
+  writers: Writers,
+): Promise<ReleasedNode> {
+  for (let attempt = 0; attempt < 20; attempt++) {
+    const leader = await cluster.leader();
+    if (leader.release === release) return leader;
+    await leader.kill();
+    await cluster.leader();
+    await writers.more(20);
+    leader.start();
+    await leader.started();
+  }
+  throw new Error(`20 elections, and no leader of the ${release.name} release`);
 }
