@@ -1,5 +1,5 @@
 import { nodeIdProblem } from "../shared/ids.ts";
-import { OBJECT_BASE } from "../shared/node/peers/member-addresses.ts";
+import { OBJECT_BASE } from "../shared/node/peers/object-addresses.ts";
 import type { ListedPeer } from "../shared/node/peers/peer-list.ts";
 import type { Config } from "./config.ts";
 

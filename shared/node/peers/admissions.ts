@@ -5,7 +5,8 @@ import type { NodeContext } from "../node-context.ts";
 import type { ExchangeRequest } from "../wire/messages.ts";
 import { joinRefusal, joinRefused } from "./joining.ts";
 import type { MemberAddress, Probe } from "./member-addresses.ts";
-import { asSeenFrom, candidatesOf, correctionsFor, movedMember } from "./member-addresses.ts";
+import { candidatesOf, correctionsFor, movedMember } from "./member-addresses.ts";
+import { asSeenFrom } from "./object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import type { Refusal } from "./peer-refusals.ts";
 

@@ -4,6 +4,7 @@ import { members } from "../../raft/quorum.ts";
 import type { Configuration, Member, NodeId } from "../../raft/types.ts";
 import type { Introduction } from "../wire/messages.ts";
 import { announcedAddress, MovedPeers } from "./moved-peers.ts";
+import { asSeenFrom, isObject } from "./object-addresses.ts";
 import type { ListedPeer } from "./peer-list.ts";
 import { PeerList } from "./peer-list.ts";
 import { hasOpenPlace } from "./places.ts";
@@ -130,13 +131,24 @@ export class KnownPeers {
 
   #usualAddressOf(id: NodeId): string | null {
     const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    const stored = member && this.#withoutStandIn(member.address);
     const found = this.list.all.filter((one) => !one.isSelf && one.found?.id === id && one.problem === null);
     // A balancer, or the root of a Worker, may lead to another member the next time.
-    const listed = found.find(({ address, isShared }) => !isShared && member?.address !== `${address}/${id}`);
+    const listed = found.find(({ address, isShared }) => !isShared && stored !== `${address}/${id}`);
     if (listed) return listed.address;
     const expected = this.list.all.find((one) => one.expectedId === id && one.problem === null);
     if (expected) return expected.address;
-    return member === undefined ? (found[0]?.address ?? null) : this.asCalled(member.address);
+    return stored === undefined ? (found[0]?.address ?? null) : this.asCalled(stored);
+  }
+
+  /** A process that joins objects reads old configurations first, which may have the stand-in for the Worker's URL. */
+  #withoutStandIn(address: string): string {
+    if (!isObject(address)) return address;
+    const via = this.list.others.find(
+      ({ expectedId, found }) =>
+        expectedId === null && found && isObject(this.#inLog(found.id)?.address ?? ""),
+    );
+    return via ? asSeenFrom(via.address, via.found!.id, address) : address;
   }
 
   storeIdOf(id: NodeId): string | null {

@@ -3,12 +3,10 @@ import type { Configuration, Member } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Introduction } from "../wire/messages.ts";
 import { announcedAddress, baseUrlOf } from "./moved-peers.ts";
+import { asSeenFrom, isObject } from "./object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
 /** The addresses that a leader stores in the configuration. Nodes that join have no others, so each must have answered. */
-
-/** Stands for the URL of a Worker that does not know its own. Its objects reach each other without one. */
-export const OBJECT_BASE = "http://object";
 
 const MOST_CANDIDATES = 16;
 
@@ -62,14 +60,6 @@ export async function correctionsFor(
   return [{ id, address: answers ? likely : reachedAt }];
 }
 
-/** `address` for a caller that has reached node `self` at `dialled`: the Worker's URL in the place of its stand-in. */
-export function asSeenFrom(dialled: string, self: string, address: string): string {
-  const reachedAt = isObject(address) ? baseUrlOf(dialled) : null;
-  if (reachedAt === null) return address;
-  const base = reachedAt.endsWith(`/${self}`) ? reachedAt.slice(0, -self.length - 1) : reachedAt;
-  return base + address.slice(OBJECT_BASE.length);
-}
-
 /** A member that has answered at a new address, which the configuration lacks. */
 export function movedMember(
   configuration: Configuration,
@@ -79,10 +69,6 @@ export function movedMember(
     const stored = findNode(configuration, id)?.address ?? address;
     return stored !== address && (isLoopback(stored) || !isLoopback(address));
   });
-}
-
-function isObject(address: string): boolean {
-  return address.startsWith(`${OBJECT_BASE}/`);
 }
 
 function isLoopback(address: string): boolean {

@@ -238,6 +238,17 @@ describe("a node that finds only itself at its peers' addresses", () => {
   });
 });
 
+test.each(["http://worker", "http://worker/A"])(
+  "a process that joins by %s calls no stand-in of an old configuration",
+  (address) => {
+    const directory = directoryOf([{ address, id: null }], { neverFounds: true, joins: {} });
+    directory.recordAnswer(address, introduction("A", { clusterId: "cluster" }));
+    const slots = ["A", "B"].map((id) => ({ id, storeId: storeOf(id), address: `http://object/${id}` }));
+    directory.setConfiguration({ clusterId: "cluster", slots });
+    expect(directory.peers().map((peer) => peer.address)).toEqual(["http://worker/A", "http://worker/B"]);
+  },
+);
+
 describe("this node's own address", () => {
   test("is what it is told, then what its peers' lists say, then a guess", () => {
     const directory = find(directoryOf(listOf("A")), "A");
