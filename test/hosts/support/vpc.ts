@@ -33,12 +33,13 @@ export class Vpc {
     this.#switch = namespace(lab, "switch");
   }
 
-  static async open(lab: Lab): Promise<Vpc> {
+  /** The hosts' addresses must be in the client's network. */
+  static async open(lab: Lab, clientAddress = CLIENT_ADDRESS): Promise<Vpc> {
     const vpc = new Vpc(lab);
     await isApart(vpc.#switch);
     await vpc.#onSwitch("link", "add", "br0", "type", "bridge");
     await vpc.#onSwitch("link", "set", "br0", "up");
-    vpc.#client = await vpc.attach("client", CLIENT_ADDRESS);
+    vpc.#client = await vpc.attach("client", clientAddress);
     vpc.#gate = join(mkdtempSync(join(lab.directory, "gate-")), "socket");
     const gate = vpc.#client.spawn("gate", PINNED_NODE, [join(import.meta.dirname, "gate.ts"), vpc.#gate]);
     await gate.line("open");
@@ -111,7 +112,11 @@ export class Vpc {
   }
 
   get clientAddress(): string {
-    return CLIENT_ADDRESS;
+    return this.#client.address;
+  }
+
+  get client(): NetworkInterface {
+    return this.#client;
   }
 }
 
