@@ -3,12 +3,10 @@ import type { Configuration, Member } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Introduction } from "../wire/messages.ts";
 import { announcedAddress, baseUrlOf } from "./moved-peers.ts";
+import { asSeenFrom, isObject } from "./object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
 /** The addresses that a leader stores in the configuration. Nodes that join have no others, so each must have answered. */
-
-/** Stands for the URL of a Worker that does not know its own. Its objects reach each other without one. */
-export const OBJECT_BASE = "http://object";
 
 const MOST_CANDIDATES = 16;
 
@@ -45,12 +43,11 @@ export async function correctionsFor(
   const reachedAt = baseUrlOf(directory.asCalled(dialled));
   if (reachedAt === null || isObject(reachedAt)) return [];
   if (nodes.some(({ address }) => isObject(address))) {
-    const base = reachedAt.endsWith(`/${id}`) ? reachedAt.slice(0, -id.length - 1) : reachedAt;
     return nodes
       .filter(({ address }) => isObject(address))
       .map((node) => {
         const known = node.id === id ? directory.likelyAddress : directory.addressOf(node.id)!;
-        return { id: node.id, address: isObject(known) ? `${base}/${node.id}` : known };
+        return { id: node.id, address: asSeenFrom(reachedAt, id, known) };
       });
   }
   const stored = nodes.find((node) => node.id === id)?.address ?? "";
@@ -72,10 +69,6 @@ export function movedMember(
     const stored = findNode(configuration, id)?.address ?? address;
     return stored !== address && (isLoopback(stored) || !isLoopback(address));
   });
-}
-
-function isObject(address: string): boolean {
-  return address.startsWith(`${OBJECT_BASE}/`);
 }
 
 function isLoopback(address: string): boolean {

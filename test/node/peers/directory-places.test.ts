@@ -238,6 +238,17 @@ describe("a node that finds only itself at its peers' addresses", () => {
   });
 });
 
+test.each(["http://worker", "http://worker/A"])(
+  "a process that joins by %s calls no stand-in of an old configuration",
+  (address) => {
+    const directory = directoryOf([{ address, id: null }], { neverFounds: true, joins: {} });
+    directory.recordAnswer(address, introduction("A", { clusterId: "cluster" }));
+    const slots = ["A", "B"].map((id) => ({ id, storeId: storeOf(id), address: `http://object/${id}` }));
+    directory.setConfiguration({ clusterId: "cluster", slots });
+    expect(directory.peers().map((peer) => peer.address)).toEqual(["http://worker/A", "http://worker/B"]);
+  },
+);
+
 describe("this node's own address", () => {
   test("is what it is told, then what its peers' lists say, then a guess", () => {
     const directory = find(directoryOf(listOf("A")), "A");
@@ -249,6 +260,17 @@ describe("this node's own address", () => {
     const told = find(directoryOf(listOf("A"), { advertise: "http://told" }), "A");
     told.recordCall(introduction("A"), "http://as-seen-by-a");
     expect(told.advertisedAddress).toBe("http://told");
+  });
+
+  test("among the members is the advertised one, unless that is for clients", () => {
+    const withPeersAt = (announced: string) => {
+      const options = { advertise: "http://told:9000", announcedAddress: () => announced };
+      const directory = find(directoryOf(listOf("A"), options), "A");
+      directory.recordCall(introduction("A"), "http://as-seen-by-a");
+      return directory.memberAddress;
+    };
+    expect(withPeersAt("http://told:9000")).toBe("http://told:9000");
+    expect(withPeersAt(":8000")).toBe("http://as-seen-by-a");
   });
 
   test("is not taken from a caller that this node has not found", () => {
