@@ -56,8 +56,15 @@ export class LastingNode {
   async #start(): Promise<void> {
     while (!this.#stopped.signal.aborted) {
       try {
+        const parts = this.#hooks.parts();
         const running = await runNode(this.#settings, {
-          ...this.#hooks.parts(),
+          ...parts,
+          onMember: () => {
+            // The directory may be wiped to make room. The start after that must not replace this member.
+            const { replaces: _, ...joins } = this.#settings.joins ?? {};
+            this.#settings = { ...this.#settings, joins };
+            parts.onMember?.();
+          },
           onFatal: (error) => {
             this.#starting = this.#startAgain(error);
           },

@@ -85,6 +85,8 @@ export interface NodeParts {
   readonly countEntries?: EntryCounter | undefined;
   /** The node cannot go on: what it holds in memory is not to be trusted any more, end the process. */
   readonly onFatal: (error: unknown) => void;
+  /** A node with `joins` is a member in its final role, since now or since an earlier start. */
+  readonly onMember?: (() => void) | undefined;
   /** An error that no route foresaw; its client was told that there was one. */
   readonly onRequestError?: ((error: unknown) => void) | undefined;
 }
@@ -216,7 +218,9 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     const stopped = new AbortController();
     if (settings.joins !== null) {
       const tell = (told: NodeTrace) => onEvent({ now: host.clock.now(), trace: told });
-      followJoining(node, settings.joins.stays === true, tell, pauseUntil(stopped.signal)).catch(onFatal);
+      followJoining(node, settings.joins.stays === true, tell, pauseUntil(stopped.signal))
+        .then(() => stopped.signal.aborted || parts.onMember?.())
+        .catch(onFatal);
     }
     const trace = { type: "started", port, ...(clientPort !== null && { clientPort }) } as const;
     onEvent({ now: host.clock.now(), trace });

@@ -88,6 +88,25 @@ function isCaughtUp({ status, lag }: NodeHealth): boolean {
   return status !== null && status.problem === null && lag !== null && lag <= CAUGHT_UP_LAG;
 }
 
+/**
+ * The node, or a peer, says that its data directory was wiped or is an older copy. These refusals end with the flag that
+ * overcomes them; those of 6b8edf9 do not.
+ */
+export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeId): boolean {
+  const own = nodes.find((node) => node.id === id)?.status;
+  const told = nodes.flatMap(({ status }) => status?.peers ?? []).filter((peer) => peer.id === id);
+  return (own ? [own] : told).some(({ problem }) => problem?.endsWith(`--replace ${id}`));
+}
+
+/** The lines that mend a node which `isRefusedForItsData`. The flags in the refusal cannot be typed on an instance. */
+export function refusedDataText(session: Session, id: NodeId): string {
+  const line = (flag: string): string => `\`${session.commandLine(`replace ${id} ${flag}`)}\``;
+  return (
+    `the data volume of ${id} was wiped or is an older copy: ${line("--keep-id")} brings it back with its id and ` +
+    `addresses, ${line("--new-node")} starts a new node in its place`
+  );
+}
+
 /** The nodes other than `node` that have not caught up, each in words. */
 export function othersBehind({ nodes }: ClusterHealth, node: NodeId): string[] {
   const behind = nodes.filter((other) => other.id !== node && !isCaughtUp(other));

@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { parseJson } from "../../shared/json.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
+import type { ClusterHealth } from "./health.ts";
 import { urlOf } from "./health.ts";
 import type { Cluster, ClusterRecord, PlacedNode } from "./model.ts";
 import type { NodeId } from "./names.ts";
@@ -82,11 +83,12 @@ export async function withNewNode(session: Session, cluster: Cluster, lost: Node
 }
 
 /** A cluster takes in new nodes only when all its founders are members. */
-async function requireMembers(session: Session, cluster: Cluster, except?: NodeId): Promise<Members> {
+export async function requireMembers(session: Session, cluster: Cluster, except?: NodeId): Promise<Members> {
   const members = await session.progress.task("ask for the members", () =>
     askMembers(session, cluster, except),
   );
-  const founders = cluster.record.nodes.filter(({ joins }) => joins === undefined);
+  // A node that comes back under its id is no member for a while.
+  const founders = cluster.record.nodes.filter(({ joins, rejoin }) => !joins && !rejoin);
   const missing = founders.filter(({ id }) => !members?.some((member) => member.id === id));
   if (members !== null && missing.length === 0) return members;
   const why =
@@ -107,16 +109,19 @@ function newcomer({ subnetId, zone }: PlacedNode, id: NodeId, replaces: NodeId |
   return { id, subnetId, zone, privateAddress: null, joins: { replaces } };
 }
 
-/** Which of these nodes were added and are not voters yet, in words; "": none. */
+/** Which of these nodes were added, or came back under their id, and are not voters yet, in words; "": none. */
 export async function lackingMembers(
   session: Session,
   cluster: Cluster,
   ids: readonly NodeId[],
+  health: ClusterHealth,
 ): Promise<string> {
-  const added = cluster.record.nodes.filter(({ id, joins }) => joins !== undefined && ids.includes(id));
+  const added = cluster.record.nodes.filter(({ id, joins, rejoin }) => (joins || rejoin) && ids.includes(id));
   const lacking: string[] = [];
-  for (const { id } of added) {
-    const members = await askMembers(session, cluster, id);
+  for (const { id, rejoin } of added) {
+    // The list has the earlier member of this id until the new node has the cluster's log.
+    const own = health.nodes.find((node) => node.id === id)?.status;
+    const members = rejoin && own?.clusterId === undefined ? null : await askMembers(session, cluster, id);
     if (!members?.some((one) => one.id === id && one.role === "voter")) lacking.push(`${id}: no member yet`);
   }
   return lacking.join(", ");

@@ -21,7 +21,22 @@ export interface PlacedNode {
   readonly privateAddress: string | null;
   /** Of a node that was added to a living cluster: the member whose place it takes, or null. */
   readonly joins?: { readonly replaces: NodeId | null };
+  /** Of a node that `replace --keep-id` was given for. */
+  readonly rejoin?: Rejoin;
 }
+
+/**
+ * How far the last `replace --keep-id` of a node has come. `count`: how many were begun for the node. It is part of the
+ * token of the new volume, because AWS answers a known token with the old one.
+ */
+export type Rejoin = { readonly count: number } & (
+  | /** The node has no data: its new volume is attached only after this stage. */
+  { readonly stage: "asked"; readonly oldInstance: string | null; readonly oldVolumes: readonly string[] }
+  /** This instance alone was told to replace the earlier member. */
+  | { readonly stage: "launched"; readonly instance: string }
+  /** The new node was seen as a voter. */
+  | { readonly stage: "done" }
+);
 
 /**
  * What a cluster is meant to be. The first `up` decides it and keeps it in the cluster's record, an SSM parameter. So a

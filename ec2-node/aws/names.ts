@@ -12,7 +12,7 @@ export const NODE_TAG = "raft-id";
 export const GENERATION_TAG = "raft-generation";
 /**
  * On a node's network interface, while the node is being replaced: the instance to be terminated. On a data volume: the
- * node that it belonged to, which a new node has replaced.
+ * node that it belonged to, which was replaced.
  */
 export const REPLACED_TAG = "raft-replaced";
 /** On an instance: SHA-256 of the bundle that it runs. */
@@ -54,6 +54,15 @@ export const PEER_PORT = 7000;
 /** Where bundle/fetch-secret puts the nodes' key and certificate, and the CA's certificate. */
 export const CERTIFICATE_FILE = "/run/raft-lite/certificate";
 export const CA_FILE = "/run/raft-lite/ca.pem";
+
+/** While this file is on an instance, its node replaces the member of its own id. In the unit's StateDirectory. */
+export const KEEP_ID_FILE = "/var/lib/raft-lite-requests/keep-id";
+
+/** A command line for a cluster that the user can type. */
+export function ec2Line(words: string, cluster: string, region: string): string {
+  const name = cluster === DEFAULT_CLUSTER_NAME ? "" : ` --name ${cluster}`;
+  return `npx raft-lite ec2 ${words}${name} --region ${region}`;
+}
 
 /** A bucket's name has at most 63 characters: `raft-lite-`, this name, 12 of the account, up to 14 of the region. */
 const LONGEST_NAME = 24;

@@ -7,10 +7,14 @@ import type {
   FoundInterface,
   FoundVolume,
   PlacedNode,
+  Rejoin,
 } from "./model.ts";
 import type { NodeId } from "./names.ts";
 import { nameTaken, rankOf } from "./names.ts";
 import type { Plan, Step } from "./steps.ts";
+
+/** Makes a command line of the words after `ec2`. */
+type CommandLine = (words: string) => string;
 
 /** The state that `up` is to reach. */
 export interface Wanted {
@@ -19,6 +23,10 @@ export interface Wanted {
   readonly clientCidrs: readonly string[] | null;
   /** The inline policy of the instances' role. */
   readonly rolePolicy: string;
+  /** This node gets a volume and an instance although its data is lost. Only `replace --keep-id` names one. */
+  readonly rejoining?: NodeId | undefined;
+  /** For the command lines in messages. */
+  readonly line?: CommandLine;
 }
 
 /**
@@ -27,8 +35,8 @@ export interface Wanted {
  */
 export function planUp(wanted: Wanted, found: Found): Plan {
   if (found.foreign[0] !== undefined) throw nameTaken(found.foreign[0]);
-  const { record } = wanted;
-  const lost = record.nodes.map(({ id }) => id).filter((id) => hasLostData(id, found));
+  const { record, rejoining, line } = wanted;
+  const lost = record.nodes.map(({ id }) => id).filter((id) => id !== rejoining && hasLostData(id, found));
   const nodes = record.nodes.filter(({ id }) => !lost.includes(id));
   // A node that joins needs the others to run.
   const joiningLast = nodes.toSorted((a, b) => Number(isNewcomer(a, found)) - Number(isNewcomer(b, found)));
@@ -45,8 +53,9 @@ export function planUp(wanted: Wanted, found: Found): Plan {
     ...joiningLast.flatMap((node) => planInstance(node, found)),
   ];
   // Lost data is refused only when no step is left, because the other nodes may be needed for a majority.
-  if (steps.length === 0) for (const node of lost) refuseLostData(node, found);
-  const notes = [...lost.map(lostDataText), ...notesOnCredentials(found)];
+  if (steps.length === 0 && rejoining === undefined)
+    for (const node of lost) refuseLostData(node, found, line);
+  const notes = [...lost.map((node) => lostDataText(node, found, line)), ...notesOnCredentials(found)];
   for (const rule of found.group?.rules ?? []) {
     if (rule.kind !== "other") continue;
     notes.push(`the security group has a rule that is not this program's: ${rule.text}`);
@@ -169,21 +178,39 @@ function planPlace(record: ClusterRecord, placed: PlacedNode, found: Found): Ste
   return steps;
 }
 
-/** The node has run before and its volume is gone. Its votes and entries are lost, so the cluster refuses it. */
+/**
+ * The node has run before, and its volume is gone or was given up. Its votes and entries are lost, so the cluster
+ * refuses it.
+ */
 export function hasLostData(node: NodeId, found: Found): boolean {
+  if (rejoinOf(found, node)?.stage === "asked") return true;
   return volumeOf(found, node) === null && (interfaceOf(found, node)?.generation ?? 0) > 0;
 }
 
-function lostDataText(node: NodeId): string {
+export function rejoinOf({ record }: Found, node: NodeId): Rejoin | undefined {
+  return record?.nodes.find(({ id }) => id === node)?.rejoin;
+}
+
+/** For a node that `hasLostData`. */
+export function lostDataText(
+  node: NodeId,
+  found: Found,
+  line: CommandLine = (words) => `raft-lite ec2 ${words}`,
+): string {
+  const keepId = `\`${line(`replace ${node} --keep-id`)}\``;
+  if (rejoinOf(found, node)?.stage === "asked") {
+    return `${node} was to come back with an empty volume, and that is not finished: ${keepId} goes on with it`;
+  }
   return (
     `the data volume of ${node} is gone, and the cluster refuses a node that comes back without its data: ` +
-    `\`raft-lite ec2 replace ${node}\` starts a new node in its place, as long as the others have a majority`
+    `as long as the others have a majority, \`raft-lite ec2 replace ${node}\` starts a new node in its place, ` +
+    `and ${keepId} brings it back with its id and addresses`
   );
 }
 
 /** Throws `data-volume-lost` for a node that has run and whose volume is gone. */
-export function refuseLostData(node: NodeId, found: Found): void {
-  if (hasLostData(node, found)) throw new RaftLiteError("data-volume-lost", lostDataText(node));
+export function refuseLostData(node: NodeId, found: Found, line?: CommandLine): void {
+  if (hasLostData(node, found)) throw new RaftLiteError("data-volume-lost", lostDataText(node, found, line));
 }
 
 function planInstance({ id: node }: PlacedNode, found: Found): Step[] {

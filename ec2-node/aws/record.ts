@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members, parseJson } from "../../shared/json.ts";
-import { flag, listOf, object, only, optional, orNull, text } from "../../shared/recording/shape.ts";
+import { count, flag, listOf, object, only, optional, orNull, text } from "../../shared/recording/shape.ts";
 import type { ClusterRecord } from "./model.ts";
 import { isNodeId } from "./names.ts";
 
@@ -9,6 +9,12 @@ const bundle = object({
   sha256: (value): value is string => text(value) && /^[0-9a-f]{64}$/.test(value),
 });
 const joins = optional(object({ replaces: orNull(isNodeId) }));
+const stages = [
+  object({ count, stage: only("asked"), oldInstance: orNull(text), oldVolumes: listOf(text) }),
+  object({ count, stage: only("launched"), instance: text }),
+  object({ count, stage: only("done") }),
+];
+const rejoin = optional((value): value is unknown => stages.some((isStage) => isStage(value)));
 const isRecord = object({
   format: only(1),
   uid: text,
@@ -20,7 +26,9 @@ const isRecord = object({
   isRolledBack: flag,
   bundle,
   previousBundle: orNull(bundle),
-  nodes: listOf(object({ id: isNodeId, subnetId: text, zone: text, privateAddress: orNull(text), joins })),
+  nodes: listOf(
+    object({ id: isNodeId, subnetId: text, zone: text, privateAddress: orNull(text), joins, rejoin }),
+  ),
 });
 
 /** Reads a cluster's record, which the SSM parameter `where` holds. Throws `record-unreadable`. */

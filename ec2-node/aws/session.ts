@@ -4,7 +4,7 @@ import { applyStep } from "./apply/apply.ts";
 import type { Work } from "./apply/work.ts";
 import { discover } from "./discover.ts";
 import type { Cluster, Found } from "./model.ts";
-import { DEFAULT_CLUSTER_NAME } from "./names.ts";
+import { ec2Line } from "./names.ts";
 import { Progress } from "./progress.ts";
 import type { Step } from "./steps.ts";
 import { stepText } from "./steps.ts";
@@ -134,8 +134,6 @@ export class Session {
 
   /** A command line for this cluster that the user can type. */
   commandLine(words: string): string {
-    const { cluster, region } = this.account;
-    const name = cluster === DEFAULT_CLUSTER_NAME ? "" : ` --name ${cluster}`;
-    return `npx raft-lite ec2 ${words}${name} --region ${region}`;
+    return ec2Line(words, this.account.cluster, this.account.region);
   }
 }

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { PlacedNode } from "./model.ts";
 import type { NodeId } from "./names.ts";
-import { bundleKey, CA_FILE, CERTIFICATE_FILE, CLIENT_PORT, PEER_PORT } from "./names.ts";
+import { bundleKey, CA_FILE, CERTIFICATE_FILE, CLIENT_PORT, KEEP_ID_FILE, PEER_PORT } from "./names.ts";
 
 /**
  * EC2's limit for user data, before it is encoded.
@@ -31,6 +31,8 @@ export interface NodeLaunch {
   readonly isFounded?: boolean | undefined;
   /** As in the record. */
   readonly joins?: PlacedNode["joins"] | undefined;
+  /** The volume is empty, and the node replaces the member of its own id, once. */
+  readonly keepsId?: boolean | undefined;
   readonly volumeId: string;
   readonly bundle: BundleSource;
   /** Name of the SSM parameter that holds the cluster's secret. */
@@ -51,6 +53,7 @@ export function userData(launch: NodeLaunch): string {
     "#cloud-config",
     "write_files:",
     ...file("/etc/raft-lite/node.env", "0644", environmentFile(launch)),
+    ...(launch.keepsId ? file(KEEP_ID_FILE, "0644", launch.id) : []),
     ...file("/opt/raft-lite/boot", "0755", script("boot")),
     ...file("/opt/raft-lite/fetch", "0755", script("fetch")),
     "runcmd:",

@@ -2,9 +2,10 @@ import { Command } from "commander";
 import { DEFAULT_HOST, DEFAULT_PORT } from "../defaults.ts";
 import type { NodeFlags } from "./node-options.ts";
 import { ALLOW_ORIGIN_HELP, append, HOST_NAME_HELP, readNodeOptions } from "./node-options.ts";
+import type { ManagedMachine } from "./node-process.ts";
 
 /** `raft-lite node`: runs one node in this process. */
-export function nodeCommand(): Command {
+export function nodeCommand(machine?: ManagedMachine): Command {
   return new Command("node")
     .description("run one node of a cluster")
     .requiredOption("--id <id>", "name of the node: A-Z a-z 0-9 _ -, at most 32")
@@ -48,10 +49,13 @@ export function nodeCommand(): Command {
     .option("--verbose", "log every event and every entry")
     .option("--log <text|json>", "format of the log: text or json", "text")
     .action(async (flags: NodeFlags, command: Command) => {
-      const options = readNodeOptions(flags, process.env);
+      const options = readNodeOptions(
+        machine?.keepsId ? { ...flags, replace: flags.id } : flags,
+        process.env,
+      );
       // Loaded now, so that the other commands start without it.
       const { runNodeProcess } = await import("./node-process.ts");
-      process.exitCode = await runNodeProcess(options, command).catch(async (error: unknown) => {
+      process.exitCode = await runNodeProcess(options, command, machine).catch(async (error: unknown) => {
         const { explainRestored } = await import("./restored-lines.ts");
         return explainRestored(error, command, options);
       });

@@ -29,8 +29,21 @@ const TOKEN_ALONE =
   "warning: a token alone keeps nobody out: whoever reaches this port can still speak as a node; " +
   "give all nodes the same --secret-file";
 
+/** A machine whose node is started by a tool, and not by a line that its user can change. */
+export interface ManagedMachine {
+  /** The tool was asked to bring the node back under its id. */
+  readonly keepsId: boolean;
+  /** The line that asks the tool for that. */
+  readonly keepIdLine: string;
+  readonly onMember: () => void;
+}
+
 /** Runs one node until it is stopped or fails. Resolves with the exit code; throws when it could not start. */
-export async function runNodeProcess(options: NodeOptions, command: Command): Promise<number> {
+export async function runNodeProcess(
+  options: NodeOptions,
+  command: Command,
+  machine?: ManagedMachine,
+): Promise<number> {
   const supervised = isSupervised();
   const chaos = allowsChaos(supervised) ? new NodeChaos(supervised) : null;
   const isJson = options.logFormat === "json";
@@ -63,6 +76,7 @@ export async function runNodeProcess(options: NodeOptions, command: Command): Pr
       return;
     }
     complain(error);
+    adviseAfter(error);
     end(1);
   };
   // After an error that no code caught, the state in memory may be wrong; the state on disk is right.
@@ -86,9 +100,22 @@ export async function runNodeProcess(options: NodeOptions, command: Command): Pr
   };
 
   let hasAdvised = options.joins?.replaces === options.id;
+  /** `problem` ends with `--replace ID` where the directory was wiped or is an older copy. */
+  const adviseOnMachine = (problem: string, isDamaged = false) => {
+    if (!machine || hasAdvised || !(isDamaged || problem.endsWith(`--replace ${options.id}`))) return;
+    hasAdvised = true;
+    tell(
+      `If the data of ${options.id} is lost, bring it back from your own machine with: ${machine.keepIdLine}`,
+    );
+  };
+  const adviseAfter = (error: unknown) => {
+    if (error instanceof RaftLiteError) adviseOnMachine(error.message, error.code === "storage-damaged");
+  };
   /** A node whose directory was wiped is refused. It never replaces its earlier self unasked: the disk may only be unmounted. */
   const advise = ({ trace }: NodeEvent) => {
-    if (hasAdvised || trace.type !== "refused" || !trace.message.endsWith(keepIdAdvice(options.id))) return;
+    if (trace.type !== "refused") return;
+    adviseOnMachine(trace.message);
+    if (hasAdvised || !trace.message.endsWith(keepIdAdvice(options.id))) return;
     hasAdvised = true;
     const others = options.peers.map(({ address }) => address).join(",");
     const line = nodeLine(command, { "--peers": null, "--join": others || "URL", "--replace": options.id });
@@ -110,6 +137,7 @@ export async function runNodeProcess(options: NodeOptions, command: Command): Pr
       },
       countEntries: log.count.bind(log),
       onRequestError: complain,
+      onMember: machine?.onMember,
       facts: { chaos: chaos?.actions ?? [], release: packageVersion() },
       fetch: chaos?.routesOf.bind(chaos),
     }),
@@ -128,6 +156,7 @@ export async function runNodeProcess(options: NodeOptions, command: Command): Pr
   onSupervisorGone(stop);
 
   await Promise.race([starting, ended]).catch((error: unknown) => {
+    adviseAfter(error);
     // After exit code 1 a service manager would start a removed node again and again.
     if (process.env.RAFT_SERVICE !== "1" || !isRemoval(error)) throw error;
     fail(error);

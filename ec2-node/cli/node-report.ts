@@ -30,6 +30,8 @@ export interface ReportedStatus {
   readonly disk?: DiskStatus | undefined;
   /** Absent while it is in no cluster. */
   readonly clusterId?: string;
+  /** The cluster's level. The first release does not tell. */
+  readonly level?: number;
   readonly isLearner?: true;
   /** It lacks entries that were committed an election timeout ago. */
   readonly lacksEntries?: true;
@@ -102,6 +104,7 @@ export function readStatus(body: unknown): ReportedStatus | null {
     problem: typeof raft.problem === "string" ? raft.problem : null,
     disk: readDisk(raft.disk),
     ...(typeof raft.clusterId === "string" && { clusterId: raft.clusterId }),
+    ...(isNumber(raft.level) && { level: raft.level }),
     ...(raft.learner === true && { isLearner: true }),
     ...(raft.lacksEntries === true && { lacksEntries: true }),
     ...((raft.writeProblem === null || typeof raft.writeProblem === "string") && {

@@ -1,10 +1,11 @@
 import { afterEach, describe, expect, test } from "vitest";
-import { CLUSTER_TAG, REPLACED_TAG } from "../../ec2-node/aws/names.ts";
+import { CLUSTER_TAG, KEEP_ID_FILE, REPLACED_TAG } from "../../ec2-node/aws/names.ts";
 import type { Run } from "./support/deployment.ts";
 import { bundleOf, Deployment } from "./support/deployment.ts";
 import type { CloudOptions } from "./support/fake-cloud.ts";
 import { ingress, shape, untagged } from "./support/inventory.ts";
 import { mockClients } from "./support/mock-clients.ts";
+import { toldOf } from "./support/on-cloud.ts";
 
 const MOMENTS = ["before", "after"] as const;
 
@@ -75,6 +76,17 @@ describe("killed at any call and run again, it ends in the same state", () => {
         await d.up();
       },
       (d) => d.replace("B", { newNode: true }),
+    );
+  });
+
+  test.each(["wiped", "gone"])("replace --keep-id of a node whose volume is %s", async (how) => {
+    await sweep(
+      async (d) => {
+        await d.up();
+        if (how === "wiped") d.nodes.wipe("B");
+        else d.cloud.ec2.volumes.all.delete(toldOf(d, "B").volumeId);
+      },
+      (d) => d.replace("B", { keepId: true }),
     );
   });
 
@@ -163,6 +175,34 @@ describe("killed at any call of one command, another one goes on from there", ()
         expect(await d.destroy({ deleteData: true }), where).toMatchObject({ code: 0, error: null });
         expect(shape(d.cloud), where).toEqual([]);
       }
+    }
+  });
+
+  test("replace --keep-id, then up, then the same line: up never lets a node replace itself", async () => {
+    const wiped = async (): Promise<Deployment> => {
+      const d = deployment();
+      await d.up();
+      d.nodes.wipe("B");
+      d.comeBack();
+      return d;
+    };
+    const keeping = ({ cloud }: Deployment) =>
+      [...cloud.ec2.instances.all.values()].filter(({ userData }) => userData.includes(KEEP_ID_FILE)).length;
+    const whole = await wiped();
+    await whole.replace("B", { keepId: true });
+    for (let call = 1; call <= whole.cloud.callsOfRun; call++) {
+      const d = await wiped();
+      d.cloud.misbehaviour.crash = { call, moment: "after" };
+      await d.replace("B", { keepId: true });
+      d.comeBack();
+      const where = `killed after call ${call}`;
+      const before = keeping(d);
+      const { error } = await d.up();
+      if (error !== null) expect(error.message, where).toContain("replace B --keep-id");
+      expect(keeping(d), where).toBe(before);
+      expect((await d.replace("B", { keepId: true })).error, where).toBeNull();
+      expect(keeping(d), where).toBe(1);
+      expect((await d.status()).stdout, where).toContain("3 of 3 nodes follow");
     }
   });
 

@@ -19,6 +19,8 @@ async function wholeLife(): Promise<Deployment> {
   expect((await d.update()).error).toBeNull();
   expect((await d.replace("B")).error).toBeNull();
   expect((await d.replace("C", { newNode: true })).error).toBeNull();
+  d.nodes.wipe("A");
+  expect((await d.replace("A", { keepId: true })).error).toBeNull();
   expect((await d.authorize({ clientCidr: "198.51.100.0/24" })).error).toBeNull();
   expect((await d.destroy({ deleteData: true })).error).toBeNull();
   return d;

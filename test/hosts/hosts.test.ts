@@ -1,5 +1,7 @@
 import { writeSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from "vitest";
+import { KEEP_ID_FILE } from "../../ec2-node/aws/names.ts";
+import { readStatus } from "../../ec2-node/cli/node-report.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { Cluster } from "../process/support/cluster.ts";
 import { runLab } from "../process/support/lab-script.ts";
@@ -198,6 +200,54 @@ describe.skipIf(reason !== null)("three hosts", () => {
     await node.powerOff();
     await stage.install(node, volumes.get(node)!);
     expect((await cluster.level()).log.at(-1)?.cmd).toBe("SET wiped=2");
+  });
+
+  test("one that is asked to keeps its id with an empty volume, once: wiped again, it is refused", async () => {
+    explain();
+    const node = await cluster.follower();
+    const others = new Cluster(cluster.others(node));
+    const { storeId } = (await node.status()).raft;
+    await node.powerOff();
+    await write(others, "SET kept=1");
+    await stage.install(node, await stage.createVolume(), "id", { isFounded: true, keepsId: true });
+    await until(
+      "the request is used up",
+      async () => (await node.host.run("test", "-e", KEEP_ID_FILE)).code === 1,
+    );
+    const members = (await (await fetch(`${node.url}/v1/members`)).json()) as MemberStatus[];
+    expect(members.find(({ id }) => id === node.id)).toMatchObject({
+      role: "voter",
+      address: `http://${node.launch.privateAddress}:7000`,
+    });
+    expect((await node.status()).raft.storeId).not.toBe(storeId);
+    await node.crash();
+    expect(await node.get("kept")).toBe("1");
+
+    const data = "/var/lib/raft-lite/node";
+    const line = `npx raft-lite ec2 replace ${node.id} --keep-id --name lab --region us-east-1`;
+    const advised = () => node.lines.filter((said) => said.endsWith(line)).length;
+    const startAfter = async (script: string) => {
+      await node.host.insist("sh", "-ec", `systemctl stop raft-lite; cd ${data}; ${script}`);
+      const before = advised();
+      await node.start();
+      await until(`${node.id} names the line that works`, () => advised() > before);
+    };
+    await startAfter("cp -a . ../saved; rm -r ./*");
+    const leader = await others.leader();
+    await until("the leader shows why", async () => {
+      const { peers } = readStatus(await leader.status())!;
+      return peers.find(({ id }) => id === node.id)?.problem?.endsWith(`--replace ${node.id}`);
+    });
+    await startAfter("rm -r ./*; yes | head -c 8192 > raft.sqlite; chown raft-lite raft.sqlite");
+    // The member is still the one of the saved directory.
+    await node.host.insist(
+      "sh",
+      "-ec",
+      `systemctl stop raft-lite; cd ${data}; rm -r ./*; cp -a ../saved/. .`,
+    );
+    await node.start();
+    await write(others, "SET kept=2");
+    expect((await cluster.level()).log.at(-1)?.cmd).toBe("SET kept=2");
   });
 
   test("a new one joins in the place of one that is gone for good", async () => {

@@ -83,6 +83,7 @@ async function launchInput({ account, found }: Work, launch: Launch): Promise<Ru
   const image = await findImage(account, record.instanceType);
   const marks = { [GENERATION_TAG]: String(generation), [BUNDLE_TAG]: record.bundle.sha256 };
   const privateAddressOf = (id: NodeId): string => interfaceOf(found, id)?.privateAddress ?? "";
+  const { joins, rejoin } = placedNode(found, node);
   const text = userData({
     cluster: account.cluster,
     region: account.region,
@@ -93,7 +94,8 @@ async function launchInput({ account, found }: Work, launch: Launch): Promise<Ru
       .filter(({ id }) => id !== node)
       .map(({ id }) => ({ id, address: privateAddressOf(id) })),
     isFounded: record.isFounded,
-    joins: placedNode(found, node).joins,
+    joins,
+    keepsId: rejoin?.stage === "asked",
     volumeId: volumeOf(found, node)?.id ?? "",
     bundle: { bucket: account.names.bucket, sha256: record.bundle.sha256 },
     secretParameter: account.names.secret,

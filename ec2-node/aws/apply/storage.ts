@@ -16,11 +16,11 @@ const ATTACHED_WITHIN_MS = 120_000;
 
 export async function createVolume(work: Work, { node }: StepOf<"create-volume">): Promise<string> {
   const { account } = work;
-  const { zone } = placedNode(work.found, node);
+  const { zone, rejoin } = placedNode(work.found, node);
   const sizeGb = work.found.record?.dataGb ?? 0;
   const made = await createOnce(work, {
     what: `the data volume of ${node}`,
-    words: ["volume", node, zone, String(sizeGb)],
+    words: ["volume", node, zone, String(sizeGb), ...(rejoin ? [`rejoin${rejoin.count}`] : [])],
     create: async (ClientToken) => {
       const volume = {
         AvailabilityZone: zone,
@@ -48,7 +48,7 @@ export async function createVolume(work: Work, { node }: StepOf<"create-volume">
   return made.id;
 }
 
-/** A new node has replaced the one that the volume belonged to, so no later cluster is to take the volume up again. */
+/** The node that the volume belonged to was replaced, so no later cluster is to take the volume up again. */
 export async function retireVolume(work: Work, { node, volumeId }: StepOf<"retire-volume">): Promise<void> {
   await setTag(work.account, volumeId, REPLACED_TAG, node);
   work.found.volumes = changed(work.found.volumes, volumeId, { node: null });

@@ -5,39 +5,25 @@ import type { ClusterHealth } from "../health.ts";
 import { othersBehind, showHealth } from "../health.ts";
 import type { Replacement } from "../members.ts";
 import { markFounded, withNewNode } from "../members.ts";
-import type { Cluster, ClusterRecord, Found } from "../model.ts";
+import type { Cluster } from "../model.ts";
 import type { NodeId } from "../names.ts";
-import { architectureOf, zonesOffering } from "../network.ts";
-import { hasLostData, instanceOf, planReplace, planUp, withoutInstances } from "../plan.ts";
-import { instancePolicy } from "../policies.ts";
+import { hasLostData, instanceOf, planReplace, withoutInstances } from "../plan.ts";
 import { preflight } from "../preflight.ts";
-import type { CommonOptions } from "../session.ts";
 import { Session } from "../session.ts";
-import type { Step } from "../steps.ts";
 import type { Tools } from "../tools.ts";
 import { awaitHealth, nodeLines } from "./ready.ts";
-
-export interface ReplaceOptions extends CommonOptions {
-  readonly node: string;
-  /** The node's data is damaged: a new node takes its place, as where the volume is gone. */
-  readonly newNode?: boolean;
-  readonly instanceType?: string | undefined;
-  readonly yes?: boolean;
-  /** Replaces the node also where the others have no majority without it. */
-  readonly force?: boolean;
-  /** Seconds. Left out: the usual time, or 0 where no node answered before the replacement either. */
-  readonly wait?: number | undefined;
-}
-
-const USUAL_WAIT_SECONDS = 300;
+import { rejoin } from "./rejoin.ts";
+import type { ReplaceOptions } from "./replacing.ts";
+import { refuseSecondReplacement, stepsFor, USUAL_WAIT_SECONDS, withInstanceType } from "./replacing.ts";
 
 /**
  * `raft-lite ec2 replace NODE`: a new instance with the node's addresses and data volume. Where the data is lost, a new
- * node with an id of its own.
+ * node with an id of its own, or with `keepId` the same node with an empty volume.
  */
 export function replace(options: ReplaceOptions, tools: Tools): Promise<number> {
   return Session.run(options, tools, async (session) => {
     const found = await session.existing();
+    if (options.keepId) return rejoin(session, options, found, requireNode(options.node, found));
     const former = options.node.toUpperCase();
     const successor = found.record.nodes.find(({ joins }) => joins?.replaces === former);
     // An interrupted run goes on.
@@ -111,40 +97,11 @@ async function startInPlaceOf(
   return 0;
 }
 
-/** The steps of `up` for these nodes and for the cluster as a whole. Steps for the other nodes are left to `up`. */
-function stepsFor({ account }: Session, record: ClusterRecord, found: Found, nodes: NodeId[]): Step[] {
-  const { steps } = planUp({ record, clientCidrs: null, rolePolicy: instancePolicy(account) }, found);
-  return steps.filter((step) => !("node" in step) || nodes.some((node) => node === step.node));
-}
-
 /** Finds a node by its id, in upper or lower case. Throws a usage error that lists the nodes. */
 export function requireNode(text: string, { record: { nodes } }: Cluster): NodeId {
   const found = nodes.find(({ id }) => id === text.toUpperCase());
   if (found !== undefined) return found.id;
   throw usageError(`"${text}" is no node of the cluster: it has ${nodes.map(({ id }) => id).join(", ")}`);
-}
-
-async function withInstanceType(
-  session: Session,
-  record: ClusterRecord,
-  node: NodeId,
-  instanceType: string | undefined,
-): Promise<ClusterRecord> {
-  if (instanceType === undefined || instanceType === record.instanceType) return record;
-  const { account } = session;
-  await architectureOf(account, instanceType);
-  const zones = await zonesOffering(account, instanceType);
-  const refused = record.nodes.filter(({ zone }) => !zones.has(zone));
-  if (refused.length > 0) {
-    throw new RaftLiteError(
-      "instance-type-not-offered",
-      `${instanceType} is not offered in ${refused.map(({ zone, id }) => `${zone} (${id})`).join(", ")}, where the cluster lives: take another --instance-type`,
-    );
-  }
-  session.say(
-    `note: the cluster's instance type becomes ${instanceType}; the others get it when they are replaced after ${node}`,
-  );
-  return { ...record, instanceType };
 }
 
 /** Throws where the other nodes have no majority without this one. Where no node answers, it only says so. */
@@ -160,16 +117,5 @@ function judgeOthers(session: Session, health: ClusterHealth, node: NodeId, forc
   throw new RaftLiteError(
     "majority-in-danger",
     `without ${node} there is no majority: ${ill.join(", ")}. Mend those first, or say --force`,
-  );
-}
-
-/** Two replacements at once, perhaps by two users, could leave no majority. */
-function refuseSecondReplacement(node: NodeId, { interfaces, record }: Cluster): void {
-  const marked = interfaces.filter(({ replaced }) => replaced !== null).map((one) => one.node);
-  const other = record.nodes.find(({ id }) => id !== node && marked.includes(id))?.id;
-  if (other === undefined) return;
-  throw new RaftLiteError(
-    "replacement-under-way",
-    `${other} is being replaced: wait for it, go on with \`raft-lite ec2 replace ${other}\` if that was interrupted, or say --force`,
   );
 }

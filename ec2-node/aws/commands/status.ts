@@ -1,8 +1,8 @@
 import { textTable } from "../../cli/text-table.ts";
 import type { NodeHealth } from "../health.ts";
-import { showHealth } from "../health.ts";
+import { isRefusedForItsData, refusedDataText, showHealth } from "../health.ts";
 import type { Cluster, ClusterRecord } from "../model.ts";
-import { instanceOf } from "../plan.ts";
+import { hasLostData, instanceOf, lostDataText } from "../plan.ts";
 import { costSoFar, dollars } from "../prices.ts";
 import type { CommonOptions } from "../session.ts";
 import { Session } from "../session.ts";
@@ -14,12 +14,18 @@ const HEADING = "node,zone,instance,state,address,role,term,commit,lag,version,u
 export function status(options: CommonOptions, tools: Tools): Promise<number> {
   return Session.run(options, tools, async (session) => {
     const cluster = await session.existing();
-    const { nodes, view, isBlind } = await showHealth(session, cluster);
+    const health = await showHealth(session, cluster);
+    const { nodes, view, isBlind } = health;
     const now = tools.wallTime();
     const rows = nodes.map((node) => describe(node, cluster, now));
     for (const line of textTable([HEADING, ...rows.map(cellsOf)])) session.say(line);
     for (const { id, reason, status } of nodes) {
       if (reason !== "") session.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
+      // Which of several volumes is the node's may be unclear. That must not fail this command.
+      const hasSeveral = cluster.volumes.filter(({ node }) => node === id).length > 1;
+      if (!hasSeveral && hasLostData(id, cluster))
+        session.say(lostDataText(id, cluster, (words) => session.commandLine(words)));
+      else if (isRefusedForItsData(health, id)) session.say(refusedDataText(session, id));
     }
     if (isBlind) {
       session.say(

@@ -55,7 +55,15 @@ async function bringUp(session: Session, options: UpOptions, given: string[] | n
   const keepsClients = hasClients && options.clientCidr === undefined;
   const clientCidrs = keepsClients ? null : (given ?? (await ownCidrs(session)));
   const planFor = (record: ClusterRecord): Plan =>
-    planUp({ record, clientCidrs, rolePolicy: instancePolicy(account) }, found);
+    planUp(
+      {
+        record,
+        clientCidrs,
+        rolePolicy: instancePolicy(account),
+        line: (words) => session.commandLine(words),
+      },
+      found,
+    );
   const first = planFor(decided);
   // The user data of an instance says whether its node joins.
   const launches = first.steps.some(({ kind }) => kind === "run-instance");
@@ -167,6 +175,6 @@ async function finish(session: Session, options: UpOptions, plan: Plan, found: F
       : `\`${session.commandLine("status")}\` shows how it goes on, \`${session.commandLine("destroy")}\` takes it away.`,
   );
   session.document({ ...summary(session, plan), ready, nodes });
-  for (const node of plan.lost) refuseLostData(node, found);
+  for (const node of plan.lost) refuseLostData(node, found, (words) => session.commandLine(words));
   return 0;
 }

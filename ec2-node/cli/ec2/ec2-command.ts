@@ -1,4 +1,4 @@
-import { Command } from "commander";
+import { Command, Option } from "commander";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { DEFAULT_CLUSTER_NAME, readClusterName } from "../../aws/names.ts";
 import type { Tools } from "../../aws/tools.ts";
@@ -80,7 +80,16 @@ export function ec2Command(): Command {
       readWait,
     )
     .option("--new-node", "its data is damaged: start a new node with another id in its place")
-    .option("--force", "also where the others have no majority without it")
+    .addOption(
+      new Option(
+        "--keep-id",
+        "its data is lost or damaged: bring it back with its id, its addresses and an empty volume",
+      ).conflicts("newNode"),
+    )
+    .option(
+      "--force",
+      "also where the others have no majority without it; with --keep-id: also a node that is well",
+    )
     .option("--yes", "do not ask")
     .action((node: string, flags: Options<"replace">) => run("replace", { ...flags, node }));
 

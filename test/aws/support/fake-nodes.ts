@@ -1,7 +1,10 @@
 import { createHash, X509Certificate } from "node:crypto";
+import { KEEP_ID_FILE } from "../../../ec2-node/aws/names.ts";
 import type { NodeReport, ReportedStatus } from "../../../ec2-node/cli/node-report.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { MemberStatus } from "../../../shared/node/api.ts";
+import { wipedRefusal } from "../../../shared/node/peers/peer-refusals.ts";
+import { KNOWN_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../shared/raft/level.ts";
 import type { Instance } from "./ec2-instance.ts";
 import type { FakeCloud } from "./fake-cloud.ts";
 import type { CommandOutcome } from "./ssm-commands.ts";
@@ -20,6 +23,8 @@ interface Told {
   /** It joins the cluster of these peers, and founds none. */
   readonly joins: boolean;
   readonly replaces: string | null;
+  /** It replaces the member of its own id, once. */
+  readonly keepsId: boolean;
   readonly advertise: string;
   readonly volumeId: string;
   readonly secretParameter: string;
@@ -48,6 +53,11 @@ export class FakeNodes {
   readonly broken = new Set<string>();
   /** Ids of nodes that never lead. */
   readonly followers = new Set<string>();
+  /** Ids of nodes that answer, and that the leader does not take in yet. */
+  readonly waiting = new Set<string>();
+  /** Ids of nodes that only their peers reach. */
+  readonly hidden = new Set<string>();
+  level = KNOWN_LEVEL;
   /** A bundle that does not run: its hash. */
   brokenBundle: string | null = null;
   /** Which node a volume was first used by: its directory is that node's for ever. */
@@ -63,10 +73,17 @@ export class FakeNodes {
   /** By the names of the clusters' secrets. */
   readonly #members = new Map<string, Members>();
   readonly #removed = new Set<string>();
+  /** Instances whose node has replaced its earlier self. */
+  readonly #rejoined = new Set<string>();
 
   constructor(cloud: FakeCloud) {
     this.#cloud = cloud;
     cloud.ssm.commands.execute = (instance, lines) => this.#execute(instance, lines);
+  }
+
+  /** The node's volume stays, and no longer holds the member's data. */
+  wipe(id: string): void {
+    for (const members of this.#members.values()) if (members.has(id)) members.set(id, "wiped");
   }
 
   /** As the node at `url` answers the operator. */
@@ -79,6 +96,7 @@ export class FakeNodes {
     const isOutside = !this.operator.startsWith("172.31.");
     if (isOutside && asked.hostname === this.#privateOf(node.instance)) return silent("does not answer");
     if (!this.#lets(node.instance, this.operator, node.told.clientPort)) return silent("does not answer");
+    if (this.hidden.has(node.told.id)) return silent("does not answer");
     if (node.problem !== null) return silent(node.problem);
     if (asked.protocol !== `${node.told.scheme}:`) return silent("speaks another protocol");
     const fetched = this.#fetched.get(node.instance.id);
@@ -96,11 +114,15 @@ export class FakeNodes {
   }
 
   #membersAt(node: Node): MemberStatus[] {
-    const { leader, members } = this.#clusterOf(node, this.nodes());
+    const nodes = this.nodes();
+    const { leader, members } = this.#clusterOf(node, nodes);
     if (leader === undefined || !members.has(node.told.id)) throw new RaftLiteError("no-leader", "No leader");
     return [...members].flatMap(([id, volume]): MemberStatus[] => {
       const state = id === leader.told.id ? "Leader" : "Follower";
-      return volume === null ? [] : [{ id, role: "voter", state, address: "", lag: 0, contactMs: 0 }];
+      const contactMs = nodes.some(({ told, problem }) => told.volumeId === volume && problem === null)
+        ? 0
+        : 60_000;
+      return volume === null ? [] : [{ id, role: "voter", state, address: "", lag: 0, contactMs }];
     });
   }
 
@@ -108,6 +130,7 @@ export class FakeNodes {
     const { leader, members } = this.#clusterOf(node, nodes);
     const { id } = node.told;
     const isMember = members.get(id) === node.told.volumeId;
+    const isWiped = !isMember && members.get(id) != null && !this.#keepsId(node);
     const others = isMember
       ? [...members.keys()].filter((other) => other !== id)
       : node.told.peers.map((address) => address.split("=")[0]!);
@@ -122,9 +145,14 @@ export class FakeNodes {
       clusterSize: others.length + 1,
       peers: others.map((other) => ({ id: other, address: "", lag: 0 })),
       quiet: false,
-      problem: null,
+      problem: isWiped ? wipedRefusal(id, others[0]!).message : null,
+      ...(isMember && { clusterId: "fake", level: this.level }),
     };
     return { status, healthy: isMember && leader !== undefined };
+  }
+
+  #keepsId({ told, instance }: Node): boolean {
+    return told.keepsId && !this.#rejoined.has(instance.id);
   }
 
   /** What curl prints when it asks the node on the node's own instance. */
@@ -137,8 +165,8 @@ export class FakeNodes {
       return { exitCode: 0, stdout: JSON.stringify(this.#membersAt(node)), stderr: "" };
     }
     const { status, healthy } = this.#statusOf(node, nodes);
-    const { logLength, lastIndex, clusterSize, peers, quiet, problem, ...shown } = status;
-    const raft = { lastIndex, clusterSize, peers, quiet, problem };
+    const { logLength, lastIndex, clusterSize, peers, quiet, problem, clusterId, level, ...shown } = status;
+    const raft = { lastIndex, clusterSize, peers, quiet, problem, clusterId, level };
     const body = JSON.stringify({ ...shown, log: [], logStart: logLength, raft });
     return { exitCode: 0, stdout: `${body}\n${healthy ? 200 : 503}`, stderr: "" };
   }
@@ -234,6 +262,11 @@ export class FakeNodes {
       const isComplete = ![...members.values()].includes(null);
       const isReached =
         node.told.advertise === `${node.told.scheme}://${this.#privateOf(node.instance)}:${node.told.port}`;
+      if (this.waiting.has(id)) continue;
+      if (joins && this.#keepsId(node) && this.level >= LEVEL_WITH_REUSED_IDS) {
+        members.set(id, volumeId);
+        this.#rejoined.add(node.instance.id);
+      }
       if (!joins || members.has(id) || this.#removed.has(id) || !isComplete || !isReached) continue;
       if (replaces !== null && !members.delete(replaces)) continue;
       if (replaces !== null) this.#removed.add(replaces);
@@ -328,6 +361,7 @@ function readUserData(text: string): Told {
     peers: variable("RAFT_PEERS").split(","),
     joins: variable("RAFT_PEERS_FLAG") === "--join",
     replaces: /^--replace=(.+)$/.exec(variable("RAFT_REPLACE_FLAG"))?.[1] ?? null,
+    keepsId: text.includes(`- path: ${KEEP_ID_FILE}\n`),
     advertise: variable("RAFT_ADVERTISE"),
     volumeId: variable("RAFT_VOLUME"),
     secretParameter: variable("RAFT_SECRET_PARAMETER"),

@@ -10,6 +10,7 @@ import { LONG_ELECTION_TIMEOUT } from "../../process/support/timings.ts";
 import { Cloud } from "./cloud.ts";
 import type { Outcome } from "./host.ts";
 import { Host } from "./host.ts";
+import type { Launch } from "./host-node.ts";
 import { HostNode } from "./host-node.ts";
 import { Volume } from "./volume.ts";
 import type { NetworkInterface } from "./vpc.ts";
@@ -107,17 +108,22 @@ export class Stage {
     return Host.boot(this.lab, node.id, this.networkOf(node), this.cloud);
   }
 
-  userData(node: HostNode, volume: Volume): string {
-    return userData({ ...node.launch, volumeId: volume.id });
+  userData(node: HostNode, volume: Volume, more: Partial<Launch> = {}): string {
+    return userData({ ...node.launch, ...more, volumeId: volume.id });
   }
 
   /** A fresh machine that becomes the node by its user data. Throws what that said when it failed. */
-  async install(node: HostNode, volume: Volume, as: "id" | "name" = "id"): Promise<Outcome> {
+  async install(
+    node: HostNode,
+    volume: Volume,
+    as: "id" | "name" = "id",
+    more: Partial<Launch> = {},
+  ): Promise<Outcome> {
     const host = await this.boot(node);
     node.place(host);
     await host.attach(volume, as);
     host.write("/etc/systemd/system/raft-lite.service.d/timing.conf", longTimeoutDropIn());
-    const outcome = await host.firstStart(this.userData(node, volume));
+    const outcome = await host.firstStart(this.userData(node, volume, more));
     if (outcome.code !== 0) throw new Error(`user data of ${node.id}:\n${outcome.output}`);
     return outcome;
   }
