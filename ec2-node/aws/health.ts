@@ -6,7 +6,7 @@ import { readStatus } from "../cli/node-report.ts";
 import type { Cluster } from "./model.ts";
 import type { NodeId } from "./names.ts";
 import { CLIENT_PORT } from "./names.ts";
-import { addressOf, interfaceOf } from "./plan.ts";
+import { addressOf, instanceOf, interfaceOf } from "./plan.ts";
 import { askOnInstance } from "./remote.ts";
 import type { Session } from "./session.ts";
 
@@ -88,23 +88,28 @@ function isCaughtUp({ status, lag }: NodeHealth): boolean {
   return status !== null && status.problem === null && lag !== null && lag <= CAUGHT_UP_LAG;
 }
 
-/**
- * The node, or a peer, says that its data directory was wiped or is an older copy. These refusals end with the flag that
- * overcomes them; those of 6b8edf9 do not.
- */
+/** The node says that its data directory was wiped or is an older copy: these refusals end with `--replace ID`. */
 export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeId): boolean {
-  const own = nodes.find((node) => node.id === id)?.status;
-  const told = nodes.flatMap(({ status }) => status?.peers ?? []).filter((peer) => peer.id === id);
-  return (own ? [own] : told).some(({ problem }) => problem?.endsWith(`--replace ${id}`));
+  return nodes.some((node) => node.id === id && node.status?.problem?.endsWith(`--replace ${id}`));
 }
 
-/** The lines that mend a node which `isRefusedForItsData`. The flags in the refusal cannot be typed on an instance. */
-export function refusedDataText(session: Session, id: NodeId): string {
-  const line = (flag: string): string => `\`${session.commandLine(`replace ${id} ${flag}`)}\``;
-  return (
-    `the data volume of ${id} was wiped or is an older copy: ${line("--keep-id")} brings it back with its id and ` +
-    `addresses, ${line("--new-node")} starts a new node in its place`
-  );
+/**
+ * The lines that mend a node with a bad volume; null where nothing points to one. A node with a damaged volume ends at
+ * each start, and so does a wiped one that has `--join`. Only its log tells that from other causes.
+ */
+export function badVolumeText(
+  session: Session,
+  cluster: Cluster,
+  health: ClusterHealth,
+  id: NodeId,
+): string | null {
+  const line = (words: string): string => `\`${session.commandLine(words)}\``;
+  const remedy = `${line(`replace ${id} --keep-id`)} brings it back with its id and addresses, and --new-node instead starts a new node in its place`;
+  if (isRefusedForItsData(health, id))
+    return `the data volume of ${id} was wiped or is an older copy: ${remedy}`;
+  const isSilent = health.nodes.some((node) => node.id === id && node.status === null);
+  if (!isSilent || !health.view.quorum || instanceOf(cluster, id)?.state !== "running") return null;
+  return `if ${line(`logs --node ${id}`)} says that its data was wiped or is damaged: ${remedy}`;
 }
 
 /** The nodes other than `node` that have not caught up, each in words. */

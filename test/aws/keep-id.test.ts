@@ -105,6 +105,14 @@ describe("replace --keep-id", () => {
     expect(instanceOf(d, "B").id).not.toBe(id);
   });
 
+  test("is named by status for a node that ends at each start, and brings it back", async () => {
+    const d = await running();
+    expect((await d.status()).stdout).not.toContain("--keep-id");
+    d.nodes.disks.set(toldOf(d, "B").volumeId, "damaged");
+    expect((await d.status()).stdout).toContain(LINE);
+    await expectBack(d);
+  });
+
   test("once more changes nothing", async () => {
     const d = await wiped();
     await expectBack(d);

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { parse } from "yaml";
-import { NODE_IDS } from "../../ec2-node/aws/names.ts";
+import { KEEP_ID_FILE, NODE_IDS } from "../../ec2-node/aws/names.ts";
 import type { NodeLaunch } from "../../ec2-node/aws/user-data.ts";
 import { installLine, USER_DATA_LIMIT_BYTES, userData } from "../../ec2-node/aws/user-data.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
@@ -77,6 +77,13 @@ test("a node that comes to a cluster joins it, and the others reach it where it 
     RAFT_ADVERTISE: "http://203.0.113.10:8000",
   });
   expect(member.RAFT_REPLACE_FLAG).toBeUndefined();
+});
+
+test("a request to keep the id is a file that the node can delete, and no flag of the unit", () => {
+  const usual = configOf({ ...launchOf("B"), isFounded: true });
+  const asked = configOf({ ...launchOf("B"), isFounded: true, keepsId: true });
+  expect([contentOf(usual, KEEP_ID_FILE), contentOf(asked, KEEP_ID_FILE)]).toEqual(["", "B\n"]);
+  expect(asked.write_files.filter(({ path }) => path !== KEEP_ID_FILE)).toEqual(usual.write_files);
 });
 
 test("without a public address clients are told the private one", () => {

@@ -1,7 +1,6 @@
 import { writeSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, onTestFailed, test } from "vitest";
 import { KEEP_ID_FILE } from "../../ec2-node/aws/names.ts";
-import { readStatus } from "../../ec2-node/cli/node-report.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import { Cluster } from "../process/support/cluster.ts";
 import { runLab } from "../process/support/lab-script.ts";
@@ -234,9 +233,10 @@ describe.skipIf(reason !== null)("three hosts", () => {
     };
     await startAfter("cp -a . ../saved; rm -r ./*");
     const leader = await others.leader();
-    await until("the leader shows why", async () => {
-      const { peers } = readStatus(await leader.status())!;
-      return peers.find(({ id }) => id === node.id)?.problem?.endsWith(`--replace ${node.id}`);
+    // `ec2 replace --keep-id` takes a member that the leader hears for one that is well.
+    await until("the leader does not count its refused starts as contact", async () => {
+      const listed = (await (await fetch(`${leader.url}/v1/members`)).json()) as MemberStatus[];
+      return (listed.find(({ id }) => id === node.id)?.contactMs ?? Infinity) > 6_000;
     });
     await startAfter("rm -r ./*; yes | head -c 8192 > raft.sqlite; chown raft-lite raft.sqlite");
     // The member is still the one of the saved directory.

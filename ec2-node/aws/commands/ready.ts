@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/printable.ts";
 import { textTable } from "../../cli/text-table.ts";
 import type { Account } from "../account.ts";
-import { askCluster, isRefusedForItsData, missing, refusedDataText, urlOf } from "../health.ts";
+import { askCluster, badVolumeText, missing, urlOf } from "../health.ts";
 import { lackingMembers } from "../members.ts";
 import type { Cluster } from "../model.ts";
 import type { NodeId } from "../names.ts";
@@ -59,7 +59,8 @@ export async function awaitHealth(
     session.say(`The last lines of ${failing}'s console (${instance.id}):`);
     for (const line of await consoleTail(session.account, instance.id)) session.say(`    ${line}`);
   }
-  for (const id of ids) if (isRefusedForItsData(health, id)) session.say(refusedDataText(session, id));
+  for (const text of ids.flatMap((id) => badVolumeText(session, cluster, health, id) ?? []))
+    session.say(text);
   throw new RaftLiteError(
     "not-ready",
     `after ${waitSeconds} s: ${lacking}. Everything is kept: \`${session.commandLine("status")}\` shows the nodes, ` +

@@ -1,6 +1,6 @@
 import { textTable } from "../../cli/text-table.ts";
 import type { NodeHealth } from "../health.ts";
-import { isRefusedForItsData, refusedDataText, showHealth } from "../health.ts";
+import { badVolumeText, showHealth } from "../health.ts";
 import type { Cluster, ClusterRecord } from "../model.ts";
 import { hasLostData, instanceOf, lostDataText } from "../plan.ts";
 import { costSoFar, dollars } from "../prices.ts";
@@ -23,9 +23,11 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
       if (reason !== "") session.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
       // Which of several volumes is the node's may be unclear. That must not fail this command.
       const hasSeveral = cluster.volumes.filter(({ node }) => node === id).length > 1;
-      if (!hasSeveral && hasLostData(id, cluster))
-        session.say(lostDataText(id, cluster, (words) => session.commandLine(words)));
-      else if (isRefusedForItsData(health, id)) session.say(refusedDataText(session, id));
+      const advice =
+        !hasSeveral && hasLostData(id, cluster)
+          ? lostDataText(id, cluster, (words) => session.commandLine(words))
+          : badVolumeText(session, cluster, health, id);
+      if (advice !== null) session.say(advice);
     }
     if (isBlind) {
       session.say(
