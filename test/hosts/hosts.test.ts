@@ -219,10 +219,13 @@ describe.skipIf(reason !== null)("three hosts", () => {
       address: `http://${node.launch.privateAddress}:7000`,
     });
     expect((await node.status()).raft.storeId).not.toBe(storeId);
-    await node.crash();
-    expect(await node.get("kept")).toBe("1");
-
     const data = "/var/lib/raft-lite/node";
+    await node.kill();
+    await node.host.insist("cp", "-a", data, `${data}/../older`);
+    await node.start();
+    await write(others, "SET kept=2");
+    await cluster.level();
+
     const line = `npx raft-lite ec2 replace ${node.id} --keep-id --name lab --region us-east-1`;
     const advised = () => node.lines.filter((said) => said.endsWith(line)).length;
     const startAfter = async (script: string) => {
@@ -239,6 +242,10 @@ describe.skipIf(reason !== null)("three hosts", () => {
       return (listed.find(({ id }) => id === node.id)?.contactMs ?? Infinity) > 6_000;
     });
     await startAfter("rm -r ./*; yes | head -c 8192 > raft.sqlite; chown raft-lite raft.sqlite");
+    await startAfter("rm -r ./*; cp -a ../older/. .");
+    await until("its problem is one that `ec2 status` knows", async () =>
+      (await node.status()).raft.problem?.endsWith(`--replace ${node.id}`),
+    );
     // The member is still the one of the saved directory.
     await node.host.insist(
       "sh",
@@ -246,8 +253,9 @@ describe.skipIf(reason !== null)("three hosts", () => {
       `systemctl stop raft-lite; cd ${data}; rm -r ./*; cp -a ../saved/. .`,
     );
     await node.start();
-    await write(others, "SET kept=2");
-    expect((await cluster.level()).log.at(-1)?.cmd).toBe("SET kept=2");
+    await write(others, "SET kept=3");
+    expect((await cluster.level()).log.at(-1)?.cmd).toBe("SET kept=3");
+    expect(await node.get("kept")).toBe("3");
   });
 
   test("a new one joins in the place of one that is gone for good", async () => {
