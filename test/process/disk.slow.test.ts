@@ -1,4 +1,4 @@
-import { rmSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { canInject, canMount, fillUp, injectSyncs, mountSmallDisk } from "./support/faulty-disk.ts";
@@ -87,6 +87,33 @@ describe.runIf(canMount())("a full disk", () => {
     await until("it has caught up", async () => (await full.get("x")) === "1");
     expect(await full.get("big19")).toBe(big);
     await full.stop();
+  });
+
+  test("a node that has replaced its own id, and is wiped to make room, does not do so again", async ({
+    lab,
+  }) => {
+    const cluster = await lab.cluster("ABC");
+    cluster.start();
+    await cluster.untilVoters(cluster.nodes);
+    const [a, old] = [cluster.node("A"), cluster.node("C")];
+    await old.kill();
+    const disk = lab.folder("small");
+    mountSmallDisk(lab, disk, "16m");
+    const directory = join(disk, "C");
+    const words = ["--join", a.url, "--replace", "C", "--data-dir", directory];
+    const running = lab.node({ id: "C", port: old.port, words }).start();
+    await running.line(/voter/);
+    await until("it waits for room", async () => {
+      fillUp(join(disk, "filler"));
+      await a.insist(`SET big=${"x".repeat(100_000)}`);
+      return /is full\./.test(running.stderr);
+    });
+    await until("it has stopped", async () => /disk is full/.test((await call(`${old.url}/health`)).text));
+    running.signal("SIGSTOP");
+    for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
+    rmSync(join(disk, "filler"));
+    running.signal("SIGCONT");
+    await until("it is refused", () => running.stderr.includes("it was wiped or replaced"));
   });
 
   test("another program fills it under all nodes: they come back by themselves, and nothing acknowledged is lost", async ({
