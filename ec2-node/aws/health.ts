@@ -6,7 +6,7 @@ import { readStatus } from "../cli/node-report.ts";
 import type { Cluster } from "./model.ts";
 import type { NodeId } from "./names.ts";
 import { CLIENT_PORT } from "./names.ts";
-import { addressOf, interfaceOf } from "./plan.ts";
+import { addressOf, instanceOf, interfaceOf } from "./plan.ts";
 import { askOnInstance } from "./remote.ts";
 import type { Session } from "./session.ts";
 
@@ -86,6 +86,30 @@ async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId
 function isCaughtUp({ status, lag }: NodeHealth): boolean {
   if (status?.lacksEntries) return false;
   return status !== null && status.problem === null && lag !== null && lag <= CAUGHT_UP_LAG;
+}
+
+/** The node says that its data directory was wiped or is an older copy: these refusals end with `--replace ID`. */
+export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeId): boolean {
+  return nodes.some((node) => node.id === id && node.status?.problem?.endsWith(`--replace ${id}`));
+}
+
+/**
+ * The lines that mend a node with a bad volume; null where nothing points to one. A node with a damaged volume ends at
+ * each start, and so does a wiped one that has `--join`. Only its log tells that from other causes.
+ */
+export function badVolumeText(
+  session: Session,
+  cluster: Cluster,
+  health: ClusterHealth,
+  id: NodeId,
+): string | null {
+  const line = (words: string): string => `\`${session.commandLine(words)}\``;
+  const remedy = `${line(`replace ${id} --keep-id`)} brings it back with its id and addresses, and --new-node instead starts a new node in its place`;
+  if (isRefusedForItsData(health, id))
+    return `the data volume of ${id} was wiped or is an older copy: ${remedy}`;
+  const isSilent = health.nodes.some((node) => node.id === id && node.status === null);
+  if (!isSilent || !health.view.quorum || instanceOf(cluster, id)?.state !== "running") return null;
+  return `if ${line(`logs --node ${id}`)} says that its data was wiped or is damaged: ${remedy}`;
 }
 
 /** The nodes other than `node` that have not caught up, each in words. */
