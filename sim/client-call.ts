@@ -83,7 +83,7 @@ function outcomeOf(error: unknown, monitor: Monitor, id: string, origin: OriginN
   }
   const isNone = error.status < 500 || error.details.outcome === "none";
   if (isNone && origin !== null) monitor.effects.refused(origin);
-  return { type: isNone ? "none" : "unknown" };
+  return isNone ? { type: "none", code: error.code } : { type: "unknown" };
 }
 
 function commandsTaken(node: RaftNode): { readonly boot: number; readonly sequence: number } {

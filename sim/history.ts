@@ -33,8 +33,8 @@ export type ReadingNode = Pick<NodeApi, "read" | "wait" | "undecided" | "renew">
 export type Outcome =
   /** `index`: of a command's entry in the log; null for reads. */
   | { readonly type: "ok"; readonly result: unknown; readonly index: number | null }
-  /** It was certainly not carried out, and never will be. */
-  | { readonly type: "none" }
+  /** It was certainly not carried out, and never will be. `code`: of the node's refusal, if there was one. */
+  | { readonly type: "none"; readonly code?: string }
   /** It may have been carried out, or may yet be. */
   | { readonly type: "unknown" };
 

@@ -10,6 +10,7 @@ import type { ElectionPriority, RaftLimits } from "../shared/raft/core.ts";
 import type { NodeId } from "../shared/raft/types.ts";
 import { CrashingStorage } from "./crashing-storage.ts";
 import type { MachineClock } from "./machine-clock.ts";
+import { nodeIdOf } from "./machine-names.ts";
 import type { Witness } from "./monitor.ts";
 import type { Endpoint } from "./network.ts";
 import { ObservedDisk } from "./observed-disk.ts";
@@ -21,7 +22,9 @@ import { keyWithoutValue, STORE_TABLES, storedState } from "./store/stored-state
 import type { World } from "./world.ts";
 
 export interface MachineOptions<Machine extends StateMachine = StateMachine> {
-  readonly id: NodeId;
+  /** The machine's name (machine-names.ts). */
+  readonly id: string;
+  /** Its first address. */
   readonly address: string;
   readonly peers: readonly ListedPeer[];
   readonly advertise: string | null;
@@ -83,7 +86,11 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** Its node was told that it is removed, and has ended. */
   isRetired = false;
   /** As `--join`, for the next starts; null: it is one of the founders. */
-  joins: { readonly via: SimulatedMachine; readonly wish: JoinWish } | null = null;
+  joins: { readonly via: string; readonly wish: JoinWish } | null = null;
+  /** Where it is now. */
+  address: string;
+  /** What its next starts announce in place of `address`. */
+  wrongAddress: string | null = null;
   /** Called when a process has ended by itself. */
   onExit: () => void = () => {};
   /** Called during the next sync: entries are written then, and not durable. */
@@ -102,6 +109,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     copied: CrashingStorage | null = null,
   ) {
     this.options = options;
+    this.address = options.address;
     this.#world = world;
     this.#witness = witness;
     this.#random = options.random;
@@ -144,6 +152,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const witness = this.#witness;
     const disk = new ObservedDisk(this.#storage, {
       committed: (count) => this.#world.monitor.logs.committedLog.slice(0, count),
+      named: (configuration) => this.#world.monitor.names.configuration(configuration),
       written: (content, from) => witness.written(id, content, from),
       synced: (content) => witness.synced(id, content),
       syncing: () => this.#onSync(),
@@ -166,17 +175,20 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const witness = this.#witness;
     const { stateMachine } = process;
     const dump = () => options.dump(stateMachine);
+    const address = this.wrongAddress ?? this.address;
     RaftNode.open({
       // Peers, timings, limits and priority have the same names there.
       ...options,
+      id: nodeIdOf(id),
+      advertise: options.advertise && address,
       ...(this.joins && {
-        peers: [{ address: this.joins.via.options.address, id: null }],
+        peers: [{ address: this.joins.via, id: null }],
         joins: this.joins.wish,
         neverFounds: true,
       }),
-      announcedAddress: () => (options.announces ? options.address : undefined),
+      announcedAddress: () => (options.announces ? address : undefined),
       quiet,
-      fallbackAddress: () => options.address,
+      fallbackAddress: () => address,
       // Some machines write what they applied at once, others hardly ever in so short a run.
       flushEntries: 4 ** (id.charCodeAt(0) % 4),
       compaction: options.compaction ?? COMPACTION[id.charCodeAt(0) % COMPACTION.length],
@@ -286,7 +298,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
 
   // ---- for the network ----
 
-  receive(body: ExchangeBody, reply: (reply: TransportReply) => void): void {
+  receive(body: ExchangeBody, reply: (reply: TransportReply) => void, from: string): void {
     const process = this.process;
     process?.deliver(() => {
       if (process.node === null) {
@@ -297,7 +309,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       process.node.exchange(body).then(
         (answer) => {
           if (!process.isAlive) return;
-          if (answer.peer !== null) this.#witness.leaves(this.id, answer.peer, answer.body);
+          if (answer.peer !== null) this.#witness.leaves(this.id, from, answer.body);
           reply(answer);
         },
         (error: unknown) => this.#onFatal(process, error),
@@ -310,13 +322,13 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const process = this.process;
     process?.deliver(() => {
       const before = this.node?.status(0);
-      if (before?.leader !== peer) return;
+      if (before?.leader !== nodeIdOf(peer)) return;
       this.#world.network.probe(this, peer, () =>
         process.deliver(() => {
           const after = this.node?.status(0);
-          if (after?.leader !== peer || after.term !== before.term) return;
+          if (after?.leader !== before.leader || after.term !== before.term) return;
           this.#world.counts.add("peers lost");
-          process.node?.peerLost(peer);
+          process.node?.peerLost(nodeIdOf(peer));
         }),
       );
     });

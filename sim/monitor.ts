@@ -14,13 +14,15 @@ import { roleIn } from "./invariants/members.ts";
 import { statusCheck } from "./invariants/status.ts";
 import type { InvariantName, Report } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
+import { BOOTS_PER_GENERATION, MachineNames, machineOrigin, nodeIdOf } from "./machine-names.ts";
 import type { DiskContent } from "./observed-disk.ts";
 import type { WireMessage } from "./wire-exchange.ts";
 import { readExchange } from "./wire-exchange.ts";
 
 /** Refusals that are right while members come and go. A node that is refused wrongly is missed by recovery.ts. */
 const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
-const refusalsAtReusedAddress = ["wrong-store", "wrong-id", "two-ids-at-one-address"];
+const refusalsAtReusedAddress = ["wrong-id", "two-ids-at-one-address"];
+const refusalsOfNamesakes = ["wrong-store", "duplicate-id"];
 
 /** The names under which events are counted. */
 const countedAs: Partial<Record<NodeEvent["trace"]["type"], string>> = {
@@ -66,6 +68,7 @@ export class Monitor {
   readonly elections: ElectionInvariants;
   readonly effects: EffectInvariants;
   readonly log = new CommittedLog();
+  readonly names = new MachineNames();
   readonly #checkStatus: ReturnType<typeof statusCheck>;
   readonly #options: MonitorOptions;
   readonly #counts: Counts;
@@ -87,6 +90,8 @@ export class Monitor {
   onChange: ((id: NodeId) => void) | null = null;
   /** A new node stands at the address of an earlier one, where peers may still look for that one. */
   hasReusedAddress = false;
+  /** Machines whose id another one is to take over. */
+  readonly superseded = new Set<string>();
   /** Called once, when the first entry of all is written. */
   readonly onFounding: (() => void)[] = [];
 
@@ -105,8 +110,8 @@ export class Monitor {
     this.violation ??= new Violation(invariant, detail, now(), cause === undefined ? undefined : { cause });
   };
 
-  shown(status: NodeStatus): void {
-    const { durable, commit } = this.logs.of(status.node);
+  shown(status: NodeStatus, id = status.node): void {
+    const { durable, commit } = this.logs.of(id);
     this.#checkStatus(status, durable, commit);
   }
 
@@ -153,6 +158,7 @@ export class Monitor {
 
   written(id: NodeId, content: DiskContent, from: LogIndex): void {
     const { start, applied } = content;
+    this.names.record(id, content.storeId);
     if (start > this.logs.of(id).written.start) this.#counts.add("steps of shortening a log");
     if (start > applied) {
       const problem = `${id} has removed entries up to ${start}, and has stored what was applied up to ${applied}`;
@@ -176,7 +182,9 @@ export class Monitor {
 
   applied(id: NodeId, entry: LogEntry, result: unknown): void {
     const { commit } = this.logs.of(id);
-    this.effects.applied(id, entry, result, commit, this.logs.committedTerm(entry.index));
+    const origin = entry.data.origin && machineOrigin(entry.data.origin, this.logs.committedConfiguration);
+    const named = origin === entry.data.origin ? entry : { ...entry, data: { ...entry.data, origin } };
+    this.effects.applied(id, named, result, commit, this.logs.committedTerm(entry.index));
     const level = this.logs.committedLog[entry.index - 1]?.configuration?.level ?? FIRST_LEVEL;
     this.log.applied(id, entry, result, this.#options.now(), level);
   }
@@ -210,7 +218,7 @@ export class Monitor {
         break;
       case "configuration":
         if (this.logs.of(id).leads === null) break;
-        this.logs.proposes(id, event.index, event.configuration);
+        this.logs.proposes(id, event.index, this.names.configuration(event.configuration));
         if (event.index > 1) this.onChange?.(id);
         break;
       case "truncated":
@@ -232,7 +240,7 @@ export class Monitor {
         }
         break;
       case "quiet":
-        this.#counts.add(event.leader === id ? "silent clusters" : "silences");
+        this.#counts.add(event.leader === nodeIdOf(id) ? "silent clusters" : "silences");
         this.elections.becomesQuiet(id, event.term, event.leader);
         break;
       default:
@@ -243,9 +251,10 @@ export class Monitor {
   /** The body of an exchange leaves `id`, as a call or as a reply. */
   leaves(id: NodeId, to: NodeId, body: ExchangeBody): void {
     const { durable } = this.logs.of(id);
-    const { clusterId, messages, toStoreId } = readExchange(body, to);
-    // It is meant for the node that had this address before.
-    if (this.hasReusedAddress && toStoreId && toStoreId !== this.logs.of(to).durable.storeId) return;
+    const { clusterId, messages, toStoreId } = readExchange(body, nodeIdOf(to));
+    // It is meant for another node that had this address, or has this id.
+    const mayBeForAnother = this.hasReusedAddress || this.superseded.size > 0;
+    if (mayBeForAnother && toStoreId && toStoreId !== this.logs.of(to).durable.storeId) return;
     if (clusterId) this.#noteCluster(id, clusterId);
     for (const message of messages ?? []) {
       this.does(id, `→ ${to}`, message);
@@ -261,7 +270,7 @@ export class Monitor {
         }
         break;
       case "AppendEntries":
-        if (message.leaderId !== id) {
+        if (message.leaderId !== nodeIdOf(id)) {
           this.report("election-safety", `${id} sends entries in the name of ${message.leaderId}`);
         }
         this.elections.leads(id, message.term);
@@ -270,7 +279,7 @@ export class Monitor {
         if (message.success) this.logs.acknowledges(id, to, message.term, message.matchIndex ?? 0);
         break;
       case "Forward":
-        if (message.boot !== durable.boot) {
+        if ((message.boot ?? 0) % BOOTS_PER_GENERATION !== durable.boot) {
           const problem = `${id} speaks in start ${message.boot}, its disk says ${durable.boot}`;
           this.report("boot-is-fresh", problem);
         }
@@ -290,8 +299,17 @@ export class Monitor {
   #noteRefusal(id: NodeId, code: string, message: string): void {
     if (this.onChange !== null && refusalsOfChanges.includes(code)) return;
     if (this.hasReusedAddress && refusalsAtReusedAddress.includes(code)) return;
+    if (refusalsOfNamesakes.includes(code) && this.#mayBeOfSuperseded(id, message)) return;
     if (code === "peer-lists-differ") this.#counts.add("lists that seemed to differ");
     else this.report("nobody-is-refused", `${id}: ${code}: ${message}`);
+  }
+
+  /** The earlier machine with an id may be refused. The machine that takes over the id is never told so. */
+  #mayBeOfSuperseded(id: NodeId, message: string): boolean {
+    const words = message.split(/\W+/);
+    const isAboutItself = message.endsWith(`--replace ${nodeIdOf(id)}`);
+    if (isAboutItself) return this.superseded.has(id);
+    return [...this.superseded].some((name) => words.includes(nodeIdOf(name)));
   }
 
   #noteCluster(id: NodeId, clusterId: string): void {

@@ -10,7 +10,7 @@ export interface Endpoint {
   /** `closed`: the machine refuses connections. `silent`: it does not answer at all. */
   readonly port: "open" | "closed" | "silent";
   /** A request arrives. `reply` may be called late, or never. */
-  receive(body: ExchangeBody, reply: (reply: TransportReply) => void): void;
+  receive(body: ExchangeBody, reply: (reply: TransportReply) => void, from: string): void;
   /** The connections with the process of `peer` have closed. */
   connectionClosed(peer: NodeId): void;
 }
@@ -60,12 +60,16 @@ export class Network {
   readonly #random: Random;
   readonly #counts: Counts;
   readonly #endpoints = new Map<string, Endpoint>();
+  /** Addresses without a machine. */
+  readonly #vacant = new Map<string, "closed" | "silent">();
   /** Those that have not ended. */
   readonly #calls = new Set<Call>();
   /** By sender and receiver: when the newest message that has arrived was sent. */
   readonly #newest = new Map<string, number>();
   profile: NetworkProfile;
   readonly cuts = new Set<Cut>();
+  /** Machines that are far away, with the milliseconds that each message from or to them takes longer. */
+  readonly distances = new Map<string, number>();
   /** A proxy repeats requests whose connection breaks, and does not tell the caller. */
   repeatsBroken = false;
   /** Called with the machine that a request has reached. */
@@ -88,6 +92,18 @@ export class Network {
     for (const [address, at] of this.#endpoints) if (at === endpoint) this.#endpoints.set(address, by);
   }
 
+  /** Calls to this address are refused, or get no answer. */
+  vacate(address: string, port: "closed" | "silent"): void {
+    this.#endpoints.delete(address);
+    this.#vacant.set(address, port);
+  }
+
+  /** `endpoint` loses all its addresses, and gets this one. */
+  move(endpoint: Endpoint, to: string, port: "closed" | "silent"): void {
+    for (const [address, at] of this.#endpoints) if (at === endpoint) this.vacate(address, port);
+    this.add(endpoint, [to]);
+  }
+
   at(address: string): Endpoint | undefined {
     return this.#endpoints.get(address);
   }
@@ -100,7 +116,12 @@ export class Network {
 
   post(from: Endpoint, address: string, body: ExchangeBody, end: CallEnd): void {
     const to = this.#endpoints.get(address);
-    if (to === undefined) throw new Error(`${from.id} calls ${address}, which is no machine's address`);
+    if (to === undefined) {
+      const port = this.#vacant.get(address);
+      if (port === undefined) throw new Error(`${from.id} calls ${address}, which is no machine's address`);
+      if (port === "closed") this.#scheduler.after(2 * this.#delay(from, from), () => end.failed("refused"));
+      return;
+    }
     const duplicated = this.#draws(from, to, this.profile.duplicateRate);
     const call: Call = {
       from,
@@ -172,9 +193,13 @@ export class Network {
       call.arrived = true;
       this.onRequest?.(to.id);
       const { breaks } = call;
-      to.receive(call.body, (reply) => {
-        if (call.breaks === breaks) this.#reply(call, reply);
-      });
+      to.receive(
+        call.body,
+        (reply) => {
+          if (call.breaks === breaks) this.#reply(call, reply);
+        },
+        from.id,
+      );
     });
   }
 
@@ -218,6 +243,8 @@ export class Network {
   #delay(from: Endpoint, to: Endpoint): number {
     const { minDelayMs, maxDelayMs, longDelayRate, longDelayMs } = this.profile;
     if (this.#draws(from, to, longDelayRate)) return this.#random.between(maxDelayMs, longDelayMs);
-    return this.#random.between(minDelayMs, maxDelayMs);
+    const { distances } = this;
+    const farMs = from === to ? 0 : Math.max(distances.get(from.id) ?? 0, distances.get(to.id) ?? 0);
+    return farMs + this.#random.between(minDelayMs, maxDelayMs);
   }
 }

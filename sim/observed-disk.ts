@@ -29,6 +29,8 @@ export interface DiskContent {
 interface DiskObserver {
   /** The first `count` committed entries. */
   committed(count: number): readonly StoredEntry[];
+  /** The configuration with names of machines for its ids. */
+  named(configuration: Configuration): Configuration;
   /** A transaction was written, not synced. The log has changed from index `from` on. */
   written(content: DiskContent, from: LogIndex): void;
   /** A sync has finished: a crash leaves at least this. */
@@ -151,18 +153,19 @@ export class ObservedDisk implements DurableStorage {
       const first = rows[0];
       const isKnown = first !== undefined && first.idx === from && isEqual(known[from - 1], first);
       if (isKnown && rows.length === 1 && from === known.length) return known;
-      if (isKnown) return extended(known.slice(0, from - 1), rows);
-      if (from === start + 1) return extended([...this.#observer.committed(start)], rows);
+      if (isKnown) return this.#extended(known.slice(0, from - 1), rows);
+      if (from === start + 1) return this.#extended([...this.#observer.committed(start)], rows);
     }
   }
-}
 
-function extended(log: StoredEntry[], rows: readonly EntryRow[]): StoredEntry[] {
-  for (const { term, time, checksum, configuration: text } of rows) {
-    const configuration = text === null ? log.at(-1)?.configuration : (JSON.parse(text) as Configuration);
-    log.push({ term, time, checksum, configuration });
+  #extended(log: StoredEntry[], rows: readonly EntryRow[]): StoredEntry[] {
+    for (const { term, time, checksum, configuration: text } of rows) {
+      const configuration =
+        text === null ? log.at(-1)?.configuration : this.#observer.named(JSON.parse(text));
+      log.push({ term, time, checksum, configuration });
+    }
+    return log;
   }
-  return log;
 }
 
 export function isEqual(

@@ -7,6 +7,7 @@ import { hasMajority, roleIn } from "./invariants/members.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
 import type { Cluster, SimulatedMachine } from "./machine.ts";
+import { nodeIdOf } from "./machine-names.ts";
 
 /** Liveness: after the faults have ended, the cluster must recover and serve. */
 
@@ -38,32 +39,43 @@ const stopMs = 4000;
 /** One after the other: reads and commands. */
 const requestsPerNode = 4;
 
-/** A learner that is so many entries behind cannot keep up with the clients. */
-const outrunEntries = 10;
+/** The lag of a learner that keeps pace varies by up to so many entries. */
+const steadyEntries = 10;
+const mostCatchUps = 6;
+/** A leader stores another address after a few calls to the stored one have failed. */
+const addressesMs = 15_000;
 
 /**
- * Changes of members that have begun come to their end, under load. Only a learner that the clients outrun rightly gets no vote
- * (thesis 4.2.1), until `stopClients`. Resolves with false as `awaitLeader` does.
+ * Changes of members that have begun come to their end, under load. The wait is repeated while the lag of a learner shrinks. Only
+ * a learner whose lag grows rightly gets no vote (thesis 4.2.1), until `stopClients`. Resolves with false as `awaitLeader` does.
  */
 export async function awaitMembers(
   recovery: Recovery,
   unfinished: () => readonly NodeId[],
   stopClients: () => void,
 ): Promise<boolean> {
-  const { logs } = recovery.cluster.monitor;
-  const before = logs.committedIndex;
-  const haveEnded = () => recovery.runUntil(() => unfinished().length === 0, catchUpMs);
-  if (await haveEnded()) return true;
-  const isOutrun = (id: NodeId) => {
-    const { matched } = logs.of(id);
-    return matched > before && matched + outrunEntries < logs.committedIndex;
-  };
-  if (unfinished().every(isOutrun)) {
-    stopClients();
-    if (await haveEnded()) return true;
+  const { machines, monitor, scheduler } = recovery.cluster;
+  const { logs } = monitor;
+  const since = scheduler.now;
+  for (let round = 0; round < mostCatchUps; round++) {
+    const committed = logs.committedIndex;
+    const matched = new Map(machines.map(({ id }) => [id, logs.of(id).matched]));
+    if (await recovery.runUntil(() => unfinished().length === 0, catchUpMs)) return true;
+    const taken = (id: NodeId) => logs.of(id).matched - matched.get(id)!;
+    const growth = (id: NodeId) => logs.committedIndex - committed - taken(id);
+    const isOutrun = (id: NodeId) => taken(id) > 0 && growth(id) > steadyEntries;
+    if (unfinished().every(isOutrun)) stopClients();
+    else if (!unfinished().some((id) => growth(id) < -steadyEntries)) break;
   }
   if (lacksMajority(recovery)) return false;
-  throw stuck(recovery, "liveness", `the change of ${unfinished()} has not ended after ${catchUpMs} ms`);
+  const waitedMs = Math.round(scheduler.now - since);
+  throw stuck(recovery, "liveness", `the change of ${unfinished()} has not ended after ${waitedMs} ms`);
+}
+
+/** Every address in the committed configuration comes to lead to its member. */
+export async function awaitAddresses(recovery: Recovery, outdated: () => readonly string[]): Promise<void> {
+  if (await recovery.runUntil(() => outdated().length === 0, addressesMs)) return;
+  throw stuck(recovery, "liveness", `the stored address of ${outdated()} is wrong after ${addressesMs} ms`);
 }
 
 /**
@@ -92,14 +104,14 @@ export async function awaitTimers(recovery: Recovery, unfinished: () => readonly
 }
 
 /**
- * The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. `mayRefuse`: a
- * refusal counts as service.
+ * The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. `isAtFirstLevel`:
+ * commands of later levels may be refused as such.
  */
-export async function finish(recovery: Recovery, mayRefuse = false): Promise<void> {
+export async function finish(recovery: Recovery, isAtFirstLevel = false): Promise<void> {
   await agree(recovery);
   for (const machine of members(recovery)) {
     for (let request = 0; request < requestsPerNode; request++) {
-      if (machine.process !== null) await serve(recovery, machine, mayRefuse);
+      if (machine.process !== null) await serve(recovery, machine, isAtFirstLevel);
     }
   }
   await agree(recovery);
@@ -120,10 +132,11 @@ async function agree(recovery: Recovery): Promise<void> {
   throw stuck(recovery, "liveness", what);
 }
 
-async function serve(recovery: Recovery, machine: SimulatedMachine, mayRefuse: boolean): Promise<void> {
+async function serve(recovery: Recovery, machine: SimulatedMachine, isAtFirstLevel: boolean): Promise<void> {
   let heard = "no answer";
   recovery.ask(machine, ({ operation, outcome }) => {
-    const isServed = outcome.type === "ok" || (mayRefuse && outcome.type === "none");
+    const isTooNew = outcome.type === "none" && outcome.code === "older-members";
+    const isServed = outcome.type === "ok" || (isAtFirstLevel && isTooNew);
     heard = isServed ? "" : `outcome ${outcome.type} of ${operation.name}`;
   });
   await recovery.runUntil(() => heard !== "no answer", answerMs);
@@ -216,15 +229,15 @@ function hasLeader(recovery: Recovery): boolean {
   return leader != null && !isAnyStopping && all.every(isFollower);
 }
 
-/** A join at a lost voter's address was given up. That voter stays, and the refusal is the last that is known of its address. */
+/** A join at a lost voter's address was given up. That voter stays, and the other id is the last that is known of its address. */
 function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: string): boolean {
   const roleOf = (id: NodeId) => roleIn(monitor.logs.committedConfiguration, id);
   const lost = machines.filter(({ hasLostDisk }) => hasLostDisk);
   return lost.some(
-    ({ id, options }) =>
+    ({ id, address }) =>
       roleOf(id) === null &&
-      problem.split(/\W+/).includes(id) &&
-      lost.some((old) => roleOf(old.id) === "voter" && old.options.address === options.address),
+      problem.endsWith(`answers as node ${nodeIdOf(id)}`) &&
+      lost.some((old) => roleOf(old.id) === "voter" && old.address === address),
   );
 }
 

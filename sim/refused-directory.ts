@@ -2,6 +2,7 @@ import { CrashingStorage } from "./crashing-storage.ts";
 import type { Faults } from "./faults.ts";
 import type { Cluster } from "./machine.ts";
 import { SimulatedMachine } from "./machine.ts";
+import { isolated } from "./partitions.ts";
 import type { Random } from "./random.ts";
 import { RefusedWitness } from "./refused-witness.ts";
 import { duringFaults } from "./world.ts";
@@ -16,6 +17,8 @@ const pollMs = 10;
 const joinedPollMs = 0.5;
 /** Within this time a directory must be told that it is refused, while all others can be reached. */
 const toldWithinMs = 10_000;
+/** Within this time of calm every member has recorded the start of every other. */
+const recordedWithinMs = 3000;
 const meanLifeMs = 2000;
 const meanReadGapMs = 300;
 
@@ -28,7 +31,8 @@ const meanReadGapMs = 300;
  *
  * What is promised: if a living member knows the original's last run, the other directory is told that it is refused, and
  * it never votes, leads, acknowledges or serves. The cluster goes on. What no living member saw cannot be known. So the
- * directory first appears while all others can be reached. Later faults must not bring it back in.
+ * directory first appears while all others can be reached, or a restored copy after a power failure, while the followers can.
+ * Later faults must not bring it back in.
  *
  * Returns what tells whether the directory was told.
  */
@@ -59,8 +63,32 @@ export function refuseDirectory(
   }
 
   function replaceWhenCalm(index: number, disk: () => CrashingStorage): void {
-    const then = () => replace(disk(), "later");
-    when(() => isCalm(index), pollMs, then);
+    const now = () => replace(disk(), "later");
+    const later = () =>
+      when(
+        () => isCalm(index),
+        pollMs,
+        () => replaceWithoutLeader(disk()),
+      );
+    const hasPowerFailure = kind === "restored copy" && random.chance(0.5);
+    when(() => isCalm(index), pollMs, hasPowerFailure ? () => scheduler.after(recordedWithinMs, later) : now);
+  }
+
+  /** The followers alone must know the copy, by what is on their disks. */
+  function replaceWithoutLeader(disk: CrashingStorage): void {
+    const leader = machines.find(({ isLeader }) => isLeader)!;
+    const followers = machines.filter((one) => one.process !== null && one !== leader && one !== original);
+    if (followers.length > 0) {
+      const cut = isolated(leader.id);
+      const heal = () => {
+        if (isTold || cluster.faultsHaveEnded) network.cuts.delete(cut);
+        else scheduler.after(pollMs, heal);
+      };
+      if (leader !== original) network.cuts.add(cut);
+      heal();
+      for (const follower of followers) follower.restart();
+    }
+    replace(disk, "after a power failure");
   }
 
   /** Calls `then` as soon as `holds`, unless the faults end before. */

@@ -20,7 +20,7 @@ import { Network } from "./network.ts";
 import { Random } from "./random.ts";
 import type { Recordings } from "./recordings.ts";
 import type { Recovery } from "./recovery.ts";
-import { awaitLeader, awaitMembers, awaitTimers, catchUp, finish } from "./recovery.ts";
+import { awaitAddresses, awaitLeader, awaitMembers, awaitTimers, catchUp, finish } from "./recovery.ts";
 import { repeatCalls } from "./repeated-calls.ts";
 import { Scheduler } from "./scheduler.ts";
 
@@ -184,9 +184,8 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     await runUntil(() => loops.every((loop) => !loop.isWaiting), longestFaultsMs);
     if (serves) await awaitTimers(recovery, () => clients.unfinished?.() ?? []);
     await runUntil(() => scheduler.now >= hasRoomAt, longestFaultsMs);
-    // Only clients of locks leave something unfinished, and the first level refuses their commands.
-    const mayRefuse = clients.unfinished !== undefined && changes?.waitsForLevel();
-    if (serves) await finish(recovery, mayRefuse);
+    if (serves && changes !== null) await awaitAddresses(recovery, () => changes.addresses.outdated());
+    if (serves) await finish(recovery, changes?.waitsForLevel());
 
     judge("linearizability", () => clients.judge(history.records));
     judge("answers-follow-log", () => clients.compare?.(history.records, monitor.log) ?? null);
@@ -218,9 +217,9 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
 
   /** Reads /status, /health and /metrics of a node. */
   function look(): void {
-    const { node } = lookRandom.pick(cluster.machines);
+    const { id, node } = lookRandom.pick(cluster.machines);
     if (node === null) return;
-    monitor.shown(node.status(3));
+    monitor.shown(node.status(3), id);
     node.health();
     node.metrics();
   }

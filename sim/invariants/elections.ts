@@ -1,5 +1,6 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { NodeId, Term } from "../../shared/raft/types.ts";
+import { nodeIdOf } from "../machine-names.ts";
 import type { DiskContent } from "../observed-disk.ts";
 import type { LogInvariants } from "./logs.ts";
 import { hasMajority } from "./members.ts";
@@ -42,7 +43,7 @@ export class ElectionInvariants {
     const is = { term: this.#terms.get(id) ?? 0, leader: this.#leaders.get(term) };
     const { matched: last, commit } = this.#logs.of(id);
     if (term !== is.term) this.#report("silence", `${id} is quiet in term ${term}, and is in ${is.term}`);
-    if (leader !== is.leader) {
+    if (leader !== nodeIdOf(is.leader ?? "")) {
       this.#report("silence", `${id} is quiet in term ${term} under ${leader}, which ${is.leader} leads`);
     }
     if (commit < last) {
@@ -80,7 +81,8 @@ export class ElectionInvariants {
       this.#report("one-vote-per-term", `${id} votes in term ${term} for ${candidate} and for ${known}`);
     }
     this.#votes.set(key, candidate);
-    const isDurable = durable.term > term || (durable.term === term && durable.votedFor === candidate);
+    const isDurable =
+      durable.term > term || (durable.term === term && durable.votedFor === nodeIdOf(candidate));
     if (!isDurable) {
       const problem = `${id} votes in term ${term} for ${candidate}; its disk says ${durable.votedFor} in term ${durable.term}`;
       this.#report("vote-is-durable", problem);

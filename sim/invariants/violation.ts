@@ -22,6 +22,8 @@ export const invariantNames = [
   "only-voters-count",
   /** Majorities before and after a change of members overlap. It waits for the one before, and for a commit in its term. */
   "one-change-at-a-time",
+  /** A member is removed only for a request that named it, and not for one that named an earlier member with its id. */
+  "removal-was-asked",
   /** One data directory votes for one candidate in a term. */
   "one-vote-per-term",
   /** A vote is sent only when it is durable. */
