@@ -93,8 +93,10 @@ function remove(
   }
   change(core, {
     ...configuration,
-    slots: slots.map((one) => (one.replaces === id ? withoutReplaces(one) : one)),
-    learners: (configuration.learners ?? []).filter((one) => one.id !== id),
+    slots: slots.map((one) => withoutReplacing(one, id)),
+    learners: (configuration.learners ?? []).flatMap((one) =>
+      one.id === id ? [] : withoutReplacing(one, id),
+    ),
     removed: [...(configuration.removed ?? []), { id, storeId: gone.storeId }],
   });
   return null;
@@ -160,8 +162,10 @@ function change(core: Core, configuration: Configuration): void {
   if (core.state.role.type === "leader") core.state.role.rollCall = null;
 }
 
-function withoutReplaces({ id, storeId, address }: Member): Member {
-  return { id, storeId, address };
+/** A replacement is for one member, not for a later one with the same id. */
+function withoutReplacing(node: Learner, gone: NodeId): Learner {
+  const { replaces, ...rest } = node;
+  return replaces === gone ? rest : node;
 }
 
 function isHeard(core: Core, leader: LeaderState, id: NodeId): boolean {

@@ -66,6 +66,36 @@ test.each(["before its first entry", "as a voter"])(
   },
 );
 
+test("a member that moves and then leads corrects its own address", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [behind, away] = world.followers as [Machine, Machine];
+  away.crash();
+  world.fate = ({ body }, to) => (to === behind && body.includes("AppendEntries") ? "lost" : "arrives");
+  leader.execute("SET x=1");
+  await world.run(50);
+  leader.crash();
+  await world.run(100);
+  world.heal();
+  leader.address = addressOf("elsewhere");
+  await leader.start();
+  await world.until(() => leader.leads);
+  await world.until(() => storedAddresses(behind)[leader.id] === leader.address);
+});
+
+test("the address of a member is corrected also where all lists have its new one", async () => {
+  const world = await cluster();
+  for (const machine of world.machines) machine.crash();
+  world.machine("C").address = addressOf("elsewhere");
+  for (const machine of world.machines) {
+    machine.peers = machine.peers.map((id) => (id === "C" ? "elsewhere" : id));
+    await machine.start();
+  }
+  const hasIt = (machine: Machine) =>
+    machine.eventsOf("configuration").length > 0 && storedAddresses(machine).C === addressOf("elsewhere");
+  await world.until(() => world.machines.every(hasIt));
+});
+
 test.each(["http://127.0.0.1:8000", addressOf("wrong")])(
   "a node that was alone replaces its guess %s when another joins",
   async (guess) => {

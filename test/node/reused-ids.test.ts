@@ -3,6 +3,7 @@ import type { JoinWish } from "../../shared/node/wire/messages.ts";
 import type { Machine } from "./support/machine.ts";
 import { addressOf } from "./support/machine.ts";
 import { configurationAt, join, membersAt, remove, rolesOf, untilVoters } from "./support/members.ts";
+import { Waiting } from "./support/waiting.ts";
 import type { World } from "./support/world.ts";
 import { cluster, isCaughtUp } from "./support/world.ts";
 
@@ -264,4 +265,61 @@ test("a new id at the address of a lost member is not told that it was wiped", a
   await untilVoters(world, ...["A", "B", "C"].filter((id) => id !== old.id), "D");
   expect(D.eventsOf("refused")).toEqual([]);
   expect(JSON.stringify(world.leader.eventsOf("refused"))).not.toContain("wiped");
+});
+
+test("a learner that was to replace the earlier member leaves the new one alone", async () => {
+  const world = await cluster();
+  const [node] = world.followers as [Machine];
+  world.fate = ({ body }, to) => (to?.id === "D" && body.includes("AppendEntries") ? "lost" : "arrives");
+  await join(world, "D", world.leader.id, { replaces: node.id });
+  await world.until(() => configurationAt(world.leader).learners !== undefined);
+  await wipeAndReturn(world, node);
+  await untilVoter(world, node);
+  world.heal();
+  await world.run(5000);
+  expect(node.fatal).toBeNull();
+  await untilVoters(world, "A", "B", "C", "D");
+});
+
+test("a request to remove the earlier member, repeated until it is answered, leaves the new one alone", async () => {
+  const world = await cluster();
+  const [node, asked] = world.followers as [Machine, Machine];
+  const hasRemoved = () => configurationAt(world.leader).removed !== undefined;
+  const post = world.post.bind(world);
+  let losesRequests = true;
+  world.post = (call, settle) => {
+    const request = JSON.parse(call.body);
+    const isLost = ({ type }: { type: string }) => type === "MembersRequest" && losesRequests && hasRemoved();
+    const messages = request.messages.filter((message: { type: string }) => !isLost(message));
+    post({ ...call, body: JSON.stringify({ ...request, messages }) }, settle);
+  };
+  const removal = new Waiting(asked.node.members(node.id, 30_000));
+  await world.until(hasRemoved);
+  await wipeAndReturn(world, node);
+  await untilVoter(world, node);
+  losesRequests = false;
+  await world.answer(removal);
+  await world.run(3000);
+  expect(node.fatal).toBeNull();
+  await untilVoters(world, "A", "B", "C");
+});
+
+test("a member whose log has a successor that was never committed hears the one that was", async () => {
+  const world = await cluster([...FIVE, "F", "G"]);
+  const { leader } = world;
+  const [node, away, ...rest] = world.followers as [Machine, Machine, ...Machine[]];
+  const addsLearner = (body: string) => body.includes('"learners"');
+  world.fate = ({ body }, to) => (addsLearner(body) && rest.includes(to!) ? "lost" : "arrives");
+  await wipeAndReturn(world, node);
+  await world.until(() => configurationAt(away).learners !== undefined);
+  await world.run(50);
+  for (const machine of [leader, away, node]) machine.crash();
+  world.heal();
+  await world.until(() => rest.some(({ leads }) => leads));
+  await wipeAndReturn(world, node);
+  await untilVoter(world, node);
+  for (const machine of rest) world.part(machine, away);
+  await away.start();
+  await world.run(3000);
+  expect([...away.eventsOf("refused"), ...node.eventsOf("refused")]).toEqual([]);
 });

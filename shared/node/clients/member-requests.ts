@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { findNode, nodesOf } from "../../raft/configuration.ts";
+import { LEVEL_WITH_REUSED_IDS } from "../../raft/level.ts";
 import { findMember } from "../../raft/quorum.ts";
 import type { ChangeRefusal, NodeId } from "../../raft/types.ts";
 import type { MemberStatus } from "../api.ts";
@@ -15,6 +16,8 @@ const CALLS_PER_START = 2 ** 24;
 interface Waiting {
   /** The member that is to be removed; null: only the list is asked for. */
   readonly remove: NodeId | null;
+  /** Its data directory, as the first answer has named it. */
+  storeId?: string;
   readonly deadline: number;
   readonly resolve: (members: readonly MemberStatus[]) => void;
   readonly reject: (error: RaftLiteError) => void;
@@ -23,11 +26,18 @@ interface Waiting {
 
 /** What the leader says: the members, once what was asked for is done; or why it is not. */
 interface Answer {
-  readonly members?: readonly MemberStatus[] | undefined;
+  readonly members?: readonly MemberStatus[];
+  /** The data directory that a repeated request is to name. */
+  readonly storeId?: string;
   readonly problem: string | null;
 }
 
-/** Requests for the list of members, and for the removal of one. The leader answers them, whichever node was asked. */
+/**
+ * Requests for the list of members, and for the removal of one. The leader answers them, whichever node was asked.
+ *
+ * Where ids may be reused, a removal first learns the member's data directory and then names it. So a repeated or late request
+ * does not remove a later member with that id.
+ */
 export class MemberRequests {
   readonly #context: NodeContext;
   readonly #peers: Peers;
@@ -62,39 +72,43 @@ export class MemberRequests {
   poll(now: number): void {
     const { raft, id } = this.#context;
     for (const [call, waiting] of this.#waiting) {
-      const { remove, deadline, askAt } = waiting;
+      const { remove, storeId, deadline, askAt } = waiting;
       if (deadline <= now) {
         this.#settle(call, { problem: null }, now);
         continue;
       }
       if (askAt > now) continue;
       waiting.askAt = now + ASK_EVERY_MS;
-      if (raft.role === "Leader") this.#settle(call, this.#decide(remove, now), now);
+      if (raft.role === "Leader") this.#settle(call, this.#decide(waiting, now), now);
       else if (raft.leader !== null)
         this.#peers.exchanges.post(
-          { type: "MembersRequest", from: id, to: raft.leader, call, remove },
+          { type: "MembersRequest", from: id, to: raft.leader, call, remove, ...(storeId && { storeId }) },
           false,
         );
     }
   }
 
   /** Another node asks this one. */
-  answer({ from, call, remove }: MembersRequest, now: number): void {
+  answer(request: MembersRequest, now: number): void {
     const { raft, id } = this.#context;
     if (raft.role !== "Leader") return;
-    const { members, problem } = this.#decide(remove, now);
-    const response = { type: "MembersResponse", from: id, to: from, call, problem } as const;
-    this.#peers.exchanges.post(members === undefined ? response : { ...response, members }, false);
+    const { from: to, call } = request;
+    this.#peers.exchanges.post(
+      { type: "MembersResponse", from: id, to, call, ...this.#decide(request, now) },
+      false,
+    );
   }
 
-  take({ call, members, problem }: MembersResponse, now: number): void {
-    this.#settle(call, { members, problem }, now);
+  take(response: MembersResponse, now: number): void {
+    this.#settle(response.call, response, now);
   }
 
-  #settle(call: number, { members, problem }: Answer, now: number): void {
+  #settle(call: number, { members, storeId, problem }: Answer, now: number): void {
     const waiting = this.#waiting.get(call);
     if (waiting === undefined) return;
     const { remove, deadline, resolve, reject } = waiting;
+    if (storeId !== undefined && waiting.storeId === undefined)
+      Object.assign(waiting, { storeId, askAt: now });
     if (members !== undefined) resolve(members);
     else if (problem !== null) reject(refusalText(remove, problem));
     else if (deadline > now) return;
@@ -105,15 +119,19 @@ export class MemberRequests {
     this.#waiting.delete(call);
   }
 
-  #decide(remove: NodeId | null, now: number): Answer {
+  #decide({ remove, storeId }: Pick<Waiting, "remove" | "storeId">, now: number): Answer {
     const { raft } = this.#context;
     const { configuration } = raft;
     if (configuration === null) return { problem: null };
     if (remove !== null) {
-      const isKnown =
-        findNode(configuration, remove) !== undefined ||
-        configuration.removed?.some(({ id }) => id === remove) === true;
+      const member = findNode(configuration, remove);
+      const isKnown = member !== undefined || configuration.removed?.some(({ id }) => id === remove) === true;
       if (!isKnown) return { problem: "unknown-member" };
+      if (member && storeId === undefined && this.#peers.directory.levels.inForce >= LEVEL_WITH_REUSED_IDS)
+        return { storeId: member.storeId, problem: null };
+      // A successor is added only after the removal is committed.
+      if (member && member.storeId !== (storeId ?? member.storeId))
+        return { members: this.#list(), problem: null };
       const result = raft.step({ type: "remove", id: remove }, now);
       const reason = result.accepted ? null : result.reason;
       const isRising = reason === "older-members" && this.#peers.directory.levels.allowChanges;

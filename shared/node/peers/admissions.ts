@@ -5,7 +5,7 @@ import type { NodeContext } from "../node-context.ts";
 import type { ExchangeRequest } from "../wire/messages.ts";
 import { joinRefusal, joinRefused } from "./joining.ts";
 import type { MemberAddress, Probe } from "./member-addresses.ts";
-import { candidatesOf, correctionsFor, movedMember } from "./member-addresses.ts";
+import { candidatesOf, correctionsFor, OutdatedAddresses } from "./member-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 import type { Refusal } from "./peer-refusals.ts";
 
@@ -37,6 +37,7 @@ export class Admissions {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
   readonly #probe: Probe;
+  readonly #outdated: OutdatedAddresses;
   /** By data directory. */
   readonly #applicants = new Map<string, Applicant>();
 
@@ -44,6 +45,7 @@ export class Admissions {
     this.#context = context;
     this.#directory = directory;
     this.#probe = probe;
+    this.#outdated = new OutdatedAddresses(context, directory, probe);
   }
 
   /** `from`: the IP address that the call came from. */
@@ -135,7 +137,7 @@ export class Admissions {
     const { raft } = this.#context;
     for (const applicant of this.#applicants.values()) this.#advance(applicant, now);
     if (raft.quiet || this.#directory.levels.inForce === FIRST_LEVEL) return;
-    const moved = movedMember(raft.configuration!, this.#directory);
+    const moved = this.#outdated.next(raft.configuration!, now);
     if (moved !== undefined) raft.step({ type: "address", ...moved }, now);
   }
 

@@ -266,10 +266,11 @@ export class Exchanges {
     } catch (error) {
       return Promise.resolve(problemReply(error));
     }
-    const isForAnother = request.toStoreId !== undefined && request.toStoreId !== this.#self.storeId;
+    const { toStoreId = this.#self.storeId } = request;
+    const isForAnother = toStoreId !== this.#self.storeId;
     this.#directory.notice(request, from);
     const refusal =
-      isForAnother && !this.#directory.mayBeOfAnother(request.toStoreId)
+      isForAnother && !this.#directory.mayBeOfAnother(toStoreId)
         ? wipedRefusal(this.#self.id, request.id)
         : (this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request));
     if (refusal !== null) return Promise.resolve(this.#refuse(request, refusal));
@@ -327,7 +328,8 @@ export class Exchanges {
       const asked = this.#exchange(address, [], this.#callTimeoutMs / 2, storeId, id, run);
       this.#directory.moved.recordOutcome(id, await asked.catch(() => false));
     }
-    const refusal = this.#history.refusalOf(request);
+    // The id may have passed to another member in the meantime.
+    const refusal = this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request);
     if (refusal !== null) return this.#refuse(request, refusal);
     if (this.#history.isKnown(request) && !this.#closed) return null;
     const message = `node ${this.#self.id} could not ask node ${id} at its address whether this call is its own`;

@@ -56,21 +56,24 @@ export class KnownPeers {
       const { id, storeId } = member;
       const generation = generationOf(configuration, id);
       const successor = this.#successors.get(id);
-      if (successor !== undefined && successor.generation <= generation) this.#successors.delete(id);
-      else if (successor === undefined && generation > 0 && !(before && hasNode(before, member)))
+      if (successor?.storeId === storeId) this.#successors.delete(id);
+      else if (generation > (successor?.generation ?? 0) && !(before && hasNode(before, member))) {
+        this.#successors.delete(id);
         this.#forgetPredecessor(id, storeId);
+      }
     }
   }
 
   /**
    * A member may have taken over its id while this node was away. It must be heard, because it may be the leader. Its votes and
-   * acknowledgements do not count before this node's log has it (`hasSuccessor`).
+   * acknowledgements do not count before this node's log has it (`hasSuccessor`). A member tells its generation once
+   * it was added for good, so another one of that generation in this node's log was never committed.
    */
   protected noticeSuccessor(other: Introduction, from?: string): void {
     const { id, storeId, generation = 0 } = other;
     if (generation === 0 || id === this.#options.id || (this.storeIdOf(id) ?? storeId) === storeId) return;
     const known = this.#successors.get(id)?.generation ?? this.#generationInLog(id);
-    if (generation <= known) return;
+    if (generation < known) return;
     this.#successors.set(id, { storeId, generation });
     this.#forgetPredecessor(id, storeId);
     this.recordNewcomer(other, from);

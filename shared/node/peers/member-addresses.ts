@@ -1,5 +1,5 @@
 import { findNode, nodesOf } from "../../raft/configuration.ts";
-import type { Configuration, Member } from "../../raft/types.ts";
+import type { Configuration, Member, NodeId } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Introduction } from "../wire/messages.ts";
 import { announcedAddress, baseUrlOf } from "./moved-peers.ts";
@@ -63,15 +63,83 @@ export async function correctionsFor(
   return [{ id, address: answers ? likely : reachedAt }];
 }
 
-/** A member that has answered at a new address, which the configuration lacks. */
-export function movedMember(
-  configuration: Configuration,
-  directory: PeerDirectory,
-): MemberAddress | undefined {
-  return directory.moved.found.find(({ id, address }) => {
-    const stored = findNode(configuration, id)?.address ?? address;
-    return stored !== address && (isLoopback(stored) || !isLoopback(address));
-  });
+const CHECK_EVERY_MS = 1000;
+/** So many calls in a row may fail for other reasons. */
+const FAILURES_TO_REPLACE = 3;
+
+interface AddressCheck extends MemberAddress {
+  readonly stored: string;
+  state: "open" | "probing" | "stands";
+  failures: number;
+}
+
+/**
+ * At a leader: finds stored addresses that no longer lead to their members. A member that was missed and found elsewhere has moved.
+ * The leader itself, and a member whose new address is in the leader's list, are never missed. So where a member is reached at
+ * the address that it announces, and another one is stored, the stored one is tried.
+ */
+export class OutdatedAddresses {
+  readonly #context: NodeContext;
+  readonly #directory: PeerDirectory;
+  readonly #probe: Probe;
+  #checks: AddressCheck[] = [];
+  #checkAt = 0;
+
+  constructor(context: NodeContext, directory: PeerDirectory, probe: Probe) {
+    this.#context = context;
+    this.#directory = directory;
+    this.#probe = probe;
+  }
+
+  /** A member with the address that is to be stored for it. */
+  next(configuration: Configuration, now: number): MemberAddress | undefined {
+    if (now >= this.#checkAt) {
+      this.#checkAt = now + CHECK_EVERY_MS;
+      this.#checks = nodesOf(configuration).flatMap((member) => this.#check(member) ?? []);
+    }
+    const storedFor = (id: NodeId) => findNode(configuration, id)?.address;
+    const found =
+      this.#directory.moved.found.find(({ id, address }) => mayReplace(storedFor(id) ?? address, address)) ??
+      this.#checks.find(
+        ({ id, stored, failures }) => failures >= FAILURES_TO_REPLACE && stored === storedFor(id),
+      );
+    return found && { id: found.id, address: found.address };
+  }
+
+  #check({ id, storeId, address: stored }: Member): AddressCheck | null {
+    const address = this.#reachedAsAnnounced(id);
+    if (address === null || !mayReplace(this.#directory.asCalled(stored), address)) return null;
+    const known = this.#checks.find(
+      (one) => one.id === id && one.stored === stored && one.address === address,
+    );
+    const check: AddressCheck = known ?? { id, stored, address, state: "open", failures: 0 };
+    if (check.state === "open") this.#try(check, storeId).catch((error) => this.#context.failRead(error));
+    return check;
+  }
+
+  async #try(check: AddressCheck, storeId: string): Promise<void> {
+    check.state = "probing";
+    const leads = async (to: string) => (await this.#probe(this.#directory.asCalled(to), storeId)) === null;
+    const stands = await leads(check.stored);
+    check.failures = !stands && (await leads(check.address)) ? check.failures + 1 : 0;
+    check.state = stands ? "stands" : "open";
+  }
+
+  /** Any other address in use may be that of a proxy between two of the members. */
+  #reachedAsAnnounced(id: NodeId): string | null {
+    const directory = this.#directory;
+    if (id !== this.#context.id) {
+      const address = directory.addressOf(id);
+      return address === directory.moved.announcedBy(id) ? address : null;
+    }
+    const text = this.#context.options.announcedAddress?.();
+    const address = directory.calledAt && baseUrlOf(directory.asCalled(directory.calledAt));
+    return text && address?.endsWith(directory.asCalled(text)) ? address : null;
+  }
+}
+
+function mayReplace(stored: string, address: string): boolean {
+  return stored !== address && (isLoopback(stored) || !isLoopback(address));
 }
 
 function isObject(address: string): boolean {

@@ -124,10 +124,13 @@ export class MovedPeers {
 
   /** Where members say that they are, moved or not, as far as they have told this node. */
   get announced(): string[] {
-    return [...this.#known].flatMap(([id, { said, usual }]) => {
-      const saying = said ?? usual;
-      return (saying && this.#meantBy(id, saying)) ?? [];
-    });
+    return [...this.#known.keys()].flatMap((id) => this.announcedBy(id) ?? []);
+  }
+
+  announcedBy(id: NodeId): string | null {
+    const known = this.#known.get(id);
+    const saying = known?.said ?? known?.usual;
+    return saying ? this.#meantBy(id, saying) : null;
   }
 
   /** Adds the addresses at which to ask for members that are missing, or may be back. */

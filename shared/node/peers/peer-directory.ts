@@ -55,8 +55,10 @@ export class PeerDirectory extends KnownPeers {
   #removed = new Set<string>();
   /** A committed configuration names this node. */
   #isTakenIn = false;
-  /** Of this node, as far as its log names it. */
-  #generation = 0;
+  /** Of this node; null until the entry that added it is known to be committed. */
+  #generation: number | null = null;
+  /** Where a member has called this node last. */
+  calledAt: string | null = null;
 
   constructor(options: DirectoryOptions) {
     super(options);
@@ -83,14 +85,17 @@ export class PeerDirectory extends KnownPeers {
   override setConfiguration(configuration: Configuration | null): void {
     super.setConfiguration(configuration);
     this.levels.setConfiguration(configuration);
-    const isNamed = configuration !== null && hasNode(configuration, this.#options);
-    this.#generation = isNamed ? generationOf(configuration, this.#options.id) : 0;
+    // A node gets its vote only after the entry that added it is committed.
+    const { id, storeId } = this.#options;
+    if (configuration && findMember(configuration, id)?.storeId === storeId)
+      this.#generation = generationOf(configuration, id);
   }
 
   /** A configuration is committed: nodes that it has removed are told so from now on. */
   setCommitted(configuration: Configuration): void {
     this.#removed = new Set(configuration.removed?.map(({ storeId }) => storeId));
     this.#isTakenIn = hasNode(configuration, this.#options);
+    if (this.#isTakenIn) this.#generation = generationOf(configuration, this.#options.id);
   }
 
   /** The entry that took this node in may be lost with its leader, after the node has got a part of the log. */
@@ -100,15 +105,16 @@ export class PeerDirectory extends KnownPeers {
     return findMember(this.configuration, id)?.storeId !== storeId && hasLeader?.() === false;
   }
 
-  /** This node is to take over its id, and its log does not have it yet. Peers may still know the earlier member. */
+  /** This node is to take over its id, and has not been added for good. Peers may still know the earlier member. */
   #isReturning(): boolean {
     const { id, joins } = this.#options;
-    return joins?.replaces === id && !(this.configuration && hasNode(this.configuration, this.#options));
+    return joins?.replaces === id && this.#generation === null;
   }
 
   /** Whether a caller that expects this data directory here may mean another member, such as the one that this node replaces. */
   mayBeOfAnother(storeId: string): boolean {
     const { neverFounds, joins } = this.#options;
+    if (this.#generation) return true;
     if (!this.#isTakenIn) return neverFounds === true || joins?.replaces !== undefined;
     const { removed = [] } = this.configuration!;
     return [...nodesOf(this.configuration!), ...removed].some((one) => one.storeId === storeId);
@@ -127,7 +133,7 @@ export class PeerDirectory extends KnownPeers {
       clusterId,
       clusterId === null ? this.#knownSize() : undefined,
       clusterId === null || this.#mustAskAgain() || this.#isReturning(),
-      this.#generation,
+      this.#generation ?? 0,
     );
   }
 
@@ -336,6 +342,7 @@ export class PeerDirectory extends KnownPeers {
     if ((isOurs || (other.joins && this.hasTakenIn(other))) && this.knows(other))
       this.moved.recordCall(other, from);
     else if (isOurs) this.recordNewcomer(other, from);
+    if (isOurs) this.calledAt = dialled;
     const listed = this.list.all.find(
       ({ found }) => found?.id === other.id && found.storeId === other.storeId,
     );

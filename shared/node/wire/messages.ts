@@ -82,6 +82,8 @@ export interface MembersRequest extends Addressed {
   readonly type: "MembersRequest";
   readonly call: number;
   readonly remove: NodeId | null;
+  /** The data directory that is to be removed, once a leader has named it. */
+  readonly storeId?: string;
 }
 
 export interface MembersResponse extends Addressed {
@@ -89,6 +91,8 @@ export interface MembersResponse extends Addressed {
   readonly call: number;
   /** Once what was asked for is done. */
   readonly members?: readonly MemberStatus[];
+  /** The data directory that has the id now. The request is to be repeated with it. */
+  readonly storeId?: string;
   /** Why it never will be; null: it may be, and the leader is to be asked again. */
   readonly problem: string | null;
 }
@@ -166,8 +170,8 @@ export interface Introduction extends Histories {
   /** With `joins`: further addresses of that kind, to be tried in this order if the sender does not answer at `address`. */
   readonly otherAddresses?: readonly string[];
   /**
-   * The number of removed members that had the sender's id, if the sender's log names it as their successor. Their removals
-   * are committed then. Absent: 0.
+   * The number of removed members that had the sender's id, once the entry that added the sender is committed.
+   * Absent: 0.
    */
   readonly generation?: number;
   /** The sender's disk has no room for new values. The leader counts such members (peers.ts). */
