@@ -77,8 +77,11 @@ function noteMissing(evidence: Evidence, recordings: readonly RecordingSummary[]
   for (const { clusterId, log, members } of evidence.clusters.all) {
     if (log.committed === 0) continue;
     for (const [id, stores] of members) {
-      if ([...stores].some((store) => recorded.has(`${id} ${store}`))) continue;
-      evidence.gap("missing", `there is no recording of ${id}, a member of cluster ${clusterId}`, null);
+      for (const store of stores) {
+        if (recorded.has(`${id} ${store}`)) continue;
+        const name = stores.size > 1 ? `${id} with store ${store}` : id;
+        evidence.gap("missing", `there is no recording of ${name}, a member of cluster ${clusterId}`, null);
+      }
     }
   }
 }

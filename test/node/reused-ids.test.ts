@@ -323,3 +323,26 @@ test("a member whose log has a successor that was never committed hears the one 
   await world.run(3000);
   expect([...away.eventsOf("refused"), ...node.eventsOf("refused")]).toEqual([]);
 });
+
+test("a member that comes back elsewhere is not looked for at its listed address, where another node is now", async () => {
+  const world = await cluster();
+  const [node] = world.followers as [Machine];
+  const listed = node.address;
+  node.crash();
+  node.address = addressOf("new");
+  await wipeAndReturn(world, node);
+  await untilVoter(world, node);
+  const D = world.add("D", [world.leader.id], listed);
+  D.joins = {};
+  await D.start();
+  await untilVoters(world, "A", "B", "C", "D");
+  for (const machine of world.machines) {
+    machine.crash();
+    // The lists name ids, and the line that D was started with names none.
+    machine.listsIds = machine !== D;
+  }
+  for (const machine of world.machines) await machine.start();
+  await world.until(() => world.machines.every((machine) => isCaughtUp(world, machine)));
+  expect(world.machines.map(({ raft }) => raft.problem)).toEqual([null, null, null, null]);
+  expect(D.eventsOf("refused").filter(({ code }) => code === "wrong-store")).toEqual([]);
+});

@@ -135,9 +135,15 @@ export class KnownPeers {
     const listed = this.list.all.find((one) => !one.isSelf && one.found?.id === id && one.problem === null);
     if (listed) return listed.address;
     const expected = this.list.all.find((one) => one.expectedId === id && one.problem === null);
-    if (expected) return expected.address;
     const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    // The list may be older than a member that has taken over its id. The entry counts once that member has answered there.
+    if (expected && !(member && this.wasRemoved(id))) return expected.address;
     return member === undefined ? null : this.asCalled(member.address);
+  }
+
+  /** Whether a member with this id was removed. */
+  protected wasRemoved(id: NodeId): boolean {
+    return this.configuration !== null && generationOf(this.configuration, id) > 0;
   }
 
   storeIdOf(id: NodeId): string | null {

@@ -111,11 +111,14 @@ export class PeerDirectory extends KnownPeers {
     return joins?.replaces === id && this.#generation === null;
   }
 
-  /** Whether a caller that expects this data directory here may mean another member, such as the one that this node replaces. */
+  /**
+   * Whether a caller that expects this data directory here may mean another member, such as the one that this node replaces. A node
+   * that has joined may stand at any member's old address, and its log may not have that member yet.
+   */
   mayBeOfAnother(storeId: string): boolean {
     const { neverFounds, joins } = this.#options;
-    if (this.#generation) return true;
-    if (!this.#isTakenIn) return neverFounds === true || joins?.replaces !== undefined;
+    if (neverFounds || joins?.replaces !== undefined || this.#generation) return true;
+    if (!this.#isTakenIn) return false;
     const { removed = [] } = this.configuration!;
     return [...nodesOf(this.configuration!), ...removed].some((one) => one.storeId === storeId);
   }
@@ -445,9 +448,9 @@ export class PeerDirectory extends KnownPeers {
     if (!this.#isTakenIn) return false;
     if (isHint || problem?.code === REMOVED) return true;
     const id = found?.id ?? expectedId;
-    const { configuration } = this;
-    if (id === null || configuration === null || findNode(configuration, id) !== undefined) return false;
-    return generationOf(configuration, id) > 0;
+    if (id === null || !this.wasRemoved(id)) return false;
+    // A later member with that id may be elsewhere.
+    return !this.isMember(id) || problem?.code === "wrong-id" || problem?.code === "two-ids-at-one-address";
   }
 
   /**

@@ -50,6 +50,8 @@ export class Machine {
   guessed: string | null = null;
   /** Whom its next start lists. */
   peers: readonly string[];
+  /** Whether its list of peers names their ids too. */
+  listsIds = false;
   readonly timings: Timings;
   /** Of its next start. */
   maxWaitingBytes: number | undefined;
@@ -139,7 +141,7 @@ export class Machine {
     this.#store = new KeyValueStore();
     this.#node = await RaftNode.open({
       id: this.id,
-      peers: this.peers.map((id) => ({ address: addressOf(id), id: null })),
+      peers: this.peers.map((id) => ({ address: addressOf(id), id: this.listsIds ? id : null })),
       advertise: null,
       fallbackAddress: () => this.guessed ?? this.address,
       announcedAddress: () => this.announced?.[0] ?? this.address,
