@@ -4,7 +4,7 @@ import type { HistoryRecord } from "../../sim/history.ts";
 import type { InvariantName } from "../../sim/invariants/violation.ts";
 import type { SimulatedMachine } from "../../sim/machine.ts";
 import type { Recovery } from "../../sim/recovery.ts";
-import { awaitLeader, finish } from "../../sim/recovery.ts";
+import { awaitLeader, awaitMembers, finish } from "../../sim/recovery.ts";
 import { statusOf } from "./support.ts";
 
 /** Machines that stand still: what the end of a run asks of them is shown to be asked. */
@@ -121,6 +121,46 @@ test("liveness: a node that does not answer", async () => {
   await expect(finish(recoveryOf(well, "unknown"))).rejects.toMatchObject(
     named("liveness", "A does not serve: outcome unknown of SET x=1"),
   );
+});
+
+test.each([
+  ["older-members", true, true],
+  ["older-members", false, false],
+  ["no-leader", true, false],
+])(
+  "a refusal with %s, at the first level %s, counts as service: %s",
+  async (code, isAtFirstLevel, isWell) => {
+    const record = { operation: { name: "LOCK x" }, outcome: { type: "none", code } };
+    const ask: Recovery["ask"] = (_machine, heard) => heard(record as HistoryRecord<{ name: string }>);
+    const end = finish({ ...recoveryOf(well), ask }, isAtFirstLevel);
+    if (isWell) await end;
+    else await expect(end).rejects.toMatchObject(named("liveness", "A does not serve"));
+  },
+);
+
+/** Each wait commits 1000 entries, of which the learner C takes `taken`. It gets its vote once it has no lag. */
+test.each([
+  ["grows has the clients stopped", 500, "stopped"],
+  ["shrinks is waited for under load", 1200, "under load"],
+  ["shrinks without an end is not", 1020, "stuck"],
+  ["stays is not excused", 1000, "stuck"],
+  ["grows because it takes nothing is not excused", 0, "stuck"],
+])("a learner whose lag %s", async (_, taken, expected) => {
+  const recovery = recoveryOf(well);
+  let [matched, isStopped] = [0, false];
+  const logs = Object.assign(recovery.cluster.monitor.logs, { committedIndex: 500, of: () => ({ matched }) });
+  const runUntil: Recovery["runUntil"] = async (isDone) => {
+    if (!isStopped) Object.assign(logs, { committedIndex: logs.committedIndex + 1000 });
+    matched = isStopped ? logs.committedIndex : matched + taken;
+    return isDone();
+  };
+  const unfinished = () => (matched < logs.committedIndex ? ["C"] : []);
+  const stopClients = () => {
+    isStopped = true;
+  };
+  const end = awaitMembers({ ...recovery, runUntil }, unfinished, stopClients);
+  if (expected === "stuck") await expect(end).rejects.toMatchObject(named("liveness", "the change of C"));
+  else expect([await end, isStopped]).toEqual([true, expected === "stopped"]);
 });
 
 function named(invariant: InvariantName, says: string): object {

@@ -62,6 +62,8 @@ const MUTANTS: Mutants = [
 const MUTANTS_OF_MEMBERS: Mutants = [
   ["core-learner-counts", "committed-on-quorum"],
   ["core-member-swapped", "one-change-at-a-time"],
+  ["core-reused-id-keeps-vote", "one-change-at-a-time"],
+  ["node-reused-id-keeps-commands", "acknowledged-took-effect"],
 ];
 
 const MUTANTS_OF_LOCKS: Mutants = [
@@ -101,6 +103,7 @@ const DIRECTORY_FAULTS = [
   "fault: wiped disk, while founding",
   "fault: wiped disk, later",
   "fault: restored copy, later",
+  "fault: restored copy, after a power failure",
   "fault: clone, later",
 ];
 
@@ -133,13 +136,14 @@ function breaksWithQuota(mutant: string, invariant: InvariantName): PinnedCase {
   };
 }
 
-function isRefused(mutant: string, rule: string): PinnedCase {
+function isRefused(mutant: string, rule: string, options = PLAIN, event?: string): PinnedCase {
   return {
-    name: `the recordings of ${mutant} are refused by ${rule}`,
+    name: `the recordings of ${mutant} are refused by ${rule}${event === undefined ? "" : ` with ${event}`}`,
     mutant,
     async isShownBy(seed, { runSeed, Recordings }) {
       const recordings = new Recordings(seed);
-      await runSeed(seed, { ...PLAIN, watched: [], recordings });
+      const result = await runSeed(seed, { ...options, watched: [], recordings });
+      if (event !== undefined && !occurred(result, event)) return false;
       const { findings } = await verifyRecordings(recordings.files());
       const finding = findings.find((one) => one.rule === rule);
       return finding?.records.every(({ text }) => "event" in JSON.parse(text)) ?? false;
@@ -168,6 +172,27 @@ const REPLACED_MEMBERS: PinnedCase = {
   },
 };
 
+const REUSED_ID: PinnedCase = {
+  name: "the recordings of a reused id are accepted, and those of the earlier member are missed",
+  mutant: null,
+  async isShownBy(seed, { runSeed, Recordings }) {
+    const recordings = new Recordings(seed);
+    const result = passed(await runSeed(seed, { ...MEMBERS, recordings }));
+    if (!occurred(result, "members: reused an id, for a voter")) return false;
+    const files = recordings.files();
+    const [finding] = (await verifyRecordings(files)).findings;
+    if (finding !== undefined)
+      throw new Error(`the recordings of seed ${seed} are refused by ${finding.rule}`);
+    const earlier = files.find((one) =>
+      files.some(({ node, store }) => node === one.node && store !== one.store),
+    );
+    const { accepted, gaps } = await verifyRecordings(files.filter(({ store }) => store !== earlier?.store));
+    return (
+      accepted && gaps.some(({ message }) => message.includes(`no recording of ${earlier?.node} with store`))
+    );
+  },
+};
+
 export const CASES: readonly PinnedCase[] = [
   ...MUTANTS.map(([mutant, invariant]) => breaks(mutant, invariant, PLAIN)),
   { ...breaks("node-refusal-by-later-run", "none-means-none", PLAIN), canShow: repeatsCalls },
@@ -178,6 +203,8 @@ export const CASES: readonly PinnedCase[] = [
   ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
   ...MUTANTS_OF_SPACE.map(([mutant, invariant]) => breaksWithQuota(mutant, invariant)),
   ...RECORDED_MUTANTS.map(([mutant, rule]) => isRefused(mutant, rule)),
+  isRefused("core-vote-before-durability", "vote-is-durable", MEMBERS, "members: reused an id"),
   ...DIRECTORY_FAULTS.map(holdsWith),
   REPLACED_MEMBERS,
+  REUSED_ID,
 ];
