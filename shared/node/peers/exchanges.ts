@@ -343,7 +343,8 @@ export class Exchanges {
       const asked = this.#exchange(address, [], this.#callTimeoutMs / 2, storeId, id, run);
       this.#directory.moved.recordOutcome(id, await asked.catch(() => false));
     }
-    const refusal = this.#history.refusalOf(request);
+    // The id may have passed to another member in the meantime.
+    const refusal = this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request);
     if (refusal !== null) return this.#refuse(request, refusal);
     if (this.#history.isKnown(request) && !this.#closed) return null;
     const message = `node ${this.#self.id} could not ask node ${id} at its address whether this call is its own`;

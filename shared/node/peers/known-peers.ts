@@ -57,21 +57,24 @@ export class KnownPeers {
       const { id, storeId } = member;
       const generation = generationOf(configuration, id);
       const successor = this.#successors.get(id);
-      if (successor !== undefined && successor.generation <= generation) this.#successors.delete(id);
-      else if (successor === undefined && generation > 0 && !(before && hasNode(before, member)))
+      if (successor?.storeId === storeId) this.#successors.delete(id);
+      else if (generation > (successor?.generation ?? 0) && !(before && hasNode(before, member))) {
+        this.#successors.delete(id);
         this.#forgetPredecessor(id, storeId);
+      }
     }
   }
 
   /**
    * A member may have taken over its id while this node was away. It must be heard, because it may be the leader. Its votes and
-   * acknowledgements do not count before this node's log has it (`hasSuccessor`).
+   * acknowledgements do not count before this node's log has it (`hasSuccessor`). A member tells its generation once
+   * it was added for good, so another one of that generation in this node's log was never committed.
    */
   protected noticeSuccessor(other: Introduction, from?: string): void {
     const { id, storeId, generation = 0 } = other;
     if (generation === 0 || id === this.#options.id || (this.storeIdOf(id) ?? storeId) === storeId) return;
     const known = this.#successors.get(id)?.generation ?? this.#generationInLog(id);
-    if (generation <= known) return;
+    if (generation < known) return;
     this.#successors.set(id, { storeId, generation });
     this.#forgetPredecessor(id, storeId);
     this.recordNewcomer(other, from);
@@ -137,7 +140,8 @@ export class KnownPeers {
     const listed = found.find(({ address, isShared }) => !isShared && stored !== `${address}/${id}`);
     if (listed) return listed.address;
     const expected = this.list.all.find((one) => one.expectedId === id && one.problem === null);
-    if (expected) return expected.address;
+    // The list may be older than a member that has taken over its id. The entry counts once that member has answered there.
+    if (expected && !(member && this.wasRemoved(id))) return expected.address;
     return stored === undefined ? (found[0]?.address ?? null) : this.asCalled(stored);
   }
 
@@ -149,6 +153,11 @@ export class KnownPeers {
         expectedId === null && found && isObject(this.#inLog(found.id)?.address ?? ""),
     );
     return via ? asSeenFrom(via.address, via.found!.id, address) : address;
+  }
+
+  /** Whether a member with this id was removed. */
+  protected wasRemoved(id: NodeId): boolean {
+    return this.configuration !== null && generationOf(this.configuration, id) > 0;
   }
 
   storeIdOf(id: NodeId): string | null {
