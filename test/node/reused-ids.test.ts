@@ -346,3 +346,18 @@ test("a member that comes back elsewhere is not looked for at its listed address
   expect(world.machines.map(({ raft }) => raft.problem)).toEqual([null, null, null, null]);
   expect(D.eventsOf("refused").filter(({ code }) => code === "wrong-store")).toEqual([]);
 });
+
+test("the refusal by an earlier member that has not heard of its removal is no problem of the new one", async () => {
+  const world = await cluster();
+  const [old] = world.followers as [Machine];
+  const node = world.add(old.id, [old.id, world.leader.id], addressOf("new"));
+  world.fate = ({ from }, to) =>
+    [from, to].includes(old) && ![from, to].includes(node) ? "lost" : "arrives";
+  node.joins = { replaces: old.id };
+  await node.start();
+  await untilVoter(world, node);
+  await world.run(3000);
+  old.crash();
+  await world.run(3000);
+  expect(node.raft.problem).toBeNull();
+});

@@ -447,6 +447,8 @@ export class PeerDirectory extends KnownPeers {
   #isOutdated({ expectedId, found, problem, isHint }: Listed): boolean {
     if (!this.#isTakenIn) return false;
     if (isHint || problem?.code === REMOVED) return true;
+    // An earlier member with this node's id was there, and had not heard of its removal.
+    if (this.#generation && problem?.code === "duplicate-id") return true;
     const id = found?.id ?? expectedId;
     if (id === null || !this.wasRemoved(id)) return false;
     // A later member with that id may be elsewhere.
