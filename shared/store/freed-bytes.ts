@@ -4,11 +4,14 @@ const ROW_BYTES = 32;
 /** By how much the live data has shrunk since it was largest. It tells the node when a compaction would free space. */
 export class FreedBytes {
   bytes = 0;
+  /** The part of `bytes` since the last release began. The compaction that follows that release does not free it. */
+  late = 0;
 
   /** The lengths of a key's value before and after a change. null: the key is absent. */
   note(keyLength: number, before: number | null, after: number | null): void {
     const freed = before === null ? 0 : keyLength + before + ROW_BYTES;
     const taken = after === null ? 0 : keyLength + after + ROW_BYTES;
     this.bytes = Math.max(0, this.bytes + freed - taken);
+    this.late = Math.max(0, this.late + freed - taken);
   }
 }

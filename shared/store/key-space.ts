@@ -280,7 +280,7 @@ export class KeySpace {
     const { oldest } = this.#scans;
     if (oldest >= (this.#listedBefore ?? 0)) this.#listedBefore = null;
     if (this.#freed.bytes > 0 && oldest < this.#lastChange) this.#listedBefore = this.#lastChange;
-    this.#freed.bytes = 0;
+    this.#freed.bytes = this.#freed.late;
     this.#wantsSpace = true;
   }
 
@@ -292,13 +292,16 @@ export class KeySpace {
     const segment = this.#log.lastId;
     const upTo = this.#lastChange;
     const rows = this.#limits.keysPerFlush;
+    this.#freed.late = 0;
     while (this.#cache.writtenSegment < segment) {
       this.#cache.writeSome(0, rows, true);
       this.#saveSums();
       yield;
     }
     while (!this.copies.areOpen && (this.#deletions.oldest?.segment ?? segment + 1) <= segment) {
+      const { late } = this.#freed;
       const hasMore = this.#sweep.writeSome(rows);
+      this.#freed.late = late;
       this.#saveSums();
       yield;
       if (!hasMore) break;

@@ -197,3 +197,21 @@ test("a node that is alone also ends when the other cluster answers later; a mem
   await restartToJoin(B, "X", A.id);
   await world.answer(B.execute("SET x=1"));
 });
+
+test("a member that has no entry yet follows a leader that has moved", async () => {
+  const world = await cluster(["A"], { compaction: { leastEntries: 1, keptEntries: 1 } });
+  const { leader } = world;
+  for (let n = 0; n < 10; n++) {
+    await world.answer(leader.execute(`SET x=${n}`));
+    await world.run(500);
+  }
+  world.fate = ({ body }) => (body.includes("SnapshotRequest") ? "lost" : "arrives");
+  const B = await join(world, "B", "A");
+  await world.until(() => B.eventsOf("snapshot-begun").length > 0);
+  leader.crash();
+  await world.run(100);
+  world.heal();
+  leader.address = addressOf("elsewhere");
+  await leader.start();
+  await world.until(() => isCaughtUp(world, B));
+});

@@ -137,3 +137,32 @@ test("a state in memory that was emptied on a full disk frees its space", async 
   expect.soft(world.leader.storage.usedBytes).toBeLessThan(QUOTA / 4);
   expect(await note()).toBe(true);
 });
+
+test.each([false, true])(
+  "data that is deleted while a compaction begins is freed (by prefix: %s)",
+  async (recurse) => {
+    const world = await clusterWithQuota(["A"]);
+    const { store, storage } = world.leader;
+    const keys = (await fill(world)).slice(1);
+    const reclaimer = store.reclaimer!;
+    const release = reclaimer.release.bind(reclaimer);
+    let deletion: Promise<boolean> | undefined;
+    vi.spyOn(reclaimer, "release").mockImplementationOnce(function* () {
+      yield* release();
+      // The disk has room again, so only the count of freed bytes can start the next compaction.
+      Object.assign(world.leader.disk!, { quota: 100 * QUOTA });
+      const bytes = encodeOperations({
+        atomic: false,
+        operations: recurse ? [remove("data/", true)] : keys.map((key) => remove(key)),
+      });
+      deletion = world.leader.node
+        .execute(OPERATIONS_SCHEMA, bytes, { timeoutMs: 5000, forward: false })
+        .then(() => true);
+      while (store.list("data/").length > 0) yield;
+    });
+    expect(await write(world, [remove("data/0")])).toBe(true);
+    await world.run(60_000);
+    expect(await deletion).toBe(true);
+    expect(storage.usedBytes).toBeLessThan(QUOTA / 4);
+  },
+);

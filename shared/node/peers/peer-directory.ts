@@ -347,9 +347,10 @@ export class PeerDirectory extends KnownPeers {
    */
   recordCall(other: Introduction, dialled: string, from?: string): void {
     const isOurs = this.#clusterId !== null && other.clusterId === this.#clusterId;
-    // A member that was never reached is not bound yet, and may have been started with a corrected address.
-    if ((isOurs || (other.joins && this.hasTakenIn(other))) && this.knows(other))
-      this.moved.recordCall(other, from);
+    // One of the two may be a member that has no entry yet, and so is not bound.
+    const isUnbound =
+      this.#clusterId === null ? other.clusterId !== null : other.joins && this.hasTakenIn(other);
+    if ((isOurs || isUnbound) && this.knows(other)) this.moved.recordCall(other, from);
     else if (isOurs) this.recordNewcomer(other, from);
     if (isOurs) this.calledAt = dialled;
     const listed = this.list.all.find(

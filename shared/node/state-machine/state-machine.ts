@@ -37,7 +37,7 @@ export interface Timers {
 export interface Reclaimer {
   /** By about how many bytes the state has shrunk since the last `recount`. Infinity: only `release` can tell. */
   readonly freedBytes: number;
-  /** A compaction begins that frees all of them. */
+  /** A compaction begins that frees all of them, except those since `release` began. */
   recount(): void;
   /**
    * Removes what still refers to deleted data, in steps of some milliseconds. Each step follows a flush of all applied entries,
