@@ -5,12 +5,18 @@ import { isolated } from "./partitions.ts";
 import { Random } from "./random.ts";
 import { duringFaults } from "./world.ts";
 
+const lullChance = 0.5;
 /** Milliseconds. How often there is a lull, and how long it lasts. */
 const meanGapMs = 2500;
 const lengthMs = { low: 200, high: 4000 };
 /** How often a quiet node is evicted or cut off during a lull, and for how long it is cut off after it. */
 const mishapGapMs = 400;
 const cutOffMs = { low: 300, high: 4000 };
+
+/** @internal */
+export function hasLulls(seed: number): boolean {
+  return new Random(seed, "lulls").chance(lullChance);
+}
 
 /**
  * Half of the clusters may become quiet (shared/raft/quiescence.ts). In these there are lulls, in which no client sends a
@@ -29,7 +35,7 @@ export class Lulls {
   constructor(seed: number, cluster: Cluster) {
     this.#random = new Random(seed, "lulls");
     this.#cluster = cluster;
-    this.#mayBeQuiet = this.#random.chance(0.5);
+    this.#mayBeQuiet = this.#random.chance(lullChance);
     this.#afterMs = this.#random.between(20, 600);
     this.#awayAfterMs = this.#random.between(300, 5000);
     if (this.#mayBeQuiet) cluster.counts.add("clusters that may fall silent");

@@ -1,5 +1,6 @@
 import { verifyRecordings } from "../../../shared/recording/verify.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
+import { hasLulls } from "../../../sim/lulls.ts";
 import type { Recordings } from "../../../sim/recordings.ts";
 import { repeatsCalls } from "../../../sim/repeated-calls.ts";
 import type { runSeed, runSpace, SeedResult } from "../../../sim/run-seed.ts";
@@ -25,6 +26,8 @@ export interface PinnedCase {
 const PLAIN = { memberChanges: false, locks: false, space: false };
 const MEMBERS = { memberChanges: true, locks: false, space: false };
 const LOCKS = { memberChanges: false, locks: true, space: false };
+/** With fewer faults a cluster becomes quiet more often, so a search takes fewer seeds. */
+const QUIET = { ...PLAIN, faultRate: 0.3 };
 
 /**
  * Mutants, each with the only invariant that judges it. That invariant names the harm to the cluster, not the mutation: a node
@@ -42,9 +45,6 @@ const MUTANTS: Mutants = [
   ["core-read-unconfirmed", "linearizability"],
   ["core-read-before-first-commit", "linearizability"],
   ["http-read-stale-by-default", "linearizability"],
-  ["core-quiet-read-from-memory", "linearizability"],
-  ["core-wake-up-lost", "liveness"],
-  ["core-quiet-before-committed", "silence"],
   ["http-watch-passes-over-change", "answers-follow-log"],
   ["http-stale-read-denies-log", "answers-follow-log"],
   ["node-wiped-disk-heard", "refused-directory-stays-out"],
@@ -57,6 +57,12 @@ const MUTANTS: Mutants = [
   ["node-removal-before-flush", "removed-was-applied"],
   ["node-snapshot-before-sync", "acknowledgement-is-durable"],
   ["node-snapshot-without-sessions", "replicas-agree"],
+];
+
+const MUTANTS_OF_QUIET: Mutants = [
+  ["core-quiet-read-from-memory", "linearizability"],
+  ["core-wake-up-lost", "liveness"],
+  ["core-quiet-before-committed", "silence"],
 ];
 
 const MUTANTS_OF_MEMBERS: Mutants = [
@@ -199,6 +205,10 @@ export const CASES: readonly PinnedCase[] = [
   ...["fault: clone", "fault: restored copy"].map((event) =>
     breaks("node-older-copy-heard", "refused-directory-stays-out", PLAIN, event),
   ),
+  ...MUTANTS_OF_QUIET.map(([mutant, invariant]) => ({
+    ...breaks(mutant, invariant, QUIET),
+    canShow: hasLulls,
+  })),
   ...MUTANTS_OF_MEMBERS.map(([mutant, invariant]) => breaks(mutant, invariant, MEMBERS)),
   ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
   ...MUTANTS_OF_SPACE.map(([mutant, invariant]) => breaksWithQuota(mutant, invariant)),
