@@ -30,7 +30,6 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     expect((await leader.status()).log.map(({ cmd }) => cmd)).toEqual(["SET kept=5"]);
 
     await edge.restart({ RAFT_ALLOW_ORIGIN: origin, RAFT_HOST_NAME: "rebound.test" });
-    await edge.cluster.leader();
     for (const [page, url, site] of pages) {
       await edge.cluster.node("A").insist("SET kept=5");
       await edge.cluster.node("A").insist("DEL stolen");

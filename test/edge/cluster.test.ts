@@ -100,7 +100,7 @@ test("a stopped node stays stopped in the next runtime, and calls of its peers d
   const stopped = await cluster.follower();
   await stopped.kill();
   await edge.restart();
-  await (await cluster.leader()).insist("SET x=5");
+  await cluster.others(stopped)[0]!.insist("SET x=5");
   const reply = await call(`${stopped.url}/status`);
   expect([reply.status, JSON.parse(reply.text).code]).toEqual([503, "stopped"]);
   // Without a name the Worker asks one that runs.

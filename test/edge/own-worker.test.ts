@@ -61,6 +61,8 @@ test("the example: a state machine, routes and methods of its own, under a path 
   }
 
   await edge.restart();
+  // The objects may have become quiet before, and to look at them does not wake them.
+  await call(`${edge.url}/v1/status/leader`);
   await edge.cluster.leader();
   for (const url of edge.cluster.nodes.map((node) => node.url)) expect(await tallyAt(url)).toEqual(whole);
   const more = await follower!.insist(add(3, 4));

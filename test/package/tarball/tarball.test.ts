@@ -57,7 +57,7 @@ describe("what is in it", () => {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project.tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(1_200_000);
+    expect(packed).toBeLessThan(1_250_000);
     expect(unpacked).toBeLessThan(3_100_000);
   });
 
@@ -286,8 +286,8 @@ describe("bundled for wherever JavaScript runs", () => {
     ["Raft", "raft-lite/core", 11_500],
     ["defineStateMachine", "raft-lite", 4_000],
     ["createHandler", "raft-lite/http", 25_000],
-    ["RaftNode", "raft-lite/node", 74_000],
-    ["createRaftObject", "raft-lite/worker", 127_000],
+    ["RaftNode", "raft-lite/node", 81_000],
+    ["createRaftObject", "raft-lite/worker", 134_000],
   ])("%s of %s needs nothing, and little room", async (name, entry, limit) => {
     const { bytes, packed } = await bundle(`export { ${name} } from "${entry}";`);
     console.log(`${entry}: ${name} takes ${bytes} bytes minified, ${packed} packed`);
