@@ -215,21 +215,3 @@ test("a member that has no entry yet follows a leader that has moved", async () 
   await leader.start();
   await world.until(() => isCaughtUp(world, B));
 });
-
-test("a founder that has no entry yet finds the only other voter at its new address", async () => {
-  const world = new World(["A", "B", "C"]);
-  const [A, B, C] = world.machines as [Machine, Machine, Machine];
-  world.fate = ({ from, body }, to) =>
-    (from === C || to === C) && /AppendEntries|RequestVote/.test(body) ? "lost" : "arrives";
-  for (const machine of world.machines) await machine.start();
-  await world.until(() => world.leaders.length === 1);
-  await untilVoters(world, "A", "B", "C");
-  await world.run(2000);
-  for (const machine of world.machines) machine.crash();
-  await world.run(100);
-  world.heal();
-  B.address = addressOf("elsewhere");
-  for (const machine of [B, C]) await machine.start();
-  await world.until(() => isCaughtUp(world, C));
-  expect(A.isUp).toBe(false);
-});

@@ -309,7 +309,6 @@ export class Exchanges {
     // A stranger that will never be let in must not keep the cluster awake.
     if (request.messages.length === 0 && this.#directory.concerns(request)) this.#context.wake();
     if (!this.#directory.hears(request) && !this.#directory.hearsRequestOf(request, request.messages)) {
-      if (request.toStoreId !== undefined) this.#directory.recordExpectedBy(request, from);
       this.#dialing.askSoon();
       return Promise.resolve(reply([], null));
     }

@@ -6,7 +6,6 @@ import type { Introduction, NodeMessage } from "../wire/messages.ts";
 import type { KnownPeersOptions } from "./known-peers.ts";
 import { KnownPeers } from "./known-peers.ts";
 import { MemberLevels } from "./member-levels.ts";
-import { announcedAddress } from "./moved-peers.ts";
 import type { Listed } from "./peer-list.ts";
 import type { Refusal } from "./peer-refusals.ts";
 import {
@@ -379,17 +378,6 @@ export class PeerDirectory extends KnownPeers {
   /** The leader of the cluster that this node asks to be taken into is said to be there. */
   recordLeaderAt(address: string): void {
     if (this.#clusterId === null || this.#mustAskAgain()) this.list.add(this.asCalled(address));
-  }
-
-  /**
-   * A node that is not heard has called this very data directory, so this node is a member of its cluster. If a listed address is
-   * silent, the caller may have moved away from there.
-   */
-  recordExpectedBy({ clusterId, address: text }: Introduction, from: string | undefined): void {
-    if (clusterId === null || text === undefined || !this.list.isKnown) return;
-    const address = announcedAddress({ text, from }, null);
-    if (address !== null && this.list.others.some(({ found, isHint }) => !found && !isHint))
-      this.recordLeaderAt(address);
   }
 
   /** Whether this node takes messages from the one introduced, which has passed `refusalOf`. */
