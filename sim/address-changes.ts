@@ -68,6 +68,7 @@ export class AddressChanges {
   move(machine: SimulatedMachine): void {
     const { network, monitor, counts } = this.#cluster;
     if (this.#hasMoved || machine.process === null || !this.#knowsAll(machine)) return;
+    if (this.#cluster.machines.some((one) => this.#hasOnlyItsList(one))) return;
     this.#hasMoved = true;
     machine.crash(false);
     machine.address = this.unused();
@@ -75,6 +76,11 @@ export class AddressChanges {
     monitor.does(machine.id, "moves", machine.address);
     counts.add("members: moved");
     machine.start();
+  }
+
+  /** A founder without entries hears only the addresses of its list. After a move the operator must correct that list. */
+  #hasOnlyItsList({ id, joins, hasLostDisk }: SimulatedMachine): boolean {
+    return joins === null && !hasLostDisk && this.#cluster.monitor.logs.of(id).durable.log.length === 0;
   }
 
   /** The others learn the new address from its calls, so it has to know where they are. */

@@ -215,3 +215,17 @@ test("a member that has no entry yet follows a leader that has moved", async () 
   await leader.start();
   await world.until(() => isCaughtUp(world, B));
 });
+
+test("founders whose first entry is not committed find one that has moved", async () => {
+  const world = new World(["A", "B", "C"]);
+  for (const machine of world.machines) await machine.start();
+  await world.until(() => world.machines.every((machine) => machine.eventsOf("configuration").length > 0));
+  const [one, other] = world.followers as [Machine, Machine];
+  world.leader.crash();
+  await world.run(50);
+  expect([one.raft.clusterId, other.raft.clusterId]).toEqual([null, null]);
+  one.crash();
+  one.address = addressOf("elsewhere");
+  await one.start();
+  await world.until(() => isCaughtUp(world, one) && isCaughtUp(world, other));
+});

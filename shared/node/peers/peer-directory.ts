@@ -347,9 +347,11 @@ export class PeerDirectory extends KnownPeers {
    */
   recordCall(other: Introduction, dialled: string, from?: string): void {
     const isOurs = this.#clusterId !== null && other.clusterId === this.#clusterId;
-    // One of the two may be a member that has no entry yet, and so is not bound.
+    // Either of the two may be a member that is not bound yet.
     const isUnbound =
-      this.#clusterId === null ? other.clusterId !== null : other.joins && this.hasTakenIn(other);
+      this.#clusterId === null
+        ? other.clusterId !== null || this.hasTakenIn(other)
+        : other.joins && this.hasTakenIn(other);
     if ((isOurs || isUnbound) && this.knows(other)) this.moved.recordCall(other, from);
     else if (isOurs) this.recordNewcomer(other, from);
     if (isOurs) this.calledAt = dialled;
