@@ -8,7 +8,7 @@ const LOOK_EVERY_MS = 250;
 const TELL_EVERY_MS = 1000;
 const PATIENCE_MS = 30_000;
 
-export type JoiningNode = Pick<RaftNode, "id" | "status" | "members">;
+export type JoiningNode = Pick<RaftNode, "id" | "status" | "members" | "health">;
 
 /**
  * Follows a node that comes into a cluster, until it is a member in its final role. Throws `join-refused` when the cluster does
@@ -30,9 +30,11 @@ export async function followJoining(
     if (own === undefined) continue;
     const { role, lag } = own;
     const now = performance.now();
+    // While clients write, a learner always lacks the entries that are not committed yet.
+    const hasCaughtUp = lag === 0 || node.health().healthy;
     if (lag === 0) caughtUpAt = Math.min(caughtUpAt, now);
     // A node that came with --learner stays one, also when it is started without that flag.
-    const staysLearner = stays ? !isJoining || lag === 0 : now > caughtUpAt + PATIENCE_MS;
+    const staysLearner = stays ? !isJoining || hasCaughtUp : now > caughtUpAt + PATIENCE_MS;
     if (role === "voter" || staysLearner) {
       if (isJoining) tell({ type: "joined", role });
       return;

@@ -297,8 +297,9 @@ function flushPeer(core: Core, leader: LeaderState, progress: Progress): void {
   const { state, settings } = core;
   let sent = false;
   const hasEntries = progress.nextIndex > state.log.start;
-  while (hasEntries && progress.nextIndex <= state.log.lastIndex && windowIsOpen(progress, settings)) {
-    const range = nextRange(core, progress);
+  const lastIndex = lastIndexFor(core, progress);
+  while (hasEntries && progress.nextIndex <= lastIndex && windowIsOpen(progress, settings)) {
+    const range = nextRange(core, progress, lastIndex);
     const bytes = bytesOf(state.log, range);
     // Entries whose sizes are not known go one message at a time.
     if (bytes === undefined && progress.inflight.length > 0) break;
@@ -316,11 +317,20 @@ function flushPeer(core: Core, leader: LeaderState, progress: Progress): void {
   sendAppend(core, leader, progress, prev, { first: prev + 1, last: prev }, false);
 }
 
-function nextRange(core: Core, progress: Progress): EntryRange {
+/**
+ * A learner gets committed entries only. It cannot stand for election, but a candidate whose promotion of it was not committed
+ * needs its vote. With the newest log of all, the learner would refuse that vote for ever.
+ */
+function lastIndexFor({ state }: Core, { id }: Progress): LogIndex {
+  const isLearner = configurationOf(state)?.learners?.some((learner) => learner.id === id);
+  return isLearner ? state.commitIndex : state.log.lastIndex;
+}
+
+function nextRange(core: Core, progress: Progress, lastIndex: LogIndex): EntryRange {
   const { log } = core.state;
   const { maxMessageEntries } = core.settings;
   const first = progress.nextIndex;
-  const limit = Math.min(log.lastIndex, first + maxMessageEntries - 1);
+  const limit = Math.min(lastIndex, first + maxMessageEntries - 1);
   let last = first;
   if (first < log.sizesFirst) return { first, last: Math.min(limit, log.sizesFirst - 1) };
   let bytes = log.sizes[first - log.sizesFirst] ?? 0;

@@ -53,3 +53,25 @@ test("stalls of the leader do not restart its wait for a lost voter", async () =
   expect(leader.status.term).toBe(term);
   expect(leader.raft.level).toBeGreaterThan(1);
 });
+
+test("a learner whose promotion was lost does not block the election that needs its vote", async () => {
+  const world = await cluster();
+  const first = world.leader;
+  const others = world.followers;
+  world.fate = ({ from, body }) =>
+    from === first && /"slots":\[[^\]]*"id":"D"/.test(body) ? "lost" : "arrives";
+  const D = await join(world, "D", first.id);
+  await world.until(() => configurationAt(first).slots.length === 4);
+  first.execute("SET x=1");
+  await world.run(10);
+  first.crash();
+  // The next leader reaches only the learner, and is then lost for good.
+  world.fate = ({ body }, to) => (to !== D && body.includes('"entries":[{') ? "lost" : "arrives");
+  await world.until(() => others.some(({ leads }) => leads));
+  await world.run(300);
+  const second = world.leader;
+  second.crash({ wipe: true });
+  world.heal();
+  await first.start();
+  await world.answer(first.execute("SET x=2", { timeoutMs: 30_000 }));
+});
