@@ -15,7 +15,7 @@ async function pause(ms: number): Promise<boolean> {
 /** Seconds after its start at which a node hears a leader, has the data, has a vote, and loses its leader. Absent: never. */
 type Course = Partial<Record<"leader" | "data" | "vote" | "cut", number>>;
 
-async function told(course: Course): Promise<NodeTrace[]> {
+async function told(course: Course, { stays = false, lag = 0 } = {}): Promise<NodeTrace[]> {
   time.now = 0;
   vi.spyOn(performance, "now").mockImplementation(() => time.now);
   const has = (what: keyof Course) => time.now >= 1000 * (course[what] ?? Number.POSITIVE_INFINITY);
@@ -32,11 +32,12 @@ async function told(course: Course): Promise<NodeTrace[]> {
       }) as unknown as NodeStatus,
     async members() {
       if (!has("leader")) throw new Error("no leader");
-      return [{ id: "D", role: has("vote") ? "voter" : "learner", lag: 0 } as MemberStatus];
+      return [{ id: "D", role: has("vote") ? "voter" : "learner", lag } as MemberStatus];
     },
+    health: () => (has("data") ? { healthy: true } : { healthy: false, reason: "it has no data yet" }),
   };
   const traces: NodeTrace[] = [];
-  await followJoining(node, false, (trace) => traces.push(trace), pause);
+  await followJoining(node, stays, (trace) => traces.push(trace), pause);
   return traces;
 }
 
@@ -61,6 +62,12 @@ test("a member that starts before there is a leader says nothing about joining",
 test("a learner that is started without --learner says once that it is one", async () => {
   expect(await told({ leader: 0, data: 0 })).toEqual([
     { type: "joining", lag: 0 },
+    { type: "joined", role: "learner" },
+  ]);
+});
+
+test("a learner has joined once it is healthy, although writes keep it an entry behind", async () => {
+  expect(await told({ leader: 1, data: 2 }, { stays: true, lag: 1 })).toEqual([
     { type: "joined", role: "learner" },
   ]);
 });

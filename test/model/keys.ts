@@ -21,14 +21,15 @@ function entryKey({ index, term, configuration }: Entry): string {
   return `${term}${JSON.stringify([slots, learners], ["id", "replaces", "stays"])}`;
 }
 
-/** Where members change, a leader also goes by rounds (before a removal) and by its last heartbeat (before a promotion). */
+/** Where members change, a leader also goes by rounds (before a removal) and by how its learners catch up. */
 export function localKeyWithRounds(local: Local, rename: Rename): string {
   const { role } = JSON.parse(local.core.encode()) as RaftState;
   const key = `${localKey(local, rename)}|${local.held.map(({ message }) => roundOf(message))}`;
   if (role.type !== "leader") return key;
   const called = role.rollCall?.round ?? Number.POSITIVE_INFINITY;
   const answers = role.progress.map(({ ackedRound }) => ackedRound >= called);
-  return `${key}|${role.round},${called},${role.beatCommit},${answers}`;
+  const catchUps = JSON.stringify(role.progress.map(({ catchUp }) => catchUp));
+  return `${key}|${role.round},${called},${catchUps},${answers}`;
 }
 
 export function messageKeyWithRound(message: Message, rename: Rename): string {
