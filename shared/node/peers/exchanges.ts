@@ -280,7 +280,7 @@ export class Exchanges {
     const isForAnother = toStoreId !== this.#self.storeId;
     this.#directory.notice(request, from);
     const refusal =
-      isForAnother && !this.#directory.mayBeOfAnother(toStoreId)
+      isForAnother && !this.#directory.own.mayBeOfAnother(toStoreId)
         ? wipedRefusal(this.#self.id, request.id)
         : (this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request));
     if (refusal !== null) return Promise.resolve(this.#refuse(request, refusal));

@@ -1,11 +1,12 @@
-import { findNode, generationOf, hasNode, nodesOf } from "../../raft/configuration.ts";
+import { findNode } from "../../raft/configuration.ts";
 import { FIRST_LEVEL } from "../../raft/level.ts";
-import { findMember } from "../../raft/quorum.ts";
 import type { Configuration, Member, NodeId, Slot } from "../../raft/types.ts";
 import type { Introduction, NodeMessage } from "../wire/messages.ts";
 import type { KnownPeersOptions } from "./known-peers.ts";
 import { KnownPeers } from "./known-peers.ts";
 import { MemberLevels } from "./member-levels.ts";
+import type { MembershipOptions } from "./own-membership.ts";
+import { OwnMembership } from "./own-membership.ts";
 import type { Listed } from "./peer-list.ts";
 import type { Refusal } from "./peer-refusals.ts";
 import {
@@ -30,15 +31,11 @@ import { SelfIntroduction } from "./self-introduction.ts";
  * under it: anything else is refused, with a line that says why.
  */
 
-export interface DirectoryOptions extends SelfOptions, KnownPeersOptions {
+export interface DirectoryOptions extends SelfOptions, KnownPeersOptions, MembershipOptions {
   /** The cluster's id, in case this node becomes the first leader. */
   readonly candidateClusterId: string;
   /** Bound on an earlier start; null when not. */
   readonly clusterId: string | null;
-  /** The node is to come into a cluster that is there, and must not found one. */
-  readonly neverFounds?: boolean | undefined;
-  /** Whether a leader was heard lately. */
-  readonly hasLeader?: () => boolean;
 }
 
 export class PeerDirectory extends KnownPeers {
@@ -53,10 +50,7 @@ export class PeerDirectory extends KnownPeers {
   readonly full = new Set<NodeId>();
   /** The data directories of removed nodes, as far as that is committed. */
   #removed = new Set<string>();
-  /** A committed configuration names this node. */
-  #isTakenIn = false;
-  /** Of this node; null until the entry that added it is known to be committed. */
-  #generation: number | null = null;
+  readonly own: OwnMembership;
   /** Where a member has called this node last. */
   calledAt: string | null = null;
 
@@ -65,6 +59,7 @@ export class PeerDirectory extends KnownPeers {
     this.#options = options;
     this.#self = new SelfIntroduction(options);
     this.levels = new MemberLevels(options);
+    this.own = new OwnMembership(options);
     this.#clusterId = options.clusterId;
   }
 
@@ -89,42 +84,13 @@ export class PeerDirectory extends KnownPeers {
   override setConfiguration(configuration: Configuration | null): void {
     super.setConfiguration(configuration);
     this.levels.setConfiguration(configuration);
-    // A node gets its vote only after the entry that added it is committed.
-    const { id, storeId } = this.#options;
-    if (configuration && findMember(configuration, id)?.storeId === storeId)
-      this.#generation = generationOf(configuration, id);
+    this.own.setConfiguration(configuration);
   }
 
   /** A configuration is committed: nodes that it has removed are told so from now on. */
   setCommitted(configuration: Configuration): void {
     this.#removed = new Set(configuration.removed?.map(({ storeId }) => storeId));
-    this.#isTakenIn = hasNode(configuration, this.#options);
-    if (this.#isTakenIn) this.#generation = generationOf(configuration, this.#options.id);
-  }
-
-  /** The entry that took this node in may be lost with its leader, after the node has got a part of the log. */
-  #mustAskAgain(): boolean {
-    const { joins, hasLeader, id, storeId } = this.#options;
-    if (this.#isTakenIn || joins === undefined || this.configuration === null) return false;
-    return findMember(this.configuration, id)?.storeId !== storeId && hasLeader?.() === false;
-  }
-
-  /** This node is to take over its id, and has not been added for good. Peers may still know the earlier member. */
-  #isReturning(): boolean {
-    const { id, joins } = this.#options;
-    return joins?.replaces === id && this.#generation === null;
-  }
-
-  /**
-   * Whether a caller that expects this data directory here may mean another member, such as the one that this node replaces. A node
-   * that has joined may stand at any member's old address, and its log may not have that member yet.
-   */
-  mayBeOfAnother(storeId: string): boolean {
-    const { neverFounds, joins } = this.#options;
-    if (neverFounds || joins?.replaces !== undefined || this.#generation) return true;
-    if (!this.#isTakenIn) return false;
-    const { removed = [] } = this.configuration!;
-    return [...nodesOf(this.configuration!), ...removed].some((one) => one.storeId === storeId);
+    this.own.setCommitted(configuration);
   }
 
   /** The entry that carries the id is committed: from now on this node belongs to that cluster. */
@@ -139,8 +105,8 @@ export class PeerDirectory extends KnownPeers {
       this.levels.inForce,
       clusterId,
       clusterId === null ? this.#knownSize() : undefined,
-      clusterId === null || this.#mustAskAgain() || this.#isReturning(),
-      this.#generation ?? 0,
+      clusterId === null || this.own.mustAskAgain || this.own.isReturning,
+      this.own.generation ?? 0,
     );
   }
 
@@ -168,7 +134,7 @@ export class PeerDirectory extends KnownPeers {
       if (this.list.at(address) === undefined) addresses.push(address);
     }
     // A learner that was removed hears nothing any more, and asks why.
-    if (this.#mustAskAgain() || (this.isLearner() && this.#options.hasLeader?.() === false))
+    if (this.own.mustAskAgain || (this.isLearner() && this.#options.hasLeader?.() === false))
       for (const { address } of [...this.peers(), ...this.list.others])
         if (!addresses.includes(address)) addresses.push(address);
     this.moved.addAddressesToAsk(addresses);
@@ -304,7 +270,7 @@ export class PeerDirectory extends KnownPeers {
     if (address === null && this.#countsTooMany()) return wrongListRefusal(id);
     if (this.#removed.has(other.storeId)) return removedRefusal(other.id);
     // A node that takes over an id is no impostor, and is not heard before it is a member.
-    const sharesId = this.isReturning(other) || (other.id === id && this.#isReturning());
+    const sharesId = this.isReturning(other) || (other.id === id && this.own.isReturning);
     const refusal = introductionRefusal(self, other, address, this.storeIdOf(other.id), sharesId);
     // The length of its list matters only to a node that may get a place.
     const joins = other.joins !== undefined && this.#clusterId !== null;
@@ -379,7 +345,7 @@ export class PeerDirectory extends KnownPeers {
 
   /** The leader of the cluster that this node asks to be taken into is said to be there. */
   recordLeaderAt(address: string): void {
-    if (this.#clusterId === null || this.#mustAskAgain()) this.list.add(this.asCalled(address));
+    if (this.#clusterId === null || this.own.mustAskAgain) this.list.add(this.asCalled(address));
   }
 
   /** Whether this node takes messages from the one introduced, which has passed `refusalOf`. */
@@ -454,10 +420,10 @@ export class PeerDirectory extends KnownPeers {
 
   /** The address has served for joining only, or its node was removed. */
   #isOutdated({ expectedId, found, problem, isHint }: Listed): boolean {
-    if (!this.#isTakenIn) return false;
+    if (!this.own.isTakenIn) return false;
     if (isHint || problem?.code === REMOVED) return true;
     // An earlier member with this node's id was there, and had not heard of its removal.
-    if (this.#generation && problem?.code === "duplicate-id") return true;
+    if (this.own.generation && problem?.code === "duplicate-id") return true;
     const id = found?.id ?? expectedId;
     if (id === null || !this.wasRemoved(id)) return false;
     // A later member with that id may be elsewhere.
