@@ -6,7 +6,7 @@ import type { ServiceQuotas } from "@aws-sdk/client-service-quotas";
 import type { SSM } from "@aws-sdk/client-ssm";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { AwsClients } from "./clients.ts";
-import { awsCode, explain, isFailing, isThrottled, rawError } from "./explain.ts";
+import { awsCode, explain, isFailing, isThrottled, rawError, systemCode } from "./explain.ts";
 import type { ResourceNames } from "./names.ts";
 import { resourceNames } from "./names.ts";
 import type { Pace } from "./pace.ts";
@@ -145,21 +145,25 @@ function patient<Client extends { send: (command: never) => unknown }>(
 
 function patienceMs(error: unknown): number {
   if (isThrottled(error)) return THROTTLED_MS;
-  return isFailing(error) ? FAILING_MS : 0;
+  // The SDK may have spent all its other attempts on throttling.
+  return isFailing(error) || systemCode(error) === "ECONNRESET" ? FAILING_MS : 0;
 }
 
-/** Repeats a request with growing pauses, for as long as `forMs` says of its error. */
+/** Repeats a request with growing pauses, for the longest time that `forMs` has said of its errors. 0: not again. */
 async function repeat<T>(
   pace: Pace,
   request: () => Promise<T>,
   forMs: (error: unknown) => number,
 ): Promise<T> {
   const started = pace.now();
+  let longestMs = 0;
   for (let pauseMs = 1_000; ; pauseMs = Math.min(pauseMs * 2, 10_000)) {
     try {
       return await request();
     } catch (error) {
-      if (pace.now() - started >= forMs(error)) throw error;
+      const ms = forMs(error);
+      longestMs = Math.max(longestMs, ms);
+      if (ms === 0 || pace.now() - started >= longestMs) throw error;
       await pace.sleep(pauseMs);
     }
   }

@@ -174,7 +174,7 @@ function firstLine(error: unknown): string {
 }
 
 /** The code of an error of Node's network functions, which the SDK may have wrapped. */
-function systemCode(error: unknown): string {
+export function systemCode(error: unknown): string {
   for (let at = error, depth = 0; at instanceof Error && depth < 4; at = at.cause, depth++) {
     const { code, errors } = at as NodeJS.ErrnoException & { errors?: unknown[] };
     if (typeof code === "string" && /^E[A-Z_]+$/.test(code)) return code;

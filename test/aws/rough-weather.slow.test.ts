@@ -11,6 +11,8 @@ import { mockClients } from "./support/mock-clients.ts";
 const RUNS = 200;
 /** In this seed an instance ends while its volume is being attached. */
 const INSTANCE_ENDS_WHILE_ATTACHING = 984_783_580;
+/** In this one a connection is cut after three throttled attempts. */
+const CUT_AFTER_THROTTLING = 387_577_322;
 /** Runs of one command until it has come through. */
 const PATIENCE = 12;
 
@@ -91,36 +93,39 @@ async function insist(
 }
 
 describe("under any faults of AWS, the same cluster is made and destroyed", () => {
-  test.each([INSTANCE_ENDS_WHILE_ATTACHING, ...seeds(RUNS)])("seed %i", async (seed) => {
-    const random = new Random(seed, "weather");
-    const d = roughDeployment(seed, random);
-    const hasNothingToDo = ({ stdout }: Run): boolean => stdout.includes("nothing to do");
-    await insist(d, random, () => d.up(), hasNothingToDo);
-    d.comeBack();
-    expectWhole(d);
-    const node = random.pick(["A", "B", "C"]);
-    const before = placesOf(d);
-    await insist(
-      d,
-      random,
-      () => d.replace(node),
-      () => true,
-    );
-    // A death while the last call was answered leaves nothing undone; a launch that died does.
-    await insist(d, random, () => d.up(), hasNothingToDo);
-    d.comeBack();
-    expectWhole(d);
-    expect(placesOf(d)).toEqual(before);
-    const secret = d.cloud.ssm.parameters.get("/raft-lite/raft-lite/secret")?.value ?? "";
-    expect(leaks(d.cloud, secret)).toEqual([]);
-    await insist(
-      d,
-      random,
-      () => d.destroy({ deleteData: true }),
-      () => true,
-    );
-    expect(inventory(d.cloud)).toEqual([]);
-  });
+  test.each([INSTANCE_ENDS_WHILE_ATTACHING, CUT_AFTER_THROTTLING, ...seeds(RUNS)])(
+    "seed %i",
+    async (seed) => {
+      const random = new Random(seed, "weather");
+      const d = roughDeployment(seed, random);
+      const hasNothingToDo = ({ stdout }: Run): boolean => stdout.includes("nothing to do");
+      await insist(d, random, () => d.up(), hasNothingToDo);
+      d.comeBack();
+      expectWhole(d);
+      const node = random.pick(["A", "B", "C"]);
+      const before = placesOf(d);
+      await insist(
+        d,
+        random,
+        () => d.replace(node),
+        () => true,
+      );
+      // A death while the last call was answered leaves nothing undone; a launch that died does.
+      await insist(d, random, () => d.up(), hasNothingToDo);
+      d.comeBack();
+      expectWhole(d);
+      expect(placesOf(d)).toEqual(before);
+      const secret = d.cloud.ssm.parameters.get("/raft-lite/raft-lite/secret")?.value ?? "";
+      expect(leaks(d.cloud, secret)).toEqual([]);
+      await insist(
+        d,
+        random,
+        () => d.destroy({ deleteData: true }),
+        () => true,
+      );
+      expect(inventory(d.cloud)).toEqual([]);
+    },
+  );
 });
 
 /** What a node keeps when its instance changes or ends. */
