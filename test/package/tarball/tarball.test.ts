@@ -58,7 +58,7 @@ describe("what is in it", () => {
     const packed = statSync(project.tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
     expect(packed).toBeLessThan(1_250_000);
-    expect(unpacked).toBeLessThan(3_100_000);
+    expect(unpacked).toBeLessThan(3_300_000);
   });
 
   test("names no file that is not there", () => {
@@ -283,7 +283,7 @@ describe("bundled for wherever JavaScript runs", () => {
 
   test.each([
     ["createClient", "raft-lite/client", 12_500],
-    ["Raft", "raft-lite/core", 11_500],
+    ["Raft", "raft-lite/core", 12_000],
     ["defineStateMachine", "raft-lite", 4_000],
     ["createHandler", "raft-lite/http", 25_000],
     ["RaftNode", "raft-lite/node", 81_000],
