@@ -5,10 +5,16 @@
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import * as nodeModule from "node:module";
+import { constants } from "node:os";
 import { dirname, join } from "node:path";
+import { isatty } from "node:tty";
 import { fileURLToPath } from "node:url";
 
-const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP"];
+/** The signals that the command handles. `lock` passes three more on to the program that it runs. */
+const FORWARDED = [
+  ...["SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK"],
+  ...(process.argv[2] === "lock" ? ["SIGQUIT", "SIGUSR1", "SIGUSR2"] : []),
+].filter((signal) => signal in constants.signals);
 /** Set in the second process alone: the id of the first one, whose stand-in it is. */
 const STANDS_IN_FOR = "RAFT_LITE_STANDS_IN_FOR";
 /** How long a signal of the parent's may come after the same signal of the child's own and still be the same one. */
@@ -79,15 +85,14 @@ function withSqlite() {
     : undefined;
 }
 
-/** The `node` package that package.json pins, in this checkout or wherever the dependencies were hoisted to. */
+/** The Node of scripts/pinned-node, in this checkout or wherever the dependencies were hoisted to. */
 function findPinnedNode() {
-  const names = process.platform === "win32" ? ["node/bin/node.exe"] : ["node/bin/node", ".bin/node"];
+  // On Windows .bin holds a batch file, which only cmd.exe can run.
+  const name = process.platform === "win32" ? `node-win-${process.arch}/bin/node.exe` : ".bin/node";
   let directory = dirname(dirname(fileURLToPath(import.meta.url)));
   for (;;) {
-    for (const name of names) {
-      const candidate = join(directory, "node_modules", name);
-      if (existsSync(candidate)) return [candidate];
-    }
+    const candidate = join(directory, "node_modules", name);
+    if (existsSync(candidate)) return [candidate];
     const parent = dirname(directory);
     if (parent === directory) return undefined;
     directory = parent;
@@ -131,11 +136,18 @@ function runUnder([node, ...options]) {
     console.error(`raft-lite could not start ${node}: ${error.message}`);
     process.exitCode = 1;
   });
-  child.on("exit", (code, signal) => {
-    if (signal === null) process.exit(code);
-    process.removeAllListeners(signal);
-    process.kill(process.pid, signal);
-  });
+  child.on("exit", (code, signal) => (signal === null ? process.exit(code) : dieBy(signal)));
+}
+
+/**
+ * Ends this process by a signal, or else with the exit code that shells report for it: process 1 is not ended by its own
+ * signals, Node ignores SIGPIPE, and Windows has no signals to send.
+ * @param {NodeJS.Signals} signal
+ */
+function dieBy(signal) {
+  process.removeAllListeners(signal);
+  if (process.platform !== "win32") process.kill(process.pid, signal);
+  process.exit(128 + constants.signals[signal]);
 }
 
 /**
@@ -146,27 +158,28 @@ function standIn(parent) {
   // Killed: die the same way, at once and with nothing tidied up, or the node would outlive its own kill -9.
   process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 
-  // Signalled: a terminal sends its signals to the whole group, so that this process may have it already. The parent's
-  // copy counts only where none came here. A listener of ours must not keep a signal from ending a process that has
+  // Signalled: a terminal sends its signals to the whole group, so that this process may have it already. Each signal that
+  // comes here cancels one copy from the parent. A listener of ours must not keep a signal from ending a process that has
   // no other listener.
-  /** @type {Map<string, number>} */
-  const receivedAt = new Map();
   for (const signal of FORWARDED) {
-    const listener = () => {
-      receivedAt.set(signal, performance.now());
-      if (process.listenerCount(signal) > 1) return;
-      process.removeListener(signal, listener);
-      process.kill(process.pid, signal);
+    /** @type {number[]} */
+    let receivedAt = [];
+    let isCopy = false;
+    process.on(signal, () => {
+      if (process.listenerCount(signal) === 1) dieBy(signal);
+      if (!isCopy) receivedAt.push(performance.now());
+    });
+    const takeCopy = () => {
+      receivedAt = receivedAt.filter((at) => performance.now() - at <= SAME_SIGNAL_MS);
+      if (receivedAt.shift() !== undefined) return;
+      // Not by process.kill, which on Windows ends the process without asking its listeners.
+      isCopy = true;
+      process.emit(signal, signal, constants.signals[signal]);
+      isCopy = false;
     };
-    process.on(signal, listener);
-  }
-  process.on("message", (signal) => {
     // Two deliveries of one key press arrive in any order: let the direct one go first.
-    setTimeout(() => {
-      const since = performance.now() - (receivedAt.get(signal) ?? Number.NEGATIVE_INFINITY);
-      if (since > SAME_SIGNAL_MS) process.kill(process.pid, signal);
-    }, 50);
-  });
+    process.on("message", (message) => message === signal && setTimeout(takeCopy, 50));
+  }
 
   // Stopped (SIGSTOP cannot be listened to): stop too. The parent's SIGCONT goes on to here.
   if (process.platform === "linux") {
@@ -182,7 +195,7 @@ function standIn(parent) {
 /**
  * `npm start` and `npx raft-lite` put npm and a shell between the user and this process, and neither passes SIGTERM on:
  * without this the nodes would go on, and hold their ports, after what the user started is gone. Its end is taken as
- * the SIGTERM that never came.
+ * the SIGTERM that never came, unless it is ended by a hangup under nohup.
  */
 function stopWithNpm() {
   if (process.platform !== "linux") return;
@@ -192,11 +205,16 @@ function stopWithNpm() {
   };
   const npm = [process.ppid, processStatus(process.ppid)?.parent].find(isNpm);
   if (npm === undefined) return;
+  let hungUpAt = Number.NEGATIVE_INFINITY;
   const timer = setInterval(() => {
     if (isNpm(npm)) return;
     clearInterval(timer);
-    process.kill(process.pid, "SIGTERM");
+    const goneAt = performance.now();
+    // Signals are taken in after timers.
+    setImmediate(() => hungUpAt < goneAt - SAME_SIGNAL_MS && process.kill(process.pid, "SIGTERM"));
   }, 100).unref();
+  // The shell sends SIGHUP to the whole job. npm dies of it, because Node undoes what nohup has set.
+  if (!isatty(1) && !isatty(2)) process.on("SIGHUP", () => (hungUpAt = performance.now()));
 }
 
 /**

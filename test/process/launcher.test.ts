@@ -1,5 +1,5 @@
 import type { ChildProcess } from "node:child_process";
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,6 +23,11 @@ if (what === "wait") {
   process.on("SIGINT", () => say("got SIGINT"));
   process.on("SIGTERM", () => { say("got SIGTERM"); process.exit(0); });
 }
+if (what === "lock") {
+  setInterval(() => say("tick"), 20);
+  for (const signal of ["SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"]) process.on(signal, () => say("got " + signal));
+}
+if (what === "be-killed") process.kill(process.pid, "SIGKILL");
 if (what === "wait-without-listeners") setInterval(() => say("tick"), 20);
 `;
 
@@ -32,7 +37,7 @@ let launched: { process: ChildProcess; stdout: string; stderr: string }[];
 beforeEach(() => {
   launched = [];
   home = mkdtempSync(join(tmpdir(), "raft-lite-launcher-"));
-  for (const folder of ["bin", "ec2-node", "node_modules/node/bin"]) {
+  for (const folder of ["bin", "ec2-node", "node_modules/.bin"]) {
     mkdirSync(join(home, folder), { recursive: true });
   }
   copyFileSync(resolve("bin/raft-lite.js"), join(home, "bin/raft-lite.js"));
@@ -42,7 +47,7 @@ beforeEach(() => {
   );
   writeFileSync(join(home, "ec2-node/main.ts"), PROGRAM);
   const pinned = `#!/bin/sh\nunset NODE_OPTIONS\nexec '${process.execPath}' "$@"\n`;
-  writeFileSync(join(home, "node_modules/node/bin/node"), pinned, { mode: 0o755 });
+  writeFileSync(join(home, "node_modules/.bin/node"), pinned, { mode: 0o755 });
 });
 
 afterEach(() => {
@@ -125,6 +130,28 @@ describe("the launcher under a Node that is too old", () => {
     output.process.kill("SIGTERM");
     expect(await once(output.process, "close")).toEqual([null, "SIGTERM"]);
   });
+
+  test("forwards each signal that lock passes on, however soon after the one before", async () => {
+    const output = launch("lock");
+    await programOf(output);
+    for (const signal of ["SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const) {
+      for (const times of [1, 2]) {
+        output.process.kill(signal);
+        await vi.waitFor(() => expect(count(output.stdout, `got ${signal}`)).toBe(times), {
+          timeout: 20_000,
+        });
+      }
+    }
+  });
+
+  const AS_PROCESS_1 = ["--pid", "--fork"];
+  test.runIf(spawnSync("unshare", [...AS_PROCESS_1, "true"]).status === 0)(
+    "as process 1 ends with the exit code of a killed program",
+    async () => {
+      const words = [...AS_PROCESS_1, process.execPath, join(home, "bin/raft-lite.js"), "be-killed"];
+      expect(await once(run("unshare", words, "--no-strip-types").process, "close")).toEqual([137, null]);
+    },
+  );
 
   test("delivers a CTRL+C once, though the terminal sends it to both", async () => {
     const output = launch("wait");
