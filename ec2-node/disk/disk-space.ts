@@ -1,3 +1,4 @@
+import type { StatsFs } from "node:fs";
 import { statfsSync } from "node:fs";
 import type { DiskSpace } from "../../shared/node/ports.ts";
 import type { NodeStorage } from "./storage.ts";
@@ -28,9 +29,12 @@ const NOT_TOLD = { size: Number.MAX_SAFE_INTEGER, available: Number.MAX_SAFE_INT
 
 function fileSystemOf(directory: string): { readonly size: number; readonly available: number } {
   try {
-    const { blocks, bavail, bsize } = statfsSync(directory);
+    const stats: StatsFs & { readonly frsize?: number } = statfsSync(directory);
+    const { blocks, bavail } = stats;
+    // Blocks are counted in frsize, which older Nodes do not give. On Docker Desktop's mounts bsize is 256 times as much.
+    const unit = stats.frsize || stats.bsize;
     // Some network file systems do not tell.
-    return blocks === 0 ? NOT_TOLD : { size: blocks * bsize, available: bavail * bsize };
+    return blocks === 0 ? NOT_TOLD : { size: blocks * unit, available: bavail * unit };
   } catch {
     // The directory was moved or cannot be looked at any more. The node goes on with the files that it has open.
     return NOT_TOLD;

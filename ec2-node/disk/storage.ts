@@ -54,6 +54,8 @@ export function openNodeStorage(directory: string, options: NodeStorageOptions =
   let database: DatabaseSync | undefined;
   try {
     database = new Sqlite(path);
+    // On macOS a plain fsync leaves the data in the drive's cache. Node's own syncs use F_FULLFSYNC there, SQLite's only so.
+    database.exec("PRAGMA fullfsync = ON");
     lock(database);
     // This comes before any write and before SQLite can close the log. Both would remove the frames that SQLite does not read.
     const damage = findLogDamage(`${path}-wal`);
