@@ -10,7 +10,7 @@ import type {
 } from "@aws-sdk/client-ec2";
 import type { GetParameterRequest } from "@aws-sdk/client-ssm";
 import type { Issued } from "../tls/issue.ts";
-import { certificatesOf, hostsOf, keyText, privateKeyOf } from "../tls/pem-files.ts";
+import { certificatesOf, endOf, hostsOf, keyText, privateKeyOf } from "../tls/pem-files.ts";
 import type { Account } from "./account.ts";
 import { awsCode, httpStatus } from "./explain.ts";
 import type {
@@ -104,12 +104,20 @@ export async function findIssued(account: Account, which: "ca" | "certificate"):
   return { cert: String(certificatesOf(file)[0]), key: keyText(privateKeyOf(file)) };
 }
 
+/** A year, because nothing in the account renews the certificate: only a run of `up` does. */
+const RENEW_BEFORE_MS = 365 * 24 * 3_600_000;
+
 async function findTls(account: Account): Promise<FoundTls> {
   const [ca, node] = await Promise.all([findIssued(account, "ca"), findIssued(account, "certificate")]);
   if (node === null) return { ca: ca?.cert ?? null, hosts: null };
   const certificate = new X509Certificate(node.cert);
   const isSigned = ca !== null && certificate.verify(new X509Certificate(ca.cert).publicKey);
-  return { ca: ca?.cert ?? null, hosts: isSigned ? hostsOf(certificate) : [] };
+  const isDue = endOf(certificate) - Date.now() < RENEW_BEFORE_MS;
+  return {
+    ca: ca?.cert ?? null,
+    hosts: isSigned ? hostsOf(certificate) : [],
+    ...(isDue && { endsOn: certificate.validToDate.toISOString().slice(0, 10) }),
+  };
 }
 
 async function findBucket(account: Account): Promise<Found["bucket"]> {

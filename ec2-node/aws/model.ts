@@ -122,6 +122,8 @@ export interface FoundTls {
   readonly ca: string | null;
   /** What the nodes' certificate is valid for under that CA; null: there is no certificate. */
   readonly hosts: readonly string[] | null;
+  /** The day on which that certificate ends, if it is due for renewal. */
+  readonly endsOn?: string;
 }
 
 /** The resources of a cluster, as AWS shows them, without terminated instances, which AWS shows for an hour. */

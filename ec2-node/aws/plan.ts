@@ -289,7 +289,9 @@ export function hostsOfNode(found: Found, node: NodeId): string[] {
   return hosts.filter((host) => host !== undefined);
 }
 
+/** Whether the certificate names the node, and is not due for renewal. */
 export function isCertified(found: Found, node: NodeId): boolean {
+  if (found.tls?.endsOn !== undefined) return false;
   return hostsOfNode(found, node).every((host) => found.tls?.hosts?.includes(host));
 }
 

@@ -90,6 +90,12 @@ export class Session {
     return found;
   }
 
+  /** Says so where the nodes' certificate is due for renewal. */
+  remindOfRenewal({ tls }: Found): void {
+    if (tls?.endsOn === undefined) return;
+    this.say(`The nodes' certificate ends on ${tls.endsOn}: \`${this.commandLine("up")}\` renews it.`);
+  }
+
   /** The cluster, which must exist. Throws `no-such-cluster`. */
   async existing(): Promise<Cluster> {
     const found = await this.look();

@@ -4,6 +4,7 @@ import { Command } from "commander";
 import { listItems } from "../../shared/config/lists.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { APPLE_MAX_DAYS } from "../tls/settings.ts";
 import { print } from "./output.ts";
 
 /** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
@@ -25,6 +26,9 @@ export function certsCommand(): Command {
         `Nodes:   --tls-cert ${set.certFile} --tls-key ${set.keyFile} --tls-ca ${set.caFile}`,
         `Clients: --ca ${set.caFile}, or curl --cacert ${set.caFile}`,
         `Keep ${set.caKeyFile} for renewals. No node needs it.`,
+        ...(days > APPLE_MAX_DAYS
+          ? [`macOS and iOS refuse it: they take --days ${APPLE_MAX_DAYS} at most.`]
+          : []),
       ]);
     });
 }

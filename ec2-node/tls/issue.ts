@@ -3,6 +3,7 @@ import { isIP } from "node:net";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { NODE_USAGES } from "./identity.ts";
 import { keyText } from "./pem-files.ts";
+import { APPLE_MAX_DAYS } from "./settings.ts";
 
 /** A certificate and its private key, as PEM. */
 export interface Issued {
@@ -65,9 +66,11 @@ export async function issueCertificate(ca: Issued, hosts: readonly string[], day
   return { cert: `${cert.toString().trim()}\n`, key: keyText(KeyObject.from(keys.privateKey)) };
 }
 
-/** From yesterday on, for machines whose clocks are behind. */
+/** From yesterday on, for machines whose clocks are behind. Apple counts that day, and the last second, towards its limit. */
 function validFor(days: number): { notBefore: Date; notAfter: Date } {
-  return { notBefore: new Date(Date.now() - DAY_MS), notAfter: new Date(Date.now() + days * DAY_MS) };
+  const from = Date.now() - DAY_MS;
+  const mostMs = days > APPLE_MAX_DAYS ? Number.POSITIVE_INFINITY : APPLE_MAX_DAYS * DAY_MS - 1000;
+  return { notBefore: new Date(from), notAfter: new Date(from + Math.min((days + 1) * DAY_MS, mostMs)) };
 }
 
 /** Optional dependencies, which no node loads. The second needs the first. */

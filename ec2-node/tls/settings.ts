@@ -8,3 +8,6 @@ export interface TlsSettings {
   /** While a cluster changes to TLS: plain HTTP is served too, and spoken to peers that have no TLS yet. */
   readonly optional?: boolean | undefined;
 }
+
+/** macOS and iOS refuse a server's certificate that is valid for longer, whoever has signed it. */
+export const APPLE_MAX_DAYS = 825;

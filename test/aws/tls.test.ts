@@ -1,9 +1,10 @@
 import { X509Certificate } from "node:crypto";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Deployment } from "./support/deployment.ts";
 import { instanceOf, onCloud, running } from "./support/on-cloud.ts";
 
 const PARAMETERS = "/raft-lite/raft-lite";
+const DAY_MS = 86_400_000;
 const schemes = (d: Deployment) => [...new Set(d.nodes.nodes().map(({ told }) => told.scheme))];
 
 test("keys are in encrypted parameters alone, and no instance may read the CA's", async () => {
@@ -49,4 +50,19 @@ test("a cluster whose record is of an earlier version stays without TLS", async 
   expect(await d.up({ wishes: { nodes: 5 } })).toMatchObject({ code: 0 });
   expect([schemes(d), d.cloud.ssm.parameters.size]).toEqual([["http"], 2]);
   expect((await d.ca()).error?.message).toContain("made without TLS");
+});
+
+test("the certificate lasts as long as Macs allow, and in its last year up renews it", async () => {
+  const d = await running();
+  const { validFromDate, validToDate } = new X509Certificate(
+    d.cloud.ssm.parameters.get(`${PARAMETERS}/certificate`)!.value,
+  );
+  expect(Math.ceil((Number(validToDate) - Number(validFromDate)) / DAY_MS)).toBe(825);
+  const now = vi.spyOn(Date, "now").mockReturnValue(Number(validToDate) - 366 * DAY_MS);
+  expect((await d.status()).stdout).not.toContain("certificate");
+  now.mockReturnValue(Number(validToDate) - 364 * DAY_MS);
+  expect((await d.status()).stdout).toMatch(/certificate ends on \d{4}-\d\d-\d\d: .* up.* renews it/);
+  expect(await d.up()).toMatchObject({ code: 0 });
+  expect(d.cloud.calls.filter(({ operation }) => operation === "SendCommand")).toHaveLength(3);
+  expect((await d.up()).stdout).toContain("nothing to do");
 });

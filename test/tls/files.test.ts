@@ -113,3 +113,8 @@ test("an address keeps its port over TLS", () => {
     "https://[::1]:1/B",
   ]);
 });
+
+test.each([824, 825])("a certificate for %i days is one that Apple accepts", async (days) => {
+  const { validFromDate, validToDate } = new X509Certificate((await issueCertificate(ca, ["a"], days)).cert);
+  expect(Number(validToDate) - Number(validFromDate)).toBe(825 * 86_400_000 - 1000);
+});

@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { Issued } from "../../tls/issue.ts";
+import { APPLE_MAX_DAYS } from "../../tls/settings.ts";
 import type { Account } from "../account.ts";
 import { findAddresses, findInstances, findIssued } from "../discover.ts";
 import { hostsOfNode, instanceOf, isCertified } from "../plan.ts";
@@ -8,14 +9,12 @@ import { FETCH_SECRET_LINE } from "../user-data.ts";
 import { changedMeanwhile, createEncrypted } from "./identity.ts";
 import type { Work } from "./work.ts";
 
-/** Long, because nothing in the account renews it. */
-const VALID_DAYS = 3650;
 /** For scripts on the instance, and for tunnels. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
 
 /**
  * Makes one certificate for all nodes: they share a role, so each could read the keys of the others anyway. A running node is
- * told to fetch it only where the one before did not cover it.
+ * told to fetch it only where the one before did not cover it, or ends soon.
  */
 export async function writeCertificate(work: Work): Promise<string> {
   const { account, found } = work;
@@ -29,7 +28,7 @@ export async function writeCertificate(work: Work): Promise<string> {
     .filter(({ node }) => node !== null && ids.includes(node))
     .map(({ address }) => address);
   const hosts = [...new Set([...LOCAL_HOSTS, ...ids.flatMap((id) => hostsOfNode(found, id)), ...allocated])];
-  const { key, cert } = await work.issuer.issueCertificate(ca, hosts, VALID_DAYS);
+  const { key, cert } = await work.issuer.issueCertificate(ca, hosts, APPLE_MAX_DAYS);
   // bundle/fetch-secret takes the last certificate for the CA's.
   const parameter = { Name: account.names.certificate, Value: key + cert + ca.cert };
   if (!(await createEncrypted(account, parameter.Name, parameter.Value))) {

@@ -34,6 +34,7 @@ export function status(options: CommonOptions, tools: Tools): Promise<number> {
         `No node answers here. Has your own address changed? \`${session.commandLine("authorize")}\` lets it in.`,
       );
     }
+    session.remindOfRenewal(cluster);
     session.say(view.summary);
     const leader = view.leader?.node ?? null;
     session.document({ region: session.account.region, quorum: view.quorum, leader, nodes: rows });

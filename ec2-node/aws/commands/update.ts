@@ -33,6 +33,7 @@ const OTHERS_WITHIN_MS = 30_000;
 export function update(options: UpdateOptions, tools: Tools): Promise<number> {
   return Session.run(options, tools, async (session) => {
     const found = await session.existing();
+    session.remindOfRenewal(found);
     const { record } = found;
     const wanted = options.rollback ? rolledBack(record) : await updated(session, found);
     const outdated = record.nodes
