@@ -131,10 +131,11 @@ export function openStream(
     const options = { agent: false, host, port, lookup, path, method: "GET", headers, signal };
     const call = tls ? requestHttps({ ...options, ...verifiedBy(secureContext) }) : requestHttp(options);
     const giveUp = () => {
+      const leftMs = end - performance.now();
       if (call.socket?.pending === false) {
         resolve("silent");
         call.destroy();
-      } else if (performance.now() < end) timer = setTimeout(giveUp, end - performance.now());
+      } else if (leftMs > 0) timer = setTimeout(giveUp, leftMs);
       else call.destroy(noReply(address, host, openMs));
     };
     const end = performance.now() + openMs;

@@ -65,7 +65,8 @@ export class PeerTransport implements Transport {
       if (signal.aborted) throw new TransportError("broken", "the transport was closed");
       throw classify(address, error);
     });
-    const leftMs = startedAt + timeoutMs - performance.now();
+    // After a stall of this process the time may be over. Node warns of a negative delay.
+    const leftMs = Math.max(1, Math.ceil(startedAt + timeoutMs - performance.now()));
     if (typeof socket !== "string") return await this.#streamOn(socket, address, peer).post(body, leftMs);
     peer.plainUntil = performance.now() + (socket === "plain" ? PLAIN_FOR_MS : SILENT_FOR_MS);
     return await this.#plain.post(address, body, leftMs);

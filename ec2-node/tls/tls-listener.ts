@@ -5,6 +5,7 @@ import { createServer, TLSSocket } from "node:tls";
 import type { RaftLiteError } from "../../shared/errors.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { PEER_PROTOCOL } from "../peers/peer-frames.ts";
+import { HangUps } from "./hang-ups.ts";
 import { withdrawsTrust } from "./identity.ts";
 import type { NodeTls } from "./node-tls.ts";
 import { endOf } from "./pem-files.ts";
@@ -28,6 +29,7 @@ export class TlsListener {
   /** Connections before the end of their handshake, by `endsOf`. */
   readonly #arrivals = new Map<string, Arrival>();
   readonly #proven = new Set<Socket>();
+  readonly #hangUps = new HangUps();
   readonly #problems = new WeakMap<Socket, string>();
 
   constructor(tls: NodeTls, port: "nodes" | "clients") {
@@ -58,9 +60,7 @@ export class TlsListener {
     socket.allowHalfOpen = false;
     socket.on("error", drop);
     socket.once("close", () => {
-      if (!forget() || !hasBegun) return;
-      const message = `The TLS handshake with a caller at ${from} failed: it may trust another CA, or expect another name in this node's certificate`;
-      this.#tls.tellRefusal("tls-handshake", from, message);
+      if (forget() && hasBegun && this.#hangUps.persist()) this.#tellFailedHandshake(from);
     });
     socket.once("data", (first: Buffer) => {
       socket.pause().unshift(first);
@@ -105,6 +105,11 @@ export class TlsListener {
     return this.#tls.identity.pem.ca === undefined || this.#proven.has(socket);
   }
 
+  #tellFailedHandshake(from: string): void {
+    const message = `The TLS handshake with a caller at ${from} failed: it may trust another CA, or expect another name in this node's certificate`;
+    this.#tls.tellRefusal("tls-handshake", from, message);
+  }
+
   #tellStranger(socket: Socket | undefined, problem: string): void {
     const from = socket?.remoteAddress ?? "";
     const code = problem === NO_CERTIFICATE ? "certificate-missing" : "certificate-refused";
@@ -132,7 +137,11 @@ export class TlsListener {
       this.#judge(socket);
       arrival.admit(socket);
     });
-    return server.on("tlsClientError", (_error, socket) => socket.destroy());
+    return server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {
+      // The caller has sent an alert, or something that is no TLS.
+      if (error.code?.startsWith("ERR_SSL_")) this.#tellFailedHandshake(socket.remoteAddress ?? "");
+      socket.destroy();
+    });
   }
 
   #judge(socket: TLSSocket): void {
@@ -143,6 +152,7 @@ export class TlsListener {
     const hasExpired = endOf(shown) < Date.now();
     if (socket.authorized && !hasExpired) {
       this.#proven.add(socket);
+      this.#hangUps.forget();
       socket.once("close", () => this.#proven.delete(socket));
       return;
     }

@@ -15,7 +15,7 @@ export class Limit {
   reason: "timeout" | "aborted" | null = null;
 
   constructor(wantedMs: number, outer?: AbortSignal | undefined) {
-    const timeoutMs = Math.min(wantedMs, LONGEST_TIMER_MS);
+    const timeoutMs = Math.max(0, Math.min(wantedMs, LONGEST_TIMER_MS));
     this.#endsAt = performance.now() + timeoutMs;
     this.#outer = outer;
     this.#timer = setTimeout(() => this.#end("timeout"), timeoutMs);

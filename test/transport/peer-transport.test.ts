@@ -424,3 +424,14 @@ test("an upgrade without a handler leaves the connection as it is", async () => 
   socket.destroy();
   await server.close(0);
 });
+
+test("a call whose time is over when its stream opens sets no negative timer", async () => {
+  const stage = new Stage();
+  const { port } = await stage.node(async () => ({ status: 200, body: "{}" }));
+  const timers = vi.spyOn(globalThis, "setTimeout");
+  const call = stage.transport().post(`http://127.0.0.1:${port}`, "{}", LONG_MS);
+  vi.spyOn(performance, "now").mockReturnValue(performance.now() + 2 * LONG_MS);
+  await call;
+  await stage.close();
+  expect(timers.mock.calls.filter(([, ms]) => ms! < 0)).toEqual([]);
+});
