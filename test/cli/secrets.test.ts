@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { readToken } from "../../ec2-node/cli/secrets.ts";
+import { parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-secrets-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -15,6 +16,7 @@ const read = (bytes: Uint8Array) => {
 
 test.each([
   ["a line", Buffer.from("swordfish\n")],
+  ["a line as cmd.exe's echo writes it", Buffer.from("swordfish \r\n")],
   ["UTF-8 as Notepad saves it", Buffer.from("\ufeffswordfish\r\n")],
   ["UTF-16 as PowerShell writes it", Buffer.from("\ufeffswordfish\r\n", "utf16le")],
 ])("a secret in %s is read", (_name, bytes) => {
@@ -27,4 +29,10 @@ test.each([
   ["UTF-16 without a mark", Buffer.from("swordfish", "utf16le")],
 ])("%s: refused, and not shown", (_name, bytes) => {
   expect(() => read(bytes)).toThrow(/^--token-file \S+ must be one line of at most 4096 visible ASCII/);
+});
+
+test("spaces around a node's secrets and tokens are no part of them", () => {
+  const next = "n".repeat(25);
+  expect(parseSecrets("secret", `swordfish \r\n${next} \r\n`)).toEqual(["swordfish", next]);
+  expect(parseTokens("token", " swordfish\t")).toMatchObject([{ secret: "swordfish", hasAll: true }]);
 });

@@ -37,7 +37,8 @@ const HOW = 'use e.g. the output of "openssl rand -hex 32"';
  * `bad-credential`, also for an empty text: an empty file must not turn into an open node.
  */
 export function parseSecrets(what: string, text: string): readonly [string, ...string[]] {
-  const lines = text.replace(/[\r\n]+$/, "").split(/\r?\n/) as [string, ...string[]];
+  // cmd.exe's `echo SECRET > file` writes the space too.
+  const lines = text.trim().split(/[ \t]*\r?\n[ \t]*/) as [string, ...string[]];
   if (text.trim() === "") throw bad(`the ${what} is empty: ${HOW}`);
   if (!lines.every((line) => WORD.test(line)))
     throw bad(`the ${what} must be one line of visible ASCII characters: ${HOW}`);
