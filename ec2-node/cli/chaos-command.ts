@@ -7,12 +7,13 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import { nodeIdProblem } from "../../shared/ids.ts";
 import { members } from "../../shared/json.ts";
 import { DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
+import type { Ask, Target } from "./chaos-targets.ts";
+import { answers, findCluster, findTarget, stateOf } from "./chaos-targets.ts";
 import { failure } from "./command-command.ts";
-import type { JsonReply, JsonRequest } from "./http-json.ts";
 import { firstReached, requestJson } from "./http-json.ts";
-import { readStatus } from "./node-report.ts";
 import { print } from "./output.ts";
 import { readToken, TOKEN_FLAG } from "./secrets.ts";
+import { commandLine } from "./shell-text.ts";
 import { callingCommand, readNodeUrl } from "./trusted-ca.ts";
 import { withoutQuotes } from "./typed-words.ts";
 
@@ -28,14 +29,13 @@ const DONE: Readonly<Record<ChaosAction, string>> = {
   reconnect: "is connected again",
 };
 
-type Flags = Partial<Record<"command" | "url" | "tokenFile", string>>;
-type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonReply>;
+/** The fault that each of these actions ends: its field in GET /chaos, and its name. */
+const FAULTS = {
+  start: { field: "stopped", word: "stopped" },
+  reconnect: { field: "cut", word: "cut off" },
+} as const;
 
-interface Target {
-  readonly id: string;
-  /** Base URLs of its chaos routes: its own, then that of the node that was asked. */
-  readonly urls: readonly string[];
-}
+type Flags = Partial<Record<"command" | "url" | "tokenFile" | "ca", string>>;
 
 /** `raft-lite chaos cut B`: causes a fault in a cluster that allows it, or ends one. */
 export function chaosCommand(): Command {
@@ -44,16 +44,17 @@ export function chaosCommand(): Command {
     .addArgument(
       new Argument("<action>", "stop lasts until start, cut until reconnect").choices(CHAOS_ACTIONS),
     )
-    .argument("<id>", 'the node, or "leader"')
+    .argument("[id]", 'the node, or "leader"; start and reconnect without it mean every node that needs it')
     .option("--command <command>", 'with cut: send it to that node right afterwards, e.g. "SET x=7"')
     .option("--url <url>", "any node of the cluster, or the Worker (default: those of npm start)")
     .option(...TOKEN_FLAG)
     .action(run);
 }
 
-async function run(action: ChaosAction, name: string, flags: Flags): Promise<void> {
+async function run(action: ChaosAction, name: string | undefined, flags: Flags): Promise<void> {
   if (flags.command !== undefined && action !== "cut") throw usageError("--command goes with cut");
-  const problem = nodeIdProblem(name);
+  if (name === undefined && !(action in FAULTS)) throw usageError(`${action} needs a node's id, or "leader"`);
+  const problem = name === undefined ? null : nodeIdProblem(name);
   if (problem !== null) throw usageError(`${JSON.stringify(name)} ${problem}`);
   const token = readToken(flags.tokenFile);
   const ask: Ask = (url, request) =>
@@ -61,42 +62,63 @@ async function run(action: ChaosAction, name: string, flags: Flags): Promise<voi
   const asked = (flags.url === undefined ? DEFAULT_URLS : [flags.url]).map((url) =>
     readNodeUrl("--url", url),
   );
-  const { id, urls } = await firstReached(asked, (url) => findTarget(ask, url, name));
-  await firstReached(urls, (url) => cause(ask, url, action));
-  print([`${id} ${DONE[action]}`]);
-  if (flags.command !== undefined) await sendAlone(ask, urls[0]!, withoutQuotes(flags.command));
-  if (action === "stop" || action === "cut") {
-    const undo = action === "stop" ? "start" : "reconnect";
-    print([`To end it: npx raft-lite chaos ${undo} ${id}${flags.url === undefined ? "" : " --url URL"}`]);
+  const cluster = await firstReached(asked, (url) => findCluster(ask, url, name));
+  const target = name === undefined ? null : await findTarget(ask, cluster, name);
+  const line = (...words: string[]) => commandLine(["chaos", ...words, ...connectionFlags(flags)]);
+  if (action === "start" || action === "reconnect") {
+    print(await endFault(ask, action, cluster.nodes, target, line));
+    return;
   }
+  const { id, urls } = target!;
+  const staysDown = action === "crash" && (await stateOf(ask, target!)).stopped === true;
+  await firstReached(urls, (url) => cause(ask, url, action));
+  print([`${id} ${DONE[staysDown ? "stop" : action]}`]);
+  if (flags.command !== undefined) await sendAlone(ask, urls[0]!, withoutQuotes(flags.command));
+  if (action !== "crash" || staysDown)
+    print([`To end it: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
 }
 
-async function findTarget(ask: Ask, url: string, name: string): Promise<Target> {
-  const reply = await ask(`${url}/status?log=0`, { method: "GET" });
-  if (members(reply.body).code === "stopped")
-    return { id: name, urls: [url.endsWith(`/${name}`) ? url : `${url}/${name}`] };
-  const status = readStatus(reply.body);
-  if (status === null) throw failure(url, reply);
-  const self = { id: status.node, address: String(members(members(reply.body).raft).address) };
-  const nodes = [self, ...status.peers];
-  const id = name === "leader" && !nodes.some((one) => one.id === name) ? status.leader : name;
-  if (id === null)
-    throw new RaftLiteError("no-leader", `node ${status.node} knows no leader: name the node by its id`);
-  const node = nodes.find((one) => one.id === id);
-  if (node !== undefined) return { id, urls: [node.address, `${url}/${id}`] };
-  const ids = nodes.flatMap((one) => one.id ?? []).sort();
-  throw new RaftLiteError("unknown-node", `there is no node ${id}; the nodes are ${ids.join(", ")}`);
+function connectionFlags({ url, tokenFile, ca }: Flags): string[] {
+  return Object.entries({ "--url": url, "--token-file": tokenFile, "--ca": ca }).flatMap(([flag, value]) =>
+    value ? [flag, value] : [],
+  );
+}
+
+/** Ends a fault at `target`, or without one wherever it is. Gives the lines to print. It is no error if there is none. */
+async function endFault(
+  ask: Ask,
+  action: keyof typeof FAULTS,
+  nodes: readonly Target[],
+  target: Target | null,
+  line: (...words: string[]) => string,
+): Promise<string[]> {
+  const { field, word } = FAULTS[action];
+  const states = await Promise.all(nodes.map((node) => stateOf(ask, node)));
+  const faulty = nodes.filter((_, at) => states[at]![field] === true);
+  if (target === null && states.every((state) => !(field in state))) throw noChaos(nodes[0]!.urls[0]!);
+  if (target === null && faulty.length === 0) return [`No node is ${word}`];
+  const lines: string[] = [];
+  for (const node of target === null ? faulty : [target]) {
+    // `start` also brings back a process that has ended by itself.
+    const isNeeded = faulty.includes(node) || (action === "start" && !(await answers(ask, node)));
+    await firstReached(node.urls, (url) => cause(ask, url, action));
+    lines.push(`${node.id} ${isNeeded ? DONE[action] : `is not ${word}`}`);
+  }
+  const left = target === null ? [] : faulty.filter((node) => node !== target);
+  return [...lines, ...left.map(({ id }) => `${id} is still ${word}. To end it: ${line(action, id)}`)];
 }
 
 async function cause(ask: Ask, url: string, action: ChaosAction): Promise<void> {
   const reply = await ask(`${url}/chaos/${action}`);
-  if (members(reply.body).code === "unknown-route") {
-    throw new RaftLiteError(
-      "no-chaos",
-      `${url} allows no faults: start it with RAFT_CHAOS=1, or by npm start`,
-    );
-  }
+  if (members(reply.body).code === "unknown-route") throw noChaos(url);
   if (reply.status !== 200) throw failure(url, reply);
+}
+
+function noChaos(url: string): RaftLiteError {
+  return new RaftLiteError(
+    "no-chaos",
+    `${url} allows no faults: start it with RAFT_CHAOS=1, or by npm start`,
+  );
 }
 
 /** A leader that is cut off steps down within a second, which is too short to type a command. */

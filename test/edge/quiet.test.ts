@@ -106,3 +106,24 @@ test.concurrent("an object that loses its memory while it is needed comes back a
   await edge.cluster.leader();
   await quietCounts(edge);
 });
+
+test.concurrent("chaos finds the leader of a cluster that sleeps", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+  await (await edge.cluster.leader()).insist("SET x=1");
+  await quietCounts(edge);
+  await edge.restart();
+  const chaos = async (...words: string[]) => {
+    const running = lab.raftLite("chaos", [
+      "chaos",
+      ...words,
+      "--url",
+      new URL(edge.cluster.nodes[0]!.url).origin,
+    ]);
+    expect(await running.ended()).toMatchObject({ code: 0 });
+    return running.stdout;
+  };
+  const [cut] = await chaos("cut", "leader");
+  expect(await chaos("reconnect")).toBe(`${cut} is connected again\n`);
+  await chaos("stop", "A");
+  expect(await chaos("start")).toBe("A is started\n");
+});
