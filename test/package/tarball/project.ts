@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { CHECKOUT, PINNED_NODE } from "../../process/support/lab.ts";
@@ -13,6 +13,11 @@ interface Runtime {
 
 /** The oldest that package.json promises, and the versions in RAFT_LITE_TEST_NODES, e.g. "22.13.0 26.10.0". */
 const VERSIONS = ["22.12.0", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ?? [])];
+
+/** What the documents have a user type before `npm install`. */
+const FIRST_STEPS = /^```sh\n(npm init.*?)npm install/ms.exec(
+  readFileSync(join(CHECKOUT, "docs/embedding.md"), "utf8"),
+)![1]!;
 
 const PINNED = "the pinned Node";
 export const RUNTIME_NAMES: readonly string[] = [...VERSIONS.map((version) => `Node ${version}`), PINNED];
@@ -74,7 +79,7 @@ export class Project {
 
   #install(directory: string, ...words: string[]): void {
     run("mkdir", ["-p", directory], this.home);
-    writeFileSync(join(directory, "package.json"), '{ "private": true, "type": "module" }\n');
+    run("sh", ["-ec", FIRST_STEPS], directory);
     run("npm", ["install", "--no-audit", "--no-fund", "--prefer-offline", ...words], directory);
   }
 
