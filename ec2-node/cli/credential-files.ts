@@ -24,17 +24,24 @@ export function readCredentials(flag: Flag, file: string): string {
   return text;
 }
 
-/** Gives the newest good text of the file, from `first` on. `tell` gets a line for each change, and for each mistake. */
+export interface FollowedFile {
+  /** The newest good text. */
+  readonly text: () => string;
+  /** Reads the file now, as it is done every second. */
+  readonly reread: () => void;
+}
+
+/** Follows the file from the text `first` on. `tell` gets a line for each change, and for each mistake. */
 export function followCredentials(
   flag: Flag,
   file: string,
   first: string,
   tell: (line: string) => void,
-): () => string {
+): FollowedFile {
   let inForce = first;
   let readLast = first;
   let complaint = "";
-  const look = (): void => {
+  const reread = (): void => {
     try {
       const text = readCredentials(flag, file);
       checkSuccessor(inForce, text);
@@ -51,6 +58,6 @@ export function followCredentials(
     }
   };
   if (/\s/.test(first)) tell(`Read ${file}: ${DESCRIBE[flag](flag, first)}`);
-  setInterval(look, READ_EVERY_MS).unref();
-  return () => inForce;
+  setInterval(reread, READ_EVERY_MS).unref();
+  return { text: () => inForce, reread };
 }

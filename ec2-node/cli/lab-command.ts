@@ -4,6 +4,8 @@ import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { LabOptions } from "../lab/run-lab.ts";
 import { EXAMPLE_TEMPLATE } from "../lab/stage/template.ts";
+import { nodeCommand } from "./node-command.ts";
+import { dropVariables } from "./node-variables.ts";
 import { print } from "./output.ts";
 
 interface LabFlags extends Omit<LabOptions, "patienceMs"> {
@@ -33,6 +35,7 @@ async function runFlags({ patience, json, ...flags }: LabFlags): Promise<void> {
   const { out } = flags;
   if (out === "") throw usageError("--out is empty");
   const patienceMs = 1000 * wholeNumber("--patience", patience, 1, 600);
+  if (flags.cmd === undefined) dropVariables(nodeCommand(), "lab");
   // Loaded now, so that the other commands start without it.
   const { runLab } = await import("../lab/run-lab.ts");
   const { failureParts } = await import("../lab/report/blocks.ts");

@@ -1,12 +1,13 @@
-import { Command } from "commander";
+import type { Command } from "commander";
 import { DEFAULT_HOST, DEFAULT_PORT } from "../defaults.ts";
 import type { NodeFlags } from "./node-options.ts";
 import { ALLOW_ORIGIN_HELP, append, HOST_NAME_HELP, readNodeOptions } from "./node-options.ts";
 import type { ManagedMachine } from "./node-process.ts";
+import { CommandWithVariables, namingVariables } from "./node-variables.ts";
 
 /** `raft-lite node`: runs one node in this process. */
 export function nodeCommand(machine?: ManagedMachine): Command {
-  return new Command("node")
+  return new CommandWithVariables("node")
     .description("run one node of a cluster")
     .requiredOption("--id <id>", "name of the node: A-Z a-z 0-9 _ -, at most 32")
     .option("--port <port>", "port to listen on", String(DEFAULT_PORT))
@@ -49,9 +50,8 @@ export function nodeCommand(machine?: ManagedMachine): Command {
     .option("--verbose", "log every event and every entry")
     .option("--log <text|json>", "format of the log: text or json", "text")
     .action(async (flags: NodeFlags, command: Command) => {
-      const options = readNodeOptions(
-        machine?.keepsId ? { ...flags, replace: flags.id } : flags,
-        process.env,
+      const options = namingVariables(command, () =>
+        readNodeOptions(machine?.keepsId ? { ...flags, replace: flags.id } : flags, process.env),
       );
       // Loaded now, so that the other commands start without it.
       const { runNodeProcess } = await import("./node-process.ts");

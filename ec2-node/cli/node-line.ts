@@ -12,5 +12,15 @@ export function nodeLine(command: Command, changes: Changes): string {
     const values: unknown[] = [(flag in changes ? changes[flag] : given) ?? []].flat();
     return values.flatMap((value) => (value === true ? [flag] : [flag, String(value)]));
   });
-  return commandLine(["node", ...flags]);
+  // A variable would bring back a flag that is left out. --join overrules RAFT_PEERS.
+  const unset = command.options.flatMap(({ long, envVar }) => {
+    const isLeftOut = !flags.includes(long!) && !(long === "--peers" && flags.includes("--join"));
+    return isLeftOut && process.env[envVar!] ? envVar! : [];
+  });
+  return withoutVariables(unset) + commandLine(["node", ...flags]);
+}
+
+function withoutVariables(names: readonly string[]): string {
+  if (process.platform === "win32") return names.map((name) => `set "${name}=" && `).join("");
+  return names.length === 0 ? "" : `env ${names.map((name) => `-u ${name} `).join("")}`;
 }

@@ -121,7 +121,7 @@ export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: 
 function refuseUnreadVariables(flags: NodeFlags, env: { readonly RAFT_SECRET?: string }): void {
   const protections = [
     [/^raftsecret(file)?$/, flags.secretFile ?? env.RAFT_SECRET, "set RAFT_SECRET, or give --secret-file"],
-    [/^rafttoken(file)?$/, flags.tokenFile, "give --token-file"],
+    [/^rafttoken(file)?$/, flags.tokenFile, "set RAFT_TOKEN_FILE, or give --token-file"],
     [/^rafttls(cert|key)$/, flags.tlsCert, "give --tls-cert and --tls-key"],
     [/^rafttlsca$/, flags.tlsCa, "give --tls-ca"],
   ] as const;

@@ -10,8 +10,7 @@ import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../defaults.ts";
 import { systemClock } from "../host.ts";
 import { LastingNode } from "../lasting-node.ts";
 import { LineOutput } from "../line-output.ts";
-import { NodeTls } from "../tls/node-tls.ts";
-import { followCredentials } from "./credential-files.ts";
+import { followFiles } from "./followed-files.ts";
 import { nodeLine } from "./node-line.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { printError } from "./output.ts";
@@ -91,13 +90,7 @@ export async function runNodeProcess(
 
   const report = (trace: NodeTrace) => log.report({ now: systemClock.now(), trace });
   const tell = (message: string) => report({ type: "notice", message });
-  const { secret, secretFile, token, tokenFile } = options;
-  const settings = {
-    ...options,
-    tls: tlsSettings && new NodeTls(tlsSettings, report),
-    ...(secret && secretFile && { secret: followCredentials("--secret-file", secretFile, secret, tell) }),
-    ...(token && tokenFile && { token: followCredentials("--token-file", tokenFile, token, tell) }),
-  };
+  const settings = { ...options, ...followFiles(options, report) };
 
   let hasAdvised = options.joins?.replaces === options.id;
   /** `problem` ends with `--replace ID` where the directory was wiped or is an older copy. */

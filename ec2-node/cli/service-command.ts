@@ -9,6 +9,7 @@ import { SERVICE_USER, unitText } from "../service/unit.ts";
 import { nodeCommand } from "./node-command.ts";
 import type { NodeFlags, NodeOptions } from "./node-options.ts";
 import { readNodeOptions } from "./node-options.ts";
+import { namingVariables } from "./node-variables.ts";
 
 const FIRST_UNPRIVILEGED_PORT = 1024;
 
@@ -23,7 +24,7 @@ export function serviceCommand(): Command {
     .action((flags: NodeFlags & { readonly user?: string }) => {
       if (process.platform === "win32")
         throw usageError("run this on the Linux machine that the unit is for");
-      const options = readNodeOptions(flags, process.env);
+      const options = namingVariables(command, () => readNodeOptions(flags, process.env));
       checkForService(options);
       command.setOptionValueWithSource("dataDir", options.dataDirectory, "cli");
       const user = readUser(flags.user);

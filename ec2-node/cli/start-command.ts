@@ -1,6 +1,8 @@
 import { Command } from "commander";
 import { DEFAULT_DATA_DIRECTORY, DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
+import { nodeCommand } from "./node-command.ts";
 import { ALLOW_ORIGIN_HELP, append, HOST_NAME_HELP } from "./node-options.ts";
+import { dropVariables } from "./node-variables.ts";
 import type { StartFlags } from "./start-options.ts";
 import { readStartOptions } from "./start-options.ts";
 
@@ -22,6 +24,7 @@ export function startCommand(): Command {
     .option("--verbose", "log every event and every entry")
     .action(async (flags: StartFlags) => {
       const options = readStartOptions(flags);
+      dropVariables(nodeCommand(), "start");
       // Loaded now, so that the other commands start without a server.
       const { runStartProcess } = await import("./start-process.ts");
       process.exitCode = await runStartProcess(options);

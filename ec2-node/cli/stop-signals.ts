@@ -1,7 +1,18 @@
+import { isatty } from "node:tty";
+
 /** npm and npx repeat a signal that the terminal has sent to all processes. So two within this time count as one. */
 const SAME_KEY_PRESS_MS = 200;
 
-/** Calls `stop` at the first signal to stop, and `stopAtOnce` at each further one. */
+/**
+ * Whether SIGHUP means that this process has lost its terminal. It is asked at the start, because a terminal that has hung up
+ * is no longer recognized. Windows sends SIGHUP only when the console is closed.
+ */
+const IS_ON_TERMINAL = process.platform === "win32" || isatty(1) || isatty(2);
+
+/**
+ * Calls `stop` at the first signal to stop, and `stopAtOnce` at each further one. SIGHUP is one only on a terminal: Node
+ * undoes what nohup has set.
+ */
 export function onStopSignals(stop: () => void, stopAtOnce: () => void = () => process.exit(1)): void {
   let stoppedAt: number | null = null;
   const onSignal = (): void => {
@@ -13,5 +24,11 @@ export function onStopSignals(stop: () => void, stopAtOnce: () => void = () => p
       stopAtOnce();
     }
   };
-  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, onSignal);
+  for (const signal of ["SIGINT", "SIGTERM", "SIGBREAK"]) process.on(signal, onSignal);
+  process.on("SIGHUP", () => IS_ON_TERMINAL && onSignal());
+}
+
+/** Calls `reload` at each SIGHUP that is no signal to stop. */
+export function onReloadSignal(reload: () => void): void {
+  if (!IS_ON_TERMINAL) process.on("SIGHUP", reload);
 }

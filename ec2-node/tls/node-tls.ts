@@ -33,7 +33,7 @@ export class NodeTls {
     this.#readLast = this.#inForce;
     this.#warn();
     this.#timer = setInterval(() => {
-      this.#look();
+      this.reread();
       if (Date.now() - this.#warnedAt >= WARN_EVERY_MS) this.#warn();
     }, READ_EVERY_MS).unref();
   }
@@ -51,7 +51,8 @@ export class NodeTls {
     clearInterval(this.#timer);
   }
 
-  #look(): void {
+  /** Reads the files now, as it is done every second. */
+  reread(): void {
     try {
       const files = readTlsFiles(this.#settings);
       const text = JSON.stringify(files);
