@@ -5,15 +5,8 @@ import { begin, partsOf, restored } from "./support/backups.ts";
 import { send } from "./support/locks.ts";
 import type { Machine } from "./support/machine.ts";
 import { remove, untilVoters } from "./support/members.ts";
+import { compaction } from "./support/short-logs.ts";
 import { cluster, isCaughtUp } from "./support/world.ts";
-
-const compaction = {
-  leastEntries: 20,
-  leastBytes: 1e6,
-  keptEntries: 5,
-  keptBytes: 1e6,
-  followerPatienceMs: 2000,
-};
 
 const joinedAt = ({ storage, id }: Machine) =>
   readRestoredCluster(storage.sql, id)?.joined.map((one) => one.id);

@@ -1,18 +1,11 @@
 import { expect, test } from "vitest";
 import type { Machine } from "./support/machine.ts";
+import { compaction, write } from "./support/short-logs.ts";
 import { Waiting } from "./support/waiting.ts";
 import type { World } from "./support/world.ts";
 import { cluster, isCaughtUp } from "./support/world.ts";
 
 /** Logs that are shortened, and nodes that get a snapshot in the place of entries that no node has any more. */
-
-const compaction = {
-  leastEntries: 20,
-  leastBytes: 1e6,
-  keptEntries: 5,
-  keptBytes: 1e6,
-  followerPatienceMs: 2000,
-};
 
 const logStart = ({ storage }: Machine): number => {
   const [row] = storage.sql
@@ -23,10 +16,6 @@ const logStart = ({ storage }: Machine): number => {
 const isStarting = ({ node }: Machine): boolean =>
   JSON.stringify(node.health()).includes("starting from a snapshot");
 const dump = ({ store }: Machine): unknown[] => [...store.dump()];
-
-async function write(world: World, count: number, keys = 10): Promise<void> {
-  for (let n = 0; n < count; n++) await world.answer(world.leader.execute(`SET k${n % keys}=${n}`));
-}
 
 /** A cluster whose follower `C` has been away until no other node had the entries that it lacks. */
 async function withOneLeftBehind(): Promise<[World, Machine]> {

@@ -101,6 +101,25 @@ test("a follower that crashes while it reads a snapshot gets no client refused",
   expect(refused).toBe(0);
 });
 
+test("a follower that is over its quota takes the snapshot that frees its space", async () => {
+  const world = await clusterWithQuota(["A", "B", "C"]);
+  await fill(world);
+  const [away] = world.followers as [Machine];
+  away.crash();
+  Object.assign(away.disk!, { quota: QUOTA / 2 });
+  expect(await write(world, [remove("data/", true)])).toBe(true);
+  await world.run(60_000);
+  for (let n = 0; n < 60; n++) await write(world, [put("hot", 50_000)]);
+  expect(away.storage.usedBytes).toBeGreaterThan(QUOTA / 2);
+  const served = vi.spyOn(world, "post");
+  await away.start();
+  await world.until(() => isCaughtUp(world, away));
+  expect(served.mock.calls.some(([{ body }]) => body.includes("SnapshotRequest"))).toBe(true);
+  expect([...away.store.dump()]).toEqual([...world.leader.store.dump()]);
+  await world.run(60_000);
+  expect(away.storage.usedBytes).toBeLessThan(QUOTA / 2);
+});
+
 test("an idle node does not compact again and again while a list holds up the deletion of a prefix", async () => {
   const world = await clusterWithQuota(["A"]);
   const { leader } = world;

@@ -2,19 +2,13 @@ import { describe, expect, test } from "vitest";
 import { EmbeddedNode } from "../../../shared/node/clients/embedded-node.ts";
 import { NO_CONTACT_MS } from "../../../shared/node/defaults.ts";
 import type { Call, Machine } from "../support/machine.ts";
+import { compaction, write } from "../support/short-logs.ts";
 import { Waiting } from "../support/waiting.ts";
 import type { Fate } from "../support/world.ts";
 import { cluster, isCaughtUp, World } from "../support/world.ts";
 
 /** A node is healthy when it has applied what its leader had committed one election timeout ago. */
 
-const compaction = {
-  leastEntries: 20,
-  leastBytes: 1e6,
-  keptEntries: 5,
-  keptBytes: 1e6,
-  followerPatienceMs: 2000,
-};
 /** One entry in a message, so that a slow link takes long for many. */
 const limits = { maxMessageEntries: 1, maxInflightMessages: 1 };
 
@@ -23,10 +17,6 @@ const hasEntries = ({ body }: Call): boolean => body.includes('"entries":[{');
 const asksForSnapshot = ({ body }: Call): boolean => body.includes("SnapshotRequest");
 const readStale = ({ node, store }: Machine): Promise<boolean> =>
   new EmbeddedNode(node, store).readStale((one) => one.get("k0") !== null);
-
-async function write(world: World, count: number): Promise<void> {
-  for (let n = 0; n < count; n++) await world.answer(world.leader.execute(`SET k${n % 10}=${n}`));
-}
 
 /** Sets the network's rule. `isOld`: calls arrive as a leader of 6b8edf9 makes them. */
 function steer(world: World, isOld: boolean, fate: (call: Call, to: Machine | undefined) => Fate): void {
