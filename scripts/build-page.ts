@@ -1,5 +1,5 @@
 import { createHash } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "rolldown";
 
@@ -41,7 +41,7 @@ const html = `<!doctype html>
 <script>${script}</script>
 <!-- The script contains Preact. ${read("node_modules/preact/LICENSE")} -->
 `;
-writeFileSync(
-  join(ROOT, "shared/http/page-html.ts"),
-  `/** Made of page/ by scripts/build-page.ts. */\nexport const PAGE_HTML: string = ${JSON.stringify(html)};\n`,
-);
+const file = join(ROOT, "shared/http/page-html.ts");
+const text = `/** Made of page/ by scripts/build-page.ts. */\nexport const PAGE_HTML: string = ${JSON.stringify(html)};\n`;
+// A node that starts meanwhile must not find half a file.
+if (!existsSync(file) || readFileSync(file, "utf8") !== text) writeFileSync(file, text);
