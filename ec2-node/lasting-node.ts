@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../shared/errors.ts";
-import { problemReply } from "../shared/http/reply.ts";
+import { errorReply } from "../shared/http/reply.ts";
+import type { HttpRequest } from "../shared/http/request.ts";
 import { foundNoRoom } from "./disk/data-directory.ts";
 import { hasRoomToStart } from "./disk/disk-space.ts";
 import { nodeHttpHost } from "./http/http-host.ts";
@@ -110,7 +111,7 @@ export class LastingNode {
       status: 503,
       details: { outcome: "none", node: id, reason },
     });
-    const handler = async () => problemReply(nodeHttpHost, error);
+    const handler = async (request: HttpRequest) => errorReply(nodeHttpHost, request, error);
     const ports = clientPort === null ? [port] : [port, clientPort];
     return Promise.all(
       ports.map((one) => listen({ host, port: one, handler, tls: tls && new TlsListener(tls, "clients") })),

@@ -2,7 +2,7 @@ import type { ChaosAction, ChaosState } from "../shared/chaos.ts";
 import { guards } from "../shared/http/auth.ts";
 import { chaosWish, checkChaosMethod } from "../shared/http/chaos-route.ts";
 import { webHost } from "../shared/http/host.ts";
-import { jsonReply, problemReply, publicError } from "../shared/http/reply.ts";
+import { errorReply, jsonReply } from "../shared/http/reply.ts";
 import type { Config } from "./config.ts";
 
 /** `stop` and `cut` last over an eviction. `crash` ends the object soon after it resolves. */
@@ -26,7 +26,7 @@ export function chaosRoutes(
       await faults[wish]();
       return jsonReply(webHost, { ok: true });
     } catch (error) {
-      return problemReply(webHost, publicError(error));
+      return errorReply(webHost, request, error);
     }
   };
 }

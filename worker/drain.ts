@@ -1,6 +1,6 @@
 import type { BodyReader } from "../shared/http/host.ts";
 import { streamHost, webHost } from "../shared/http/host.ts";
-import { problemReply, publicError } from "../shared/http/reply.ts";
+import { errorReply } from "../shared/http/reply.ts";
 
 /** The platform's own limit in most of its plans. */
 const DRAIN_BYTES = 100 << 20;
@@ -18,7 +18,7 @@ export async function drain(request: Request): Promise<void> {
 /** Answers with the problem details of `error`, after the request's body was drained. */
 export async function refuse(request: Request, error: unknown): Promise<Response> {
   await drain(request);
-  return problemReply(webHost, publicError(error));
+  return errorReply(webHost, request, error);
 }
 
 /** Fetch's own objects. A body that is too long is read to its end before the refusal is sent. */

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../shared/errors.ts";
 import { webHost } from "../shared/http/host.ts";
 import { httpError } from "../shared/http/http-error.ts";
-import { problemReply } from "../shared/http/reply.ts";
+import { errorReply } from "../shared/http/reply.ts";
 import type { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
 import { REMOVED } from "../shared/node/peers/peer-refusals.ts";
 import { NOT_A_MEMBER } from "../shared/node/peers/places.ts";
@@ -279,7 +279,7 @@ export class ObjectNode<Machine extends StateMachine> {
     if (this.#running !== null) {
       return await this.#running.handle(request, request.headers.get(PATH_HEADER) ?? "");
     }
-    const reply = problemReply(webHost, this.#refusal ?? this.#failed());
+    const reply = errorReply(webHost, request, this.#refusal ?? this.#failed());
     reply.headers.set(NOT_RUNNING_HEADER, "1");
     return reply;
   }

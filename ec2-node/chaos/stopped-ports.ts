@@ -1,6 +1,6 @@
 import { httpError } from "../../shared/http/http-error.ts";
 import { behindPageRules } from "../../shared/http/page-gate.ts";
-import { problemReply, publicError } from "../../shared/http/reply.ts";
+import { errorReply } from "../../shared/http/reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import type { LocalNode, StartOptions } from "../cli/start-options.ts";
 import { nodeHttpHost } from "../http/http-host.ts";
@@ -21,7 +21,7 @@ export async function holdPorts(
 ): Promise<HttpServer[]> {
   const { host, nodes, pages } = options;
   const rules = { ...pages, members: () => nodes.map(({ url }) => url) };
-  const refuse = (_: HttpRequest, error: unknown) => problemReply(nodeHttpHost, publicError(error));
+  const refuse = (request: HttpRequest, error: unknown) => errorReply(nodeHttpHost, request, error);
   const servers = stopped.map(({ id, port }) => {
     const details = { outcome: "none", nodes: nodes.map((node) => node.id), addresses: rules.members() };
     const message = `node ${id} is stopped, until POST /${id}/chaos/start`;

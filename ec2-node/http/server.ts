@@ -4,7 +4,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { sendNodeResponse } from "srvx/node";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { problemReply } from "../../shared/http/reply.ts";
+import { errorReply } from "../../shared/http/reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import type { PeerStreamsIn } from "../peers/peer-streams-in.ts";
 import type { TlsListener } from "../tls/tls-listener.ts";
@@ -98,7 +98,8 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
     const refusal = tls?.refusalOf(req) ?? hostProblem(req) ?? limit.refusalOf(req);
     if (refusal?.code === "too-many-connections" || refusal?.code === TLS_REQUIRED)
       res.shouldKeepAlive = false;
-    return refusal === null ? options.handler(fetchRequest(req, res)) : problemReply(nodeHttpHost, refusal);
+    const request = fetchRequest(req, res);
+    return refusal === null ? options.handler(request) : errorReply(nodeHttpHost, request, refusal);
   };
   const serve = (req: IncomingMessage, res: ServerResponse): void => {
     unused.delete(req.socket);

@@ -7,8 +7,10 @@ export const CLIENT_BODY_LIMIT_BYTES = 1_048_576;
 /** The nodes' own routes, which carry batches of entries. */
 export const RAFT_BODY_LIMIT_BYTES = 16 * 1_048_576;
 
-export function bodyTooLarge(limitBytes: number): RaftLiteError {
-  const message = `the request body is larger than ${limitBytes} bytes`;
+/** In Consul's words: Terraform and OpenTofu write a state in pieces only after an error that says "too large". */
+export function bodyTooLarge(limitBytes: number, announcedBytes?: number): RaftLiteError {
+  const size = announcedBytes === undefined ? "" : `(${announcedBytes} bytes)`;
+  const message = `Request body${size} too large, max size: ${limitBytes} bytes`;
   return httpError(413, "body-too-large", message, { limitBytes });
 }
 
@@ -19,6 +21,6 @@ export function bodyIncomplete(cause: unknown): RaftLiteError {
 
 /** Refuses by the announced length, before a byte of the body is read. */
 export function checkContentLength(request: HttpRequest, limitBytes: number): void {
-  const announced = request.headers.get("content-length");
-  if (announced !== null && Number(announced) > limitBytes) throw bodyTooLarge(limitBytes);
+  const announced = Number(request.headers.get("content-length"));
+  if (announced > limitBytes) throw bodyTooLarge(limitBytes, announced);
 }

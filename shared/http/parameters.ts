@@ -6,6 +6,18 @@ import { httpError } from "./http-error.ts";
 /** Enough to see what is going on; a long log on every `curl /status` would hide it. */
 const DEFAULT_LOG_LINES = 100;
 
+const NO_PARAMETERS = new URLSearchParams();
+
+/** The query of a URL. As in Consul, an empty `index` or `wait` counts as absent: scripts send it before their first answer. */
+export function parametersOf(url: string): URLSearchParams {
+  if (!url.includes("?")) return NO_PARAMETERS;
+  // The router's own `query` forgets an empty value when another follows: `?cas=&cas=5`.
+  const parameters = new URL(url).searchParams;
+  for (const name of ["index", "wait"])
+    if (parameters.get(name) === "" && parameters.getAll(name).length === 1) parameters.delete(name);
+  return parameters;
+}
+
 /** How long the caller waits and whether the leader may be asked on its behalf. */
 export function requestOptions(request: RoutedRequest): RequestOptions {
   return { timeoutMs: timeoutMs(request), forward: mayForward(request) };

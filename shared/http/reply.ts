@@ -1,7 +1,9 @@
 import { RaftLiteError } from "../errors.ts";
 import { printable } from "../printable.ts";
 import { problemText } from "../problem-text.ts";
+import { withRetryStatus } from "./consul/retry-status.ts";
 import type { HttpHost } from "./host.ts";
+import type { HttpRequest } from "./request.ts";
 
 export const JSON_TYPE = "application/json";
 
@@ -32,6 +34,11 @@ export function problemReply(
 ): Response {
   const headers = { ...headersOf(error), ...moreHeaders };
   return host.respond(problemText(error), { status: error.status, headers });
+}
+
+/** The answer to a client's request that has failed, with the status that this client understands. */
+export function errorReply(host: HttpHost, request: HttpRequest, cause: unknown): Response {
+  return problemReply(host, withRetryStatus(request, publicError(cause)));
 }
 
 /** What a client may learn of an error. Of an unexpected one that is only that the node's log has the cause. */

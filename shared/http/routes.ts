@@ -18,6 +18,7 @@ import { lookRoute } from "./look-route.ts";
 import { membersRoute, removeMemberRoute } from "./member-routes.ts";
 import { metricsRoute } from "./metrics-route.ts";
 import { healthRoute, leaderRoute, peersRoute, statusRoute } from "./observe-routes.ts";
+import { parametersOf } from "./parameters.ts";
 import { exchangeRoute, singleRoute, snapshotRoute } from "./raft-routes.ts";
 import type { HttpRequest } from "./request.ts";
 
@@ -134,14 +135,11 @@ function get(path: string, allowed: Guard, handler: RouteHandler): Route[] {
   return ["GET", "HEAD"].map((method) => ({ method, path, handle }));
 }
 
-const NO_PARAMETERS = new URLSearchParams();
-
 /** The guard sees the request before anything is parsed or read. */
 function guarded(allowed: Guard, handler: RouteHandler) {
   return (request: IRequest) => {
     const access = allowed(request);
-    // The router's own `query` forgets an empty value when another follows: `?cas=&cas=5`.
-    const parameters = request.url.includes("?") ? new URL(request.url).searchParams : NO_PARAMETERS;
+    const parameters = parametersOf(request.url);
     return handler(Object.assign(request as unknown as RoutedRequest, { parameters, access }));
   };
 }

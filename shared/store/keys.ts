@@ -42,7 +42,8 @@ function emptyKey(): RaftLiteError {
 }
 
 function keyTooLarge(): RaftLiteError {
-  return new RaftLiteError("key-too-large", `the key is longer than ${MAX_KEY_BYTES} bytes`, { status: 413 });
+  const message = `the key is too large: it is longer than ${MAX_KEY_BYTES} bytes`;
+  return new RaftLiteError("key-too-large", message, { status: 413 });
 }
 
 /** Sorts after every key, because UTF-8 has no byte FF. */

@@ -1,9 +1,6 @@
 import { beforeAll, describe, expect, test } from "vitest";
-import { noLeaderError } from "../../shared/node/clients/refusals.ts";
 import { Caller, UNKNOWN_SESSION } from "./consul-support.ts";
-import { FACES, fakeNode } from "./support.ts";
 
-const PATRONI = { "user-agent": "Patroni/3.0.2 Python/3.11.2 Linux" };
 const DECODE = "Request decode failed";
 const set = (fields: object) => [{ KV: { Verb: "set", Key: "a", ...fields } }];
 
@@ -51,7 +48,7 @@ const BAD: [path: string, status: number, code: string, begins: string, bodies: 
   ["txn", 400, "bad-key", "operation 0", [set({ Key: "" })]],
   ["txn", 413, "key-too-large", "operation 0", [set({ Key: "k".repeat(513) })]],
   ["txn", 413, "transaction-too-large", "Transaction contains too many", [Array(129).fill(set({})[0])]],
-  ["txn", 413, "body-too-large", "the request body", [" ".repeat(2 ** 20 + 1)]],
+  ["txn", 413, "body-too-large", "Request body too large", [" ".repeat(2 ** 20 + 1)]],
 ];
 
 describe("bad input", () => {
@@ -100,20 +97,21 @@ test("sessions and transactions need the token, in any of its three forms", asyn
   }
 });
 
-test("a leader that is cut off renews nothing; Patroni gets the status after which it tries again", async () => {
-  const { world } = await Caller.open();
-  const api = new Caller(world, world.leader);
-  const renew = `session/renew/${await api.session({ TTL: "10s" })}?timeout=1s`;
-  world.isolate(api.machine);
-  const text = expect.stringMatching(/^No cluster leader/);
-  expect(await api.put(renew)).toMatchObject({ status: 503, text });
-  api.headers = PATRONI;
-  expect(await api.put(renew)).toMatchObject({ status: 500, text });
-});
+test("each 413 says that something is too large, as Terraform needs it to write a state in pieces", async () => {
+  const api = await Caller.open("A");
+  const large = "x".repeat(2 ** 20 + 1);
+  const refused = { status: 413, text: expect.stringContaining("too large") };
+  for (const path of ["txn", "session/create", "kv/a", "kv/a?cas=0", "kv/a?acquire=x"])
+    expect(await api.put(path, large), path).toMatchObject(refused);
+  const long = "k".repeat(513);
+  for (const path of [`kv/${long}`, `kv/${long}?acquire=x`])
+    expect(await api.put(path), path).toMatchObject(refused);
+  expect(await api.txn({ Verb: "set", Key: long })).toMatchObject(refused);
 
-test.for(FACES)("Patroni's read without a leader is a 500, too: %s", async ([, open], { onTestFinished }) => {
-  const face = await open(fakeNode({ read: () => Promise.reject(noLeaderError("no leader", "none", null)) }));
-  onTestFinished(() => face.close());
-  expect((await face.call("GET", "/v1/kv/a?recurse=1", null, PATRONI)).status).toBe(500);
-  expect((await face.call("GET", "/v1/kv/a?recurse=1")).status).toBe(503);
+  await api.put("kv/a", large.slice(1));
+  expect(await api.txn(...Array(5).fill({ Verb: "get", Key: "a" }))).toMatchObject(refused);
+
+  api.headers = { "content-length": String(large.length) };
+  const { text } = await api.put("txn", large);
+  expect(text).toBe("Request body(1048577 bytes) too large, max size: 1048576 bytes");
 });

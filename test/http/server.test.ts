@@ -75,6 +75,9 @@ describe("listening", () => {
       outcome: "none",
       detail: expect.stringMatching(/^this node serves 2 connections at a time: /),
     });
+    expect(
+      (await fetch(`${url}/v1/kv/key`, { headers: { "user-agent": "Go-http-client/1.1" } })).status,
+    ).toBe(500);
     expect((await fetch(`${url}/raft`, { method: "POST", body: "{}" })).status).toBe(200);
     for (const agent of agents) agent.destroy();
     await expect.poll(async () => (await fetch(`${url}/status`)).status, { timeout: 20_000 }).toBe(200);

@@ -182,6 +182,13 @@ describe("the Worker in front", () => {
     expect(asked.slice(before)).toEqual(["A POST /command {}"]);
   });
 
+  it("gives a Go client 500 when no node answers, with the outcome", async () => {
+    const { post } = frontOver({ A: "dead", B: "dead", C: "dead" });
+    const reply = await post("/command", "hi", { ...LENGTH_2, "user-agent": "Go-http-client/2.0" });
+    expect(reply.status).toBe(500);
+    expect(await reply.json()).toMatchObject({ code: "node-unreachable", outcome: "unknown" });
+  });
+
   it("drops what comes with a read", async () => {
     const { asked, ask } = frontOver({ A: "stopped", B: FOLLOWS_B, C: FOLLOWS_B });
     const sent = new Request("http://h/v1/kv/x", { method: "POST", body: "{}", headers: LENGTH_2 });

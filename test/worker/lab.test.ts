@@ -68,6 +68,8 @@ describe("three objects", () => {
     expect(stopped.status).toBe(503);
     expect(stopped.json()).toMatchObject({ ok: false, code: "stopped", outcome: "none" });
     expect((await ask(`/${leader}/health`)).json()).toMatchObject({ code: "stopped" });
+    const ofGo = await ask(`/${leader}/v1/kv/x`, { headers: { "user-agent": "Go-http-client/1.1" } });
+    expect([ofGo.status, ofGo.json().code]).toEqual([500, "stopped"]);
 
     const next = await leaderOf(others);
     expect((await statusOf(next)).term).toBeGreaterThan(term);

@@ -81,6 +81,13 @@ describe("what is too large", () => {
     }
   });
 
+  it.each(["/A/v1/txn", "/v1/txn"])("is refused at %s in Consul's words", async (path) => {
+    for (const body of [tooLarge, streamOf(tooLarge)]) {
+      const text = expect.stringMatching(/^Request body.* too large/);
+      expect(await put(path, body)).toMatchObject({ status: 413, text });
+    }
+  });
+
   it("is read to its end beyond our limits, because an earlier reply is lost with its connection", async () => {
     let sent = 0;
     let isCancelled = false;

@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import { printable } from "../../printable.ts";
 import type { NodeContext, RouteHandler } from "../context.ts";
 import { headersOf } from "../reply.ts";
-import { withPatroniStatus } from "./patroni-status.ts";
+import { withRetryStatus } from "./retry-status.ts";
 
 /** What Consul's errors of the same kind begin with. */
 const CONSUL_WORDS: Readonly<Record<string, string>> = {
@@ -22,7 +22,7 @@ export function withTextErrors({ node, host }: NodeContext, route: RouteHandler)
     } catch (error) {
       if (!(error instanceof RaftLiteError) || error.code === "internal") throw error;
       node.countRefusal?.(error.code);
-      const { code, message, status, details } = withPatroniStatus(request, error);
+      const { code, message, status, details } = withRetryStatus(request, error);
       const headers = {
         ...headersOf(error),
         "content-type": "text/plain; charset=utf-8",
@@ -30,7 +30,11 @@ export function withTextErrors({ node, host }: NodeContext, route: RouteHandler)
         "raft-code": code,
         "raft-outcome": String(details.outcome ?? "none"),
       };
-      return host.respond(printable((CONSUL_WORDS[code] ?? "") + message), { status, headers });
+      // Consul's clients show the text alone, so it must not read like a write that has certainly failed.
+      const needsWarning = details.outcome === "unknown" && !message.includes("may have");
+      const text =
+        (CONSUL_WORDS[code] ?? "") + message + (needsWarning ? "; the write may have been carried out" : "");
+      return host.respond(printable(text), { status, headers });
     }
   };
 }

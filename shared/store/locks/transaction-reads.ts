@@ -115,7 +115,7 @@ export class TransactionReads {
 /** Throws `transaction-too-large` 413 unless a transaction may read so much. */
 export function checkSize(rows: number, bytes: number): void {
   if (rows <= MOST_ROWS && bytes <= MOST_BYTES) return;
-  const message = `a transaction may read ${MOST_ROWS} keys and ${MOST_BYTES >> 20} MiB: GET /v1/kv/PREFIX?recurse has no limit`;
+  const message = `the result is too large: a transaction may read ${MOST_ROWS} keys and ${MOST_BYTES >> 20} MiB; GET /v1/kv/PREFIX?recurse has no limit`;
   throw new RaftLiteError("transaction-too-large", message, { status: 413 });
 }
 

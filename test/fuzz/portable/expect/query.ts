@@ -13,6 +13,8 @@ export class Query {
     const start = target.indexOf("?");
     this.#text = start < 0 ? "" : target.slice(start + 1);
     this.#parameters = new URLSearchParams(this.#text);
+    for (const name of ["index", "wait"])
+      if (this.#parameters.getAll(name).join() === "") this.#parameters.delete(name);
   }
 
   checkEncoding(): void {

@@ -63,13 +63,13 @@ export const READ: readonly Parameter[] = [
 export const BLOCKING: readonly Parameter[] = [
   {
     name: "index",
-    good: ["{{index}}", "{{index-1}}", "{{index+1}}", "0", "1", "2", "99999999999999999999"],
-    bad: ["abc", "-1", "1.5", "", "+1", "0x10", "1e3", "999999999999999999999"],
+    good: ["{{index}}", "{{index-1}}", "{{index+1}}", "0", "1", "2", "99999999999999999999", ""],
+    bad: ["abc", "-1", "1.5", "+1", "0x10", "1e3", "999999999999999999999"],
   },
   {
     name: "wait",
-    good: ["0", "0s", "5ms", "20", "300ms", "0.05s", "1s", "1m30s", "1.5h", "10m", "999h"],
-    bad: ["", "abc", "-5s", "5x", "s", "1e3s", "5s5", "1s%20", "Infinity"],
+    good: ["0", "0s", "5ms", "20", "300ms", "0.05s", "1s", "1m30s", "1.5h", "10m", "999h", ""],
+    bad: ["abc", "-5s", "5x", "s", "1e3s", "5s5", "1s%20", "Infinity"],
   },
 ];
 export const PUT: readonly Parameter[] = [

@@ -1,0 +1,14 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { HttpRequest } from "../request.ts";
+
+/** Consul's Go library sends no name of its own, so all Go programs with the default one count. */
+const RETRIES_ONLY_500 = /^(Patroni|Go-http-client)\//;
+
+/**
+ * Gives Patroni and Go clients 500 in place of 503, as Consul does when it has no leader. They try again after a 500. After
+ * a 503 Patroni demotes its primary at once, and a Go client gives up its lock.
+ */
+export function withRetryStatus(request: HttpRequest, error: RaftLiteError): RaftLiteError {
+  if (error.status !== 503 || !RETRIES_ONLY_500.test(request.headers.get("user-agent") ?? "")) return error;
+  return new RaftLiteError(error.code, error.message, { status: 500, details: error.details });
+}
