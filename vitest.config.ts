@@ -34,7 +34,7 @@ function underNode(
         name: `${prefix}unit`,
         dir: "test",
         include,
-        exclude: [...exclude, "{compat,edge,hosts,process,worker}/**", "package/tarball/**"],
+        exclude: [...exclude, "{compat,consul-clients,edge,hosts,process,worker}/**", "package/tarball/**"],
         pool: "forks",
         // Files share a process, which halves the time that all take: what a test puts in the place of something else is
         // taken away again before the next one.
@@ -154,6 +154,18 @@ export default defineConfig({
           testTimeout: 120_000,
           hookTimeout: 60_000,
           sequence: { groupOrder: 7 },
+        },
+      },
+      {
+        // `npm run test:consul`: programs that were written for Consul, unmodified, on both hosts.
+        test: {
+          name: "consul",
+          include: ["test/consul-clients/**/*.test.ts"],
+          pool: "forks",
+          maxWorkers: 2,
+          testTimeout: 180_000,
+          hookTimeout: 60_000,
+          sequence: { groupOrder: 9 },
         },
       },
       {

@@ -1,4 +1,6 @@
 import { expect, test } from "vitest";
+import { holdPorts } from "../../ec2-node/chaos/stopped-ports.ts";
+import type { StartOptions } from "../../ec2-node/cli/start-options.ts";
 import { noLeaderError, unavailableError } from "../../shared/node/clients/refusals.ts";
 import { Caller } from "./consul-support.ts";
 import { FACES, fakeNode } from "./support.ts";
@@ -33,6 +35,18 @@ test.for(FACES)("so it is for a read without a leader: %s", async ([, open], { o
     expect((await face.call("GET", path)).status).toBe(503);
     for (const [agent, status] of STATUSES)
       expect((await face.call("GET", path, null, { "user-agent": agent })).status, agent).toBe(status);
+  }
+});
+
+test("so it is at the port of a stopped node", async ({ onTestFinished }) => {
+  const nodes = [{ id: "A", port: 0, url: "http://127.0.0.1:1", args: [] }];
+  const options = { host: "127.0.0.1", nodes, pages: {} } as unknown as StartOptions;
+  const [server] = await holdPorts(options, options.nodes, () => Promise.reject(new Error("not asked")));
+  onTestFinished(() => server!.close(0));
+  for (const [agent, status] of STATUSES) {
+    const reply = await fetch(`${server!.url}/v1/kv/a`, { headers: { "user-agent": agent } });
+    expect(await reply.json(), agent).toMatchObject({ status, code: "stopped", outcome: "none" });
+    expect(reply.status).toBe(status);
   }
 });
 

@@ -109,6 +109,8 @@ describe.runIf(canMount())("a full disk", () => {
       return /is full\./.test(running.stderr);
     });
     await until("it has stopped", async () => /disk is full/.test((await call(`${old.url}/health`)).text));
+    const ofGo = await call(`${old.url}/v1/kv/x`, { headers: { "user-agent": "Go-http-client/1.1" } });
+    expect(ofGo.status).toBe(500);
     running.signal("SIGSTOP");
     for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
     rmSync(join(disk, "filler"));
