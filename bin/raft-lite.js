@@ -3,7 +3,7 @@
 // sources are TypeScript, it then finds the Node that `npm ci` brought along; in the package, which holds them compiled,
 // it asks the same Node for what is behind a flag there. Either way it runs itself again.
 import { spawn } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
+import { closeSync, existsSync, readFileSync } from "node:fs";
 import * as nodeModule from "node:module";
 import { constants } from "node:os";
 import { dirname, join } from "node:path";
@@ -41,7 +41,12 @@ const isStandIn = standsInFor === String(process.ppid) && process.channel !== un
 /** The package does not hold the sources: Node would not strip types below node_modules. */
 const isRepository = existsSync(new URL("../ec2-node/main.ts", import.meta.url));
 
+/** Without a terminal SIGHUP is no signal to stop (ec2-node/cli/stop-signals.ts). */
+const outlastsHangup = process.platform !== "win32" && !isatty(1) && !isatty(2);
+
 beginAgainWithFlags();
+// Nor while the command is being loaded.
+if (RUNS_LONG && outlastsHangup) process.on("SIGHUP", () => {});
 if (!isStandIn) stopWithNpm();
 if (canRun()) {
   if (isStandIn) standIn(process.ppid);
@@ -115,6 +120,7 @@ function silenceKnownWarnings() {
  * @param {readonly string[]} command The Node and its options.
  */
 function runUnder([node, ...options]) {
+  const terminals = process.platform === "win32" ? [] : [0, 1, 2].filter(isatty);
   const flags = RUNS_LONG ? V8_FLAGS : [];
   const child = spawn(
     node,
@@ -135,6 +141,10 @@ function runUnder([node, ...options]) {
   child.on("error", (error) => {
     console.error(`raft-lite could not start ${node}: ${error.message}`);
     process.exitCode = 1;
+  });
+  // Node 20 aborts at its exit when it cannot reset a terminal that has hung up.
+  process.on("exit", () => {
+    for (const fd of terminals) closeSync(fd);
   });
   child.on("exit", (code, signal) => (signal === null ? process.exit(code) : dieBy(signal)));
 }
@@ -214,7 +224,7 @@ function stopWithNpm() {
     setImmediate(() => hungUpAt < goneAt - SAME_SIGNAL_MS && process.kill(process.pid, "SIGTERM"));
   }, 100).unref();
   // The shell sends SIGHUP to the whole job. npm dies of it, because Node undoes what nohup has set.
-  if (!isatty(1) && !isatty(2)) process.on("SIGHUP", () => (hungUpAt = performance.now()));
+  if (outlastsHangup) process.on("SIGHUP", () => (hungUpAt = performance.now()));
 }
 
 /**

@@ -8,7 +8,7 @@ const { INIT_CWD } = process.env;
 // Plain JavaScript, because on a machine without a pinned Node it runs under the user's own.
 if (!process.features.typescript) {
   console.error(
-    `raft-lite needs Node 22.18 or newer. This is ${process.version}, and none is pinned for ${process.platform}-${process.arch}: install one`,
+    `raft-lite needs Node 22.18 or newer. This is ${process.version}, and npm has brought none for ${process.platform}-${process.arch}: install one`,
   );
   process.exitCode = 1;
 } else if (INIT_CWD !== undefined && realpathSync(INIT_CWD) !== realpathSync(".")) await import("./build.ts");

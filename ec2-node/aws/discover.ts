@@ -95,13 +95,24 @@ export async function findParameter(account: Account, input: GetParameterRequest
   return found?.Parameter?.Value;
 }
 
+/** The first line of a certificate's parameter, until the running nodes have been told to fetch it. */
+export const NOT_FETCHED = "Not fetched yet\n";
+
+interface Stored extends Issued {
+  readonly isFetched: boolean;
+}
+
 /** The key and the first certificate in one of the two parameters; null where it is missing. Throws `bad-tls-file`. */
-export async function findIssued(account: Account, which: "ca" | "certificate"): Promise<Issued | null> {
+export async function findIssued(account: Account, which: "ca" | "certificate"): Promise<Stored | null> {
   const Name = account.names[which];
   const text = await findParameter(account, { Name, WithDecryption: true });
   if (text === undefined) return null;
   const file = { name: `the SSM parameter ${Name}`, text };
-  return { cert: String(certificatesOf(file)[0]), key: keyText(privateKeyOf(file)) };
+  return {
+    cert: String(certificatesOf(file)[0]),
+    key: keyText(privateKeyOf(file)),
+    isFetched: !text.startsWith(NOT_FETCHED),
+  };
 }
 
 /** A year, because nothing in the account renews the certificate: only a run of `up` does. */
@@ -115,7 +126,7 @@ async function findTls(account: Account): Promise<FoundTls> {
   const isDue = endOf(certificate) - Date.now() < RENEW_BEFORE_MS;
   return {
     ca: ca?.cert ?? null,
-    hosts: isSigned ? hostsOf(certificate) : [],
+    hosts: isSigned && node.isFetched ? hostsOf(certificate) : [],
     ...(isDue && { endsOn: certificate.validToDate.toISOString().slice(0, 10) }),
   };
 }

@@ -120,7 +120,7 @@ export interface FoundInstance {
 export interface FoundTls {
   /** The CA's certificate, as PEM. */
   readonly ca: string | null;
-  /** What the nodes' certificate is valid for under that CA; null: there is no certificate. */
+  /** What the nodes' certificate is valid for under that CA, once they have it; null: there is no certificate. */
   readonly hosts: readonly string[] | null;
   /** The day on which that certificate ends, if it is due for renewal. */
   readonly endsOn?: string;

@@ -35,7 +35,7 @@ const FAULTS = {
   reconnect: { field: "cut", word: "cut off" },
 } as const;
 
-type Flags = Partial<Record<"command" | "url" | "tokenFile" | "ca", string>>;
+type Flags = Partial<Record<"command" | "url" | "tokenFile" | "ca", string | undefined>>;
 
 /** `raft-lite chaos cut B`: causes a fault in a cluster that allows it, or ends one. */
 export function chaosCommand(): Command {
@@ -64,7 +64,12 @@ async function run(action: ChaosAction, name: string | undefined, flags: Flags):
   );
   const cluster = await firstReached(asked, (url) => findCluster(ask, url, name));
   const target = name === undefined ? null : await findTarget(ask, cluster, name);
-  const line = (...words: string[]) => commandLine(["chaos", ...words, ...connectionFlags(flags)]);
+  // A node that is stopped cannot be asked to start.
+  const other = cluster.nodes.find((node) => node !== target)?.urls[0];
+  const url =
+    action === "stop" && flags.url && target?.id === cluster.asked ? (other ?? flags.url) : flags.url;
+  const line = (...words: string[]) =>
+    commandLine(["chaos", ...words, ...connectionFlags({ ...flags, url })]);
   if (action === "start" || action === "reconnect") {
     print(await endFault(ask, action, cluster.nodes, target, line));
     return;

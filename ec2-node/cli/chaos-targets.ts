@@ -17,7 +17,9 @@ export interface Target {
 
 interface Cluster {
   readonly nodes: readonly Target[];
-  /** As the node that was asked believes. */
+  /** The node that has answered; null: a stopped one. */
+  readonly asked: string | null;
+  /** As that node believes. */
   readonly leader: string | null;
 }
 
@@ -29,7 +31,7 @@ export async function findCluster(ask: Ask, url: string, named: string | undefin
     const ids = Array.isArray(nodes) ? nodes.map(String) : [named ?? url.slice(url.lastIndexOf("/") + 1)];
     const own = ids.find((id) => url.endsWith(`/${id}`));
     const base = own === undefined ? url : url.slice(0, -own.length - 1);
-    return { nodes: ids.map((id) => ({ id, urls: [`${base}/${id}`] })), leader: null };
+    return { nodes: ids.map((id) => ({ id, urls: [`${base}/${id}`] })), asked: null, leader: null };
   }
   const status = readStatus(reply.body);
   if (status === null) throw failure(url, reply);
@@ -37,7 +39,7 @@ export async function findCluster(ask: Ask, url: string, named: string | undefin
   const targets = all.flatMap(({ id, address }) =>
     id === null ? [] : { id, urls: [address, `${url}/${id}`] },
   );
-  return { nodes: targets.sort((a, b) => (a.id < b.id ? -1 : 1)), leader: status.leader };
+  return { nodes: targets.sort((a, b) => (a.id < b.id ? -1 : 1)), asked: status.node, leader: status.leader };
 }
 
 /** Throws `no-leader` and `unknown-node`. */

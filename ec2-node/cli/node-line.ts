@@ -4,6 +4,9 @@ import { commandLine } from "./shell-text.ts";
 /** Values of flags, by their long names. null: the flag is left out. */
 export type Changes = Readonly<Record<string, string | number | null>>;
 
+/** They say where a node is, and in which cluster. */
+const PLACE_FLAGS = "--port --client-port --advertise --trace --peers --join --replace --learner".split(" ");
+
 /** The line with which this `node` command was started, with these changes, to be pasted into a shell. */
 export function nodeLine(command: Command, changes: Changes): string {
   const flags = command.options.flatMap((option) => {
@@ -12,15 +15,16 @@ export function nodeLine(command: Command, changes: Changes): string {
     const values: unknown[] = [(flag in changes ? changes[flag] : given) ?? []].flat();
     return values.flatMap((value) => (value === true ? [flag] : [flag, String(value)]));
   });
-  // A variable would bring back a flag that is left out. --join overrules RAFT_PEERS.
-  const unset = command.options.flatMap(({ long, envVar }) => {
-    const isLeftOut = !flags.includes(long!) && !(long === "--peers" && flags.includes("--join"));
-    return isLeftOut && process.env[envVar!] ? envVar! : [];
-  });
-  return withoutVariables(unset) + commandLine(["node", ...flags]);
+  return exactLine(command, flags);
 }
 
-function withoutVariables(names: readonly string[]): string {
-  if (process.platform === "win32") return names.map((name) => `set "${name}=" && `).join("");
-  return names.length === 0 ? "" : `env ${names.map((name) => `-u ${name} `).join("")}`;
+/** A line that runs `node` with these flags. It unsets the variables that would give the node another place. */
+export function exactLine(node: Command, flags: readonly string[]): string {
+  const unset = node.options.flatMap(({ long, envVar }) => {
+    const isOverruled = flags.includes(long!) || (long === "--peers" && flags.includes("--join"));
+    return PLACE_FLAGS.includes(long!) && !isOverruled && process.env[envVar!] !== undefined ? envVar! : [];
+  });
+  const line = commandLine(["node", ...flags]);
+  if (process.platform === "win32") return unset.map((name) => `set "${name}=" && `).join("") + line;
+  return unset.length === 0 ? line : `env ${unset.map((name) => `-u ${name} `).join("")}${line}`;
 }

@@ -159,6 +159,7 @@ export function readJoinWish(flags: Pick<NodeFlags, "id" | "join" | "replace" | 
     if (learner) throw usageError("--learner needs --join URL");
     return null;
   }
+  if (replace !== undefined) checkId(replace, "--replace");
   if (replace !== undefined && replace !== id && learner)
     throw usageError("--replace and --learner: a learner replaces no voter");
   return { ...(replace !== undefined && { replaces: replace }), ...(learner && { stays: true }) };
@@ -172,9 +173,9 @@ function readTlsFlags({ tlsCert, tlsKey, tlsCa, tlsOptional }: NodeFlags): TlsSe
   throw usageError("TLS needs both --tls-cert and --tls-key; raft-lite certs makes them");
 }
 
-export function checkId(id: string): void {
+export function checkId(id: string, flag = "--id"): void {
   const problem = nodeIdProblem(id);
-  if (problem !== null) throw usageError(`--id: "${id}" ${problem}`);
+  if (problem !== null) throw usageError(`${flag}: "${id}" ${problem}`);
 }
 
 /** The directory to record in: `own` unless given; null for the word `off`. (A directory of that name is `./off`.) */

@@ -5,8 +5,13 @@ import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
 import type { NodeFlags } from "./node-options.ts";
 
-/** Flags that keep strangers out. Where the variable of one is empty, its user has most likely lost the value. */
+/** Flags that keep strangers out. */
 const PROTECTIONS = ["--secret-file", "--token-file", "--tls-cert", "--tls-key", "--tls-ca"];
+/**
+ * An empty variable has most likely lost its value. For these flags the default would do harm: an open node, a second cluster,
+ * data beside its volume.
+ */
+const NEVER_EMPTY = [...PROTECTIONS, "--id", "--peers", "--join", "--host", "--data-dir"];
 /** Kubernetes and Docker set RAFT_PORT to such a value beside a service named `raft`. */
 const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
 
@@ -40,12 +45,19 @@ export class CommandWithVariables extends Command {
 function readVariables(command: Command): void {
   const unset = (option: Option) =>
     command.setOptionValueWithSource(option.attributeName(), option.defaultValue, "default");
+  const empty = fromVariables(command).filter(({ envVar }) => process.env[envVar!]!.trim() === "");
   for (const option of fromVariables(command)) {
     const value = readVariable(option);
     if (value === undefined) unset(option);
     else command.setOptionValueWithSource(option.attributeName(), value, "env");
   }
   const all: Flags = { ...command.opts() };
+  for (const { long, envVar } of empty) {
+    // One file for all nodes may have both variables, and fill one.
+    const hasOther = (long === "--peers" || long === "--join") && (all.peers ?? all.join);
+    if (NEVER_EMPTY.includes(long!) && !hasOther)
+      throw usageError(`${envVar} is empty: give it a value, or unset it`);
+  }
   const typed = Object.fromEntries(
     Object.entries(all).filter(([name]) => command.getOptionValueSource(name) === "cli"),
   );
@@ -61,8 +73,6 @@ function readVariable(option: Option): string | string[] | true | undefined {
   const name = option.envVar!;
   // cmd.exe keeps the space in `set RAFT_ID=A && …`.
   const text = process.env[name]!.trim();
-  if (text === "" && (option.mandatory || PROTECTIONS.includes(option.long!)))
-    throw usageError(`${name} is empty`);
   if (text === "" || (name.endsWith("_PORT") && SERVICE_LINK.test(text))) return undefined;
   if (option.required) return option.parseArg ? [text] : text;
   if (/^(1|true|yes|on)$/i.test(text)) return true;

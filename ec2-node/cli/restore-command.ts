@@ -4,9 +4,11 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { emptyDirectoryFor, hostOf, isLoopback, newId } from "../backup/joiners.ts";
 import { openInputPipe } from "../backup/pipes.ts";
 import { DEFAULT_PORT, LOCAL_HOST } from "../defaults.ts";
+import { nodeCommand } from "./node-command.ts";
+import { exactLine } from "./node-line.ts";
 import { checkId, readUrl } from "./node-options.ts";
 import { print } from "./output.ts";
-import { commandLine, quoted } from "./shell-text.ts";
+import { quoted } from "./shell-text.ts";
 import { onStopSignals } from "./stop-signals.ts";
 
 const LAST_PORT = 65535;
@@ -56,6 +58,7 @@ function linesForProgram({ id, dataDir }: RestoreFlags, address: string): string
 /** The way to three nodes: on other machines if this one has told its address, and otherwise beside it. */
 function linesForStore(keys: number, flags: RestoreFlags, port: number, address: string): string[] {
   const { id, dataDir, advertise } = flags;
+  const node = nodeCommand();
   const isLocal = advertise === undefined || isLoopback(hostOf(address));
   const own = [
     "--id",
@@ -64,14 +67,14 @@ function linesForStore(keys: number, flags: RestoreFlags, port: number, address:
     "--data-dir",
     dataDir,
   ];
-  const start = commandLine(["node", ...own, ...(advertise === undefined ? [] : ["--advertise", address])]);
+  const start = exactLine(node, [...own, ...(advertise === undefined ? [] : ["--advertise", address])]);
   const taken = new Set([id]);
   const joining = [1, 2].map((step) => {
     const other = newId(taken);
     const otherPort = isLocal ? port + (port + 2 > LAST_PORT ? -step : step) : port;
     const directory = emptyDirectoryFor(other, { id, dataDirectory: dataDir });
     const words = ["--id", other, "--port", String(otherPort), "--data-dir", directory, "--join", address];
-    return `  ${commandLine(["node", ...words])}`;
+    return `  ${exactLine(node, words)}`;
   });
   const where = isLocal
     ? `on other machines, put this one's address for ${hostOf(address)}`

@@ -8,21 +8,24 @@ const LONGEST_PAUSE_MS = 15_000;
  * busy machine answers too late. Only the first goes on.
  */
 export class HangUps {
-  #count = 0;
-  #firstAt = 0;
-  #lastAt = 0;
+  /** By the caller's address, the oldest last hang-up first. */
+  readonly #series = new Map<string, { count: number; firstAt: number; lastAt: number }>();
 
-  /** Counts one more, and says whether the series is long enough to be reported. */
-  persist(): boolean {
+  /** Counts one more, and says whether the caller's series is long enough to be reported. */
+  persist(from: string): boolean {
     const now = performance.now();
-    if (now - this.#lastAt > LONGEST_PAUSE_MS) this.forget();
-    if (this.#count++ === 0) this.#firstAt = now;
-    this.#lastAt = now;
-    return this.#count >= LEAST_COUNT && now - this.#firstAt >= LEAST_SPAN_MS;
+    for (const [address, { lastAt }] of this.#series) {
+      if (now - lastAt <= LONGEST_PAUSE_MS) break;
+      this.#series.delete(address);
+    }
+    const { count, firstAt } = this.#series.get(from) ?? { count: 0, firstAt: now };
+    this.forget(from);
+    this.#series.set(from, { count: count + 1, firstAt, lastAt: now });
+    return count + 1 >= LEAST_COUNT && now - firstAt >= LEAST_SPAN_MS;
   }
 
-  /** A node has completed its handshake. */
-  forget(): void {
-    this.#count = 0;
+  /** A node at this address has completed its handshake. */
+  forget(from: string): void {
+    this.#series.delete(from);
   }
 }

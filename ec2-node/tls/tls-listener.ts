@@ -30,6 +30,8 @@ export class TlsListener {
   readonly #arrivals = new Map<string, Arrival>();
   readonly #proven = new Set<Socket>();
   readonly #hangUps = new HangUps();
+  /** Of the connection that closes next. Its TLS socket no longer knows the caller's address. */
+  #hasSslError = false;
   readonly #problems = new WeakMap<Socket, string>();
 
   constructor(tls: NodeTls, port: "nodes" | "clients") {
@@ -60,7 +62,12 @@ export class TlsListener {
     socket.allowHalfOpen = false;
     socket.on("error", drop);
     socket.once("close", () => {
-      if (forget() && hasBegun && this.#hangUps.persist()) this.#tellFailedHandshake(from);
+      if (!forget() || !hasBegun) return;
+      const wasRefused = this.#hasSslError;
+      this.#hasSslError = false;
+      if (!wasRefused && !this.#hangUps.persist(from)) return;
+      const message = `The TLS handshake with a caller at ${from} failed: it may trust another CA, or expect another name in this node's certificate`;
+      this.#tls.tellRefusal("tls-handshake", from, message);
     });
     socket.once("data", (first: Buffer) => {
       socket.pause().unshift(first);
@@ -105,11 +112,6 @@ export class TlsListener {
     return this.#tls.identity.pem.ca === undefined || this.#proven.has(socket);
   }
 
-  #tellFailedHandshake(from: string): void {
-    const message = `The TLS handshake with a caller at ${from} failed: it may trust another CA, or expect another name in this node's certificate`;
-    this.#tls.tellRefusal("tls-handshake", from, message);
-  }
-
   #tellStranger(socket: Socket | undefined, problem: string): void {
     const from = socket?.remoteAddress ?? "";
     const code = problem === NO_CERTIFICATE ? "certificate-missing" : "certificate-refused";
@@ -139,7 +141,7 @@ export class TlsListener {
     });
     return server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {
       // The caller has sent an alert, or something that is no TLS.
-      if (error.code?.startsWith("ERR_SSL_")) this.#tellFailedHandshake(socket.remoteAddress ?? "");
+      if (error.code?.startsWith("ERR_SSL_")) this.#hasSslError = true;
       socket.destroy();
     });
   }
@@ -152,7 +154,7 @@ export class TlsListener {
     const hasExpired = endOf(shown) < Date.now();
     if (socket.authorized && !hasExpired) {
       this.#proven.add(socket);
-      this.#hangUps.forget();
+      this.#hangUps.forget(socket.remoteAddress ?? "");
       socket.once("close", () => this.#proven.delete(socket));
       return;
     }

@@ -66,3 +66,20 @@ test("the certificate lasts as long as Macs allow, and in its last year up renew
   expect(d.cloud.calls.filter(({ operation }) => operation === "SendCommand")).toHaveLength(3);
   expect((await d.up()).stdout).toContain("nothing to do");
 });
+
+test("a renewal that was interrupted before the nodes had it is made again", async () => {
+  const d = await running();
+  const name = `${PARAMETERS}/certificate`;
+  const { parameters } = d.cloud.ssm;
+  parameters.delete(name);
+  let first = "";
+  vi.spyOn(parameters, "set").mockImplementationOnce((key, parameter) => {
+    first = parameter.value;
+    return Map.prototype.set.call(parameters, key, parameter);
+  });
+  await d.up();
+  parameters.get(name)!.value = first;
+  await d.up();
+  expect(d.cloud.calls.filter(({ operation }) => operation === "SendCommand")).toHaveLength(6);
+  expect((await d.up()).stdout).toContain("nothing to do");
+});

@@ -51,8 +51,8 @@ test.each<[Record<string, string>, string, object]>([
 
 test.each<[Record<string, string>, object]>([
   [
-    { RAFT_PEERS: "", RAFT_PORT: "", RAFT_VERBOSE: "" },
-    { peers: [], port: 8000, verbose: false },
+    { RAFT_PEERS: "", RAFT_JOIN: B, RAFT_PORT: "", RAFT_VERBOSE: "" },
+    { peers: only(B), port: 8000, verbose: false },
   ],
   [
     { RAFT_VERBOSE: "0", RAFT_LEARNER: "False" },
@@ -72,6 +72,9 @@ test.each<[Record<string, string>, string]>([
   [{ RAFT_PORT: "eighty" }, 'RAFT_PORT: "eighty"'],
   [{ RAFT_VERBOSE: "maybe" }, 'RAFT_VERBOSE is "maybe"'],
   [{ RAFT_ID: "" }, "RAFT_ID is empty"],
+  [{ RAFT_JOIN: "" }, "RAFT_JOIN is empty"],
+  [{ RAFT_DATA_DIR: " " }, "RAFT_DATA_DIR is empty"],
+  [{ RAFT_JOIN: B, RAFT_REPLACE: "D=B" }, 'RAFT_REPLACE: "D=B"'],
   [{ RAFT_TOKEN_FILE: "" }, "RAFT_TOKEN_FILE is empty"],
   [{ RAFT_PEERS: B, RAFT_JOIN: C }, "RAFT_JOIN and RAFT_PEERS"],
 ])("an error names the variable: %j", (variables, words) => {

@@ -34,5 +34,12 @@ test.each([
 test("spaces around a node's secrets and tokens are no part of them", () => {
   const next = "n".repeat(25);
   expect(parseSecrets("secret", `swordfish \r\n${next} \r\n`)).toEqual(["swordfish", next]);
-  expect(parseTokens("token", " swordfish\t")).toMatchObject([{ secret: "swordfish", hasAll: true }]);
+  expect(parseTokens("token", ` ${next}\t`)).toMatchObject([{ secret: next, hasAll: true }]);
 });
+
+test.each(["shop  ", " all", "  write:shop/", "%SECRET% \r\n"])(
+  "%j, a line whose variables were not set, is no token",
+  (text) => {
+    expect(() => parseTokens("token", text)).toThrow("one line of visible ASCII");
+  },
+);

@@ -1,6 +1,17 @@
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { expect, test } from "vitest";
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
 
 interface Locked {
   readonly optional?: boolean;
@@ -40,3 +51,19 @@ test.runIf(process.platform === "linux")(
     expect(stdout).toMatch(/^v24\./);
   },
 );
+
+test.runIf(process.platform === "linux")("a pinned Node that cannot run gives way to the user's own", () => {
+  const home = mkdtempSync(join(tmpdir(), "raft-lite-alpine-"));
+  onTestFinished(() => rmSync(home, { recursive: true }));
+  for (const file of ["package.json", "scripts/prepare.js", "scripts/pinned-node"])
+    cpSync(file, join(home, file), { recursive: true });
+  mkdirSync(join(home, "node_modules/.bin"), { recursive: true });
+  writeFileSync(join(home, "foreign"), "#!/no/such/loader\n", { mode: 0o755 });
+  symlinkSync("../../foreign", join(home, "node_modules/.bin/node"));
+  const { scripts } = JSON.parse(readFileSync("package.json", "utf8"));
+  const env = { PATH: `${home}/node_modules/.bin:${dirname(process.execPath)}:/usr/bin:/bin` };
+  // Some shells go on to the next Node in the PATH by themselves, and others do not.
+  const line = scripts.prepare.replace(/^node/, "node_modules/.bin/node");
+  expect(spawnSync("sh", ["-c", line], { cwd: home, env }).status).toBe(0);
+  expect(readdirSync(join(home, "node_modules/.bin"))).toEqual([]);
+});

@@ -26,6 +26,10 @@ test("chaos says what it has ended, and what is left", async ({ lab }) => {
   ]);
   expect(await chaos("start")).toEqual(["C is started"]);
 
+  expect((await chaos("stop", "A"))[1]).toBe(`→ start A --url ${urls[1]}`);
+  await fetch(`${urls[1]}/A/chaos/start`, { method: "POST" });
+  await until("A is back", async () => (await fetch(`${urls[0]}/health`)).ok);
+
   // The node that is asked knows no leader, or a former one.
   await chaos("cut", "A");
   await until("the others have a leader", async () => (await fetch(`${urls[1]}/v1/kv/x`)).status === 404);

@@ -28,7 +28,7 @@ if (what === "lock") {
   for (const signal of ["SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"]) process.on(signal, () => say("got " + signal));
 }
 if (what === "be-killed") process.kill(process.pid, "SIGKILL");
-if (what === "wait-without-listeners") setInterval(() => say("tick"), 20);
+if (what === "wait-without-listeners" || process.argv[3] === "slow") setInterval(() => say("tick"), 20);
 `;
 
 let home: string;
@@ -142,6 +142,16 @@ describe("the launcher under a Node that is too old", () => {
         });
       }
     }
+  });
+
+  test("a node without a terminal outlasts a SIGHUP that comes before it has a listener", async () => {
+    const output = launch("node", "slow");
+    await programOf(output);
+    process.kill(-output.process.pid!, "SIGHUP");
+    const ticks = count(output.stdout, "tick");
+    await vi.waitFor(() => expect(count(output.stdout, "tick")).toBeGreaterThan(ticks + 10), {
+      timeout: 20_000,
+    });
   });
 
   const AS_PROCESS_1 = ["--pid", "--fork"];

@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { createServer } from "node:net";
@@ -21,18 +22,18 @@ async function listening(lab: Lab) {
   const server = createServer((socket) => listener.take(socket, (served) => served.end().resume()));
   await once(server.listen(0, "127.0.0.1"), "listening");
   lab.atEnd(() => [tls.close(), listener.close(), server.close()]);
+  const { port } = server.address() as AddressInfo;
   let now = 0;
   vi.spyOn(performance, "now").mockImplementation(() => now);
   /** One connection at this second, until the listener has seen its end. */
   const callAt = async (second: number, options: ConnectionOptions) => {
     now = 1000 * second;
-    const { port } = server.address() as AddressInfo;
     const caller = connect({ host: "127.0.0.1", port, ...options });
     caller.on("error", () => {}).resume();
     const [socket] = await once(server, "connection");
     await new Promise((resolve) => socket.once("close", resolve));
   };
-  return { said, callAt, pem };
+  return { said, callAt, pem, port };
 }
 
 test("callers that give up in the handshake are reported only when that goes on", async ({ lab }) => {
@@ -52,3 +53,16 @@ test("a handshake that OpenSSL refuses is reported at once", async ({ lab }) => 
   await callAt(0, { ca: own.cert, maxVersion: "TLSv1.2", ciphers: "AES128-SHA" });
   expect(said).toEqual([expect.stringContaining("The TLS handshake with a caller at 127.0.0.1 failed")]);
 });
+
+test.runIf(/OpenSSL/.test(String(spawnSync("curl", ["--version"]).stdout)))(
+  "so is curl's alert, with its address",
+  async ({ lab }) => {
+    const { said, port } = await listening(lab);
+    const { files } = await writeSet(lab.folder("foreign"), foreign);
+    lab.run("curl", "curl", ["--noproxy", "*", "--cacert", files.caFile, `https://127.0.0.1:${port}`]);
+    await vi.waitFor(
+      () => expect(said).toEqual([expect.stringContaining("a caller at 127.0.0.1 failed")]),
+      20_000,
+    );
+  },
+);

@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import type { Issued } from "../../tls/issue.ts";
 import { APPLE_MAX_DAYS } from "../../tls/settings.ts";
 import type { Account } from "../account.ts";
-import { findAddresses, findInstances, findIssued } from "../discover.ts";
+import { findAddresses, findInstances, findIssued, NOT_FETCHED } from "../discover.ts";
 import { hostsOfNode, instanceOf, isCertified } from "../plan.ts";
 import { runRemotely } from "../remote.ts";
 import { FETCH_SECRET_LINE } from "../user-data.ts";
@@ -31,12 +31,15 @@ export async function writeCertificate(work: Work): Promise<string> {
   const { key, cert } = await work.issuer.issueCertificate(ca, hosts, APPLE_MAX_DAYS);
   // bundle/fetch-secret takes the last certificate for the CA's.
   const parameter = { Name: account.names.certificate, Value: key + cert + ca.cert };
-  if (!(await createEncrypted(account, parameter.Name, parameter.Value))) {
-    await account.ssm.putParameter({ ...parameter, Type: "SecureString", Overwrite: true });
-  }
+  const overwrite = (Value: string) =>
+    account.ssm.putParameter({ ...parameter, Value, Type: "SecureString", Overwrite: true });
+  // The mark stays if this run is interrupted, and makes the next one begin again.
+  const first = (outdated.length > 0 ? NOT_FETCHED : "") + parameter.Value;
+  if (!(await createEncrypted(account, parameter.Name, first))) await overwrite(first);
   found.tls = { ca: ca.cert, hosts };
   const missed: string[] = [];
   for (const id of outdated) if (!(await fetchOn(account, instanceOf(now, id)!.id))) missed.push(id);
+  if (outdated.length > 0) await overwrite(parameter.Value);
   return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one after the other`;
 }
 

@@ -37,8 +37,10 @@ const HOW = 'use e.g. the output of "openssl rand -hex 32"';
  * `bad-credential`, also for an empty text: an empty file must not turn into an open node.
  */
 export function parseSecrets(what: string, text: string): readonly [string, ...string[]] {
-  // cmd.exe's `echo SECRET > file` writes the space too.
-  const lines = text.trim().split(/[ \t]*\r?\n[ \t]*/) as [string, ...string[]];
+  const lines = text
+    .replace(/[\r\n]+$/, "")
+    .split(/\r?\n/)
+    .map(withoutBlanks) as [string, ...string[]];
   if (text.trim() === "") throw bad(`the ${what} is empty: ${HOW}`);
   if (!lines.every((line) => WORD.test(line)))
     throw bad(`the ${what} must be one line of visible ASCII characters: ${HOW}`);
@@ -52,6 +54,15 @@ export function parseSecrets(what: string, text: string): readonly [string, ...s
       `the ${what} must be one line; or two, the old one and a new one of ${SHORTEST_SECRET} characters at least: ${HOW}`,
     );
   return lines;
+}
+
+/**
+ * A credential without the space that cmd.exe's `echo SECRET > file` writes too. Other blanks stay around a short word, which is
+ * then refused: it may be what is left of a token's line whose variables were not set.
+ */
+export function withoutBlanks(line: string): string {
+  const word = line.trim();
+  return word.length >= SHORTEST_SECRET || (line === `${word} ` && !/^%\w+%$/.test(word)) ? word : line;
 }
 
 /** As `parseSecrets`, with all rights; or lines of `NAME SECRET RIGHT…`, and comments that begin with `#`. */
