@@ -1,5 +1,4 @@
 import {
-  chmodSync,
   copyFileSync,
   mkdtempSync,
   readdirSync,
@@ -12,6 +11,7 @@ import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import type { Plugin } from "rolldown";
 import { rolldown } from "rolldown";
+import type { WriteEntry } from "tar";
 import { create } from "tar";
 
 /** Makes the bundle that instances are given (ec2-node/aws/bundle): the same bytes from the same sources. */
@@ -44,8 +44,11 @@ export async function buildBundle(): Promise<Uint8Array> {
     for (const [name] of FILES) copyFileSync(join(SOURCES, name), join(directory, name));
     const modes = new Map(FILES);
     const names = readdirSync(directory).sort();
-    for (const name of names) chmodSync(join(directory, name), modes.get(name) ?? 0o644);
-    const options = { cwd: directory, portable: true, mtime: MODIFIED, sync: true } as const;
+    // Not by chmod: files on Windows have no modes.
+    const onWriteEntry = ({ path, stat }: WriteEntry) => {
+      stat!.mode = modes.get(path) ?? 0o644;
+    };
+    const options = { cwd: directory, portable: true, mtime: MODIFIED, sync: true, onWriteEntry } as const;
     const archive = create(options, names).read();
     if (archive === null) throw new Error("tar made nothing");
     const bytes = gzipSync(archive, { level: 9 });

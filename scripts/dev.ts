@@ -3,8 +3,10 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline";
+import { finished } from "node:stream/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { firstWriteLines, quoted, removalLine } from "../ec2-node/cli/shell-text.ts";
 import { terminalLine } from "../shared/terminal-line.ts";
 import { takeState } from "./dev-state.ts";
 
@@ -32,6 +34,9 @@ if (port > 0 && (await isTaken(port, ip))) {
 const state = resolve(root, String(given["persist-to"] ?? ".wrangler/state"));
 takeStateOrExit();
 
+/** Windows has none. There the processes that Node has started end with it, and so do theirs. */
+const hasGroups = process.platform !== "win32";
+
 const child = spawn(
   process.execPath,
   [
@@ -50,9 +55,9 @@ const child = spawn(
   ],
   {
     cwd: root,
-    stdio: ["ignore", "pipe", "inherit"],
+    stdio: ["ignore", "pipe", "pipe"],
     // A process group of its own, so that wrangler can be ended with all that it starts.
-    detached: true,
+    detached: hasGroups,
     env: {
       ...process.env,
       // No metrics are sent, and no request data is fetched from Cloudflare.
@@ -66,30 +71,36 @@ const child = spawn(
   },
 );
 
-const guard = spawn(
-  process.execPath,
-  [fileURLToPath(new URL("dev-guard.ts", import.meta.url)), String(child.pid)],
-  { stdio: ["pipe", "ignore", "ignore"], detached: true },
-);
-guard.stdin.on("error", () => undefined);
+const guardFile = fileURLToPath(new URL("dev-guard.ts", import.meta.url));
+const guard = hasGroups
+  ? spawn(process.execPath, [guardFile, String(child.pid)], { stdio: ["pipe", "ignore", "ignore"], detached: true })
+  : null;
+guard?.stdin.on("error", () => undefined);
 
 let isStopping = false;
-function stop(signal: NodeJS.Signals): void {
+function stop(): void {
   isStopping = true;
-  child.kill(signal);
+  child.kill();
 }
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, stop);
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGBREAK"]) process.on(signal, stop);
+// esbuild prints a long trace when wrangler ends before it.
+child.stderr.on("data", (bytes: Buffer) => isStopping || process.stderr.write(bytes));
 // Ends with npm, which does not pass its signals on. Between npm and this process is a shell.
 const parent = process.ppid;
 const isRunByNpm = process.env.npm_lifecycle_event === "dev";
 const grandparent = isRunByNpm ? parentOf(parent) : null;
 setInterval(() => {
-  if (process.ppid !== parent || (isRunByNpm && parentOf(parent) !== grandparent)) stop("SIGTERM");
+  if (process.ppid !== parent || (isRunByNpm && parentOf(parent) !== grandparent)) stop();
 }, 500).unref();
 // When it was told to stop, its exit code depends on how far it had come, and says nothing.
-child.on("exit", (code) => {
-  endGroup();
-  guard.stdin.end("done\n", () => process.exit(isStopping ? 0 : (code ?? 1)));
+child.on("exit", async (code) => {
+  if (guard !== null) {
+    endGroup();
+    await new Promise((done) => guard.stdin.end("done\n", () => done(null)));
+  }
+  // Its last words may say why it has ended.
+  await finished(child.stderr, { signal: AbortSignal.timeout(1000) }).catch(() => undefined);
+  process.exit(isStopping ? 0 : (code ?? 1));
 });
 
 let greeted = false;
@@ -144,10 +155,11 @@ async function greet(url: string): Promise<void> {
 Nodes:   ${[first, ...others].map((id) => `${url}/${id}`).join("  ")}
          ${url} asks whichever leads
 Watch:   ${url}/ in a browser
-Try:     curl -X POST ${url}/command -d '{"cmd":"SET x=5"}'
-         curl ${url}/${others[0] ?? first}/status
-         curl -X POST ${url}/${first}/chaos/stop        (and start, crash, cut, reconnect)
-Afresh:  CTRL+C, then rm -r ${state}
+Try:     ${firstWriteLines(url, { raftLite: "npx raft-lite" }).join("\n         ")}
+         curl ${quoted(`${url}/${others[0] ?? first}/status`)}
+         curl -X POST ${quoted(`${url}/${first}/chaos/stop`)}
+         (in place of stop: start, crash, cut, reconnect)
+Afresh:  CTRL+C, then ${removalLine(state)}
 `);
 }
 

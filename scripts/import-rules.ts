@@ -115,7 +115,7 @@ const ROOMS: readonly Room[] = [
   },
   // It starts the sources in the repository, and the compiled files in the package.
   { path: "bin", arrows: open("ec2-node", "dist/ec2-node"), packages: ["node:*"] },
-  { path: "scripts", packages: ["node:*", "*"] },
+  { path: "scripts", arrows: open("ec2-node/cli/shell-text.ts"), packages: ["node:*", "*"] },
   // The fuzz itself runs wherever nodes do; the files beside it drive it on Node.
   {
     path: "test/fuzz/portable",

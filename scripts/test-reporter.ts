@@ -39,11 +39,17 @@ export class TestReporter implements Reporter {
       if (module.state() !== "failed") continue;
       // A file can fail without a failed test: in a hook, or while it is imported.
       counts.failed = Math.max(counts.failed, failedBefore + 1);
-      console.log(`replay: TEST_SEED=${testSeed()} npx vitest run ${file}`);
+      for (const seed of seedSettings()) console.log(`replay: ${seed} npx vitest run ${file}`);
     }
     if (counts.failed > 0) process.exitCode = 1;
     console.log(`tests: ${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`);
   }
+}
+
+/** What sets the seed for the command that follows. On Windows: for cmd.exe, and for PowerShell. */
+function seedSettings(): string[] {
+  const setting = `TEST_SEED=${testSeed()}`;
+  return process.platform === "win32" ? [`set "${setting}" &&`, `$env:${setting};`] : [setting];
 }
 
 /** Prints why the test did not run, and returns how it counts. */

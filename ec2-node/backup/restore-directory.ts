@@ -1,11 +1,12 @@
 import { randomBytes } from "node:crypto";
-import { readdirSync, renameSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { restoreBackup } from "../../shared/node/snapshots/restore.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import { makeDataDirectory, syncDirectory } from "../disk/data-directory.ts";
+import { makeDataDirectory } from "../disk/data-directory.ts";
+import { renameDurably } from "../disk/file-names.ts";
 import { DATABASE_FILE, openNodeStorage } from "../disk/storage.ts";
 import type { BackupContent } from "./backup-file.ts";
 import { copyBackup, hasKeys, hasStateTables, inspectBackup, readBackupFile } from "./backup-file.ts";
@@ -47,8 +48,7 @@ export async function restoreDirectory(
       withUnfinished(unfinished, async () => {
         const content = isFile ? inspected! : await saveInput(source, file);
         await build(unfinished, file, content, target);
-        renameSync(join(unfinished, DATABASE_FILE), join(directory, DATABASE_FILE));
-        syncDirectory(directory);
+        await renameDurably(join(unfinished, DATABASE_FILE), join(directory, DATABASE_FILE));
         return content;
       }),
     );

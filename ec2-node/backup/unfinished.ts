@@ -19,21 +19,24 @@ export function withDataDirectory<Result>(directory: string, work: () => Promise
     missing.push(path);
   makeDataDirectory(directory);
   return thenRemove(work, () => {
-    try {
-      for (const path of missing) rmdirSync(path);
-    } catch {
-      // It is not empty.
-    }
+    for (const path of missing) rmdirSync(path);
   });
 }
 
 async function thenRemove<Result>(work: () => Promise<Result>, remove: () => void): Promise<Result> {
+  const tryToRemove = () => {
+    try {
+      remove();
+    } catch {
+      // A directory is not empty, or on Windows a database is still open. The next run removes what is unfinished.
+    }
+  };
   // Inner work is cleaned up first.
-  process.prependOnceListener("exit", remove);
+  process.prependOnceListener("exit", tryToRemove);
   try {
     return await work();
   } finally {
-    remove();
-    process.off("exit", remove);
+    tryToRemove();
+    process.off("exit", tryToRemove);
   }
 }

@@ -1,8 +1,7 @@
-import { lstatSync, renameSync, statSync } from "node:fs";
+import { lstatSync, statSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { dirname } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { syncDirectory } from "../disk/data-directory.ts";
+import { pathProblem, renameDurably } from "../disk/file-names.ts";
 import { copyBackup, inspectBackup } from "./backup-file.ts";
 import type { OutputPipe } from "./pipes.ts";
 import { withUnfinished } from "./unfinished.ts";
@@ -35,6 +34,8 @@ export async function writeBackup(
   { replace }: WriteOptions,
 ): Promise<BackupSummary> {
   if (typeof file !== "string") return await writeToPipe(file, parts);
+  const problem = pathProblem(file);
+  if (problem !== null) throw new RaftLiteError("backup-not-written", `cannot write ${file}: ${problem}`);
   checkFree(file, replace);
   const unfinished = `${file}.unfinished`;
   return await withUnfinished(unfinished, async () => {
@@ -43,8 +44,7 @@ export async function writeBackup(
       const { keys, end } = await inspectBackup(unfinished);
       const bytes = statSync(unfinished).size;
       checkFree(file, replace);
-      renameSync(unfinished, file);
-      syncDirectory(dirname(file));
+      await renameDurably(unfinished, file);
       return { keys, bytes, index: end.index, term: end.term };
     } catch (error) {
       throw notWritten(error, file);
@@ -84,6 +84,7 @@ const REASONS = new Map<string | undefined, string>([
   ["EPIPE", "its reader has gone"],
   ["ENOSPC", "there is no room for it"],
   ["EDQUOT", "there is no room for it"],
+  ["EBUSY", "another program has it open"],
   ["EACCES", "this user may not write there"],
   ["EPERM", "this user may not write there"],
 ]);

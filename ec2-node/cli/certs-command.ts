@@ -5,6 +5,7 @@ import { listItems } from "../../shared/config/lists.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { print } from "./output.ts";
+import { quoted } from "./shell-text.ts";
 
 /** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
 export function certsCommand(): Command {
@@ -20,10 +21,11 @@ export function certsCommand(): Command {
       // Loaded now, so that the other commands start without it.
       const { writeCertificates } = await import("../tls/certificate-directory.ts");
       const set = await writeCertificates(directory, [...new Set(words.map(readCertifiedHost))], days);
+      const [cert, key, ca] = [set.certFile, set.keyFile, set.caFile].map(quoted);
       print([
         `Made a certificate for ${set.hosts.join(", ")}, valid for ${days} days, under ${set.isNewCa ? "a new" : "the same"} CA.`,
-        `Nodes:   --tls-cert ${set.certFile} --tls-key ${set.keyFile} --tls-ca ${set.caFile}`,
-        `Clients: --ca ${set.caFile}, or curl --cacert ${set.caFile}`,
+        `Nodes:   --tls-cert ${cert} --tls-key ${key} --tls-ca ${ca}`,
+        `Clients: --ca ${ca}, or curl --cacert ${ca}`,
         `Keep ${set.caKeyFile} for renewals. No node needs it.`,
       ]);
     });

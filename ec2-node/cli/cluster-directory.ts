@@ -1,8 +1,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { pathProblem } from "../disk/file-names.ts";
 import { makeDirectory } from "../disk/make-directory.ts";
-import { quoted } from "./shell-text.ts";
+import { removalLine } from "./shell-text.ts";
 
 /**
  * Makes the directory of a local cluster, or checks that an existing one holds a cluster of `count` nodes: the number
@@ -10,6 +11,8 @@ import { quoted } from "./shell-text.ts";
  */
 export function claimClusterDirectory(directory: string, count: number): void {
   const file = join(directory, "cluster.json");
+  const problem = pathProblem(directory);
+  if (problem !== null) throw unusable(directory, new Error(problem));
   try {
     makeDirectory(directory);
     writeFileSync(file, `${JSON.stringify({ nodes: count })}\n`, { flag: "wx" });
@@ -20,7 +23,7 @@ export function claimClusterDirectory(directory: string, count: number): void {
     throw new RaftLiteError(
       "other-cluster-size",
       `${directory} holds a cluster of ${found}, not ${count}: start it with --nodes ${found}, ` +
-        `take another --data-dir, or start afresh with rm -r ${quoted(directory)}`,
+        `take another --data-dir, or start afresh with ${removalLine(directory)}`,
     );
   }
 }
@@ -34,7 +37,7 @@ function readCount(directory: string, file: string): number {
   }
   throw new RaftLiteError(
     "data-directory-unusable",
-    `${file} does not say how many nodes there are: write {"nodes":3} into it, or start afresh with rm -r ${quoted(directory)}`,
+    `${file} does not say how many nodes there are: write {"nodes":3} into it, or start afresh with ${removalLine(directory)}`,
   );
 }
 

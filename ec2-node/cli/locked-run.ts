@@ -8,8 +8,12 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { KillOrder } from "./lock-watchdog.ts";
 import { startWatchdog } from "./lock-watchdog.ts";
 import { ProcessTree } from "./process-tree.ts";
+import { batchLine } from "./windows-processes.ts";
 
-export const PASSED_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"] as const;
+const IS_WINDOWS = process.platform === "win32";
+export const PASSED_SIGNALS: readonly NodeJS.Signals[] = IS_WINDOWS
+  ? ["SIGINT", "SIGBREAK", "SIGHUP"]
+  : ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"];
 /** Between SIGTERM and SIGKILL. */
 const GRACE_MS = STOP_WITHIN_MS - 1000;
 const ORDER_EVERY_MS = 250;
@@ -71,13 +75,15 @@ async function start(lock: Lock, [program = "", ...args]: readonly string[]): Pr
     RAFT_LOCK_SESSION: lock.session,
   };
   try {
-    const child = spawn(program, args, { env, stdio: "inherit", detached: process.platform !== "win32" });
+    const line = IS_WINDOWS ? batchLine(program, args, process.env) : null;
+    const options = { env, stdio: "inherit", detached: !IS_WINDOWS } as const;
+    const child = line === null ? spawn(program, args, options) : spawn(line, { ...options, shell: true });
     await once(child, "spawn");
     return child;
   } catch (cause) {
-    const { code } = cause as NodeJS.ErrnoException;
+    const { code, message } = cause as NodeJS.ErrnoException;
     const what = `cannot run ${JSON.stringify(program)}`;
     if (code === "ENOENT") throw new RaftLiteError("command-not-found", `${what}: there is no such program`);
-    throw new RaftLiteError("command-not-started", `${what} (${code})`, { cause });
+    throw new RaftLiteError("command-not-started", `${what} (${code ?? message})`, { cause });
   }
 }

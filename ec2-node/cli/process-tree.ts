@@ -2,6 +2,7 @@ import type { ChildProcess } from "node:child_process";
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { killWindowsTree } from "./windows-processes.ts";
 
 interface Listed {
   readonly pid: number;
@@ -34,18 +35,16 @@ export class ProcessTree {
 
   /**
    * To the process groups of all descendants, as the first call finds them. Launchers such as `timeout` make groups of their own.
-   * On Windows every signal kills.
+   * Not on Windows.
    */
   signalGroups(signal: NodeJS.Signals): void {
-    if (process.platform === "win32") this.#signal(signal);
-    else {
-      this.#groups ??= new Set([this.#root, ...this.#members().map(({ group }) => group)]);
-      for (const group of this.#groups) send(-group, signal);
-    }
+    this.#groups ??= new Set([this.#root, ...this.#members().map(({ group }) => group)]);
+    for (const group of this.#groups) send(-group, signal);
   }
 
-  /** SIGTERM, and SIGKILL after `graceMs`. Resolves with whether all processes have ended. */
+  /** SIGTERM, and SIGKILL after `graceMs`; Windows kills at once. Resolves with whether all processes have ended. */
   async end(graceMs: number): Promise<boolean> {
+    if (process.platform === "win32" && send(this.#root, 0)) await killWindowsTree(this.#root);
     const killAt = performance.now() + graceMs;
     let isAlive = this.#signal(graceMs > 0 ? "SIGTERM" : "SIGKILL");
     while (isAlive && performance.now() < killAt + KILLED_WITHIN_MS) {
@@ -59,10 +58,7 @@ export class ProcessTree {
   #signal(signal: NodeJS.Signals | 0): boolean {
     if (process.platform === "linux")
       return this.#members().filter(({ pid }) => send(pid, signal)).length > 0;
-    if (process.platform !== "win32") return send(-this.#root, signal);
-    if (!send(this.#root, 0)) return false;
-    if (signal !== 0) spawnSync("taskkill", ["/pid", String(this.#root), "/t", "/f"]);
-    return true;
+    return process.platform === "win32" ? send(this.#root, 0) : send(-this.#root, signal);
   }
 
   #members(): Listed[] {

@@ -3,7 +3,7 @@ import { LineOutput } from "../line-output.ts";
 import { claimClusterDirectory } from "./cluster-directory.ts";
 import { awaitFreePorts } from "./free-ports.ts";
 import { LocalCluster } from "./local-cluster.ts";
-import { quoted } from "./shell-text.ts";
+import { firstWriteLines, quoted, removalLine } from "./shell-text.ts";
 import type { StartOptions } from "./start-options.ts";
 import { startScreen } from "./start-screen.ts";
 import { openStdout } from "./stdout.ts";
@@ -39,13 +39,13 @@ export async function runStartProcess(options: StartOptions): Promise<number> {
 function introduction({ nodes, dataDirectory }: StartOptions): string[] {
   const first = nodes[0]!;
   const second = nodes[1] ?? first;
+  const tries = [...firstWriteLines(first.url), `curl ${quoted(`${second.url}/status`)}`];
   return [
     `${nodes.length === 1 ? "A single node" : `${nodes.length} nodes`} on this machine, state under ${dataDirectory}. CTRL+C stops all.`,
     ...nodes.map(({ id, url }) => `  ${id}  ${url}`),
     `Watch:   ${first.url}/ in a browser`,
-    `Try:     curl -X POST ${first.url}/command -d ${quoted('{"cmd":"SET x=5"}')}`,
-    `         curl ${second.url}/status`,
-    `Afresh:  CTRL+C, then rm -r ${quoted(dataDirectory)}`,
+    ...tries.map((line, at) => `${at === 0 ? "Try:" : "    "}     ${line}`),
+    `Afresh:  CTRL+C, then ${removalLine(dataDirectory)}`,
     "",
   ];
 }

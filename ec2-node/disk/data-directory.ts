@@ -1,9 +1,6 @@
 import {
   accessSync,
-  closeSync,
   constants,
-  fsyncSync,
-  openSync,
   readFileSync,
   statSync,
   unlinkSync,
@@ -13,6 +10,7 @@ import { dirname, join, resolve } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
 import { AFTER_DAMAGE } from "../../shared/storage/entry-row.ts";
+import { pathProblem, syncDirectory } from "./file-names.ts";
 import { makeDirectory } from "./make-directory.ts";
 
 /** The file beside the database that names the process that has the directory open. It only serves error messages. */
@@ -32,6 +30,8 @@ const SQLITE_NOTADB = 26;
  * `storage-full`.
  */
 export function makeDataDirectory(directory: string): void {
+  const problem = pathProblem(directory);
+  if (problem !== null) throw unusable(directory, problem, "Choose another name");
   try {
     const made = makeDirectory(directory);
     if (made !== undefined) {
@@ -42,16 +42,6 @@ export function makeDataDirectory(directory: string): void {
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
     throw explainFileError(error, directory);
-  }
-}
-
-/** Makes the names in a directory durable. */
-export function syncDirectory(directory: string): void {
-  const fd = openSync(directory, "r");
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
   }
 }
 
@@ -109,6 +99,8 @@ function explainFileError(error: unknown, directory: string): RaftLiteError {
       return refuse("it cannot be made", "Check that its parent directory can be written");
     case "EACCES":
     case "EPERM":
+      // The file was open already, so its owner and mode are not the cause.
+      if (/^f(data)?sync$/.test(String(members(error).syscall))) return failed(directory, error);
       return refuse("this user may not read and write it", "Change its owner or mode");
     case "EROFS":
       return refuse("its file system is read-only", "Mount it writable");

@@ -10,11 +10,11 @@ import {
   foundNoRoom,
   makeDataDirectory,
   removeHolder,
-  syncDirectory,
   unusable,
   writeHolder,
 } from "./data-directory.ts";
 import { neverClose } from "./failed-databases.ts";
+import { syncDirectory } from "./file-names.ts";
 import { DEFAULT_KEPT_FREE_BYTES, pageShrinker } from "./free-pages.ts";
 import { findLogDamage } from "./log-damage.ts";
 import { loadSqlite } from "./sqlite.ts";

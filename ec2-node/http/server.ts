@@ -260,7 +260,10 @@ function listenError(
     case "EACCES":
       return make(
         "port-not-allowed",
-        `port ${port} is reserved to administrators: choose one above 1023 with ${flag}`,
+        // Windows keeps ranges of high ports for Hyper-V and WSL.
+        port > 1023
+          ? `port ${port} is reserved by the system: choose another with ${flag}`
+          : `port ${port} is reserved to administrators: choose one above 1023 with ${flag}`,
       );
     case "EADDRNOTAVAIL":
     case "ENOTFOUND":

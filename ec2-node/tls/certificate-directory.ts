@@ -1,6 +1,7 @@
-import { chmodSync, chownSync, existsSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, existsSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { renameFile } from "../disk/file-names.ts";
 import { makeDirectory } from "../disk/make-directory.ts";
 import type { Issued } from "./issue.ts";
 import { createCa, issueCertificate } from "./issue.ts";
@@ -28,10 +29,10 @@ export async function writeCertificates(directory: string, wanted: readonly stri
     makeDirectory(directory, 0o777);
     if (isNewCa) {
       writeFileSync(caKeyFile, ca.key, { mode: 0o600, flag: "wx" });
-      replaceFile(caFile, ca.cert, 0o644);
+      await replaceFile(caFile, ca.cert, 0o644);
     }
-    replaceFile(keyFile, node.key, 0o600);
-    replaceFile(certFile, node.cert, 0o644);
+    await replaceFile(keyFile, node.key, 0o600);
+    await replaceFile(certFile, node.cert, 0o644);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw badFile({ name: `the directory ${directory}` }, `cannot be written (${code})`);
@@ -52,7 +53,7 @@ function readCa(caFile: string, caKeyFile: string): Issued {
 }
 
 /** By a rename, so that a running node never reads half a file. */
-function replaceFile(path: string, text: string, mode: number): void {
+async function replaceFile(path: string, text: string, mode: number): Promise<void> {
   const incoming = `${path}.new`;
   rmSync(incoming, { force: true });
   writeFileSync(incoming, text, { mode, flag: "wx" });
@@ -62,5 +63,5 @@ function replaceFile(path: string, text: string, mode: number): void {
     chownSync(incoming, before.uid, before.gid);
     chmodSync(incoming, before.mode);
   }
-  renameSync(incoming, path);
+  await renameFile(incoming, path);
 }

@@ -1,7 +1,7 @@
 import { existsSync, unlinkSync } from "node:fs";
 import { dirname } from "node:path";
 import type { ManagedMachine } from "../../cli/node-process.ts";
-import { syncDirectory } from "../../disk/data-directory.ts";
+import { syncDirectory } from "../../disk/file-names.ts";
 import { ec2Line, KEEP_ID_FILE } from "../names.ts";
 
 /**

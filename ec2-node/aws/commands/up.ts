@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
+import { firstWriteLines } from "../../cli/shell-text.ts";
 import { CHANGED_MEANWHILE } from "../apply/identity.ts";
 import { discover } from "../discover.ts";
 import { markFounded, withMoreNodes } from "../members.ts";
@@ -166,9 +167,8 @@ async function finish(session: Session, options: UpOptions, plan: Plan, found: F
   const nodes = describeNodes(cluster);
   session.say("");
   if (record.hasTls) session.say(`${session.commandLine("ca")} > ca.pem`);
-  session.say(
-    `curl -X POST ${nodes[0]?.url}/command -d '{"cmd":"SET x=5"}'${record.hasTls ? " --cacert ca.pem" : ""}`,
-  );
+  const caFile = record.hasTls ? "ca.pem" : undefined;
+  for (const line of firstWriteLines(`${nodes[0]?.url}`, { caFile, raftLite: "npx raft-lite" })) session.say(line);
   session.say(
     ready === null
       ? `Not waited for: \`${session.commandLine("status")}\` says when the nodes have found a leader.`

@@ -106,6 +106,7 @@ async function startWrangler(cwd: string, port: number, events: StageEvents): Pr
   ]);
   if (problem === null) return tree;
   tree.signal("SIGKILL");
+  await tree.ended;
   throw new RaftLiteError("no-wrangler", `wrangler dev did not start (${problem})${complaint}`);
 }
 

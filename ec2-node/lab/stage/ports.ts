@@ -4,6 +4,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { listenError } from "../../cli/free-ports.ts";
+import { LOCAL_HOST } from "../../defaults.ts";
 
 /** Consecutive ports that are this process's own until they are given back. */
 export interface ReservedPorts {
@@ -12,6 +13,8 @@ export interface ReservedPorts {
 }
 
 const FIRST = 10_240;
+/** Windows and macOS give out 0.0.0.0 although the port is taken on loopback, and their firewalls then ask the user. */
+const HOST = process.platform === "linux" ? "0.0.0.0" : LOCAL_HOST;
 
 /**
  * Takes `count` consecutive ports below the kernel's ephemeral ones, so that no outgoing connection takes one while its
@@ -51,9 +54,9 @@ function firstEphemeralPort(): number {
 async function holdToken(port: number): Promise<Socket | null> {
   const token = createSocket("udp4");
   try {
-    token.bind({ address: "0.0.0.0", port, exclusive: true });
+    token.bind({ address: HOST, port, exclusive: true });
     await once(token, "listening");
-    const error = await listenError("0.0.0.0", port);
+    const error = await listenError(HOST, port);
     if (error !== null) throw error;
     return token.unref();
   } catch {

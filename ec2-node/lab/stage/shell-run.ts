@@ -1,7 +1,8 @@
-import type { SpawnOptions, StdioOptions } from "node:child_process";
+import type { ChildProcess, SpawnOptions, StdioOptions } from "node:child_process";
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { endOf, ProcessTree } from "../../cli/process-tree.ts";
+import { killWindowsTree } from "../../cli/windows-processes.ts";
 
 export const HAS_SIGNALS: boolean = process.platform !== "win32";
 
@@ -23,6 +24,18 @@ export function runInShell(line: string, options: SpawnOptions, onLine: (line: s
   for (const input of [child.stdout, child.stderr]) {
     if (input) createInterface({ input }).on("line", onLine);
   }
+  if (!HAS_SIGNALS) return killable(child);
   const tree = child.pid === undefined ? null : new ProcessTree(child.pid);
   return { ended: endOf(child), signal: (signal) => tree?.signalGroups(signal) };
+}
+
+/** On Windows every signal kills. The run has ended when the shell's descendants have too. */
+function killable(child: ChildProcess): ShellRun {
+  let killing: Promise<void> | undefined;
+  return {
+    ended: endOf(child).finally(() => killing),
+    signal() {
+      if (child.pid !== undefined && child.exitCode === null) killing ??= killWindowsTree(child.pid);
+    },
+  };
 }

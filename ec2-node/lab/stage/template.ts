@@ -20,7 +20,8 @@ const PLACEHOLDERS = new Map<string, (place: NodePlace) => string>([
   ["dir", ({ directory }) => quoted(directory)],
 ]);
 
-export const EXAMPLE_TEMPLATE = "python3 node.py --id {id} --port {port} --peers {peers}";
+const PYTHON = process.platform === "win32" ? "python" : "python3";
+export const EXAMPLE_TEMPLATE = `${PYTHON} node.py --id {id} --port {port} --peers {peers}`;
 
 /** Reads `--cmd`. Other braces than those of the placeholders are the shell's. Throws a usage error for an empty one. */
 export function readTemplate(template: string): (place: NodePlace) => string {

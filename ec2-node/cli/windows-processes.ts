@@ -1,0 +1,60 @@
+import { execFile } from "node:child_process";
+import { statSync } from "node:fs";
+import { delimiter, extname, resolve } from "node:path";
+import { quotedForWindows } from "./shell-text.ts";
+
+/** Windows has no process groups and no signals, and runs batch files only through cmd.exe. */
+
+/**
+ * Kills a process that still runs, and its descendants. It does not block: taskkill takes some tenths of a second. The id of a
+ * process that has ended must not be given, because Windows soon uses it again.
+ */
+export async function killWindowsTree(root: number): Promise<void> {
+  const { hasFailed } = await run("taskkill", "/pid", String(root), "/t", "/f");
+  if (!hasFailed || /\/t\b/i.test((await run("taskkill", "/?")).output)) return;
+  // Wine's taskkill has no /t.
+  const { output } = await run("wmic", "process", "get", "ParentProcessId,ProcessId");
+  const rows = [...output.matchAll(/^(\d+) +(\d+)/gm)];
+  const tree = new Set([root]);
+  for (const pid of tree) for (const [, parent, child] of rows) if (Number(parent) === pid) tree.add(Number(child));
+  for (const pid of tree) {
+    try {
+      process.kill(pid);
+    } catch {
+      // It has ended.
+    }
+  }
+}
+
+function run(program: string, ...args: string[]): Promise<{ hasFailed: boolean; output: string }> {
+  return new Promise((done) => {
+    execFile(program, args, { windowsHide: true, encoding: "latin1" }, (error, stdout) =>
+      // The output may be UTF-16.
+      done({ hasFailed: error !== null, output: stdout.replaceAll("\0", "") }),
+    );
+  });
+}
+
+/**
+ * The line for cmd.exe that runs `program`, if that is a batch file such as npm, which Node starts only through a shell.
+ * null: it is another kind of program, or there is none.
+ */
+export function batchLine(program: string, args: readonly string[], env: NodeJS.ProcessEnv): string | null {
+  const directories = /[\\/]/.test(program) ? ["."] : [".", ...(env.PATH ?? "").split(delimiter)];
+  const endings = [...(extname(program) === "" ? [] : [""]), ".com", ".exe", ".bat", ".cmd"];
+  const file = directories
+    .flatMap((directory) => endings.map((ending) => resolve(directory.replaceAll('"', ""), program + ending)))
+    .find(isFile);
+  if (file === undefined || !/\.(bat|cmd)$/i.test(file)) return null;
+  // cmd.exe would drop the rest of the line.
+  if (args.some((word) => /[\r\n]/.test(word))) throw new Error("a batch file takes no line break in an argument");
+  return [file, ...args].map(quotedForWindows).join(" ");
+}
+
+function isFile(path: string): boolean {
+  try {
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}

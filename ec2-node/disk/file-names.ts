@@ -1,0 +1,62 @@
+import { closeSync, fsyncSync, openSync, renameSync } from "node:fs";
+import { dirname, win32 } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** Names in directories: where Windows differs from POSIX (docs/platforms.md). */
+
+/** A virus scanner or an indexer opens a new file for a moment. Windows refuses to rename it meanwhile. */
+const HELD_OPEN = ["EPERM", "EACCES", "EBUSY"];
+const RENAME_TRIES = 40;
+const RENAME_RETRY_MS = 50;
+
+/** "Naming Files, Paths, and Namespaces" in Microsoft's documentation. */
+const DEVICE = /^(CON|PRN|AUX|NUL|COM[1-9]|LPT[1-9])(\.|$)/i;
+const NOT_ALLOWED = /[<>:"|?*]|[^.]\.+$| $/;
+
+/**
+ * Makes the names in a directory durable. Windows has no such call: there the sync of a file also stores its metadata, so
+ * callers sync each new file too.
+ */
+export function syncDirectory(directory: string, platform = process.platform): void {
+  if (platform !== "win32") sync(directory, "r");
+}
+
+/** Renames a file whose content is durable, and makes the new name durable. */
+export async function renameDurably(from: string, to: string, platform = process.platform): Promise<void> {
+  await renameFile(from, to, platform);
+  // Windows syncs only files that are open for writing.
+  if (platform === "win32") sync(to, "r+");
+  else sync(dirname(to), "r");
+}
+
+/** Replaces `to` in one step. On Windows it waits up to two seconds for other programs to close both files. */
+export async function renameFile(from: string, to: string, platform = process.platform): Promise<void> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return renameSync(from, to);
+    } catch (error) {
+      const isHeld = platform === "win32" && HELD_OPEN.includes((error as NodeJS.ErrnoException).code ?? "");
+      if (!isHeld || tries === RENAME_TRIES) throw error;
+    }
+    await sleep(RENAME_RETRY_MS);
+  }
+}
+
+/** Why this system takes no such path; null if it does. Node would make some of these, and SQLite could not open them. */
+export function pathProblem(path: string, platform = process.platform): string | null {
+  if (platform !== "win32") return null;
+  for (const name of path.slice(win32.parse(path).root.length).split(/[\\/]/)) {
+    if (DEVICE.test(name)) return `Windows keeps the name ${name} for a device`;
+    if (NOT_ALLOWED.test(name)) return `Windows does not allow the name "${name}"`;
+  }
+  return null;
+}
+
+function sync(path: string, flags: "r" | "r+"): void {
+  const fd = openSync(path, flags);
+  try {
+    fsyncSync(fd);
+  } finally {
+    closeSync(fd);
+  }
+}
