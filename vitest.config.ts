@@ -34,7 +34,7 @@ function underNode(
         name: `${prefix}unit`,
         dir: "test",
         include,
-        exclude: [...exclude, "{compat,edge,hosts,process,worker}/**", "package/tarball/**"],
+        exclude: [...exclude, "{compat,edge,hosts,process,windows,worker}/**", "package/tarball/**"],
         pool: "forks",
         // Files share a process, which halves the time that all take: what a test puts in the place of something else is
         // taken away again before the next one.
@@ -167,6 +167,17 @@ export default defineConfig({
           testTimeout: 120_000,
           hookTimeout: 120_000,
           sequence: { groupOrder: 6 },
+        },
+      },
+      {
+        // `npm run test:windows`: Node for Windows, under Wine.
+        test: {
+          name: "windows",
+          include: ["test/windows/**/*.test.ts"],
+          pool: "forks",
+          testTimeout: 300_000,
+          hookTimeout: 300_000,
+          sequence: { groupOrder: 8 },
         },
       },
       {

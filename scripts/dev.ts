@@ -73,7 +73,10 @@ const child = spawn(
 
 const guardFile = fileURLToPath(new URL("dev-guard.ts", import.meta.url));
 const guard = hasGroups
-  ? spawn(process.execPath, [guardFile, String(child.pid)], { stdio: ["pipe", "ignore", "ignore"], detached: true })
+  ? spawn(process.execPath, [guardFile, String(child.pid)], {
+      stdio: ["pipe", "ignore", "ignore"],
+      detached: true,
+    })
   : null;
 guard?.stdin.on("error", () => undefined);
 

@@ -62,10 +62,9 @@ async function run(name: string, words: readonly string[], flags: Flags): Promis
 }
 
 async function acquire(name: string, flags: Flags, signal: AbortSignal): Promise<Lock> {
-  const ca = trustedCa();
   const client = createClient({
     nodes: flags.url.split(",").map((url) => readNodeUrl("--url", url.trim())),
-    ...(ca && { fetch: (request: Request) => fetchTrusting(ca, request) }),
+    fetch: (request: Request) => fetchTrusting(trustedCa(), request),
     token: readToken(flags.tokenFile) ?? undefined,
   });
   const options = {

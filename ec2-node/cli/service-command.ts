@@ -22,7 +22,9 @@ export function serviceCommand(): Command {
     .option("--user <name>", `the user that runs the node (default: you; for root: ${SERVICE_USER})`)
     .action((flags: NodeFlags & { readonly user?: string }) => {
       if (process.platform === "win32")
-        throw usageError("run this on the Linux machine that the unit is for");
+        throw usageError(
+          "service makes a unit for systemd, which Windows lacks: run it on the Linux machine that the unit is for",
+        );
       const options = readNodeOptions(flags, process.env);
       checkForService(options);
       command.setOptionValueWithSource("dataDir", options.dataDirectory, "cli");

@@ -16,7 +16,8 @@ export async function killWindowsTree(root: number): Promise<void> {
   const { output } = await run("wmic", "process", "get", "ParentProcessId,ProcessId");
   const rows = [...output.matchAll(/^(\d+) +(\d+)/gm)];
   const tree = new Set([root]);
-  for (const pid of tree) for (const [, parent, child] of rows) if (Number(parent) === pid) tree.add(Number(child));
+  for (const pid of tree)
+    for (const [, parent, child] of rows) if (Number(parent) === pid) tree.add(Number(child));
   for (const pid of tree) {
     try {
       process.kill(pid);
@@ -47,7 +48,8 @@ export function batchLine(program: string, args: readonly string[], env: NodeJS.
     .find(isFile);
   if (file === undefined || !/\.(bat|cmd)$/i.test(file)) return null;
   // cmd.exe would drop the rest of the line.
-  if (args.some((word) => /[\r\n]/.test(word))) throw new Error("a batch file takes no line break in an argument");
+  if (args.some((word) => /[\r\n]/.test(word)))
+    throw new Error("a batch file takes no line break in an argument");
   return [file, ...args].map(quotedForWindows).join(" ");
 }
 

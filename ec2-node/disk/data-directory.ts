@@ -1,11 +1,4 @@
-import {
-  accessSync,
-  constants,
-  readFileSync,
-  statSync,
-  unlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { accessSync, constants, readFileSync, statSync, unlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";

@@ -1,4 +1,4 @@
-import { mkdirSync } from "node:fs";
+import { mkdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 
 /**
@@ -14,7 +14,10 @@ export function makeDirectory(directory: string, mode = 0o700): string | undefin
   if (parent === directory) throw outcome;
   const top = makeDirectory(parent, mode);
   const second = make(directory, mode);
-  if (second instanceof Error) throw second;
+  if (second instanceof Error) {
+    // Windows says ENOENT also where the parent is a file.
+    throw statSync(parent).isDirectory() ? second : Object.assign(second, { code: "ENOTDIR" });
+  }
   return top ?? (second === "made" ? directory : undefined);
 }
 

@@ -8,6 +8,7 @@ import { KEEP_ID_FILE, NODE_IDS } from "../../ec2-node/aws/names.ts";
 import type { NodeLaunch } from "../../ec2-node/aws/user-data.ts";
 import { installLine, USER_DATA_LIMIT_BYTES, userData } from "../../ec2-node/aws/user-data.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { IS_WINDOWS } from "../support/machine.ts";
 import type { CloudConfig } from "./support/launch.ts";
 import { launchOf, SHA256 } from "./support/launch.ts";
 import { has, runTool } from "./support/tool.ts";
@@ -29,16 +30,16 @@ function contentOf(config: CloudConfig, path: string): string {
 function variablesOf(content: string): Record<string, string> {
   const file = join(directory, "node.env");
   writeFileSync(file, content);
-  const { stdout } = spawnSync("env", ["-i", "bash", "-c", `set -a; . ${file}; env -0`], {
+  const { stdout } = spawnSync("env", ["-i", "bash", "-c", 'set -a; . "$0"; env', file], {
     encoding: "utf8",
   });
   const pairs = stdout
-    .split("\0")
+    .split("\n")
     .map((pair): [string, string] => [pair.slice(0, pair.indexOf("=")), pair.slice(pair.indexOf("=") + 1)]);
   return Object.fromEntries(pairs.filter(([name]) => /^(RAFT|AWS)_/.test(name)));
 }
 
-test("a node is told who it is and whom it talks to", () => {
+test.skipIf(IS_WINDOWS)("a node is told who it is and whom it talks to", () => {
   const content = contentOf(configOf(launchOf("B")), "/etc/raft-lite/node.env");
   const expected = {
     RAFT_CLUSTER: "abcdefghijklmnopqrstuvwx",
@@ -63,21 +64,24 @@ test("a node is told who it is and whom it talks to", () => {
   ).toEqual(expected);
 });
 
-test("a node that comes to a cluster joins it, and the others reach it where it says that it is", () => {
-  const told = (more: Partial<NodeLaunch>) =>
-    variablesOf(contentOf(configOf({ ...launchOf("B"), ...more }), "/etc/raft-lite/node.env"));
-  expect(told({ joins: { replaces: "A" } })).toMatchObject({
-    RAFT_PEERS_FLAG: "--join",
-    RAFT_REPLACE_FLAG: "--replace=A",
-    RAFT_ADVERTISE: "http://172.31.100.11:7000",
-  });
-  const member = told({ isFounded: true });
-  expect(member).toMatchObject({
-    RAFT_PEERS_FLAG: "--join",
-    RAFT_ADVERTISE: "http://203.0.113.10:8000",
-  });
-  expect(member.RAFT_REPLACE_FLAG).toBeUndefined();
-});
+test.skipIf(IS_WINDOWS)(
+  "a node that comes to a cluster joins it, and the others reach it where it says that it is",
+  () => {
+    const told = (more: Partial<NodeLaunch>) =>
+      variablesOf(contentOf(configOf({ ...launchOf("B"), ...more }), "/etc/raft-lite/node.env"));
+    expect(told({ joins: { replaces: "A" } })).toMatchObject({
+      RAFT_PEERS_FLAG: "--join",
+      RAFT_REPLACE_FLAG: "--replace=A",
+      RAFT_ADVERTISE: "http://172.31.100.11:7000",
+    });
+    const member = told({ isFounded: true });
+    expect(member).toMatchObject({
+      RAFT_PEERS_FLAG: "--join",
+      RAFT_ADVERTISE: "http://203.0.113.10:8000",
+    });
+    expect(member.RAFT_REPLACE_FLAG).toBeUndefined();
+  },
+);
 
 test("a request to keep the id is a file that the node can delete, and no flag of the unit", () => {
   const usual = configOf({ ...launchOf("B"), isFounded: true });
@@ -86,7 +90,7 @@ test("a request to keep the id is a file that the node can delete, and no flag o
   expect(asked.write_files.filter(({ path }) => path !== KEEP_ID_FILE)).toEqual(usual.write_files);
 });
 
-test("without a public address clients are told the private one", () => {
+test.skipIf(IS_WINDOWS)("without a public address clients are told the private one", () => {
   const content = contentOf(configOf({ ...launchOf("B"), publicAddress: null }), "/etc/raft-lite/node.env");
   expect(variablesOf(content).RAFT_ADVERTISE).toBe("http://172.31.100.11:8000");
 });
@@ -114,7 +118,7 @@ describe("as cloud-init reads it", () => {
     }
   });
 
-  test("every line of a script arrives as it is", () => {
+  test.skipIf(IS_WINDOWS)("every line of a script arrives as it is", () => {
     const config = configOf(launchOf());
     for (const path of ["/opt/raft-lite/boot", "/opt/raft-lite/fetch"]) {
       const script = join(directory, "script");

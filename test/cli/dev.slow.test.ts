@@ -10,7 +10,7 @@ import { afterEach, expect, test } from "vitest";
 /** `npm run dev`, where it does not come to nodes: test/edge runs whole clusters of it. */
 const DEV = resolve(import.meta.dirname, "../../scripts/dev.ts");
 
-const directory = mkdtempSync(join(tmpdir(), "raft-lite-dev-"));
+const directory = mkdtempSync(join(tmpdir(), "raft-lite dev-"));
 let child: ChildProcess | null = null;
 
 afterEach(() => {
@@ -53,10 +53,19 @@ test.each<[string, RegExp, NodeJS.Signals]>([
   ["with its nodes running", /Nodes: /, "SIGINT"],
 ])("stopping it %s is no failure", async (_, when, how) => {
   let isAsked = false;
-  const { code, signal } = await run(["--port", "0"], (text, running) => {
+  const { code, signal, stderr } = await run(["--port", "0"], (text, running) => {
     if (isAsked || !when.test(text)) return;
     isAsked = true;
     running.kill(how);
   });
   expect({ isAsked, code, signal }).toEqual({ isAsked: true, code: 0, signal: null });
+  expect(stderr).not.toMatch(/goroutine|esbuild/);
+});
+
+test("the line that starts afresh is quoted", async () => {
+  const { stdout } = await run(
+    ["--port", "0"],
+    (text, running) => /Afresh: .*\n/.test(text) && running.kill(),
+  );
+  expect(stdout).toContain(`then rm -r '${directory}'\n`);
 });

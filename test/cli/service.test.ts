@@ -3,7 +3,10 @@ import { join, resolve } from "node:path";
 import { expect, vi } from "vitest";
 import { serviceCommand } from "../../ec2-node/cli/service-command.ts";
 import { has, runTool } from "../aws/support/tool.ts";
-import { test } from "../process/support/lab.ts";
+import { test as anywhere } from "../process/support/lab.ts";
+
+/** The units are made from the paths, users and tools of a Linux machine. */
+const test = process.platform === "linux" ? anywhere : anywhere.skip;
 
 function service(...flags: string[]): { readonly unit: string; readonly said: string } {
   const spies = [process.stdout, process.stderr].map((stream) =>
@@ -28,7 +31,7 @@ test("the flags that were given are passed on, with an absolute data directory",
   expect(unit).not.toMatch(/RemoveIPC|\/opt\/raft-lite\/current|EnvironmentFile/);
 });
 
-test.skipIf(!has("systemd-analyze"))("the unit exposes little", ({ lab }) => {
+anywhere.skipIf(!has("systemd-analyze"))("the unit exposes little", ({ lab }) => {
   const file = join(lab.directory, "a.service");
   writeFileSync(file, service("--user", "raft-lite", "--data-dir", "/home/ann/data").unit);
   expect(runTool("systemd-analyze", ["security", "--offline=1", "--threshold=15", file]).status).toBe(0);

@@ -2,7 +2,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import type { AddressInfo } from "node:net";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, sep } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { claimClusterDirectory } from "../../ec2-node/cli/cluster-directory.ts";
 import { awaitFreePorts } from "../../ec2-node/cli/free-ports.ts";
@@ -12,6 +12,7 @@ import type { StartFlags } from "../../ec2-node/cli/start-options.ts";
 import { readStartOptions } from "../../ec2-node/cli/start-options.ts";
 import { makeDirectory } from "../../ec2-node/disk/make-directory.ts";
 import { isUsageError } from "../../shared/config/usage-error.ts";
+import { IS_WINDOWS } from "../support/machine.ts";
 
 const temporary = mkdtempSync(join(tmpdir(), "raft-lite-start-"));
 afterAll(() => rmSync(temporary, { recursive: true }));
@@ -27,7 +28,7 @@ describe("start", () => {
       ["C", 8002, "http://127.0.0.1:8002"],
     ]);
     expect(nodes[1]?.args.join(" ")).toBe(
-      "node --id B --port 8001 --host 127.0.0.1 --peers A=http://127.0.0.1:8000,C=http://127.0.0.1:8002 --data-dir .raft-lite/B",
+      `node --id B --port 8001 --host 127.0.0.1 --peers A=http://127.0.0.1:8000,C=http://127.0.0.1:8002 --data-dir .raft-lite${sep}B`,
     );
   });
 
@@ -37,7 +38,7 @@ describe("start", () => {
         ({ args }) => args.join(" ").match(/--trace (\S+)/)?.[1],
       );
     expect(traces()).toEqual([undefined, undefined, undefined]);
-    expect(traces("t")).toEqual(["t/A", "t/B", "t/C"]);
+    expect(traces("t")).toEqual(["A", "B", "C"].map((id) => `t${sep}${id}`));
     expect(traces("off")).toEqual(["off", "off", "off"]);
   });
 
@@ -90,7 +91,7 @@ describe("the directory of a local cluster", () => {
     claimClusterDirectory(directory, 3);
     claimClusterDirectory(directory, 3);
     expect(() => claimClusterDirectory(directory, 5)).toThrow(
-      /holds a cluster of 3, not 5: start it with --nodes 3, .*rm -r/,
+      /holds a cluster of 3, not 5: start it with --nodes 3, .*(rm -r|rmdir)/,
     );
     expect(JSON.parse(readFileSync(join(directory, "cluster.json"), "utf8"))).toEqual({ nodes: 3 });
   });
@@ -114,7 +115,7 @@ describe("the directory of a local cluster", () => {
     }
   });
 
-  test.skipIf(process.getuid?.() === 0)("is refused to a user who may not write there", () => {
+  test.skipIf(IS_WINDOWS || process.getuid?.() === 0)("is refused to a user who may not write there", () => {
     const locked = mkdtempSync(join(temporary, "locked-"));
     chmodSync(locked, 0o500);
     expect(() => claimClusterDirectory(join(locked, "c"), 3)).toThrow(/EACCES/);
@@ -140,7 +141,7 @@ describe("a port in use", () => {
   });
 });
 
-test("words are quoted for a shell where they have to be", () => {
+test.skipIf(IS_WINDOWS)("words are quoted for a shell where they have to be", () => {
   expect(["a/b", "--x=1", "", "a b", "it's", "$HOME"].map(quoted)).toEqual([
     "a/b",
     "--x=1",
@@ -156,5 +157,5 @@ test("a directory is made with what is missing above it, and the first one made 
   expect(makeDirectory(join(top, "b", "c"))).toBe(top);
   expect(makeDirectory(join(top, "b", "d"))).toBe(join(top, "b", "d"));
   expect(makeDirectory(join(top, "b", "d"))).toBeUndefined();
-  expect(statSync(top).mode & 0o777).toBe(0o700);
+  if (!IS_WINDOWS) expect(statSync(top).mode & 0o777).toBe(0o700);
 });

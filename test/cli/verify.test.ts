@@ -10,6 +10,7 @@ import type { Verdict } from "../../shared/recording/verdict.ts";
 import { crc32c } from "../../shared/storage/crc32c.ts";
 import type { Tape } from "../recording/support.ts";
 import { healthy, healthyState, judge, wins } from "../recording/support.ts";
+import { IS_WINDOWS } from "../support/machine.ts";
 
 const BIN = join(import.meta.dirname, "..", "..", "bin", "raft-lite.js");
 const temporary = mkdtempSync(join(tmpdir(), "raft-lite-verify-"));
@@ -96,7 +97,7 @@ test("one file, one directory, or several", async () => {
   expect(await nodesOf(path("A"), path("B"))).toEqual(["A", "B"]);
   expect(await nodesOf(join(path("C"), "C-storeC-000001.ndjson"))).toEqual(["C"]);
   // The same by two ways counts once.
-  symlinkSync(directory, join(temporary, "link"));
+  symlinkSync(directory, join(temporary, "link"), "junction");
   expect(await nodesOf(directory, path("A"), join(temporary, "link"))).toEqual(["A", "B", "C"]);
 });
 
@@ -133,7 +134,7 @@ describe("files that go while they are read", () => {
   });
 });
 
-test("what has no end is not begun", async () => {
+test.skipIf(IS_WINDOWS)("what has no end is not begun", async () => {
   const device = join(temporary, "P-storeP-000001.ndjson");
   symlinkSync("/dev/zero", device);
   const { code, stderr } = await verify(device);

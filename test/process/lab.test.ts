@@ -1,4 +1,5 @@
 import { describe, expect } from "vitest";
+import { IS_WINDOWS } from "../support/machine.ts";
 import { Cluster } from "./support/cluster.ts";
 import { call, post } from "./support/http.ts";
 import type { Lab } from "./support/lab.ts";
@@ -35,7 +36,9 @@ describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
     cluster.start();
     for (const node of cluster.nodes) await node.started();
     const stop = async (node: LabNode) => {
-      expect(await node.stop()).toEqual({ code: 0, signal: null });
+      // On Windows one process cannot press CTRL+C for another.
+      if (IS_WINDOWS) await node.kill();
+      else expect(await node.stop()).toEqual({ code: 0, signal: null });
       return async () => {
         node.start();
         await node.started();

@@ -5,6 +5,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { IS_WINDOWS, removeTemporary } from "../support/machine.ts";
 import { oldNode } from "./support/lab.ts";
 
 /**
@@ -56,7 +57,7 @@ afterEach(() => {
       // Gone.
     }
   }
-  rmSync(home, { recursive: true, force: true });
+  removeTemporary(home);
 });
 
 function launch(...args: string[]) {
@@ -98,7 +99,7 @@ function stateOf(pid: number): string | undefined {
 
 const count = (text: string, part: string) => text.split(part).length - 1;
 
-describe("the launcher under a Node that is too old", () => {
+describe.skipIf(IS_WINDOWS)("the launcher under a Node that is too old", () => {
   test("passes arguments, output and the exit code on", async () => {
     const output = launch("exit", "SET x=5", "--port", "8000");
     expect(await once(output.process, "close")).toEqual([7, null]);
@@ -197,7 +198,7 @@ describe("the launcher of the package", () => {
     expect(output.stderr).toBe("");
   });
 
-  test("a node runs in its own process too, with flags for V8", async () => {
+  test.skipIf(IS_WINDOWS)("a node runs in its own process too, with flags for V8", async () => {
     const output = launchPackage("", "node", "--id", "A");
     expect(await once(output.process, "close")).toEqual([0, null]);
     expect(output.stdout).toContain(`pid ${output.process.pid}\n`);

@@ -21,6 +21,7 @@ import { verifyRecordings } from "../../shared/recording/verify.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import { commandEntry } from "../node/support/entries.ts";
 import { withDirectory } from "../storage/support.ts";
+import { IS_WINDOWS } from "../support/machine.ts";
 import { founding, openingOf, workOf } from "./turns.ts";
 
 /** The files that a recorder leaves, also when the disk fails. */
@@ -115,7 +116,7 @@ function sizeOf(directory: string): number {
 /** A disk that can be full: files can be made, and take nothing. */
 async function fullDisk() {
   const state = { isFull: false, refusals: 0 };
-  const any = await open("/dev/null", "w");
+  const any = await open(import.meta.filename);
   const prototype: FileHandle = Object.getPrototypeOf(any);
   await any.close();
   const { write } = prototype;
@@ -139,8 +140,10 @@ test("what a node does is in a file for this user alone, in a directory that is 
     pilot.recorder.stopped();
     await pilot.recorder.close();
     expect(readdirSync(directory)).toEqual(["A-storeA-000001.ndjson"]);
-    expect(statSync(join(directory, "A-storeA-000001.ndjson")).mode & 0o777).toBe(0o600);
-    expect(statSync(directory).mode & 0o777).toBe(0o700);
+    if (!IS_WINDOWS) {
+      expect(statSync(join(directory, "A-storeA-000001.ndjson")).mode & 0o777).toBe(0o600);
+      expect(statSync(directory).mode & 0o777).toBe(0o700);
+    }
     expect(pilot.notices).toEqual([]);
     const verdict = await verify(parent);
     expect(verdict).toMatchObject({
@@ -292,7 +295,7 @@ describe("a disk that does not take it", () => {
       expect(verdict.recordings).toMatchObject([{ last: pilot.log.length, commit: pilot.log.length }]);
     }));
 
-  test("a directory that is removed under it is made again", () =>
+  test.skipIf(IS_WINDOWS)("a directory that is removed under it is made again", () =>
     withDirectory(async (parent) => {
       const directory = join(parent, "trace");
       const pilot = new Pilot(directory, { retryMs: 20, segmentBytes: 2000 }).start();
@@ -304,7 +307,8 @@ describe("a disk that does not take it", () => {
       const verdict = await verify(parent);
       expect(verdict.findings).toEqual([]);
       expect(verdict.gaps.map(({ kind }) => kind)).toEqual(["dropped", "head", "tail"]);
-    }));
+    }),
+  );
 
   test("however often it is full, what was recorded before stays, and no empty files", () =>
     withDirectory(async (directory) => {

@@ -1,6 +1,6 @@
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { DatabaseSync } from "node:sqlite";
@@ -9,10 +9,11 @@ import type { NodeStorage } from "../../ec2-node/disk/storage.ts";
 import { openNodeStorage } from "../../ec2-node/disk/storage.ts";
 import type { FileSyncs } from "../../ec2-node/disk/write-ahead-log.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
+import { IS_WINDOWS } from "../support/machine.ts";
 import { command } from "./entries.ts";
 import { SHORT_WAL, withDirectory } from "./support.ts";
 
-const WRITER = new URL("./writer-process.ts", import.meta.url).pathname;
+const WRITER = join(import.meta.dirname, "writer-process.ts");
 const A = { id: "A", mintStoreId: () => "store-1" };
 
 const withCode = (code: string) => expect.objectContaining({ code });
@@ -52,7 +53,7 @@ describe("a data directory", () => {
     withDirectory(async (root) => {
       const directory = join(root, "a", "b");
       const storage = openNodeStorage(directory);
-      expect(statSync(directory).mode & 0o777).toBe(0o700);
+      if (!IS_WINDOWS) expect(statSync(directory).mode & 0o777).toBe(0o700);
       await storage.close();
     }));
 
@@ -141,7 +142,7 @@ describe("a data directory", () => {
     opened(async (directory, storage) => {
       storage.sql.exec("CREATE TABLE t (v)");
       await storage.close();
-      expect(spawnSync("ls", ["-A", directory], { encoding: "utf8" }).stdout).toBe("raft.sqlite\n");
+      expect(readdirSync(directory)).toEqual(["raft.sqlite"]);
       expect(() => storage.sql.exec("SELECT 1")).toThrow(withCode("storage-closed"));
       await expect(storage.sync()).rejects.toThrow(withCode("storage-closed"));
     }));
@@ -277,6 +278,7 @@ describe("disks that are full or read-only", () => {
 
   it("are refused to a user who may not write", ({ skip }) =>
     withDirectory(async (directory) => {
+      if (IS_WINDOWS) return skip("needs file modes");
       if (process.getuid?.() === 0) return skip("root may always");
       mkdirSync(join(directory, "closed"), { mode: 0o500 });
       expect(() => openNodeStorage(join(directory, "closed"))).toThrow(/may not read and write it/);

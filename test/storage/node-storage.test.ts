@@ -9,7 +9,7 @@ import type { FileSyncs, SyncedFile } from "../../ec2-node/disk/write-ahead-log.
 import { LogStore } from "../../shared/storage/log-store.ts";
 import { SHORT_WAL, withDirectory } from "./support.ts";
 
-const WRITER = new URL("./writer-process.ts", import.meta.url).pathname;
+const WRITER = join(import.meta.dirname, "writer-process.ts");
 const A = { id: "A", mintStoreId: () => "store-1" };
 
 const withCode = (code: string) => expect.objectContaining({ code });

@@ -5,6 +5,7 @@ import type { NodeStorageOptions } from "../../ec2-node/disk/storage.ts";
 import { openNodeStorage } from "../../ec2-node/disk/storage.ts";
 import type { CrashingStorageOptions } from "../../sim/crashing-storage.ts";
 import { CrashingStorage } from "../../sim/crashing-storage.ts";
+import { removeTemporary } from "../support/machine.ts";
 import { PowerLossDisk } from "./power-loss.ts";
 import type { StorageUnderTest } from "./storage-conformance.ts";
 
@@ -14,7 +15,7 @@ export async function withDirectory<Result>(work: (directory: string) => Promise
   try {
     return await work(directory);
   } finally {
-    await rm(directory, { recursive: true, force: true });
+    removeTemporary(directory);
   }
 }
 

@@ -7,6 +7,7 @@ import { createCa, issueCertificate } from "../../ec2-node/tls/issue.ts";
 import { NodeTls } from "../../ec2-node/tls/node-tls.ts";
 import { httpsAddress } from "../../shared/https-address.ts";
 import { Lab } from "../process/support/lab-room.ts";
+import { IS_WINDOWS } from "../support/machine.ts";
 import { writeSet } from "./support.ts";
 
 const lab = new Lab();
@@ -88,13 +89,19 @@ test("certs renews under the same CA, and never replaces one", async () => {
   expect(after).toMatchObject({ flaw: null, pem: { ca: before.pem.ca } });
   expect(after.endsAt).toBeGreaterThan(before.endsAt);
   expect(new X509Certificate(after.pem.cert).checkIP("::1")).toBe("::1");
+  rmSync(set.caKeyFile);
+  await expect(writeCertificates(directory, [], 30)).rejects.toThrow("ca-key.pem cannot be read");
+  expect([readFileSync(set.caFile, "utf8")]).toEqual(before.pem.ca);
+});
+
+test.skipIf(IS_WINDOWS)("certs keeps keys private, and a renewal keeps their modes", async () => {
+  const directory = lab.folder("modes");
+  const set = await writeCertificates(directory, ["a"], 30);
+  await writeCertificates(directory, [], 30);
   for (const key of [set.keyFile, set.caKeyFile]) expect(statSync(key).mode & 0o077).toBe(0);
   chmodSync(set.keyFile, 0o640);
   await writeCertificates(directory, [], 30);
   expect(statSync(set.keyFile).mode & 0o777).toBe(0o640);
-  rmSync(set.caKeyFile);
-  await expect(writeCertificates(directory, [], 30)).rejects.toThrow("ca-key.pem cannot be read");
-  expect([readFileSync(set.caFile, "utf8")]).toEqual(before.pem.ca);
 });
 
 test("certs makes missing parent directories", async () => {

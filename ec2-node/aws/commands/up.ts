@@ -168,7 +168,8 @@ async function finish(session: Session, options: UpOptions, plan: Plan, found: F
   session.say("");
   if (record.hasTls) session.say(`${session.commandLine("ca")} > ca.pem`);
   const caFile = record.hasTls ? "ca.pem" : undefined;
-  for (const line of firstWriteLines(`${nodes[0]?.url}`, { caFile, raftLite: "npx raft-lite" })) session.say(line);
+  for (const line of firstWriteLines(`${nodes[0]?.url}`, { caFile, raftLite: "npx raft-lite" }))
+    session.say(line);
   session.say(
     ready === null
       ? `Not waited for: \`${session.commandLine("status")}\` says when the nodes have found a leader.`

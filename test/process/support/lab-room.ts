@@ -1,9 +1,10 @@
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { delimiter, join, resolve } from "node:path";
 import type { ReservedPorts } from "../../../ec2-node/lab/stage/ports.ts";
 import { reservePorts } from "../../../ec2-node/lab/stage/ports.ts";
+import { IS_WINDOWS, removeTemporary } from "../../support/machine.ts";
 import { Cluster } from "./cluster.ts";
 import type { NodeSpec } from "./node.ts";
 import { LabNode } from "./node.ts";
@@ -14,11 +15,11 @@ import { Running } from "./running.ts";
 export const CHECKOUT = resolve(import.meta.dirname, "../../..");
 const BIN = join(CHECKOUT, "bin/raft-lite.js");
 /** The Node that `npm ci` brought along. */
-export const PINNED_NODE = join(CHECKOUT, "node_modules/.bin/node");
+export const PINNED_NODE = IS_WINDOWS ? process.execPath : join(CHECKOUT, "node_modules/.bin/node");
 
 /** A Node of the machine's own that is too old to run the sources; null when there is none. */
 export function oldNode(): string | null {
-  for (const directory of (process.env.PATH ?? "").split(":")) {
+  for (const directory of (process.env.PATH ?? "").split(delimiter)) {
     if (directory.includes("node_modules")) continue;
     const { stdout } = spawnSync(join(directory, "node"), ["--version"], { encoding: "utf8" });
     const [, major] = /^v(\d+)\./.exec(stdout ?? "") ?? [];
@@ -127,6 +128,6 @@ export class Lab {
     for (const task of this.#atEnd.reverse()) await task();
     for (const running of this.#processes) await running.ended();
     for (const reserved of this.#ports) reserved.release();
-    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+    removeTemporary(this.directory);
   }
 }

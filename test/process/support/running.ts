@@ -1,5 +1,6 @@
 import type { ChildProcess } from "node:child_process";
 import { spawn, spawnSync } from "node:child_process";
+import { IS_WINDOWS } from "../../support/machine.ts";
 import { LIMIT_MS, until } from "./until.ts";
 
 export interface Ending {
@@ -43,7 +44,7 @@ export class Running {
       cwd: options.cwd,
       env: options.env ?? process.env,
       stdio: ["ignore", "pipe", "pipe"],
-      detached: true,
+      detached: !IS_WINDOWS,
       ...(options.uid !== undefined && { uid: options.uid, gid: options.uid }),
     });
     this.pid = this.#child.pid ?? 0;

@@ -1,0 +1,15 @@
+import { rmSync } from "node:fs";
+
+/** What tests must know of the machine that they run on. */
+
+/** No file modes, no signals but the one that kills, no POSIX shell, and symbolic links for administrators only. */
+export const IS_WINDOWS: boolean = process.platform === "win32";
+
+/** Removes a test's directory. Windows keeps it while a file is open, and a storage that has failed never closes its own. */
+export function removeTemporary(directory: string): void {
+  try {
+    rmSync(directory, { recursive: true, force: true, maxRetries: IS_WINDOWS ? 0 : 5 });
+  } catch (error) {
+    if (!IS_WINDOWS) throw error;
+  }
+}
