@@ -225,6 +225,6 @@ function requestedActions(): string[] {
 function sources(): string[] {
   const root = join(import.meta.dirname, "../../ec2-node");
   return readdirSync(root, { recursive: true, encoding: "utf8" })
-    .filter((file) => /^(?:aws|cli\/ec2)\/.*\.ts$/.test(file))
+    .filter((file) => /^(?:aws|cli\/ec2)\/.*\.ts$/.test(file.replaceAll("\\", "/")))
     .map((file) => readFileSync(join(root, file), "utf8"));
 }

@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { testSeed } from "../../scripts/test-seed.ts";
 import { randomFrom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
+import { IS_WINDOWS } from "../support/machine.ts";
 
 const CHECKOUT = join(import.meta.dirname, "../..");
 
@@ -51,8 +52,9 @@ test("in the gate a skipped test fails, unless it is listed with its reason", ()
 test("a failure prints the line that replays it, also that of a file that cannot be loaded", () => {
   const files = { "a.test.js": "test('fails', () => expect(1).toBe(2));", "b.test.js": "throw new Error();" };
   const { status, lines } = vitest(files, { TEST_SEED: "42" });
-  expect(lines).toContain("replay: TEST_SEED=42 npx vitest run a.test.js");
-  expect(lines).toContain("replay: TEST_SEED=42 npx vitest run b.test.js");
+  const seed = IS_WINDOWS ? 'set "TEST_SEED=42" &&' : "TEST_SEED=42";
+  expect(lines).toContain(`replay: ${seed} npx vitest run a.test.js`);
+  expect(lines).toContain(`replay: ${seed} npx vitest run b.test.js`);
   expect([status, lines.at(-1)]).toEqual([1, "tests: 0 passed, 2 failed, 0 skipped"]);
 });
 

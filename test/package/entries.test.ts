@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join } from "node:path/posix";
 import { describe, expect, test } from "vitest";
 import { importsOf } from "../../scripts/imports.ts";
 import { entryFiles, publicApi } from "./support/public-api.ts";

@@ -136,7 +136,8 @@ describe("sync", () => {
       await expect(storage.getAlarm()).rejects.toThrow(failure);
       await expect(storage.close()).rejects.toThrow(failure);
       expect(syncs.calls).toHaveLength(1);
-      await expect(first).rejects.toThrow(new RegExp(`${directory} failed \\(EIO.*\\)\\. Check it`));
+      await expect(first).rejects.toThrow(`${directory} failed (EIO`);
+      await expect(first).rejects.toThrow(/failed \(EIO.*\)\. Check it/);
     }, syncs);
   });
 

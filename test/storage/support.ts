@@ -1,4 +1,4 @@
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { NodeStorageOptions } from "../../ec2-node/disk/storage.ts";
@@ -47,7 +47,7 @@ export async function makeNodeStorage(): Promise<StorageUnderTest> {
     },
     async dispose() {
       for (const storage of open) await storage.close();
-      await rm(root, { recursive: true, force: true });
+      removeTemporary(root);
     },
   };
 }

@@ -82,7 +82,8 @@ const TRANSPORTS = [
   ["HttpTransport", () => new HttpTransport()],
 ] as const;
 
-test("an address that swallows packets is given up long before a large message would be", async () => {
+// Other systems refuse or reset a connection when the queue is full.
+test.skipIf(process.platform !== "linux")("an address that swallows packets is given up long before a large message would be", async () => {
   const port = await blackHole();
   const startedAt = performance.now();
   const calls = TRANSPORTS.map(([, make]) =>

@@ -6,12 +6,14 @@ import { quotedForWindows, removalLine } from "../../ec2-node/cli/shell-text.ts"
 import { call, post } from "../process/support/http.ts";
 import type { Lab } from "../process/support/lab.ts";
 import { CHECKOUT, test } from "../process/support/lab.ts";
+import { LONG_ELECTION_TIMEOUT } from "../process/support/timings.ts";
 import { until } from "../process/support/until.ts";
 import { hasWine, onDriveZ, Wine } from "./support/wine.ts";
 
 /** The commands in Node for Windows, under Wine. */
 
 const LAB_WITHIN_MS = 240_000;
+const PATIENT = ["--host", "127.0.0.1", "--election-timeout", LONG_ELECTION_TIMEOUT];
 const urlOf = (port: number) => `http://127.0.0.1:${port}`;
 const statusAt = async (port: number) => JSON.parse((await call(`${urlOf(port)}/status`)).text);
 const healthy = (port: number) =>
@@ -69,7 +71,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
         return log.includes("SET y=1") && !log.includes("SET x=7");
       });
     }
-    expect(await wine.raftLite(lab, "status", url).succeeds()).toContain("Leader");
+    expect(await wine.raftLite(lab, "status", ...ports.map(urlOf)).succeeds()).toContain("Leader");
 
     await killed.kill();
     for (const port of ports) await freed(port);
@@ -103,10 +105,10 @@ describe.skipIf(!hasWine)("on Windows", () => {
     const restore = `npx raft-lite restore - --data-dir "R & D\\N" --id N --port ${port} < redirected`;
     const lines = await wine.typed(lab, restore).succeeds();
     await wine.raftLite(lab, "restore", "a backup", "--data-dir", "again", "--id", "N").succeeds();
-    const flags = ["--id", "N", "--port", `${port}`, "--data-dir", "R & D\\N", "--host", "127.0.0.1"];
+    const flags = ["--id", "N", "--port", `${port}`, "--data-dir", "R & D\\N", ...PATIENT];
     const leader = wine.raftLite(lab, "node", ...flags);
     await healthy(port);
-    wine.typed(lab, `${/^ {2}(.* --join .*)$/m.exec(lines)![1]} --host 127.0.0.1`);
+    const joiner = wine.typed(lab, `${/^ {2}(.* --join .*)$/m.exec(lines)![1]} ${PATIENT.join(" ")}`);
     await until(
       "two voters",
       async () => (await call(`${urlOf(port)}/v1/members`)).text.split('"voter"').length === 3,
@@ -115,11 +117,10 @@ describe.skipIf(!hasWine)("on Windows", () => {
     expect(await wine.raftLite(lab, "members", urlOf(second)).succeeds()).toMatch(/^A +voter/m);
     expect(existsSync(join(lab.directory, "R & D/A-new/raft.sqlite"))).toBe(true);
 
-    const { leader: before } = await send(port, "SET x=6");
+    expect((await send(port, "SET x=6")).leader).toBe("N");
     leader.pressCtrlC();
     await leader.succeeds();
-    // Alone, A could not win an election.
-    if (before === "N") await until("A has led", async () => (await statusAt(second)).leader === "A");
+    await joiner.prints(/Leader N hands over/);
   });
 
   test("lock runs a batch file with its arguments, and ends a command's tree when the lock is lost", async ({
@@ -160,7 +161,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
   test("lab --cmd crashes a program that cmd.exe has started, and leaves none running", async ({ lab }) => {
     copyFileSync(join(CHECKOUT, "test/lab/node.js"), join(lab.directory, "my node.mjs"));
     const template =
-      'echo {port}>>ports && node "my node.mjs" --id {id} --port {port} --peers {peers} --dir {dir}';
+      'echo {port}>>ports && node "my node.mjs" --id {id} --port {port} --peers {addresses} --dir {dir}';
     const output = await wine
       .raftLite(lab, "lab", "--cmd", template, "--out", "my report")
       .succeeds(LAB_WITHIN_MS);

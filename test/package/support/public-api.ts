@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join } from "node:path/posix";
 import type { ClassElement, Declaration, ParamPattern, Statement, TSSignature } from "oxc-parser";
 import { parseSync } from "oxc-parser";
 
