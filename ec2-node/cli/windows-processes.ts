@@ -1,9 +1,13 @@
-import { execFile } from "node:child_process";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { statSync } from "node:fs";
 import { delimiter, extname, resolve } from "node:path";
+import { finished } from "node:stream/promises";
 import { quotedForWindows } from "./shell-text.ts";
 
 /** Windows has no process groups and no signals, and runs batch files only through cmd.exe. */
+
+const READ_WITHIN_MS = 100;
 
 /**
  * Kills a process that still runs, and its descendants. It does not block: taskkill takes some tenths of a second. The id of a
@@ -27,13 +31,19 @@ export async function killWindowsTree(root: number): Promise<void> {
   }
 }
 
-function run(program: string, ...args: string[]): Promise<{ hasFailed: boolean; output: string }> {
-  return new Promise((done) => {
-    execFile(program, args, { windowsHide: true, encoding: "latin1" }, (error, stdout) =>
-      // The output may be UTF-16.
-      done({ hasFailed: error !== null, output: stdout.replaceAll("\0", "") }),
-    );
+async function run(program: string, ...args: string[]): Promise<{ hasFailed: boolean; output: string }> {
+  const child = spawn(program, args, { windowsHide: true, stdio: ["ignore", "pipe", "ignore"] });
+  let output = "";
+  // It may be UTF-16.
+  child.stdout.setEncoding("latin1").on("data", (text: string) => {
+    output += text.replaceAll("\0", "");
   });
+  const [code] = await once(child, "exit").catch(() => []);
+  // Under Wine the desktop's process may inherit the pipe, and never close it.
+  await finished(child.stdout, { signal: AbortSignal.timeout(READ_WITHIN_MS) }).catch(() =>
+    child.stdout.destroy(),
+  );
+  return { hasFailed: code !== 0, output };
 }
 
 /**

@@ -81,7 +81,9 @@ test("startNode refuses peers that have not joined, also after a start alone; th
     const options = { id: "A", port: 0, dataDir: at("A"), onEvent: (one: unknown) => events.push(one) };
     await expect(startNode({ ...options, peers: [`B=${peer}`] })).rejects.toMatchObject({
       code: "restored-directory",
-      message: expect.stringContaining(`{"id":"B","port":${ports[0]},"dataDir":${JSON.stringify(at("B-new"))},"join":[`),
+      message: expect.stringContaining(
+        `{"id":"B","port":${ports[0]},"dataDir":${JSON.stringify(at("B-new"))},"join":[`,
+      ),
     });
     await expect(startNode({ ...options, join: [peer] })).rejects.toThrow("an empty dataDir");
     expect(events).toEqual([]);

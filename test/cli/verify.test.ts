@@ -10,7 +10,7 @@ import type { Verdict } from "../../shared/recording/verdict.ts";
 import { crc32c } from "../../shared/storage/crc32c.ts";
 import type { Tape } from "../recording/support.ts";
 import { healthy, healthyState, judge, wins } from "../recording/support.ts";
-import { IS_WINDOWS } from "../support/machine.ts";
+import { canLinkDirectories, IS_WINDOWS } from "../support/machine.ts";
 
 const BIN = join(import.meta.dirname, "..", "..", "bin", "raft-lite.js");
 const temporary = mkdtempSync(join(tmpdir(), "raft-lite-verify-"));
@@ -96,9 +96,13 @@ test("one file, one directory, or several", async () => {
   expect(await nodesOf(directory)).toEqual(["A", "B", "C"]);
   expect(await nodesOf(path("A"), path("B"))).toEqual(["A", "B"]);
   expect(await nodesOf(join(path("C"), "C-storeC-000001.ndjson"))).toEqual(["C"]);
-  // The same by two ways counts once.
-  symlinkSync(directory, join(temporary, "link"), "junction");
-  expect(await nodesOf(directory, path("A"), join(temporary, "link"))).toEqual(["A", "B", "C"]);
+});
+
+test.skipIf(!canLinkDirectories())("the same recording by several ways counts once", async () => {
+  const [directory, link] = [store("linked", healthy()), join(temporary, "link")];
+  symlinkSync(directory, link, "junction");
+  const found = await findRecordings([directory, join(directory, "A", "trace"), link]);
+  expect(found.map(({ node }) => node).sort()).toEqual(["A", "B", "C"]);
 });
 
 describe("files that go while they are read", () => {

@@ -5,11 +5,13 @@ import { dirname, join } from "node:path";
 import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { testSeed } from "../../scripts/test-seed.ts";
+import { canLinkDirectories, IS_WINDOWS } from "../support/machine.ts";
 import { randomFrom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
-import { IS_WINDOWS } from "../support/machine.ts";
 
 const CHECKOUT = join(import.meta.dirname, "../..");
+
+const withLink = test.skipIf(!canLinkDirectories());
 
 /** Runs vitest with the project's reporter on these files. */
 function vitest(files: Record<string, string>, env: NodeJS.ProcessEnv) {
@@ -34,13 +36,13 @@ const SKIPS = {
   "test/cli/start-options.test.ts": `test("a user who may not write", ({ skip }) => skip());`,
 };
 
-test("skipped tests are named and counted", () => {
+withLink("skipped tests are named and counted", () => {
   const { status, lines } = vitest(SKIPS, { TEST_SKIPS: "" });
   expect(lines).toContain("skipped: a.test.js > emulator > vanishes");
   expect([status, lines.at(-1)]).toEqual([0, "tests: 2 passed, 0 failed, 2 skipped"]);
 });
 
-test("in the gate a skipped test fails, unless it is listed with its reason", () => {
+withLink("in the gate a skipped test fails, unless it is listed with its reason", () => {
   const { status, lines } = vitest(SKIPS, { TEST_SKIPS: "fail" });
   expect(lines).toContainEqual(
     expect.stringMatching(/^FAILED, skipped .*: a.test.js > emulator > vanishes$/),
@@ -49,7 +51,7 @@ test("in the gate a skipped test fails, unless it is listed with its reason", ()
   expect([status, lines.at(-1)]).toEqual([1, "tests: 2 passed, 1 failed, 1 skipped"]);
 });
 
-test("a failure prints the line that replays it, also that of a file that cannot be loaded", () => {
+withLink("a failure prints the line that replays it, also that of a file that cannot be loaded", () => {
   const files = { "a.test.js": "test('fails', () => expect(1).toBe(2));", "b.test.js": "throw new Error();" };
   const { status, lines } = vitest(files, { TEST_SEED: "42" });
   const seed = IS_WINDOWS ? 'set "TEST_SEED=42" &&' : "TEST_SEED=42";

@@ -1,9 +1,24 @@
-import { rmSync } from "node:fs";
+import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 
 /** What tests must know of the machine that they run on. */
 
 /** No file modes, no signals but the one that kills, no POSIX shell, and symbolic links for administrators only. */
 export const IS_WINDOWS: boolean = process.platform === "win32";
+
+/** Whether a link to a directory can be made, on Windows as a junction. Some file systems have none. */
+export function canLinkDirectories(): boolean {
+  const directory = mkdtempSync(join(tmpdir(), "raft-lite-"));
+  try {
+    symlinkSync(mkdtempSync(join(directory, "target-")), join(directory, "link"), "junction");
+    return true;
+  } catch {
+    return false;
+  } finally {
+    removeTemporary(directory);
+  }
+}
 
 /** Removes a test's directory. Windows keeps it while a file is open, and a storage that has failed never closes its own. */
 export function removeTemporary(directory: string): void {

@@ -83,15 +83,20 @@ const TRANSPORTS = [
 ] as const;
 
 // Other systems refuse or reset a connection when the queue is full.
-test.skipIf(process.platform !== "linux")("an address that swallows packets is given up long before a large message would be", async () => {
-  const port = await blackHole();
-  const startedAt = performance.now();
-  const calls = TRANSPORTS.map(([, make]) =>
-    failure(opened<Transport & { close(): void }>(make()).post(`http://127.0.0.1:${port}`, LARGEST, LONG_MS)),
-  );
-  for (const error of await Promise.all(calls)) expect(error.failure).toBe("timeout");
-  expect(performance.now() - startedAt).toBeLessThan(LONG_MS / 3);
-});
+test.skipIf(process.platform !== "linux")(
+  "an address that swallows packets is given up long before a large message would be",
+  async () => {
+    const port = await blackHole();
+    const startedAt = performance.now();
+    const calls = TRANSPORTS.map(([, make]) =>
+      failure(
+        opened<Transport & { close(): void }>(make()).post(`http://127.0.0.1:${port}`, LARGEST, LONG_MS),
+      ),
+    );
+    for (const error of await Promise.all(calls)) expect(error.failure).toBe("timeout");
+    expect(performance.now() - startedAt).toBeLessThan(LONG_MS / 3);
+  },
+);
 
 describe.each(TRANSPORTS)("%s", (name, make) => {
   test("says of a name without an address that it is unresolved, failed or pending", async () => {

@@ -1,8 +1,8 @@
 import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect } from "vitest";
-import { listenError } from "../../ec2-node/cli/free-ports.ts";
 import { quotedForWindows, removalLine } from "../../ec2-node/cli/shell-text.ts";
+import { probe } from "../../ec2-node/peers/probe.ts";
 import { call, post } from "../process/support/http.ts";
 import type { Lab } from "../process/support/lab.ts";
 import { CHECKOUT, test } from "../process/support/lab.ts";
@@ -19,7 +19,7 @@ const statusAt = async (port: number) => JSON.parse((await call(`${urlOf(port)}/
 const healthy = (port: number) =>
   until(`port ${port} is healthy`, async () => (await call(`${urlOf(port)}/health`)).status === 200);
 const freed = (port: number) =>
-  until(`port ${port} is free`, async () => (await listenError("127.0.0.1", port)) === null);
+  until(`nothing listens at port ${port}`, async () => (await probe(urlOf(port))) === "refused");
 const send = (port: number, cmd: string) =>
   until(`${cmd} is answered`, async () => {
     const reply = await post(`${urlOf(port)}/command`, { cmd });
@@ -165,7 +165,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     const output = await wine
       .raftLite(lab, "lab", "--cmd", template, "--out", "my report")
       .succeeds(LAB_WITHIN_MS);
-    expect(output).toMatch(/scenarios held, 1 left out/);
+    expect(output).toContain("8 of 8 scenarios held.");
     expect(existsSync(join(lab.directory, "my report/report.html"))).toBe(true);
     for (const port of readFileSync(join(lab.directory, "ports"), "utf8").match(/\d+/g)!)
       await freed(Number(port));
