@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "n
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { DatabaseSync } from "node:sqlite";
+import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { NodeStorage } from "../../ec2-node/disk/storage.ts";
 import { openNodeStorage } from "../../ec2-node/disk/storage.ts";
@@ -13,7 +14,7 @@ import { IS_WINDOWS } from "../support/machine.ts";
 import { command } from "./entries.ts";
 import { SHORT_WAL, withDirectory } from "./support.ts";
 
-const WRITER = join(import.meta.dirname, "writer-process.ts");
+const WRITER = fileURLToPath(new URL("./writer-process.ts", import.meta.url));
 const A = { id: "A", mintStoreId: () => "store-1" };
 
 const withCode = (code: string) => expect.objectContaining({ code });

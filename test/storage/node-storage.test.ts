@@ -2,6 +2,7 @@ import { spawnSync } from "node:child_process";
 import { statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import type { NodeStorage } from "../../ec2-node/disk/storage.ts";
 import { openNodeStorage } from "../../ec2-node/disk/storage.ts";
@@ -9,7 +10,7 @@ import type { FileSyncs, SyncedFile } from "../../ec2-node/disk/write-ahead-log.
 import { LogStore } from "../../shared/storage/log-store.ts";
 import { SHORT_WAL, withDirectory } from "./support.ts";
 
-const WRITER = join(import.meta.dirname, "writer-process.ts");
+const WRITER = fileURLToPath(new URL("./writer-process.ts", import.meta.url));
 const A = { id: "A", mintStoreId: () => "store-1" };
 
 const withCode = (code: string) => expect.objectContaining({ code });
