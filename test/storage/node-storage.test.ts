@@ -2,6 +2,7 @@ import { spawnSync } from "node:child_process";
 import { statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
+import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import type { NodeStorage } from "../../ec2-node/disk/storage.ts";
 import { openNodeStorage } from "../../ec2-node/disk/storage.ts";
@@ -9,7 +10,7 @@ import type { FileSyncs, SyncedFile } from "../../ec2-node/disk/write-ahead-log.
 import { LogStore } from "../../shared/storage/log-store.ts";
 import { SHORT_WAL, withDirectory } from "./support.ts";
 
-const WRITER = new URL("./writer-process.ts", import.meta.url).pathname;
+const WRITER = fileURLToPath(new URL("./writer-process.ts", import.meta.url));
 const A = { id: "A", mintStoreId: () => "store-1" };
 
 const withCode = (code: string) => expect.objectContaining({ code });
@@ -136,7 +137,8 @@ describe("sync", () => {
       await expect(storage.getAlarm()).rejects.toThrow(failure);
       await expect(storage.close()).rejects.toThrow(failure);
       expect(syncs.calls).toHaveLength(1);
-      await expect(first).rejects.toThrow(new RegExp(`${directory} failed \\(EIO.*\\)\\. Check it`));
+      await expect(first).rejects.toThrow(`${directory} failed (EIO`);
+      await expect(first).rejects.toThrow(/failed \(EIO.*\)\. Check it/);
     }, syncs);
   });
 
