@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 
 interface Locked {
@@ -47,7 +47,7 @@ test("where none is pinned and the user's own is too old, npm ci says so", () =>
 test.runIf(process.platform === "linux")(
   "the Node that units of earlier releases start is still there",
   () => {
-    const { stdout } = spawnSync("node_modules/node/bin/node", ["--version"], { encoding: "utf8" });
+    const { stdout } = spawnSync(resolve("node_modules/node/bin/node"), ["--version"], { encoding: "utf8" });
     expect(stdout).toMatch(/^v24\./);
   },
 );

@@ -64,7 +64,7 @@ describe.skipIf(!hasWine)("on Windows", () => {
     await cut.succeeds();
     const other = ports["ABC".indexOf(isolated) === 0 ? 1 : 0]!;
     await send(other, "SET y=1");
-    await wine.typed(lab, `npx raft-lite chaos reconnect ${isolated} --url ${url}`).succeeds();
+    await wine.typed(lab, `npx raft-lite chaos reconnect --url ${url}`).succeeds();
     for (const port of ports) {
       await until("the uncommitted write is dropped", async () => {
         const log = JSON.stringify((await statusAt(port)).log);
