@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 
 /** `npm run dev`, where it does not come to nodes: test/edge runs whole clusters of it. */
 const DEV = resolve(import.meta.dirname, "../../scripts/dev.ts");
@@ -53,13 +53,26 @@ test.each<[string, RegExp, NodeJS.Signals]>([
   ["with its nodes running", /Nodes: /, "SIGINT"],
 ])("stopping it %s is no failure", async (_, when, how) => {
   let isAsked = false;
-  const { code, signal, stderr } = await run(["--port", "0"], (text, running) => {
+  const { code, signal } = await run(["--port", "0"], (text, running) => {
     if (isAsked || !when.test(text)) return;
     isAsked = true;
     running.kill(how);
   });
   expect({ isAsked, code, signal }).toEqual({ isAsked: true, code: 0, signal: null });
-  expect(stderr).not.toMatch(/goroutine|esbuild/);
+});
+
+test("wrangler's errors are shown, but not the trace that esbuild may print during a stop", async () => {
+  expect((await run(["--port", "0", "--no-such-flag"], () => undefined)).stderr).toContain(
+    "Unknown argument",
+  );
+  // The real trace comes at some stops only.
+  const trace = `if (/wrangler.js$/.test(process.argv[1])) for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => console.error("goroutine"))`;
+  vi.stubEnv("NODE_OPTIONS", `--import=data:text/javascript,${encodeURIComponent(trace)}`);
+  const { stderr } = await run(
+    ["--port", "0"],
+    (text, running) => /Afresh/.test(text) && running.kill("SIGINT"),
+  );
+  expect(stderr).not.toContain("goroutine");
 });
 
 test("the line that starts afresh is quoted", async () => {
