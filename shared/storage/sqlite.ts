@@ -219,8 +219,13 @@ function isSeveral(text: string): boolean {
   return false;
 }
 
-function toSqlite(value: SqlBinding): SqliteBinding {
+/** Node 22 binds an empty array as NULL, unless there is memory behind it. */
+const EMPTY_BLOB = new Uint8Array(new ArrayBuffer(1), 0, 0);
+
+/** @internal for tests */
+export function toSqlite(value: SqlBinding): SqliteBinding {
   if (typeof value === "number" || typeof value === "string" || value === null) return value;
+  if ((value as Partial<ArrayBuffer> | undefined)?.byteLength === 0) return EMPTY_BLOB;
   if (value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);

@@ -32,7 +32,8 @@ test("there are examples", () => {
   expect(examples).toHaveLength(7);
 });
 
-test.each(examples)("example %#", async (source) => {
+test.for(examples)("example %#", async (source, { skip }) => {
+  skip(source.includes("await using") && Number.parseInt(process.versions.node, 10) < 24, "needs Node 24");
   const { send, get } = await realCluster();
   const printed: string[] = [];
   const console = {

@@ -1,4 +1,4 @@
-import type { SQLInputValue, StatementSync } from "node:sqlite";
+import type { StatementSync } from "node:sqlite";
 import { DatabaseSync } from "node:sqlite";
 import type { Command } from "../../shared/node/state-machine/command.ts";
 import { FIRST_LEVEL } from "../../shared/raft/level.ts";
@@ -14,6 +14,7 @@ import type {
   SqlStorage,
   SqlValue,
 } from "../../shared/storage/port.ts";
+import { toSqlite } from "../../shared/storage/sqlite.ts";
 import { ChangeLog } from "../../shared/store/change-log.ts";
 import type { KeySpaceLimits } from "../../shared/store/key-cache.ts";
 import type { Change } from "../../shared/store/key-state.ts";
@@ -88,7 +89,7 @@ export class TestStorage implements DurableStorage {
       statement = this.database.prepare(query);
       this.#statements.set(query, statement);
     }
-    const rows = statement.all(...(bindings as SQLInputValue[]));
+    const rows = statement.all(...bindings.map(toSqlite));
     for (const row of rows) {
       for (const [name, value] of Object.entries(row)) {
         if (value instanceof Uint8Array) row[name] = value.slice().buffer as never;
