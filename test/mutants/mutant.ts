@@ -22,11 +22,15 @@ export function mutant(name: string, more: readonly string[] = []): Mutant {
     for (const part of ["shared", "sim", "package.json", ...more]) {
       cpSync(join(root, part), join(directory, part), { recursive: true });
     }
-    symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
+    symlinkSync(join(root, "node_modules"), join(directory, "node_modules"), "junction");
     const patch = join(import.meta.dirname, `${name}.patch`);
     // Outside any repository, even when the temporary directory lies in one.
     const env = { ...process.env, GIT_CEILING_DIRECTORIES: tmpdir(), GIT_DIR: join(directory, "none") };
-    execFileSync("git", ["apply", "--whitespace=nowarn", patch], { cwd: directory, env, stdio: "pipe" });
+    execFileSync("git", ["-c", "core.autocrlf=false", "apply", "--whitespace=nowarn", patch], {
+      cwd: directory,
+      env,
+      stdio: "pipe",
+    });
   } catch (error) {
     gone();
     throw error;

@@ -1,3 +1,4 @@
+import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,6 +7,11 @@ import { join } from "node:path";
 
 /** No file modes, no signals but the one that kills, no POSIX shell, and symbolic links for administrators only. */
 export const IS_WINDOWS: boolean = process.platform === "win32";
+
+/** A download of the sources works without git. */
+export function hasGit(): boolean {
+  return spawnSync("git", ["--version"]).status === 0;
+}
 
 /** Whether a link to a directory can be made, on Windows as a junction. Some file systems have none. */
 export function canLinkDirectories(): boolean {

@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { canLinkDirectories, hasGit } from "../../support/machine.ts";
 import { CASES } from "./cases.ts";
 import { isPinned, readSeeds } from "./seeds.ts";
 
@@ -11,10 +12,12 @@ test("each case has one seed", () => {
   expect(Object.keys(seeds), "run `npm run sim:pin`").toEqual(CASES.map(({ name }) => name).sort());
 });
 
-test.concurrent.each([
-  "core-ack-before-durability breaks committed-on-quorum",
-  "node-outcome-guessed breaks none-means-none",
-])("%s", async (name) => {
+test
+  .skipIf(!hasGit() || !canLinkDirectories())
+  .concurrent.each([
+    "core-ack-before-durability breaks committed-on-quorum",
+    "node-outcome-guessed breaks none-means-none",
+  ])("%s", async (name) => {
   expect(await isPinned(named(name), seeds[name]), "run `npm run sim:pin`").toBe(true);
 });
 
