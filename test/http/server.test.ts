@@ -1,6 +1,7 @@
 import { Agent, request } from "node:http";
+import { Server } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
 import type { HttpServer } from "../../ec2-node/http/server.ts";
 import { listen } from "../../ec2-node/http/server.ts";
@@ -88,6 +89,17 @@ describe("listening", () => {
       code: "port-in-use",
       message: `port ${port} is in use: stop what listens there, or choose another with --port`,
     });
+  });
+
+  test.each([
+    [80, "is reserved to administrators: choose one above 1023"],
+    [8000, "is reserved by the system: choose another"],
+  ])("port %i, where it is not allowed, %s", async (port, advice) => {
+    vi.spyOn(Server.prototype, "listen").mockImplementation(function (this: Server) {
+      queueMicrotask(() => this.emit("error", Object.assign(new Error("listen"), { code: "EACCES" })));
+      return this;
+    });
+    await expect(serve(fakeNode(), "127.0.0.1", port)).rejects.toThrow(advice);
   });
 
   test.each([
