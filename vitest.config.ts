@@ -16,9 +16,10 @@ const resolve = {
 const SLOW = "**/*.slow.test.ts";
 /** Those of them that only compute, in virtual time: `npm run test:sweeps`. */
 const SWEEPS = [
-  "{fuzz,model,node,recording,store}/*.slow.test.ts",
+  "verification/{fuzz,model}/*.slow.test.ts",
+  "shared/{node,recording,store}/*.slow.test.ts",
   "sim/**/!(main).slow.test.ts",
-  "aws/{crashes,rough-weather}.slow.test.ts",
+  "cli/ec2/{crashes,rough-weather}.slow.test.ts",
 ];
 
 /** Tests that run under Node alone: first all that compute, then all that start nodes as processes. */
@@ -34,11 +35,7 @@ function underNode(
         name: `${prefix}unit`,
         dir: "test",
         include,
-        exclude: [
-          ...exclude,
-          "{compat,consul-clients,edge,hosts,process,windows,worker}/**",
-          "package/tarball/**",
-        ],
+        exclude: [...exclude, "{system,worker}/**", "package/tarball/**"],
         pool: "forks",
         // Files share a process, which halves the time that all take: what a test puts in the place of something else is
         // taken away again before the next one.
@@ -57,7 +54,7 @@ function underNode(
       resolve,
       test: {
         name: `${prefix}process`,
-        dir: "test/process",
+        dir: "test/system/process",
         include,
         exclude,
         pool: "forks",
@@ -85,7 +82,7 @@ export default defineConfig({
       provider: "istanbul",
       reporter: ["text", "html"],
       reportOnFailure: true,
-      include: ["shared/**/*.ts", "worker/**/*.ts", "ec2-node/**/*.ts", "sim/**/*.ts"],
+      include: ["shared/**/*.ts", "worker/**/*.ts", "ec2-node/**/*.ts", "cli/**/*.ts", "sim/**/*.ts"],
     },
     projects: [
       ...underNode("", { exclude: [SLOW] }),
@@ -127,7 +124,7 @@ export default defineConfig({
         test: {
           name: "worker",
           include: ["test/worker/**/*.test.ts"],
-          globalSetup: ["test/compat/support/provide-tables.ts"],
+          globalSetup: ["test/system/compat/support/provide-tables.ts"],
           setupFiles: ["test/worker/support/silence-at-end.ts"],
           fileParallelism: false,
           testTimeout: 60_000,
@@ -140,7 +137,7 @@ export default defineConfig({
         test: {
           // Durable Objects under Miniflare and `wrangler dev`, seen from outside.
           name: "edge",
-          include: ["test/edge/**/*.test.ts"],
+          include: ["test/system/edge/**/*.test.ts"],
           pool: "forks",
           maxWorkers: 2,
           testTimeout: 120_000,
@@ -152,7 +149,7 @@ export default defineConfig({
         // `npm run test:compat`: nodes, data and interfaces of earlier releases beside the present one's.
         test: {
           name: "compat",
-          include: ["test/compat/**/*.test.ts"],
+          include: ["test/system/compat/**/*.test.ts"],
           pool: "forks",
           maxWorkers: 2,
           testTimeout: 120_000,
@@ -164,7 +161,7 @@ export default defineConfig({
         // `npm run test:consul`: programs that were written for Consul, unmodified, on both hosts.
         test: {
           name: "consul",
-          include: ["test/consul-clients/**/*.test.ts"],
+          include: ["test/system/consul/**/*.test.ts"],
           pool: "forks",
           maxWorkers: 2,
           testTimeout: 180_000,
@@ -176,7 +173,7 @@ export default defineConfig({
         // `npm run test:hosts`: machines of their own on this one, where that is allowed.
         test: {
           name: "hosts",
-          include: ["test/hosts/**/*.test.ts"],
+          include: ["test/system/hosts/**/*.test.ts"],
           pool: "forks",
           fileParallelism: false,
           maxWorkers: 1,
@@ -189,7 +186,7 @@ export default defineConfig({
         // `npm run test:windows`: Node for Windows, under Wine.
         test: {
           name: "windows",
-          include: ["test/windows/**/*.test.ts"],
+          include: ["test/system/windows/**/*.test.ts"],
           pool: "forks",
           testTimeout: 300_000,
           hookTimeout: 300_000,

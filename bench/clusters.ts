@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import type { ReservedPorts } from "../ec2-node/lab/stage/ports.ts";
-import { reservePorts } from "../ec2-node/lab/stage/ports.ts";
-import { until } from "../test/process/support/until.ts";
+import type { ReservedPorts } from "../cli/lab/harness/ports.ts";
+import { reservePorts } from "../cli/lab/harness/ports.ts";
+import { until } from "../test/support/process/until.ts";
 import type { Dialect } from "./requests.ts";
 import type { System } from "./results.ts";
 

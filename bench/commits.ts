@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { unpackCommit } from "../test/compat/support/release.ts";
+import { unpackCommit } from "../test/system/compat/support/release.ts";
 import type { BenchCluster } from "./clusters.ts";
 import { EtcdCluster, etcdVersion, RaftLiteCluster } from "./clusters.ts";
 import { inTurn, sum, whole } from "./figures.ts";

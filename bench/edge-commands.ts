@@ -1,6 +1,6 @@
 import { Agent } from "node:http";
-import type { MiniflareEdge } from "../test/edge/support/miniflare-edge.ts";
-import { call } from "../test/process/support/http.ts";
+import { call } from "../test/support/process/http.ts";
+import type { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
 
 const value = "x".repeat(256);
 

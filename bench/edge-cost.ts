@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { cpus, loadavg } from "node:os";
 import { join } from "node:path";
-import { MiniflareEdge } from "../test/edge/support/miniflare-edge.ts";
-import { quietCounts } from "../test/edge/support/object-counts.ts";
-import { CHECKOUT, Lab } from "../test/process/support/lab-room.ts";
+import { CHECKOUT, Lab } from "../test/support/process/sandbox.ts";
+import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
+import { quietCounts } from "../test/system/edge/support/object-counts.ts";
 import type { Usage } from "./edge-bill.ts";
 import { billOf, monthOf, monthOfCycles } from "./edge-bill.ts";
 import type { Measured } from "./edge-usage.ts";

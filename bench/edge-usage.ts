@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { MiniflareEdge } from "../test/edge/support/miniflare-edge.ts";
-import type { ObjectCounts } from "../test/edge/support/object-counts.ts";
-import { countsOf, difference, quietCounts, total } from "../test/edge/support/object-counts.ts";
+import type { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
+import type { ObjectCounts } from "../test/system/edge/support/object-counts.ts";
+import { countsOf, difference, quietCounts, total } from "../test/system/edge/support/object-counts.ts";
 import type { Usage } from "./edge-bill.ts";
 import { OBJECT_GB } from "./edge-bill.ts";
 import { EdgeCommands } from "./edge-commands.ts";

@@ -1,7 +1,7 @@
-import { MiniflareEdge } from "../test/edge/support/miniflare-edge.ts";
-import { countsOf, difference, total } from "../test/edge/support/object-counts.ts";
-import { call } from "../test/process/support/http.ts";
-import { Lab } from "../test/process/support/lab-room.ts";
+import { call } from "../test/support/process/http.ts";
+import { Lab } from "../test/support/process/sandbox.ts";
+import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
+import { countsOf, difference, total } from "../test/system/edge/support/object-counts.ts";
 import { EdgeCommands } from "./edge-commands.ts";
 import { inTurn, median, quantiles, rangeText, spread } from "./figures.ts";
 import { readFlags } from "./flags.ts";

@@ -1,5 +1,5 @@
-import { MiniflareEdge } from "../test/edge/support/miniflare-edge.ts";
-import { CHECKOUT, Lab } from "../test/process/support/lab-room.ts";
+import { CHECKOUT, Lab } from "../test/support/process/sandbox.ts";
+import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
 import type { HeavyRequest } from "./heavy-requests.ts";
 import { heavyRequests } from "./heavy-requests.ts";
 import { measureAll, otherPuts, sendBeside, WARM_UP_MS } from "./heavy-run.ts";

@@ -1,10 +1,10 @@
 import { loadavg } from "node:os";
-import { PRESENT, unpackRelease } from "../test/compat/support/release.ts";
-import { Lab } from "../test/process/support/lab-room.ts";
+import { Lab } from "../test/support/process/sandbox.ts";
+import { PRESENT, unpackRelease } from "../test/system/compat/support/release.ts";
 import { readFlags, refuse } from "./flags.ts";
 import { besideEtcd } from "./lasting/beside-etcd.ts";
-import { openObjects } from "./lasting/edge-stage.ts";
-import { openNodes } from "./lasting/node-stage.ts";
+import { openObjects } from "./lasting/edge-harness.ts";
+import { openNodes } from "./lasting/node-harness.ts";
 import { compacting, join, overwrites, upgrade } from "./lasting/scenarios.ts";
 import type { Goal } from "./results.ts";
 import { markdownHead, markdownRow } from "./tables.ts";

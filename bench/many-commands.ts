@@ -1,8 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
-import { post } from "../test/process/support/http.ts";
-import type { Lab } from "../test/process/support/lab-room.ts";
-import { CHECKOUT } from "../test/process/support/lab-room.ts";
+import { post } from "../test/support/process/http.ts";
+import type { Lab } from "../test/support/process/sandbox.ts";
+import { CHECKOUT } from "../test/support/process/sandbox.ts";
 import { keyOf, randomText } from "./requests.ts";
 
 /**

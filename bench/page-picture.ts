@@ -1,7 +1,7 @@
 import { join } from "node:path";
-import { ClusterPage, startCluster } from "../test/process/support/cluster-page.ts";
-import { Lab } from "../test/process/support/lab-room.ts";
-import { openBrowser } from "../test/process/support/web-browser.ts";
+import { ClusterPage, startCluster } from "../test/support/process/cluster-page.ts";
+import { Lab } from "../test/support/process/sandbox.ts";
+import { openBrowser } from "../test/support/process/web-browser.ts";
 
 /** `npx node bench/page-picture.ts`: makes the README's picture, of a real cluster whose leader was cut off. Needs Chromium. */
 

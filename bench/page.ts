@@ -1,6 +1,6 @@
-import { ClusterPage } from "../test/process/support/cluster-page.ts";
-import { Lab } from "../test/process/support/lab-room.ts";
-import { openBrowser } from "../test/process/support/web-browser.ts";
+import { ClusterPage } from "../test/support/process/cluster-page.ts";
+import { Lab } from "../test/support/process/sandbox.ts";
+import { openBrowser } from "../test/support/process/web-browser.ts";
 import { RaftLiteCluster } from "./clusters.ts";
 import { rangeText, spread } from "./figures.ts";
 import { readFlags } from "./flags.ts";

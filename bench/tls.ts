@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
-import { reportOf } from "../ec2-node/cli/node-report.ts";
-import { trustCa } from "../ec2-node/cli/trusted-ca.ts";
-import { writeCertificates } from "../ec2-node/tls/certificate-directory.ts";
-import { Lab } from "../test/process/support/lab-room.ts";
-import { until } from "../test/process/support/until.ts";
+import { writeCertificates } from "../cli/certs/certificate-directory.ts";
+import { reportOf } from "../cli/support/node-report.ts";
+import { trustCa } from "../cli/support/trusted-ca.ts";
+import { Lab } from "../test/support/process/sandbox.ts";
+import { until } from "../test/support/process/until.ts";
 import { inTurn, rangeText, spread, sum, whole } from "./figures.ts";
 import { readFlags } from "./flags.ts";
 import { load } from "./load.ts";

@@ -39,9 +39,9 @@ delete process.env[STANDS_IN_FOR];
 const isStandIn = standsInFor === String(process.ppid) && process.channel !== undefined;
 
 /** The package does not hold the sources: Node would not strip types below node_modules. */
-const isRepository = existsSync(new URL("../ec2-node/main.ts", import.meta.url));
+const isRepository = existsSync(new URL("../cli/main.ts", import.meta.url));
 
-/** Without a terminal SIGHUP is no signal to stop (ec2-node/cli/stop-signals.ts). */
+/** Without a terminal SIGHUP is no signal to stop (cli/support/stop-signals.ts). */
 const outlastsHangup = process.platform !== "win32" && !isatty(1) && !isatty(2);
 
 beginAgainWithFlags();
@@ -52,7 +52,7 @@ if (canRun()) {
   if (isStandIn) standIn(process.ppid);
   silenceKnownWarnings();
   nodeModule.enableCompileCache?.();
-  await (isRepository ? import("../ec2-node/main.ts") : import("../dist/ec2-node/main.js"));
+  await (isRepository ? import("../cli/main.ts") : import("../dist/cli/main.js"));
 } else {
   const command = isStandIn ? undefined : isRepository ? findPinnedNode() : withSqlite();
   if (command === undefined) {

@@ -1,9 +1,9 @@
 // For programs whose own `lib` has no Symbol.asyncDispose yet.
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
 import type { NodeEventSink } from "../shared/node/observe/events.ts";
 import { LogLines } from "../shared/node/observe/log-lines.ts";
+import { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { systemClock } from "./host.ts";

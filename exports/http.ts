@@ -1,8 +1,9 @@
 /** `raft-lite/http`: a node's whole HTTP face as one function from a fetch Request to a Response. */
+
+export type { PageOptions, PageRefusal } from "../shared/http/browser/page-rules.ts";
 export type { StoreReader } from "../shared/http/context.ts";
 export { createHandler } from "../shared/http/handler.ts";
 export type { HandlerOptions, OwnRoutes } from "../shared/http/handler-options.ts";
 export type { HttpHost } from "../shared/http/host.ts";
 export { webHost } from "../shared/http/host.ts";
 export { CLIENT_BODY_LIMIT_BYTES, RAFT_BODY_LIMIT_BYTES } from "../shared/http/limits.ts";
-export type { PageOptions, PageRefusal } from "../shared/http/page-rules.ts";

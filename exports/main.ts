@@ -4,7 +4,7 @@
  */
 export { RaftLiteError } from "../shared/errors.ts";
 export type { CommandOutcome, Health, NodeStatus, RequestOptions } from "../shared/node/api.ts";
-export type { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
+export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
 export type {
   CommandHandler,

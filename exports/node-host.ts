@@ -3,7 +3,7 @@ export type { HostedNode } from "../ec2-node/start-node.ts";
 export { startNode } from "../ec2-node/start-node.ts";
 export type { StartNodeOptions } from "../ec2-node/start-node-options.ts";
 export type { TlsSettings } from "../ec2-node/tls/settings.ts";
-export type { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
 export type { Timings } from "../shared/node/defaults.ts";
 export { defaultTimings, labTimings } from "../shared/node/defaults.ts";
+export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export { KeyValueStore } from "../shared/store/key-value-store.ts";

@@ -19,7 +19,6 @@ export type {
   WaitEnd,
   WaitOptions,
 } from "../shared/node/api.ts";
-export { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
 export type { Timings } from "../shared/node/defaults.ts";
 export { defaultTimings, labTimings } from "../shared/node/defaults.ts";
 export { RaftNode } from "../shared/node/node.ts";
@@ -29,7 +28,7 @@ export type { LogLinesOptions } from "../shared/node/observe/log-lines.ts";
 export { LogLines } from "../shared/node/observe/log-lines.ts";
 export type { Metric, MetricFamily } from "../shared/node/observe/metrics.ts";
 export type { NodeRecorder } from "../shared/node/observe/recorder.ts";
-export type { ListedPeer } from "../shared/node/peers/peer-list.ts";
+export type { ListedPeer } from "../shared/node/peers/discovery/peer-list.ts";
 export type {
   Clock,
   ExchangeBody,
@@ -40,6 +39,7 @@ export type {
   TransportReply,
 } from "../shared/node/ports.ts";
 export { TransportError } from "../shared/node/ports.ts";
+export { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
 export type {
   CommandHandler,

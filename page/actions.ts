@@ -1,5 +1,5 @@
 import type { ChaosAction } from "../shared/chaos.ts";
-import type { KeyPreview } from "../shared/http/look.ts";
+import type { KeyPreview } from "../shared/http/observe/observe-reply.ts";
 import type { Answer } from "./requests.ts";
 import { post, sleep } from "./requests.ts";
 import type { SeenNode } from "./seen-node.ts";

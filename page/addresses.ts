@@ -1,4 +1,4 @@
-import type { Look } from "../shared/http/look.ts";
+import type { Look } from "../shared/http/observe/observe-reply.ts";
 
 /** The base URL of the node, or the Worker, that has served the page at `href`. */
 export function homeOf(href: string): string {

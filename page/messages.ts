@@ -1,4 +1,4 @@
-import type { Look } from "../shared/http/look.ts";
+import type { Look } from "../shared/http/observe/observe-reply.ts";
 import { logEnd } from "./seen-node.ts";
 import { shortened } from "./words.ts";
 

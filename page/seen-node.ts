@@ -1,4 +1,4 @@
-import type { Look } from "../shared/http/look.ts";
+import type { Look } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
 
 /** A node as the page knows it. */

@@ -1,4 +1,4 @@
-import type { Look } from "../shared/http/look.ts";
+import type { Look } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
 import type { ToldEvent } from "../shared/node/observe/recent-events.ts";
 import { linesOf, logEnd, votersOf } from "./seen-node.ts";

@@ -1,5 +1,5 @@
 import type { ChaosState } from "../shared/chaos.ts";
-import type { Look } from "../shared/http/look.ts";
+import type { Look } from "../shared/http/observe/observe-reply.ts";
 import { browserUrl, urlOf } from "./addresses.ts";
 import type { Message } from "./messages.ts";
 import { messagesBetween } from "./messages.ts";

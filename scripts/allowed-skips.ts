@@ -13,9 +13,13 @@ const NEW_NODE = "the machine has no Node older than 22";
 
 /** Any other skipped test fails the gate: .ci/run installs what the tests need. */
 export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
-  { file: "test/storage/data-directory.test.ts", name: "a user who may not write", reason: ROOT },
-  { file: "test/cli/start-options.test.ts", name: "a user who may not write", reason: ROOT },
+  { file: "test/ec2-node/disk/data-directory.test.ts", name: "a user who may not write", reason: ROOT },
+  { file: "test/cli/start/start-options.test.ts", name: "a user who may not write", reason: ROOT },
   { file: "test/worker/storage.test.ts", name: "with power failures", reason: NO_CRASH },
-  { file: "test/process/launcher.test.ts", name: "which Node it needs", reason: NEW_NODE },
-  { file: "test/process/crash.slow.test.ts", name: "an older Node of the machine's own", reason: NEW_NODE },
+  { file: "test/system/process/launcher.test.ts", name: "which Node it needs", reason: NEW_NODE },
+  {
+    file: "test/system/process/crash.slow.test.ts",
+    name: "an older Node of the machine's own",
+    reason: NEW_NODE,
+  },
 ];

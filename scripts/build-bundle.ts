@@ -7,10 +7,10 @@ import { rolldown } from "rolldown";
 import type { WriteEntry } from "tar";
 import { create } from "tar";
 
-/** Makes the bundle that instances are given (ec2-node/aws/bundle): the same bytes from the same sources. */
+/** Makes the bundle that instances are given (cli/ec2/bundle): the same bytes from the same sources. */
 
 const ROOT = join(import.meta.dirname, "..");
-const SOURCES = join(ROOT, "ec2-node/aws/bundle");
+const SOURCES = join(ROOT, "cli/ec2/bundle");
 /** The files beside the program and the licences, with their modes. */
 const FILES: readonly (readonly [name: string, mode: number])[] = [
   ["fetch", 0o755],
@@ -80,7 +80,7 @@ async function bundleProgram(): Promise<{ readonly code: string; readonly packag
 const packageVersionBakedIn: Plugin = {
   name: "package-version-baked-in",
   load: {
-    filter: { id: /ec2-node\/cli\/version\.ts$/ },
+    filter: { id: /ec2-node\/options\/version\.ts$/ },
     handler() {
       const { version } = readPackage(ROOT);
       return { code: `export const packageVersion = () => ${JSON.stringify(version)};`, moduleType: "js" };

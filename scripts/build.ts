@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildBundle } from "./build-bundle.ts";
 import { importsOf } from "./imports.ts";
@@ -31,8 +31,10 @@ for (const path of declarations) {
 for (const path of globSync("dist/**/*.d.ts")) if (!declarations.has(path)) rmSync(path);
 
 // The bundle that instances download, and the scripts that are part of their user data.
-const BUNDLE = "ec2-node/aws/bundle";
+const BUNDLE = "cli/ec2/bundle";
 for (const script of ["boot", "fetch"]) cpSync(join(BUNDLE, script), join("dist", BUNDLE, script));
-writeFileSync(join("dist", BUNDLE, "raft-lite.tar.gz"), await buildBundle());
+// Users' scripts take the archive from this path.
+mkdirSync("dist/ec2-node/aws/bundle", { recursive: true });
+writeFileSync("dist/ec2-node/aws/bundle/raft-lite.tar.gz", await buildBundle());
 // `raft-lite service` makes its unit of this one.
 cpSync(join(BUNDLE, "raft-lite.service"), join("dist", BUNDLE, "raft-lite.service"));

@@ -6,7 +6,7 @@ import { createInterface } from "node:readline";
 import { finished } from "node:stream/promises";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { firstWriteLines, quoted, removalLine } from "../ec2-node/cli/shell-text.ts";
+import { firstWriteLines, quoted, removalLine } from "../cli/support/shell-text.ts";
 import { terminalLine } from "../shared/terminal-line.ts";
 import { takeState } from "./dev-state.ts";
 

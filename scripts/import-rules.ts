@@ -44,14 +44,14 @@ const ROOMS: readonly Room[] = [
     ],
   },
   // Not the store: a node runs with any state machine, which comes in through its port.
-  { path: "shared/node", arrows: inNode("wire", "state-machine", "observe", "peers", "clients") },
+  { path: "shared/node", arrows: inNode("wire", "state-machine", "observe", "peers", "requests") },
   // The rooms of the node, the lowest first. Each may import those below it, and the context that the loop hands to it.
   { path: "shared/node/wire", arrows: inNode() },
   { path: "shared/node/state-machine", arrows: inNode("log-tail.ts", "wire/packed-rows.ts") },
   { path: "shared/node/observe", arrows: inNode("ports.ts", "state-machine") },
   { path: "shared/node/peers", arrows: inNode("node-context.ts", "ports.ts", "api.ts", "wire", "observe") },
   {
-    path: "shared/node/clients",
+    path: "shared/node/requests",
     arrows: [
       ...inNode("node-context.ts", "api.ts", "defaults.ts", "log-tail.ts"),
       ...inNode("wire", "state-machine", "observe", "peers"),
@@ -76,19 +76,17 @@ const ROOMS: readonly Room[] = [
   { path: "shared/client" },
   // The single files of shared/. A new folder in shared/ needs a line of its own.
   { path: "shared" },
-  // A node runs without the AWS SDK: only `ec2` loads what imports it (ec2-node/cli/ec2/ec2-command.ts).
+  // The Node host is a library: it knows no command line.
+  { path: "ec2-node", arrows: open("shared"), packages: ["node:*", "srvx"] },
+  // A node runs without the AWS SDK: only `ec2` loads what imports it (cli/commands/ec2-command.ts).
   {
-    path: "ec2-node",
-    arrows: open("shared", "ec2-node/aws", "ec2-node/tls/issue.ts"),
-    packages: ["node:*", "commander", "srvx"],
+    path: "cli",
+    arrows: open("shared", "ec2-node", "cli/ec2", "cli/certs/issue.ts"),
+    packages: ["node:*", "commander"],
   },
+  { path: "cli/ec2", arrows: open("shared", "ec2-node", "cli"), packages: ["node:*", "*"] },
   {
-    path: "ec2-node/aws",
-    arrows: open("shared", "ec2-node", "ec2-node/tls/issue.ts"),
-    packages: ["node:*", "*"],
-  },
-  {
-    path: "ec2-node/tls/issue.ts",
+    path: "cli/certs/issue.ts",
     arrows: open("ec2-node"),
     packages: ["node:*", "@peculiar/x509", "reflect-metadata"],
   },
@@ -106,27 +104,28 @@ const ROOMS: readonly Room[] = [
     arrows: open(
       "shared",
       "ec2-node",
-      "test/compat/support",
-      "test/edge/support",
-      "test/process/support",
-      "test/recording",
+      "cli",
+      "test/system/compat/support",
+      "test/system/edge/support",
+      "test/support/process",
+      "test/shared/recording",
     ),
     packages: ["node:*", "*"],
   },
   // It starts the sources in the repository, and the compiled files in the package.
-  { path: "bin", arrows: open("ec2-node", "dist/ec2-node"), packages: ["node:*"] },
-  { path: "scripts", arrows: open("ec2-node/cli/shell-text.ts"), packages: ["node:*", "*"] },
+  { path: "bin", arrows: open("cli/main.ts", "dist/cli"), packages: ["node:*"] },
+  { path: "scripts", arrows: open("cli/support/shell-text.ts"), packages: ["node:*", "*"] },
   // The fuzz itself runs wherever nodes do; the files beside it drive it on Node.
   {
-    path: "test/fuzz/portable",
-    arrows: [...types("shared/store"), ...open("test/store/model.ts")],
+    path: "test/verification/fuzz/portable",
+    arrows: [...types("shared/store"), ...open("test/shared/store/model.ts")],
     packages: ["fast-check"],
   },
   {
     path: "test",
     arrows: [
-      ...open("shared", "ec2-node", "worker", "sim", "scripts", "bin", "exports", "examples", "page"),
-      ...open("test/fuzz/portable", "bench/edge-bill.ts"),
+      ...open("shared", "ec2-node", "cli", "worker", "sim", "scripts", "bin", "exports", "examples", "page"),
+      ...open("test/verification/fuzz/portable", "bench/edge-bill.ts"),
     ],
     packages: ["node:*", "cloudflare:*", "*"],
   },

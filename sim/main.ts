@@ -2,13 +2,13 @@ import { existsSync, readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import type { Arguments } from "./arguments.ts";
 import { parseArguments, UsageError, usage } from "./arguments.ts";
-import { checkCoverage } from "./coverage.ts";
+import { checkCoverage } from "./checkers/coverage.ts";
+import { Recordings } from "./checkers/recordings.ts";
 import { runSeeds } from "./pool.ts";
-import { Recordings } from "./recordings.ts";
 import type { SeedResult } from "./run-seed.ts";
 import { runSeed } from "./run-seed.ts";
-import type { HistoryFigures } from "./store/figures.ts";
 import { evidenceLine, seedLines, totalsTable } from "./summary.ts";
+import type { HistoryFigures } from "./workloads/store/figures.ts";
 
 /** `npm run sim`. The last two lines count the seeds that passed and those that failed. Exit code 1 when one failed. */
 async function main(args: readonly string[]): Promise<number> {

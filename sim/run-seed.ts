@@ -1,17 +1,17 @@
 import type { LogEntry } from "../shared/storage/entry.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import type { InvariantName } from "./invariants/violation.ts";
-import { LockClients } from "./locks/clients.ts";
-import { figuresOfLockRun, kindsOfLockRun } from "./locks/coverage.ts";
 import { Random } from "./random.ts";
 import type { SimulationOptions, SimulationReport } from "./simulate.ts";
 import { simulate } from "./simulate.ts";
 import { simulateSpace } from "./space/simulate-space.ts";
 import type { SpaceOptions } from "./space/space-cluster.ts";
-import { callsOf, keyValueClients } from "./store/clients.ts";
-import type { HistoryFigures } from "./store/figures.ts";
-import { figuresOf, kindsOf } from "./store/figures.ts";
-import { drawShape } from "./store/load.ts";
+import { LockClients } from "./workloads/locks/clients.ts";
+import { figuresOfLockRun, kindsOfLockRun } from "./workloads/locks/coverage.ts";
+import { callsOf, keyValueClients } from "./workloads/store/clients.ts";
+import type { HistoryFigures } from "./workloads/store/figures.ts";
+import { figuresOf, kindsOf } from "./workloads/store/figures.ts";
+import { drawShape } from "./workloads/store/load.ts";
 
 /** The result of one seed. Plain data, because it is sent between processes. */
 export interface SeedResult {

@@ -1,28 +1,35 @@
 import { RaftLiteError } from "../shared/errors.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import type { NodeId } from "../shared/raft/types.ts";
-import { ClientLoop } from "./client-loop.ts";
-import { drawCluster } from "./cluster-plan.ts";
+import type { Clients, HistoryRecord, Operation } from "./checkers/history.ts";
+import { History } from "./checkers/history.ts";
+import type { Recordings } from "./checkers/recordings.ts";
+import type { Recovery } from "./checkers/recovery.ts";
+import {
+  awaitAddresses,
+  awaitLeader,
+  awaitMembers,
+  awaitTimers,
+  catchUp,
+  finish,
+} from "./checkers/recovery.ts";
+import { drawCluster } from "./cluster/cluster-plan.ts";
+import type { Cluster } from "./cluster/machine.ts";
+import { SimulatedMachine } from "./cluster/machine.ts";
+import { Network } from "./cluster/network.ts";
+import { Scheduler } from "./cluster/scheduler.ts";
 import { Counts } from "./counts.ts";
-import { startDirectoryFaults } from "./directory-faults.ts";
-import { Faults } from "./faults.ts";
-import { fillDisks } from "./full-disks.ts";
-import type { Clients, HistoryRecord, Operation } from "./history.ts";
-import { History } from "./history.ts";
+import { startDirectoryFaults } from "./faults/directory-faults.ts";
+import { Faults } from "./faults/faults.ts";
+import { fillDisks } from "./faults/full-disks.ts";
+import { Lulls } from "./faults/lulls.ts";
+import { MemberChanges } from "./faults/member-changes.ts";
+import { repeatCalls } from "./faults/repeated-calls.ts";
+import { Monitor } from "./invariants/monitor.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
-import { Lulls } from "./lulls.ts";
-import type { Cluster } from "./machine.ts";
-import { SimulatedMachine } from "./machine.ts";
-import { MemberChanges } from "./member-changes.ts";
-import { Monitor } from "./monitor.ts";
-import { Network } from "./network.ts";
 import { Random } from "./random.ts";
-import type { Recordings } from "./recordings.ts";
-import type { Recovery } from "./recovery.ts";
-import { awaitAddresses, awaitLeader, awaitMembers, awaitTimers, catchUp, finish } from "./recovery.ts";
-import { repeatCalls } from "./repeated-calls.ts";
-import { Scheduler } from "./scheduler.ts";
+import { ClientLoop } from "./workloads/client-loop.ts";
 
 export interface SimulationOptions {
   /** 0 to 2^31 - 1: the same seed is the same run, to the byte. */

@@ -1,6 +1,6 @@
 import type { SeedResult } from "./run-seed.ts";
-import type { HistoryFigures } from "./store/figures.ts";
-import { describeFigures, isEvidence } from "./store/figures.ts";
+import type { HistoryFigures } from "./workloads/store/figures.ts";
+import { describeFigures, isEvidence } from "./workloads/store/figures.ts";
 
 /** One line for a seed. For a failed one, also the violation and the command that replays it. */
 export function seedLines({ seed, events, virtualMs, figures, counts, failure }: SeedResult): string {

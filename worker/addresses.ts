@@ -1,6 +1,6 @@
 import { nodeIdProblem } from "../shared/ids.ts";
-import { OBJECT_BASE } from "../shared/node/peers/object-addresses.ts";
-import type { ListedPeer } from "../shared/node/peers/peer-list.ts";
+import { OBJECT_BASE } from "../shared/node/peers/discovery/object-addresses.ts";
+import type { ListedPeer } from "../shared/node/peers/discovery/peer-list.ts";
 import type { Config } from "./config.ts";
 
 /**

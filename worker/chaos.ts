@@ -1,6 +1,6 @@
 import type { ChaosAction, ChaosState } from "../shared/chaos.ts";
-import { guards } from "../shared/http/auth.ts";
-import { chaosWish, checkChaosMethod } from "../shared/http/chaos-route.ts";
+import { guards } from "../shared/http/access/auth.ts";
+import { chaosWish, checkChaosMethod } from "../shared/http/admin/chaos-route.ts";
 import { webHost } from "../shared/http/host.ts";
 import { errorReply, jsonReply } from "../shared/http/reply.ts";
 import type { Config } from "./config.ts";

@@ -1,7 +1,7 @@
 import { refuseStrayCredentials } from "../shared/config/stray-credentials.ts";
 import { usageError } from "../shared/config/usage-error.ts";
-import type { EmbeddedNode } from "../shared/node/clients/embedded-node.ts";
 import type { ExchangeBody, TransportReply } from "../shared/node/ports.ts";
+import type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { CREDENTIALS_ADVICE } from "./config.ts";

@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../shared/errors.ts";
+import { behindPageRules } from "../shared/http/browser/page-gate.ts";
+import { asksForPage, pageUnless } from "../shared/http/browser/page-reply.ts";
 import { webHost } from "../shared/http/host.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../shared/http/limits.ts";
-import { behindPageRules } from "../shared/http/page-gate.ts";
 import { PAGE_HTML } from "../shared/http/page-html.ts";
-import { asksForPage, pageUnless } from "../shared/http/page-reply.ts";
 import { isRouteSegment } from "../shared/ids.ts";
 import { members } from "../shared/json.ts";
 import type { Config, ConfiguredNode } from "./config.ts";

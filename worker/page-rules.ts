@@ -1,5 +1,5 @@
-import { isMarked } from "../shared/http/browser-request.ts";
-import type { PageRules } from "../shared/http/page-rules.ts";
+import { isMarked } from "../shared/http/browser/browser-request.ts";
+import type { PageRules } from "../shared/http/browser/page-rules.ts";
 import type { HttpRequest } from "../shared/http/request.ts";
 import { RefusalFilter } from "../shared/node/observe/refusal-filter.ts";
 import type { Config } from "./config.ts";

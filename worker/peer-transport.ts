@@ -1,5 +1,5 @@
+import { authorization } from "../shared/http/access/auth.ts";
 import { parseSecrets } from "../shared/http/access/credentials.ts";
-import { authorization } from "../shared/http/auth.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../shared/node/ports.ts";
 import { TransportError } from "../shared/node/ports.ts";
 import type { Addresses } from "./addresses.ts";

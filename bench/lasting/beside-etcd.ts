@@ -1,11 +1,11 @@
-import { logStartAt } from "../../test/compat/support/long-log.ts";
+import { logStartAt } from "../../test/system/compat/support/long-log.ts";
 import { EtcdCluster, etcdVersion, RaftLiteCluster } from "../clusters.ts";
 import { inTurn, sum, whole } from "../figures.ts";
 import { load } from "../load.ts";
 import { PUT } from "../requests.ts";
 import type { Goal } from "../results.ts";
 import { measureOnce } from "../speed.ts";
-import { noted } from "./stage.ts";
+import { noted } from "./harness.ts";
 
 const SCENARIO = { workload: PUT, clients: 64, at: "leader" } as const;
 /** Many short ones, because the machine's speed changes within seconds. */

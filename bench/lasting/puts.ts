@@ -1,9 +1,9 @@
 import { Agent } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import { call, post } from "../../test/process/support/http.ts";
+import { call, post } from "../../test/support/process/http.ts";
 import { load } from "../load.ts";
 import { keyOf, PUT, randomText } from "../requests.ts";
-import type { Stage } from "./stage.ts";
+import type { Stage } from "./harness.ts";
 
 export const VALUE_BYTES = 200;
 export const FEW_KEYS = 100;

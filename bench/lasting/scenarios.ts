@@ -1,16 +1,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { digestAt, logStartAt, textAt, usedBytesAt } from "../../test/compat/support/long-log.ts";
-import type { TestNode } from "../../test/process/support/test-node.ts";
-import { until } from "../../test/process/support/until.ts";
+import type { TestNode } from "../../test/support/process/test-node.ts";
+import { until } from "../../test/support/process/until.ts";
+import { digestAt, logStartAt, textAt, usedBytesAt } from "../../test/system/compat/support/long-log.ts";
 import { quantiles, sum, whole } from "../figures.ts";
 import { keyOf } from "../requests.ts";
 import type { Goal } from "../results.ts";
+import type { Stage } from "./harness.ts";
+import { atMost, noted } from "./harness.ts";
 import type { TimedPut } from "./puts.ts";
 import { FEW_KEYS, putBeside, putMany, putsDuring, putUntil } from "./puts.ts";
 import type { Round } from "./rounds.ts";
 import { isRoundUnderWay, roundsIn } from "./rounds.ts";
-import type { Stage } from "./stage.ts";
-import { atMost, noted } from "./stage.ts";
 
 export interface Sizes {
   /** One million at full scale. */

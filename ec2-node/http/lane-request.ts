@@ -1,4 +1,4 @@
-import { isUnmarkedBrowser } from "../../shared/http/browser-request.ts";
+import { isUnmarkedBrowser } from "../../shared/http/browser/browser-request.ts";
 
 /**
  * Requests that are read without node:http: whole, short, and of the plainest form that clients of the key-value routes

@@ -1,4 +1,4 @@
-import { asksForPage, pageUnless } from "../../shared/http/page-reply.ts";
+import { asksForPage, pageUnless } from "../../shared/http/browser/page-reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import { nodeHttpHost } from "./http-host.ts";
 

@@ -1,11 +1,11 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
+import type { Guard } from "../../shared/http/access/auth.ts";
+import { guards } from "../../shared/http/access/auth.ts";
 import type { CredentialText } from "../../shared/http/access/credentials.ts";
-import type { Guard } from "../../shared/http/auth.ts";
-import { guards } from "../../shared/http/auth.ts";
 import { bodyTooLarge, RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import type { ExchangeReply } from "../../shared/node/api.ts";
-import { problemReply } from "../../shared/node/peers/problem-reply.ts";
+import { problemReply } from "../../shared/node/peers/transport/problem-reply.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
 import { encodeFrame, FrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
 import { TCP_KEEP_ALIVE_MS } from "./transport.ts";

@@ -1,4 +1,4 @@
-import { CERTIFICATE_WARNING_MS } from "../../shared/http/observe-routes.ts";
+import { CERTIFICATE_WARNING_MS } from "../../shared/http/observe/status-routes.ts";
 import type { NodeTrace } from "../../shared/node/observe/events.ts";
 import type { Identity } from "./identity.ts";
 import { identityOf, readTlsFiles, withdrawsTrust } from "./identity.ts";

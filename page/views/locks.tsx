@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { SeenLock, SeenLocks } from "../../shared/http/look.ts";
+import type { SeenLock, SeenLocks } from "../../shared/http/observe/observe-reply.ts";
 import { shortened } from "../words.ts";
 
 /** Keys of the client: the second key of each lock (shared/client/held-lock.ts), and the receipts of updates. */

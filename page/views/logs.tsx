@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { ChaosAction } from "../../shared/chaos.ts";
-import type { Look } from "../../shared/http/look.ts";
+import type { Look } from "../../shared/http/observe/observe-reply.ts";
 import { causeFault } from "../actions.ts";
 import type { SeenNode } from "../seen-node.ts";
 import { isCutOff, isLive, linesOf, logEnd, roleOf } from "../seen-node.ts";

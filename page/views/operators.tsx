@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { Look } from "../../shared/http/look.ts";
+import type { Look } from "../../shared/http/observe/observe-reply.ts";
 import type { PeerStatus } from "../../shared/node/api.ts";
 import { sizeText } from "../../shared/size-text.ts";
 import type { LiveNode, SeenNode } from "../seen-node.ts";

@@ -1,4 +1,4 @@
-import { RaftLiteError } from "../../shared/errors.ts";
+import { RaftLiteError } from "../errors.ts";
 
 const CODE = "wrong-usage";
 

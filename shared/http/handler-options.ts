@@ -1,6 +1,6 @@
+import type { PageOptions } from "./browser/page-rules.ts";
 import type { HttpHost } from "./host.ts";
-import type { HostFacts } from "./look.ts";
-import type { PageOptions } from "./page-rules.ts";
+import type { HostFacts } from "./observe/observe-reply.ts";
 import type { HttpRequest } from "./request.ts";
 
 export interface HandlerOptions {

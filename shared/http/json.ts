@@ -1,8 +1,8 @@
 import { decodeText } from "../decode-text.ts";
 import { parseWithFlags } from "../json.ts";
 import { jsonFault } from "../json-fault.ts";
+import { quoteTrouble } from "./command/quote-trouble.ts";
 import { httpError } from "./http-error.ts";
-import { quoteTrouble } from "./quote-trouble.ts";
 
 /** A body as text. Throws `bad-encoding` (400) where `decode` knows none. */
 export function bodyText(bytes: Uint8Array, decode = decodeText): string {

@@ -7,7 +7,7 @@ import { LogRetention } from "./log-retention.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { Backups } from "./snapshots/backups.ts";
-import type { ServedSnapshots } from "./snapshots/served-snapshots.ts";
+import type { ServedSnapshots } from "./snapshots/snapshot-sender.ts";
 
 /** The first level at which logs are shortened: every release that knows it can take in a snapshot. */
 const LEVEL_WITH_SNAPSHOTS = 2;

@@ -2,7 +2,7 @@ import type { LogIndex, NodeId } from "../raft/types.ts";
 import type { CompactionLimits } from "./defaults.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers/peers.ts";
-import type { ServedSnapshots } from "./snapshots/served-snapshots.ts";
+import type { ServedSnapshots } from "./snapshots/snapshot-sender.ts";
 
 const LOOK_EVERY_MS = 1000;
 /** Where space is wanted, a follower that has acknowledged nothing for so long counts as absent even if it answers. */

@@ -1,24 +1,24 @@
 import type { LogIndex, Message, RaftTrace, Work } from "../raft/types.ts";
 import { inTurns } from "../run-steps.ts";
 import type { LogEntry } from "../storage/entry.ts";
+import { RunHistory } from "../storage/incarnation-history.ts";
 import { LogStore } from "../storage/log-store.ts";
-import { RunHistory } from "../storage/run-history.ts";
-import { Clients } from "./clients/clients.ts";
-import { notAMemberError, oldProgramError, unavailableError } from "./clients/refusals.ts";
 import { Compaction } from "./compaction.ts";
 import { DiskWatch } from "./disk-watch.ts";
-import { Leaving } from "./leaving.ts";
+import { Leaving } from "./graceful-shutdown.ts";
+import { Writer } from "./group-commit.ts";
 import type { CallFailed, NodeEvent } from "./node-context.ts";
 import { NodeContext } from "./node-context.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { Peers } from "./peers/peers.ts";
+import { WriteFlow } from "./persist-and-send.ts";
 import { mintId } from "./ports.ts";
+import { Clients } from "./requests/client-requests.ts";
+import { notAMemberError, oldProgramError, unavailableError } from "./requests/refusals.ts";
 import { Backups } from "./snapshots/backups.ts";
-import { FetchedSnapshot } from "./snapshots/fetched-snapshot.ts";
-import { ServedSnapshots } from "./snapshots/served-snapshots.ts";
+import { FetchedSnapshot } from "./snapshots/snapshot-receiver.ts";
+import { ServedSnapshots } from "./snapshots/snapshot-sender.ts";
 import { StatusReader } from "./status-reader.ts";
-import { WriteFlow } from "./write-flow.ts";
-import { Writer } from "./writer.ts";
 
 /**
  * The node is to end this loop, call `takeOver` in a transaction, and start again from its storage, which then holds another

@@ -4,7 +4,7 @@ import type { DurableStorage } from "../storage/port.ts";
 import type { CompactionLimits, Timings } from "./defaults.ts";
 import type { EntryCounter, NodeEventSink } from "./observe/events.ts";
 import type { NodeRecorder } from "./observe/recorder.ts";
-import type { ListedPeer } from "./peers/peer-list.ts";
+import type { ListedPeer } from "./peers/discovery/peer-list.ts";
 import type { Host } from "./ports.ts";
 import type { StateMachine } from "./state-machine/state-machine.ts";
 import type { JoinWish } from "./wire/messages.ts";

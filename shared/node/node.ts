@@ -20,15 +20,15 @@ import type {
   WaitEnd,
   WaitOptions,
 } from "./api.ts";
-import { unavailableError } from "./clients/refusals.ts";
 import { NO_CONTACT_MS } from "./defaults.ts";
 import { NodeLoop } from "./node-loop.ts";
 import type { NodeOptions } from "./node-options.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import { RefusalCounts } from "./observe/refusal-counts.ts";
-import { problemReply } from "./peers/problem-reply.ts";
-import { answerSingle } from "./peers/single-message.ts";
+import { problemReply } from "./peers/transport/problem-reply.ts";
+import { answerSingle } from "./peers/transport/single-message.ts";
 import type { ExchangeBody } from "./ports.ts";
+import { unavailableError } from "./requests/refusals.ts";
 
 /** One running node, for its host, its clients and its peers. What it does is in its loop (node-loop.ts). */
 export class RaftNode implements NodeApi {

@@ -4,16 +4,16 @@ import type { NodeId } from "../raft/types.ts";
 import { RELEASE } from "../release.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import type { Health, LogLine, Metric, MetricFamily, PeerStatus, StatusPicture } from "./api.ts";
-import type { Clients } from "./clients/clients.ts";
-import { isLogChanged } from "./clients/refusals.ts";
-import { bytesLeft, lackingSpaceText } from "./disk-room.ts";
+import { bytesLeft, lackingSpaceText } from "./disk-quota.ts";
+import type { Writer } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
 import { contradictionText, logProblem, oldProgramText } from "./observe/log-problem.ts";
 import { counter, gauge } from "./observe/metrics.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { DiskSpace } from "./ports.ts";
-import type { Writer } from "./writer.ts";
+import type { Clients } from "./requests/client-requests.ts";
+import { isLogChanged } from "./requests/refusals.ts";
 
 /** What a running node shows of itself to people and their tools. */
 export class StatusReader {

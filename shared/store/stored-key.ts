@@ -1,5 +1,5 @@
-import { extraOf } from "./key-extra.ts";
 import type { KeyState } from "./key-state.ts";
+import { extraOf } from "./tables/key-extra.ts";
 
 /** A key's value with its numbers. Revisions are Raft indexes. */
 export interface StoredValue {

@@ -1,7 +1,7 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { NodeId, Term } from "../../shared/raft/types.ts";
-import { nodeIdOf } from "../machine-names.ts";
-import type { DiskContent } from "../observed-disk.ts";
+import { nodeIdOf } from "../cluster/machine-names.ts";
+import type { DiskContent } from "../cluster/observed-disk.ts";
 import type { LogInvariants } from "./logs.ts";
 import { hasMajority } from "./members.ts";
 import type { Report } from "./violation.ts";

@@ -2,9 +2,9 @@ import type { LogIndex } from "../../shared/raft/types.ts";
 import type { SessionTerms } from "../../shared/store/locks/session-command.ts";
 import { delayTimer } from "../../shared/store/locks/session-timers.ts";
 import type { Step, TransactionResult } from "../../shared/store/locks/transaction.ts";
-import type { CommittedCommand } from "../committed-log.ts";
-import type { Stage } from "../history.ts";
-import { readCommand } from "../locks/operation.ts";
+import type { Stage } from "../checkers/history.ts";
+import { readCommand } from "../workloads/locks/operation.ts";
+import type { CommittedCommand } from "./committed-log.ts";
 
 /** Times are virtual milliseconds, which no clock's fault changes. */
 interface Life extends SessionTerms {

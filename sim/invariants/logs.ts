@@ -1,7 +1,7 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { Configuration, LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
-import type { DiskContent, StoredEntry } from "../observed-disk.ts";
-import { firstDifference, isEqual, noContent } from "../observed-disk.ts";
+import type { DiskContent, StoredEntry } from "../cluster/observed-disk.ts";
+import { firstDifference, isEqual, noContent } from "../cluster/observed-disk.ts";
 import type { Electorate } from "./members.ts";
 import { electorateOf, electorateOfSlots, hasMajority, majoritiesOverlap, roleIn } from "./members.ts";
 import type { Report } from "./violation.ts";

@@ -1,7 +1,7 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { NodeStatus } from "../../shared/node/api.ts";
 import type { LogIndex } from "../../shared/raft/types.ts";
-import type { DiskContent } from "../observed-disk.ts";
+import type { DiskContent } from "../cluster/observed-disk.ts";
 import type { Report } from "./violation.ts";
 
 /** Checks that a shown status would still be true after a crash, and that all nodes show the same committed commands. */

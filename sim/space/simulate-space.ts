@@ -1,4 +1,4 @@
-import type { Operation } from "../../shared/store/operations.ts";
+import type { Operation } from "../../shared/store/commands/operations.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { SimulationReport } from "../simulate.ts";

@@ -1,17 +1,17 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
+import type { Operation } from "../../shared/store/commands/operations.ts";
+import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/commands/operations.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import type { Operation } from "../../shared/store/operations.ts";
-import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/operations.ts";
+import { SimulatedMachine } from "../cluster/machine.ts";
+import { MachineClock } from "../cluster/machine-clock.ts";
+import { Network } from "../cluster/network.ts";
+import { Scheduler } from "../cluster/scheduler.ts";
 import { Counts } from "../counts.ts";
+import { Monitor } from "../invariants/monitor.ts";
 import type { InvariantName } from "../invariants/violation.ts";
 import { Violation } from "../invariants/violation.ts";
-import { SimulatedMachine } from "../machine.ts";
-import { MachineClock } from "../machine-clock.ts";
-import { Monitor } from "../monitor.ts";
-import { Network } from "../network.ts";
 import type { Random } from "../random.ts";
-import { Scheduler } from "../scheduler.ts";
 import type { SimulationOptions } from "../simulate.ts";
 
 export type SpaceOptions = Pick<SimulationOptions, "trace" | "watched">;

@@ -1,4 +1,4 @@
-import type { NetworkProfile } from "../network.ts";
+import type { NetworkProfile } from "../cluster/network.ts";
 
 /** The load on a steady cluster, and how its machines and its network behave. Milliseconds. */
 export interface Conditions {

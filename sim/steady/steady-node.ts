@@ -6,12 +6,12 @@ import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import { SqliteStorage } from "../../shared/storage/sqlite.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import { MachineClock } from "../machine-clock.ts";
-import type { Endpoint, Network } from "../network.ts";
+import { MachineClock } from "../cluster/machine-clock.ts";
+import type { Endpoint, Network } from "../cluster/network.ts";
+import type { Scheduler } from "../cluster/scheduler.ts";
+import { createSimulatedHost } from "../cluster/simulated-host.ts";
+import { SimulatedProcess } from "../cluster/simulated-process.ts";
 import type { Random } from "../random.ts";
-import type { Scheduler } from "../scheduler.ts";
-import { createSimulatedHost } from "../simulated-host.ts";
-import { SimulatedProcess } from "../simulated-process.ts";
 import type { Conditions } from "./conditions.ts";
 import { clockDrift, syncMs } from "./conditions.ts";
 

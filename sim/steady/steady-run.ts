@@ -1,10 +1,10 @@
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { NodeEvent } from "../../shared/node/observe/events.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
+import { Network } from "../cluster/network.ts";
+import { Scheduler } from "../cluster/scheduler.ts";
 import { Counts } from "../counts.ts";
-import { Network } from "../network.ts";
 import { Random } from "../random.ts";
-import { Scheduler } from "../scheduler.ts";
 import type { Conditions } from "./conditions.ts";
 import { keys, network as profile, valueBytes } from "./conditions.ts";
 import { SteadyNode } from "./steady-node.ts";

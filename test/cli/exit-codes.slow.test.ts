@@ -1,8 +1,8 @@
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { ReservedPorts } from "../../ec2-node/lab/stage/ports.ts";
-import { reservePorts } from "../../ec2-node/lab/stage/ports.ts";
+import type { ReservedPorts } from "../../cli/lab/harness/ports.ts";
+import { reservePorts } from "../../cli/lab/harness/ports.ts";
 
 const BIN = join(import.meta.dirname, "..", "..", "bin", "raft-lite.js");
 

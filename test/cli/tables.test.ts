@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
-import { clusterTable, judgeCluster } from "../../ec2-node/cli/cluster-view.ts";
-import { failure, resultText } from "../../ec2-node/cli/command-command.ts";
-import { frameLines, LiveView } from "../../ec2-node/cli/live-view.ts";
-import type { NodeReport } from "../../ec2-node/cli/node-report.ts";
-import { readStatus } from "../../ec2-node/cli/node-report.ts";
-import { textTable } from "../../ec2-node/cli/text-table.ts";
+import { failure, resultText } from "../../cli/commands/command-command.ts";
+import { frameLines, LiveView } from "../../cli/start/live-view.ts";
+import { clusterTable, judgeCluster } from "../../cli/support/cluster-view.ts";
+import type { NodeReport } from "../../cli/support/node-report.ts";
+import { readStatus } from "../../cli/support/node-report.ts";
+import { textTable } from "../../cli/support/text-table.ts";
 
 const addresses: Record<string, string> = {
   A: "http://127.0.0.1:8000",

@@ -14,7 +14,7 @@ beforeAll(() => {
     "*.json",
     "*.md",
     "LICENSE",
-    "{bin,docs,ec2-node,exports,page,scripts,shared,sim,worker}",
+    "{bin,cli,docs,ec2-node,exports,page,scripts,shared,sim,worker}",
   ]);
   for (const file of files) cpSync(file, join(clone, file), { recursive: true });
   symlinkSync(resolve("node_modules"), join(clone, "node_modules"));

@@ -1,18 +1,18 @@
 import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
+import { asksForPage, pageUnless } from "../../shared/http/browser/page-reply.ts";
 import { createHandler } from "../../shared/http/handler.ts";
 import { webHost } from "../../shared/http/host.ts";
 import { PAGE_HTML } from "../../shared/http/page-html.ts";
-import { asksForPage, pageUnless } from "../../shared/http/page-reply.ts";
 import { RecentEvents } from "../../shared/node/observe/recent-events.ts";
 import { LEVEL_WITH_LOCKS } from "../../shared/raft/level.ts";
 import { UNLISTED_SCHEMA } from "../../shared/storage/entry.ts";
 import { encodeSessionCommand } from "../../shared/store/locks/session-command.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../shared/store/locks/transaction.ts";
-import { step } from "../../sim/locks/operation.ts";
-import { fakeNode } from "../http/support.ts";
-import { cluster } from "../node/support/world.ts";
-import { Bench, put } from "../store/support.ts";
+import { step } from "../../sim/workloads/locks/operation.ts";
+import { fakeNode } from "../shared/http/support.ts";
+import { cluster } from "../shared/node/support/world.ts";
+import { Bench, put } from "../shared/store/support.ts";
 import { lookAt } from "./support.ts";
 
 test("the page has less than 60 kB compressed", () => {

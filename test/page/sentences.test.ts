@@ -4,10 +4,10 @@ import { messagesBetween } from "../../page/messages.ts";
 import type { SeenNode } from "../../page/seen-node.ts";
 import { situationOf } from "../../page/situation.ts";
 import { Story } from "../../page/story.ts";
-import type { Look } from "../../shared/http/look.ts";
-import { STATUS } from "../http/support.ts";
-import type { Machine } from "../node/support/machine.ts";
-import { cluster } from "../node/support/world.ts";
+import type { Look } from "../../shared/http/observe/observe-reply.ts";
+import { STATUS } from "../shared/http/support.ts";
+import type { Machine } from "../shared/node/support/machine.ts";
+import { cluster } from "../shared/node/support/world.ts";
 import { lookAt } from "./support.ts";
 
 /** What the page makes of the answers of whole nodes in virtual time. */

@@ -1,6 +1,6 @@
 import { createHandler } from "../../shared/http/handler.ts";
-import type { Look } from "../../shared/http/look.ts";
-import type { Machine } from "../node/support/machine.ts";
+import type { Look } from "../../shared/http/observe/observe-reply.ts";
+import type { Machine } from "../shared/node/support/machine.ts";
 
 export async function lookAt({ node, store }: Machine, query = ""): Promise<Look> {
   return await (await createHandler(node, store)(new Request(`http://node/v1/observe?${query}`))).json();

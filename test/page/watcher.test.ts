@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { causeFault, changeKey } from "../../page/actions.ts";
 import { waitsFor } from "../../page/situation.ts";
 import { Watcher } from "../../page/watcher.ts";
-import { STATUS } from "../http/support.ts";
+import { STATUS } from "../shared/http/support.ts";
 
 /** How the page asks, in virtual time, with `fetch` in the place of three nodes of `npm start`. */
 

@@ -1,5 +1,5 @@
-import type { Call, Model, Refutation } from "../../sim/linearizability.ts";
-import { refute } from "../../sim/linearizability.ts";
+import type { Call, Model, Refutation } from "../../sim/checkers/linearizability.ts";
+import { refute } from "../../sim/checkers/linearizability.ts";
 
 /** One key that holds a value or nothing, as simple an object as can be judged. */
 export type RegisterOperation =

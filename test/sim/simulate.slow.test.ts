@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
-import type { Clients, Operation } from "../../sim/history.ts";
+import type { Clients, Operation } from "../../sim/checkers/history.ts";
 import { runSeed } from "../../sim/run-seed.ts";
 import { simulate } from "../../sim/simulate.ts";
 

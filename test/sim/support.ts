@@ -3,8 +3,8 @@ import type { NodeStatus } from "../../shared/node/api.ts";
 import type { NodeEvent } from "../../shared/node/observe/events.ts";
 import type { Term } from "../../shared/raft/types.ts";
 import type { LogEntry, Origin } from "../../shared/storage/entry.ts";
-import type { Monitor } from "../../sim/monitor.ts";
-import type { DiskContent, StoredEntry } from "../../sim/observed-disk.ts";
+import type { DiskContent, StoredEntry } from "../../sim/cluster/observed-disk.ts";
+import type { Monitor } from "../../sim/invariants/monitor.ts";
 
 /** States of affairs, made by hand. */
 

@@ -1,8 +1,8 @@
 import { expect } from "vitest";
-import type { Cluster } from "../process/support/cluster.ts";
-import { call } from "../process/support/http.ts";
-import type { TestNode } from "../process/support/test-node.ts";
-import { until } from "../process/support/until.ts";
+import type { Cluster } from "./process/cluster.ts";
+import { call } from "./process/http.ts";
+import type { TestNode } from "./process/test-node.ts";
+import { until } from "./process/until.ts";
 
 export const QUOTA = 4_000_000;
 const VALUE = "v".repeat(1000);

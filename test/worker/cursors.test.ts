@@ -3,10 +3,10 @@ import { expect, it } from "vitest";
 import { runSteps } from "../../shared/run-steps.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
-import { KeyTables } from "../../shared/store/key-tables.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import { verifyKeys } from "../../shared/store/verify-keys.ts";
-import { command } from "../storage/entries.ts";
+import { KeyTables } from "../../shared/store/tables/key-tables.ts";
+import { verifyKeys } from "../../shared/store/tables/verify-keys.ts";
+import { command } from "../shared/storage/entries.ts";
 import { testEnv } from "./support/cluster.ts";
 
 /** As long as one statement has not been read to its end, SQLite refuses to drop any table. */

@@ -1,14 +1,14 @@
 import { abortAllDurableObjects } from "cloudflare:test";
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
-import type { ClusterPlan } from "../fuzz/portable/fuzz.ts";
-import { fuzz } from "../fuzz/portable/fuzz.ts";
 import { SEED } from "../support/seed.ts";
+import type { ClusterPlan } from "../verification/fuzz/portable/fuzz.ts";
+import { fuzz } from "../verification/fuzz/portable/fuzz.ts";
 import { testEnv } from "./support/cluster.ts";
 import { fuzzedTarget, SECRET } from "./support/fuzzed-target.ts";
 
 /**
- * The fuzz of test/fuzz against objects, through the Worker: every request crosses from one to the other as the platform
+ * The fuzz of test/verification/fuzz against objects, through the Worker: every request crosses from one to the other as the platform
  * brings it. (The nodes' routes are open to those who know the secret; access.test.ts sees them closed.)
  */
 const RUNS = 2;

@@ -5,7 +5,7 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { Addresses } from "../../worker/addresses.ts";
 import { readConfig } from "../../worker/config.ts";
 import { openNode } from "../../worker/running-node.ts";
-import { command } from "../storage/entries.ts";
+import { command } from "../shared/storage/entries.ts";
 import { testEnv } from "./support/cluster.ts";
 
 it("others have their turn while a long log is verified", async () => {

@@ -8,10 +8,10 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { Addresses } from "../../worker/addresses.ts";
 import { readConfig } from "../../worker/config.ts";
 import { openNode } from "../../worker/running-node.ts";
-import { contentOf, FORMATS, restoredKeys } from "../compat/support/content.ts";
+import { contentOf, FORMATS, restoredKeys } from "../system/compat/support/content.ts";
 import { testEnv } from "./support/cluster.ts";
 
-/** Given by test/compat/support/provide-tables.ts. */
+/** Given by test/system/compat/support/provide-tables.ts. */
 interface Table {
   readonly name: string;
   readonly sql: string;

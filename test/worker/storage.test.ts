@@ -1,9 +1,9 @@
 import { runInDurableObject } from "cloudflare:test";
 import { describe, it } from "vitest";
 import type { DurableStorage } from "../../shared/storage/port.ts";
-import type { ModelStorage } from "../storage/log-store-model.ts";
-import { checkLogStore } from "../storage/log-store-model.ts";
-import { storageChecks } from "../storage/storage-conformance.ts";
+import type { ModelStorage } from "../shared/storage/log-store-model.ts";
+import { checkLogStore } from "../shared/storage/log-store-model.ts";
+import { storageChecks } from "../shared/storage/storage-conformance.ts";
 import { testEnv } from "./support/cluster.ts";
 
 /**

@@ -1,12 +1,12 @@
 import type { Step, TransactionResult } from "../../store/locks/transaction.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../store/locks/transaction.ts";
 import { checkRights } from "../access/session-access.ts";
-import { clientCommand } from "../client-command.ts";
+import { clientCommand } from "../command/client-command.ts";
 import type { HttpContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
 import { httpError } from "../http-error.ts";
-import { putRequest } from "../kv-parameters.ts";
-import { indexHeaders, kvReply } from "../kv-reply.ts";
+import { putRequest } from "../kv/kv-parameters.ts";
+import { indexHeaders, kvReply } from "../kv/kv-reply.ts";
 import { badParameter, parameter } from "../parameters.ts";
 
 /**

@@ -1,22 +1,22 @@
-import { commitUnknownError } from "../../node/clients/refusals.ts";
+import { commitUnknownError } from "../../node/requests/refusals.ts";
 import { UNLISTED_SCHEMA } from "../../storage/entry.ts";
 import type { Session } from "../../store/locks/lock-sessions.ts";
 import { encodeSessionCommand, isSessionId } from "../../store/locks/session-command.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
 import { ownSession } from "../access/session-access.ts";
-import { clientCommand } from "../client-command.ts";
+import { clientCommand } from "../command/client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { bodyText } from "../json.ts";
 import { jsonArrayBody } from "../json-array.ts";
-import { firstIndex } from "../kv-index.ts";
-import { blocking, isStaleRead } from "../kv-parameters.ts";
-import { kvReply, readHeaders } from "../kv-reply.ts";
+import { firstIndex } from "../kv/consul-index.ts";
+import { blocking, isStaleRead } from "../kv/kv-parameters.ts";
+import { kvReply, readHeaders } from "../kv/kv-reply.ts";
+import { refuseStrayParameters } from "../kv/write-guards.ts";
 import { requestOptions } from "../parameters.ts";
 import { percentDecoded } from "../percent-decoded.ts";
 import { jsonReply, jsonText } from "../reply.ts";
-import { refuseStrayParameters } from "../write-guards.ts";
 import { NS_PER_MS, parseSessionTerms } from "./session-terms.ts";
 
 const SESSION: GuardPlace = { reads: [], advice: "a session is made and destroyed without conditions" };

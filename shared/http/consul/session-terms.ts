@@ -1,7 +1,7 @@
 import type { NodeApi } from "../../node/api.ts";
+import { quote } from "../../store/commands/quote.ts";
 import type { SessionTerms } from "../../store/locks/session-command.ts";
 import { MAX_SESSION_TEXT } from "../../store/locks/session-command.ts";
-import { quote } from "../../store/quote.ts";
 import { bareName } from "../../stray-guard.ts";
 import { durationMs } from "../duration.ts";
 import { httpError } from "../http-error.ts";

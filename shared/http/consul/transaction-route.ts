@@ -1,5 +1,6 @@
 import { fromBase64 } from "../../base64.ts";
 import type { RequestOptions } from "../../node/api.ts";
+import { quote } from "../../store/commands/quote.ts";
 import { FLAGS_RANGE, parseFlags } from "../../store/flags.ts";
 import type { Step, TransactionResult } from "../../store/locks/transaction.ts";
 import {
@@ -11,21 +12,20 @@ import {
   TRANSACTION_SCHEMA,
   VERBS,
 } from "../../store/locks/transaction.ts";
-import { quote } from "../../store/quote.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
 import { checkRights } from "../access/session-access.ts";
-import { clientCommand } from "../client-command.ts";
+import { clientCommand } from "../command/client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { badField, bodyText, parseArray } from "../json.ts";
 import { jsonArrayBody } from "../json-array.ts";
-import { currentIndex } from "../kv-index.ts";
-import { isStaleRead } from "../kv-parameters.ts";
-import { checkStaleRead } from "../kv-read-route.ts";
-import { readHeaders, rowText } from "../kv-reply.ts";
+import { currentIndex } from "../kv/consul-index.ts";
+import { isStaleRead } from "../kv/kv-parameters.ts";
+import { readHeaders, rowText } from "../kv/kv-reply.ts";
+import { checkStaleRead } from "../kv/read-route.ts";
+import { refuseStrayParameters } from "../kv/write-guards.ts";
 import { JSON_TYPE, jsonText } from "../reply.ts";
-import { refuseStrayParameters } from "../write-guards.ts";
 import { AnyCase } from "./any-case.ts";
 
 const EXAMPLE = '[{"KV":{"Verb":"set","Key":"x","Value":"NQ=="}},{"KV":{"Verb":"get","Key":"y"}}]';

@@ -5,13 +5,13 @@ import { damaged } from "../../storage/entry-row.ts";
 import type { NodeContext } from "../node-context.ts";
 import { logProblem } from "../observe/log-problem.ts";
 import { mintId } from "../ports.ts";
-import { CommitWatch } from "./commit-watch.ts";
-import { Exchanges } from "./exchanges.ts";
-import { MajorityWatch } from "./majority-watch.ts";
-import { PeerDirectory } from "./peer-directory.ts";
-import { PeerHistory } from "./peer-history.ts";
-import { PeerReach } from "./peer-reach.ts";
-import { FOREIGN_CLUSTER } from "./peer-refusals.ts";
+import { PeerDirectory } from "./discovery/peer-directory.ts";
+import { FOREIGN_CLUSTER } from "./identity/peer-refusals.ts";
+import { PeerHistory } from "./identity/rollback-detector.ts";
+import { CommitWatch } from "./transport/commit-watch.ts";
+import { MajorityWatch } from "./transport/majority-watch.ts";
+import { PeerReach } from "./transport/peer-health.ts";
+import { Exchanges } from "./transport/peer-rpc.ts";
 
 /** What a node knows of its peers, and its exchanges with them. */
 export class Peers {

@@ -1,8 +1,8 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
 import type { Backup } from "../api.ts";
-import { unavailableError } from "../clients/refusals.ts";
 import type { NodeContext } from "../node-context.ts";
+import { unavailableError } from "../requests/refusals.ts";
 import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import { readSnapshot } from "./snapshot.ts";
 

@@ -6,7 +6,7 @@ import type { DurableStorage, SqlStorage } from "../../storage/port.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import { readTable } from "../../storage/table-rows.ts";
 import { logChangedError } from "../log-tail.ts";
-import { SESSION_TABLES } from "../state-machine/sessions.ts";
+import { SESSION_TABLES } from "../state-machine/command-dedup.ts";
 import type { DescribedCopy } from "../state-machine/table-copies.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "./frames.ts";
 

@@ -7,7 +7,7 @@ import { damaged, readable, rowChecksum } from "../../storage/entry-row.ts";
 import type { DurableStorage, SqlStorage } from "../../storage/port.ts";
 import type { TableToRead } from "../../storage/table-rows.ts";
 import { readTable } from "../../storage/table-rows.ts";
-import type { Sessions, SessionsDump } from "./sessions.ts";
+import type { Sessions, SessionsDump } from "./command-dedup.ts";
 import type { StateCopy, StateMachine } from "./state-machine.ts";
 
 /** `raft_state` says what the chunks are: they count only together with it. */

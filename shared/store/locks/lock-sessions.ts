@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import { getOrAdd } from "../../get-or-add.ts";
-import { extraOf } from "../key-extra.ts";
 import type { KeySpace } from "../key-space.ts";
+import { extraOf } from "../tables/key-extra.ts";
 import type { LockTable } from "./lock-table.ts";
 import type { SessionTerms } from "./session-command.ts";
 

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter } from "../bytes.ts";
-import { badOperation } from "../operation-rules.ts";
+import { badOperation } from "../commands/operation-rules.ts";
 
 /** What a session is made with. */
 export interface SessionTerms {

@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../../errors.ts";
-import { hasValue } from "../entry-values.ts";
-import { valueEntry } from "../key-extra.ts";
 import type { KeySpace } from "../key-space.ts";
 import type { KeyState, KeyValue } from "../key-state.ts";
 import { compareBytes } from "../keys.ts";
+import { hasValue } from "../tables/entry-values.ts";
+import { valueEntry } from "../tables/key-extra.ts";
 import type { Step } from "./transaction.ts";
 import { isOfPrefix, isPut, isRead } from "./transaction.ts";
 

@@ -1,11 +1,11 @@
 import { runSteps } from "../../run-steps.ts";
-import { extraAfterPut, extraOf, extraText, hasExtra } from "../key-extra.ts";
+import { quote } from "../commands/quote.ts";
 import type { KeySpace } from "../key-space.ts";
 import type { KeyState } from "../key-state.ts";
 import { compareBytes } from "../keys.ts";
-import { quote } from "../quote.ts";
 import type { StoredKey } from "../stored-key.ts";
 import { toStoredKey } from "../stored-key.ts";
+import { extraAfterPut, extraOf, extraText, hasExtra } from "../tables/key-extra.ts";
 import type { LockSessions } from "./lock-sessions.ts";
 import type { Step, StepError, TransactionResult } from "./transaction.ts";
 import { isOfPrefix, isPut, isRead } from "./transaction.ts";

@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter } from "../bytes.ts";
+import { badOperation, placed } from "../commands/operation-rules.ts";
 import type { Flags } from "../flags.ts";
 import { FLAGS_RANGE, flagsText, parseFlags } from "../flags.ts";
 import { checkKey } from "../keys.ts";
-import { badOperation, placed } from "../operation-rules.ts";
 import type { StoredKey } from "../stored-key.ts";
 
 /** Schema number of a transaction in Consul's verbs. `encodeTransaction` describes the layout. */

@@ -1,9 +1,9 @@
 import { expect } from "vitest";
-import type { Reply } from "../../process/support/http.ts";
-import { call, post } from "../../process/support/http.ts";
-import type { Lab } from "../../process/support/lab.ts";
-import type { Running } from "../../process/support/running.ts";
-import { until } from "../../process/support/until.ts";
+import type { Reply } from "../../support/process/http.ts";
+import { call, post } from "../../support/process/http.ts";
+import type { Running } from "../../support/process/running.ts";
+import type { Lab } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
 
 /** How `tally-node` is run: a Node, its options and the file. */
 export interface TallyProgram {

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
-import { CHECKOUT, PINNED_NODE } from "../../process/support/lab.ts";
+import { CHECKOUT, PINNED_NODE } from "../../support/process/sandbox-test.ts";
 
 /** A Node that runs the package. */
 interface Runtime {

@@ -1,8 +1,8 @@
 import { verifyRecordings } from "../../../shared/recording/verify.ts";
+import type { Recordings } from "../../../sim/checkers/recordings.ts";
+import { hasLulls } from "../../../sim/faults/lulls.ts";
+import { repeatsCalls } from "../../../sim/faults/repeated-calls.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
-import { hasLulls } from "../../../sim/lulls.ts";
-import type { Recordings } from "../../../sim/recordings.ts";
-import { repeatsCalls } from "../../../sim/repeated-calls.ts";
 import type { runSeed, runSpace, SeedResult } from "../../../sim/run-seed.ts";
 
 /** The simulator of this tree, or of a mutant's copy. */
@@ -15,7 +15,7 @@ export interface Simulator {
 /** Something that only some seeds show. seeds.json names one such seed for each case. */
 export interface PinnedCase {
   readonly name: string;
-  /** A patch in test/mutants. null: the sources as they are. */
+  /** A patch in test/verification/mutants. null: the sources as they are. */
   readonly mutant: string | null;
   /** Only these seeds are run, and count in a search. Left out: all. */
   readonly canShow?: (seed: number) => boolean;

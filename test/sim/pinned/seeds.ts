@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { mutant } from "../../mutants/mutant.ts";
+import { mutant } from "../../verification/mutants/mutant.ts";
 import type { PinnedCase } from "./cases.ts";
 
 const FILE = join(import.meta.dirname, "seeds.json");

@@ -10,7 +10,7 @@ import { AwakeMeter } from "./awake-meter.ts";
  * long they are awake. All of it is counted around the objects: not one figure is a node's own word.
  */
 
-/** What test/edge/support/object-counts.ts reads. */
+/** What test/system/edge/support/object-counts.ts reads. */
 interface Counts {
   /** Times that the object was made. */
   constructions: number;

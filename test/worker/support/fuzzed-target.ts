@@ -1,8 +1,8 @@
 import { createRaftWorker } from "../../../worker/create-raft-worker.ts";
 import type { Settings } from "../../../worker/settings.ts";
-import type { ClusterPlan } from "../../fuzz/portable/fuzz.ts";
-import type { Reply, SentRequest } from "../../fuzz/portable/request.ts";
-import type { Pending, Target } from "../../fuzz/portable/target.ts";
+import type { ClusterPlan } from "../../verification/fuzz/portable/fuzz.ts";
+import type { Reply, SentRequest } from "../../verification/fuzz/portable/request.ts";
+import type { Pending, Target } from "../../verification/fuzz/portable/target.ts";
 
 export const SECRET = "s3cret";
 

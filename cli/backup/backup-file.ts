@@ -1,0 +1,127 @@
+import { createReadStream } from "node:fs";
+import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { Frame, SnapshotEnd } from "../../shared/node/snapshots/frames.ts";
+import { FrameReader, SNAPSHOT_FORMAT } from "../../shared/node/snapshots/frames.ts";
+import { isReserved } from "../../shared/storage/table-names.ts";
+import type { KeyColumns } from "../../shared/store/snapshot/copied-keys.ts";
+import { CopiedKeys, keysIn } from "../../shared/store/snapshot/copied-keys.ts";
+import { KEYS } from "../../shared/store/snapshot/state-copies.ts";
+
+const READ_BYTES = 256 << 10;
+
+/** Gives the bytes of a file from its beginning. */
+type Open = (file: string) => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+const fromDisk: Open = (file) => createReadStream(file, { highWaterMark: READ_BYTES });
+
+/**
+ * The frames of a backup: a head, rows and an end. Throws `backup-unreadable`, `backup-damaged`, `backup-too-new` or `no-backup`.
+ * The file is known to be whole only after the last frame.
+ */
+export async function* readBackupFile(file: string, open: Open = fromDisk): AsyncGenerator<Frame, void> {
+  const reader = new FrameReader();
+  let last: Frame | undefined;
+  try {
+    for await (const bytes of open(file)) {
+      for (const frame of reader.read(bytes)) {
+        if (last?.kind === "end") throw damaged(file, "something follows its end");
+        if (last === undefined) checkHead(file, frame);
+        else if (frame.kind === "head") throw damaged(file, "it has two beginnings");
+        last = frame;
+        yield frame;
+      }
+    }
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (error instanceof RaftLiteError && code === "snapshot-damaged") {
+      if (last === undefined) throw noBackup(file);
+      throw damaged(file, String(error.details.problem));
+    }
+    if (error instanceof RaftLiteError) throw error;
+    throw new RaftLiteError("backup-unreadable", `cannot read ${file} (${code ?? String(error)})`, {
+      cause: error,
+    });
+  }
+  if (last === undefined) throw noBackup(file);
+  if (last.kind !== "end" || !reader.isBetweenFrames) throw damaged(file, "its end is missing");
+}
+
+function checkHead(file: string, frame: Frame): void {
+  if (frame.kind !== "head") throw noBackup(file);
+  const { format } = frame.head;
+  if (format === SNAPSHOT_FORMAT) return;
+  const message = `${file} has format ${format}, and this release knows ${SNAPSHOT_FORMAT}: use a newer one`;
+  throw new RaftLiteError("backup-too-new", message);
+}
+
+function noBackup(file: string): RaftLiteError {
+  return new RaftLiteError("no-backup", `${file} is no backup of Raft Lite, or its beginning is damaged`);
+}
+
+function damaged(file: string, problem: string): RaftLiteError {
+  return new RaftLiteError("backup-damaged", `${file} is damaged: ${problem}. Use another backup`);
+}
+
+export interface BackupContent {
+  readonly end: SnapshotEnd;
+  /** null: it is the state of a program, which has no keys. */
+  readonly keys: number | null;
+}
+
+/** Verifies a whole backup, and reads it only once. Throws what `readBackupFile` throws. */
+export async function inspectBackup(file: string, open: Open = fromDisk): Promise<BackupContent> {
+  const copied = new CopiedKeys();
+  /** Compressed, because there may be millions of keys, and they can be counted only at the end. */
+  const pages: Uint8Array[] = [];
+  let end: SnapshotEnd | undefined;
+  for await (const frame of readBackupFile(file, open)) {
+    if (frame.kind === "end") end = frame.end;
+    if (frame.kind !== "rows" || frame.rows.isTagged) continue;
+    readKeys(file, () => {
+      copied.noteChanges(frame.rows);
+      const found = keysIn(frame.rows);
+      // The result of zlib is a view of a larger buffer.
+      if (found !== null) pages.push(new Uint8Array(deflateRawSync(JSON.stringify(found), { level: 1 })));
+    });
+  }
+  if (!hasKeys(end!)) return { end: end!, keys: null };
+  const count = (page: Uint8Array) => copied.count(JSON.parse(inflateRawSync(page).toString()) as KeyColumns);
+  return {
+    end: end!,
+    keys: readKeys(file, () => pages.reduce((sum, page) => sum + count(page), copied.changed)),
+  };
+}
+
+/** Like `inspectBackup`, and gives each part to `write` on the way. Errors of `write` must be RaftLiteErrors. */
+export function copyBackup(
+  name: string,
+  parts: ReturnType<Open>,
+  write: (bytes: Uint8Array) => Promise<void>,
+): Promise<BackupContent> {
+  return inspectBackup(name, async function* () {
+    for await (const part of parts) {
+      yield part;
+      await write(part);
+    }
+  });
+}
+
+/** The store's readers trust their rows, and may throw any error for others. */
+function readKeys<Result>(file: string, read: () => Result): Result {
+  try {
+    return read();
+  } catch {
+    throw damaged(file, "its keys cannot be read");
+  }
+}
+
+/** Whether it is a backup of a key-value store. */
+export function hasKeys({ tables, schema = [] }: SnapshotEnd): boolean {
+  return tables.includes(KEYS.table) && schema.every(({ name }) => name !== KEYS.table);
+}
+
+/** Whether the state is in tables. Otherwise it is one that a program keeps in memory. */
+export function hasStateTables({ tables, schema }: SnapshotEnd): boolean {
+  return schema !== undefined || !tables.every(isReserved);
+}

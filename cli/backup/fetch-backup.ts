@@ -1,0 +1,31 @@
+import { readAll } from "../../ec2-node/http/read-all.ts";
+import { sendRequest } from "../../ec2-node/tls/send-request.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { members, parseJson } from "../../shared/json.ts";
+import { unreachable } from "../support/http-json.ts";
+import { trustedCa } from "../support/trusted-ca.ts";
+
+/** A node that sends nothing for so long is given up. It may first have to find its leader. */
+const SILENCE_MS = 60_000;
+
+/** The backup of the node at `url`, part by part. Throws errors of one line. */
+export async function* fetchBackup(url: string, token: string | null): AsyncGenerator<Uint8Array, void> {
+  const headers = token === null ? {} : { authorization: `Bearer ${token}` };
+  const options = { agent: false, ca: trustedCa(), timeout: SILENCE_MS, headers };
+  try {
+    const response = await sendRequest(`${url}/v1/backup`, options);
+    if (response.statusCode !== 200) throw refused(url, response.statusCode ?? 0, await readAll(response));
+    yield* response as AsyncIterable<Buffer>;
+  } catch (error) {
+    throw error instanceof RaftLiteError ? error : unreachable(url, error, SILENCE_MS);
+  }
+}
+
+function refused(url: string, status: number, body: Uint8Array): RaftLiteError {
+  const { code, detail } = members(parseJson(body));
+  if (typeof code !== "string" || typeof detail !== "string")
+    return new RaftLiteError("no-backup", `${url} gives no backup: it answered HTTP ${status}`);
+  const hasNoMajority = code === "no-leader" || code === "timeout";
+  const hint = hasNoMajority ? ". Without a majority, stop a node and back up its --data-dir" : "";
+  return new RaftLiteError(code, `${detail}${hint}`);
+}

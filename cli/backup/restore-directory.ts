@@ -1,0 +1,122 @@
+import { randomBytes } from "node:crypto";
+import { readdirSync } from "node:fs";
+import { open } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { makeDataDirectory } from "../../ec2-node/disk/data-directory.ts";
+import { renameDurably } from "../../ec2-node/disk/file-names.ts";
+import { DATABASE_FILE, openNodeStorage } from "../../ec2-node/disk/storage.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { restoreBackup } from "../../shared/node/snapshots/restore.ts";
+import { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import type { BackupContent } from "./backup-file.ts";
+import { copyBackup, hasKeys, hasStateTables, inspectBackup, readBackupFile } from "./backup-file.ts";
+import type { InputPipe } from "./pipes.ts";
+import { programState, programTables } from "./program-state.ts";
+import { withDataDirectory, withUnfinished } from "./unfinished.ts";
+import { notWritten } from "./write-backup.ts";
+
+/** The database is built in this subdirectory, and moved into the data directory when it is complete. */
+const UNFINISHED = "restore.unfinished";
+/** In that subdirectory: the backup that came from a pipe. */
+const PIPED = "backup";
+/** These may be in an empty directory. A file system of its own has `lost+found`. */
+const IGNORED = [UNFINISHED, "lost+found"];
+
+export interface RestoreTarget {
+  readonly directory: string;
+  /** The new cluster's only member. */
+  readonly id: string;
+  readonly address: string;
+}
+
+/**
+ * Fills an empty data directory from a backup. It holds all of the data afterwards, or, after an error, what it held before.
+ * Throws errors of one line.
+ */
+export async function restoreDirectory(
+  source: string | InputPipe,
+  target: RestoreTarget,
+): Promise<BackupContent> {
+  const { directory } = target;
+  checkEmpty(directory);
+  const unfinished = join(directory, UNFINISHED);
+  const isFile = typeof source === "string";
+  const file = isFile ? source : join(unfinished, PIPED);
+  const inspected = isFile ? await inspectBackup(source) : null;
+  try {
+    return await withDataDirectory(directory, () =>
+      withUnfinished(unfinished, async () => {
+        const content = isFile ? inspected! : await saveInput(source, file);
+        await build(unfinished, file, content, target);
+        await renameDurably(join(unfinished, DATABASE_FILE), join(directory, DATABASE_FILE));
+        return content;
+      }),
+    );
+  } catch (error) {
+    throw explain(error, isFile ? source : source.name);
+  }
+}
+
+/** Only the end of a backup tells what it is a backup of, so a pipe is read into a file first. */
+async function saveInput({ name, stream }: InputPipe, file: string): Promise<BackupContent> {
+  makeDataDirectory(dirname(file));
+  const fail = (error: unknown): never => {
+    throw notWritten(error, file);
+  };
+  const saved = await open(file, "wx", 0o600).catch(fail);
+  try {
+    return await copyBackup(name, stream, (part) => saved.appendFile(part).catch(fail));
+  } finally {
+    await saved.close();
+  }
+}
+
+async function build(
+  directory: string,
+  file: string,
+  { end }: BackupContent,
+  { id, address }: RestoreTarget,
+): Promise<void> {
+  const storage = openNodeStorage(directory);
+  const isStore = hasKeys(end);
+  const standIn = hasStateTables(end) ? programTables(storage.sql) : programState;
+  const stateMachine = isStore ? new KeyValueStore() : standIn;
+  const cluster = { id, address, clusterId: randomId(), storeId: randomId(), now: Date.now() };
+  try {
+    await restoreBackup(storage, readBackupFile(file), stateMachine, cluster, !isStore);
+  } catch (error) {
+    await storage.close().catch(() => undefined);
+    throw error;
+  }
+  await storage.close();
+}
+
+function checkEmpty(directory: string): void {
+  let names: string[] = [];
+  try {
+    names = readdirSync(directory);
+  } catch {
+    // The directory is made later, and that step reports what is wrong.
+  }
+  if (names.every((name) => IGNORED.includes(name))) return;
+  const message = `${directory} is not empty: a backup is restored into an empty directory, or a new one`;
+  throw new RaftLiteError("directory-not-empty", message);
+}
+
+/** The file was verified before. So the node's data was already damaged, or this release does not know its form. */
+function explain(error: unknown, file: string): unknown {
+  if (!(error instanceof RaftLiteError)) return error;
+  const { code, message, details } = error;
+  if (code === "snapshot-unknown") return new RaftLiteError("backup-too-new", `${file}: ${message}`);
+  if (code !== "storage-damaged") return error;
+  const { table, row, problem } = details;
+  const place = `table ${table}, ${row}: ${problem}`;
+  return new RaftLiteError(
+    "backup-damaged",
+    `${file} was made of damaged data (${place}). Use another backup`,
+  );
+}
+
+function randomId(): string {
+  return randomBytes(16).toString("hex");
+}

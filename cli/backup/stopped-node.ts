@@ -1,0 +1,101 @@
+import { existsSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { withDirectory } from "../../ec2-node/disk/data-directory.ts";
+import type { NodeStorage } from "../../ec2-node/disk/storage.ts";
+import { DATABASE_FILE, openNodeStorage } from "../../ec2-node/disk/storage.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { applyAll, openApplier } from "../../shared/node/snapshots/offline.ts";
+import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
+import { hasSqlState } from "../../shared/node/state-machine/open-state-machine.ts";
+import { isInstalling, undefinedTables } from "../../shared/node/state-machine/staged-tables.ts";
+import { LogStore } from "../../shared/storage/log-store.ts";
+import { isLegacyScratch, isReserved } from "../../shared/storage/table-names.ts";
+import { tableNames } from "../../shared/storage/table-schema.ts";
+import { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import { KEYS } from "../../shared/store/snapshot/state-copies.ts";
+import type { OutputPipe } from "./pipes.ts";
+import { programState, programTables } from "./program-state.ts";
+import type { BackupSummary, WriteOptions } from "./write-backup.ts";
+import { writeBackup } from "./write-backup.ts";
+
+/**
+ * Verifies the directory of a stopped node and backs all of it up, with the entries at the end that may not have been committed.
+ * Of several survivors the one with the later term, then the higher index, has the most. The node can go on from its directory
+ * afterwards. Throws errors of one line.
+ */
+export async function backUpDirectory(
+  file: string | OutputPipe,
+  directory: string,
+  options: WriteOptions,
+): Promise<BackupSummary> {
+  if (!holdsNode(directory)) throw noNodeError(directory);
+  const storage = openStorage(directory);
+  try {
+    const log = LogStore.read(storage);
+    if (log.lastIndex === 0 || log.clusterId === null)
+      throw new RaftLiteError(
+        "no-data",
+        `The node of ${directory} has never been in a cluster: it has no data`,
+      );
+    const tables = ownTables(storage);
+    const isSql = hasSqlState(storage.sql);
+    const isStore = !isSql && tables.includes(KEYS.table);
+    if (!isSql && !isStore && tables.length > 0) throw unknownTables(directory, tables);
+    const store = new KeyValueStore();
+    const standIn = isSql ? programTables(storage.sql) : programState;
+    const applier = openApplier(storage, log, isStore ? store : standIn);
+    if (isInstalling(storage.sql)) throw unknownTables(directory, undefinedTables(storage.sql));
+    const copy = applier.copyState()!;
+    let keys: number | null = null;
+    if (isStore) {
+      // Applied in memory only, to count the keys. The file gets the entries themselves.
+      applyAll(log, applier);
+      keys = 0;
+      for (const _ of store.scanKeys("")) keys++;
+    }
+    const read = () => readSnapshot({ storage, log, copy, withTail: true }, 0);
+    const { bytes } = await writeBackup(file, read, options);
+    const summary = { keys, bytes, index: log.lastIndex, term: log.termAt(log.lastIndex) };
+    await storage.close();
+    return summary;
+  } catch (error) {
+    await storage.close().catch(() => undefined);
+    throw withDirectory(error, directory);
+  }
+}
+
+function holdsNode(directory: string): boolean {
+  return existsSync(join(directory, DATABASE_FILE));
+}
+
+/** `start` keeps the directories of all its nodes in one. */
+function noNodeError(directory: string): RaftLiteError {
+  const names = existsSync(directory) && statSync(directory).isDirectory() ? readdirSync(directory) : [];
+  const below = names.map((name) => join(directory, name)).filter(holdsNode);
+  const hint = below.length === 0 ? "" : `: name one of ${below.join(", ")}`;
+  return new RaftLiteError("no-data", `${directory} holds no node's data${hint}`);
+}
+
+function openStorage(directory: string): NodeStorage {
+  try {
+    return openNodeStorage(directory);
+  } catch (error) {
+    if (!(error instanceof RaftLiteError && error.code === "directory-in-use")) throw error;
+    const { holder } = error.details;
+    const who = typeof holder === "number" ? `process ${holder}` : "another process";
+    const message = `The node of ${directory} runs (${who}): stop it first, or back it up with --url`;
+    throw new RaftLiteError(error.code, message, { cause: error });
+  }
+}
+
+/** The tables of the state machine. */
+function ownTables({ sql }: NodeStorage): string[] {
+  return tableNames(sql).filter((name) => !isReserved(name) && !isLegacyScratch(name));
+}
+
+function unknownTables(directory: string, tables: readonly string[]): RaftLiteError {
+  const message =
+    `${directory} holds tables of a program's own (${tables.slice(0, 3).join(", ")}): ` +
+    "start its node, and back it up with --url";
+  return new RaftLiteError("unknown-tables", message);
+}

@@ -1,0 +1,42 @@
+import { existsSync, rmdirSync, rmSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import { makeDataDirectory } from "../../ec2-node/disk/data-directory.ts";
+
+/**
+ * Runs work that makes `path` and renames it at the end. If `path` is still there afterwards, or when the process
+ * exits, it is removed.
+ */
+export function withUnfinished<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
+  const remove = () => rmSync(path, { recursive: true, force: true });
+  remove();
+  return thenRemove(work, remove);
+}
+
+/** Runs work that fills a data directory. Directories that were made for it are removed in the same way, if they are empty. */
+export function withDataDirectory<Result>(directory: string, work: () => Promise<Result>): Promise<Result> {
+  const missing: string[] = [];
+  for (let path = resolve(directory); !existsSync(path) && path !== dirname(path); path = dirname(path))
+    missing.push(path);
+  makeDataDirectory(directory);
+  return thenRemove(work, () => {
+    for (const path of missing) rmdirSync(path);
+  });
+}
+
+async function thenRemove<Result>(work: () => Promise<Result>, remove: () => void): Promise<Result> {
+  const tryToRemove = () => {
+    try {
+      remove();
+    } catch {
+      // A directory is not empty, or on Windows a database is still open. The next run removes what is unfinished.
+    }
+  };
+  // Inner work is cleaned up first.
+  process.prependOnceListener("exit", tryToRemove);
+  try {
+    return await work();
+  } finally {
+    tryToRemove();
+    process.off("exit", tryToRemove);
+  }
+}

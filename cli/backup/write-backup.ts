@@ -1,0 +1,98 @@
+import { lstatSync, statSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { pathProblem, renameDurably } from "../../ec2-node/disk/file-names.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { copyBackup, inspectBackup } from "./backup-file.ts";
+import type { OutputPipe } from "./pipes.ts";
+import { withUnfinished } from "./unfinished.ts";
+
+type Parts = () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+/** What is in a file that was written. */
+export interface BackupSummary {
+  /** null: it is the state of a program, which has no keys. */
+  readonly keys: number | null;
+  /** The length of the file. */
+  readonly bytes: number;
+  /** The last entry, and its term. */
+  readonly index: number;
+  readonly term: number;
+}
+
+export interface WriteOptions {
+  /** Whether a file that exists is replaced. */
+  readonly replace: boolean;
+}
+
+/**
+ * Writes a backup to `file`. It gets that name only when all of it is durable and has been read again, so `file` never holds
+ * half a backup. A pipe gets the parts as they come. Throws errors of one line.
+ */
+export async function writeBackup(
+  file: string | OutputPipe,
+  parts: Parts,
+  { replace }: WriteOptions,
+): Promise<BackupSummary> {
+  if (typeof file !== "string") return await writeToPipe(file, parts);
+  const problem = pathProblem(file);
+  if (problem !== null) throw new RaftLiteError("backup-not-written", `cannot write ${file}: ${problem}`);
+  checkFree(file, replace);
+  const unfinished = `${file}.unfinished`;
+  return await withUnfinished(unfinished, async () => {
+    try {
+      await writeFile(unfinished, parts(), { flag: "wx", mode: 0o600, flush: true });
+      const { keys, end } = await inspectBackup(unfinished);
+      const bytes = statSync(unfinished).size;
+      checkFree(file, replace);
+      await renameDurably(unfinished, file);
+      return { keys, bytes, index: end.index, term: end.term };
+    } catch (error) {
+      throw notWritten(error, file);
+    }
+  });
+}
+
+async function writeToPipe(pipe: OutputPipe, parts: Parts): Promise<BackupSummary> {
+  let bytes = 0;
+  const fail = (error: unknown): never => {
+    throw notWritten(error, pipe.name);
+  };
+  const { keys, end } = await copyBackup(`the backup on ${pipe.name}`, parts(), (part) => {
+    bytes += part.length;
+    return pipe.write(part).catch(fail);
+  });
+  await pipe.finish().catch(fail);
+  return { keys, bytes, index: end.index, term: end.term };
+}
+
+/**
+ * Throws `file-exists`. An empty file may be replaced: `mktemp` makes such ones. Only ordinary files are replaced: root
+ * could otherwise put a file in the place of `/dev/null`.
+ */
+function checkFree(file: string, replace: boolean): void {
+  const found = lstatSync(file, { throwIfNoEntry: false });
+  if (found === undefined) return;
+  if (!found.isFile())
+    throw new RaftLiteError("file-exists", `${file} is no ordinary file: choose another name`);
+  if (replace || found.size === 0) return;
+  const message = `${file} exists already: choose another name, or replace it with --force`;
+  throw new RaftLiteError("file-exists", message);
+}
+
+const REASONS = new Map<string | undefined, string>([
+  ["ENOENT", "its directory does not exist"],
+  ["EPIPE", "its reader has gone"],
+  ["ENOSPC", "there is no room for it"],
+  ["EDQUOT", "there is no room for it"],
+  ["EBUSY", "another program has it open"],
+  ["EACCES", "this user may not write there"],
+  ["EPERM", "this user may not write there"],
+]);
+
+/** An error of the system as one line. Other errors stay as they are. */
+export function notWritten(error: unknown, file: string): unknown {
+  const { code, message, syscall } = error as NodeJS.ErrnoException;
+  if (error instanceof RaftLiteError || syscall === undefined) return error;
+  const reason = REASONS.get(code) ?? code ?? message;
+  return new RaftLiteError("backup-not-written", `cannot write ${file}: ${reason}`, { cause: error });
+}

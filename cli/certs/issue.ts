@@ -1,0 +1,86 @@
+import { createPrivateKey, KeyObject, randomBytes } from "node:crypto";
+import { isIP } from "node:net";
+import { NODE_USAGES } from "../../ec2-node/tls/identity.ts";
+import { keyText } from "../../ec2-node/tls/pem-files.ts";
+import { APPLE_MAX_DAYS } from "../../ec2-node/tls/settings.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+
+/** A certificate and its private key, as PEM. */
+export interface Issued {
+  readonly cert: string;
+  readonly key: string;
+}
+
+export interface Issuer {
+  readonly createCa: typeof createCa;
+  readonly issueCertificate: typeof issueCertificate;
+}
+
+const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+const DAY_MS = 24 * 3_600_000;
+const CA_DAYS = 7300;
+
+/** A new CA that can sign certificates of nodes, and no further CAs. Throws `library-missing`. */
+export async function createCa(): Promise<Issued> {
+  const x509 = await loadLibrary();
+  const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
+  const cert = await x509.X509CertificateGenerator.createSelfSigned({
+    // Two CAs in one file are told apart by their names.
+    name: `CN=Raft Lite CA ${randomBytes(4).toString("hex")}`,
+    ...validFor(CA_DAYS),
+    keys,
+    signingAlgorithm: ALGORITHM,
+    extensions: [
+      new x509.BasicConstraintsExtension(true, 0, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  });
+  return { cert: `${cert.toString().trim()}\n`, key: keyText(KeyObject.from(keys.privateKey)) };
+}
+
+/** A new key and certificate for a node at these names and IP addresses, signed by a CA of `createCa`. */
+export async function issueCertificate(ca: Issued, hosts: readonly string[], days: number): Promise<Issued> {
+  const x509 = await loadLibrary();
+  const issuer = new x509.X509Certificate(ca.cert);
+  const issuerKey = createPrivateKey(ca.key).export({ type: "pkcs8", format: "der" });
+  const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
+  const cert = await x509.X509CertificateGenerator.create({
+    subject: "CN=Raft Lite node",
+    issuer: issuer.subjectName,
+    ...validFor(days),
+    publicKey: keys.publicKey,
+    signingKey: await crypto.subtle.importKey("pkcs8", issuerKey, ALGORITHM, false, ["sign"]),
+    signingAlgorithm: ALGORITHM,
+    extensions: [
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+      new x509.ExtendedKeyUsageExtension([...NODE_USAGES]),
+      new x509.SubjectAlternativeNameExtension(
+        hosts.map((value) => ({ type: isIP(value) ? "ip" : "dns", value }) as const),
+      ),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
+    ],
+  });
+  return { cert: `${cert.toString().trim()}\n`, key: keyText(KeyObject.from(keys.privateKey)) };
+}
+
+/** From yesterday on, for machines whose clocks are behind. Apple counts that day, and the last second, towards its limit. */
+function validFor(days: number): { notBefore: Date; notAfter: Date } {
+  const from = Date.now() - DAY_MS;
+  const mostMs = days > APPLE_MAX_DAYS ? Number.POSITIVE_INFINITY : APPLE_MAX_DAYS * DAY_MS - 1000;
+  return { notBefore: new Date(from), notAfter: new Date(from + Math.min((days + 1) * DAY_MS, mostMs)) };
+}
+
+/** Optional dependencies, which no node loads. The second needs the first. */
+async function loadLibrary(): Promise<typeof import("@peculiar/x509")> {
+  try {
+    await import("reflect-metadata");
+    return await import("@peculiar/x509");
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw cause;
+    const message = "making certificates needs @peculiar/x509: install raft-lite without --omit=optional";
+    throw new RaftLiteError("library-missing", message, { cause });
+  }
+}

@@ -1,0 +1,19 @@
+import type { ChaosState } from "../../shared/chaos.ts";
+import type { ChaosWish } from "../../shared/http/admin/chaos-route.ts";
+
+/** What `start` and its nodes say to each other over their IPC channels. */
+
+/** A node passes on a user's request. */
+export interface ChaosRequest {
+  readonly number: number;
+  /** The node that the request is about. */
+  readonly id: string;
+  readonly wish: ChaosWish;
+}
+
+/** The node's faults afterwards, or why the request was refused. */
+export type ChaosResult = ChaosState | { readonly refused: string };
+
+export type SupervisorMessage =
+  | { readonly type: "result"; readonly number: number; readonly result: ChaosResult }
+  | { readonly type: "links"; readonly isCutOff: boolean };

@@ -1,0 +1,72 @@
+import type { ChaosAction } from "../../shared/chaos.ts";
+import { CHAOS_ACTIONS } from "../../shared/chaos.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import type { ChaosWish } from "../../shared/http/admin/chaos-route.ts";
+import type { OwnRoutes } from "../../shared/http/handler-options.ts";
+import type { RaftNode } from "../../shared/node/node.ts";
+import type { ChaosRequest, ChaosResult, SupervisorMessage } from "./messages.ts";
+import { answerChaos } from "./routes.ts";
+
+/** Whether RAFT_CHAOS lets users cause faults. Throws a usage error for any value but 0 and 1. */
+export function allowsChaos(byDefault: boolean): boolean {
+  const value = process.env.RAFT_CHAOS?.trim() ?? "";
+  if (!["", "0", "1"].includes(value))
+    throw usageError(`RAFT_CHAOS is ${JSON.stringify(value)}: set it to 0 or 1`);
+  return value === "" ? byDefault : value === "1";
+}
+
+/** The chaos routes of a node's process. Under `start` it passes requests on; alone it can only cut its own links. */
+export class NodeChaos {
+  readonly actions: readonly ChaosAction[];
+  readonly #isSupervised: boolean;
+  readonly #waiting = new Map<number, (result: ChaosResult) => void>();
+  #requests = 0;
+  #node: RaftNode | null = null;
+  #isCutOff = false;
+
+  constructor(isSupervised: boolean) {
+    this.#isSupervised = isSupervised;
+    this.actions = isSupervised ? CHAOS_ACTIONS : ["cut", "reconnect"];
+    if (!isSupervised) return;
+    process.on("message", (message: SupervisorMessage) => {
+      if (message.type === "links") this.#cutOff(message.isCutOff);
+      else this.#waiting.get(message.number)?.(message.result);
+    });
+  }
+
+  /** To be called for each start of the node, before it takes part. */
+  routesOf(node: RaftNode): OwnRoutes {
+    this.#node = node;
+    node.cutOff(this.#isCutOff);
+    return (request) =>
+      answerChaos(request, node.id, async (id, wish) =>
+        this.#isSupervised ? await this.#passOn(id, wish) : this.#carryOut(id, wish),
+      );
+  }
+
+  #passOn(id: string, wish: ChaosWish): Promise<ChaosResult> {
+    const number = ++this.#requests;
+    return new Promise<ChaosResult>((resolve) => {
+      this.#waiting.set(number, resolve);
+      process.send?.({ number, id, wish } satisfies ChaosRequest, (error: Error | null) => {
+        if (error) resolve({ refused: "the cluster is being stopped" });
+      });
+    }).finally(() => this.#waiting.delete(number));
+  }
+
+  #carryOut(id: string, wish: ChaosWish): ChaosResult {
+    if (id !== this.#node?.id || (wish !== "state" && !this.actions.includes(wish))) {
+      return {
+        refused:
+          "a node that was started by hand can only cut its own links: stop and start it in its terminal",
+      };
+    }
+    if (wish !== "state") this.#cutOff(wish === "cut");
+    return { stopped: false, cut: this.#isCutOff };
+  }
+
+  #cutOff(isCutOff: boolean): void {
+    this.#isCutOff = isCutOff;
+    this.#node?.cutOff(isCutOff);
+  }
+}

@@ -1,0 +1,27 @@
+import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
+import type { ChaosWish } from "../../shared/http/admin/chaos-route.ts";
+import { chaosWish, checkChaosMethod } from "../../shared/http/admin/chaos-route.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import { jsonReply } from "../../shared/http/reply.ts";
+import type { HttpRequest } from "../../shared/http/request.ts";
+import type { ChaosResult } from "./messages.ts";
+
+export type CarryOut = (id: string, wish: ChaosWish) => Promise<ChaosResult>;
+
+/**
+ * Answers /chaos/… for the node `self`, and /B/chaos/… for node B, which cannot answer while it is down. undefined for any
+ * other path. Throws RaftLiteErrors.
+ */
+export async function answerChaos(
+  request: HttpRequest,
+  self: string,
+  carryOut: CarryOut,
+): Promise<Response | undefined> {
+  const [, id = self, path = ""] = /^(?:\/([\w-]+))?(\/chaos\b.*)$/.exec(new URL(request.url).pathname) ?? [];
+  const wish = chaosWish(path);
+  if (wish === null) return undefined;
+  checkChaosMethod(wish, request.method);
+  const result = await carryOut(id, wish);
+  if ("refused" in result) throw httpError(409, "chaos-refused", result.refused);
+  return jsonReply(nodeHttpHost, wish === "state" ? result : { ok: true });
+}

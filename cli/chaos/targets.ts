@@ -1,0 +1,75 @@
+import type { ChaosState } from "../../shared/chaos.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { members } from "../../shared/json.ts";
+import { failure } from "../commands/command-command.ts";
+import type { JsonReply, JsonRequest } from "../support/http-json.ts";
+import { firstReached } from "../support/http-json.ts";
+import { readStatus } from "../support/node-report.ts";
+
+export type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonReply>;
+
+/** A node as `raft-lite chaos` reaches it. */
+export interface Target {
+  readonly id: string;
+  /** Base URLs of its chaos routes: its own, then that of the node that was asked. */
+  readonly urls: readonly string[];
+}
+
+interface Cluster {
+  readonly nodes: readonly Target[];
+  /** The node that has answered; null: a stopped one. */
+  readonly asked: string | null;
+  /** As that node believes. */
+  readonly leader: string | null;
+}
+
+/** The cluster of the node or Worker at `url`. `named` is taken for a member where a stopped node names none. */
+export async function findCluster(ask: Ask, url: string, named: string | undefined): Promise<Cluster> {
+  const reply = await ask(`${url}/status?log=0`, { method: "GET" });
+  const { code, nodes, raft } = members(reply.body);
+  if (code === "stopped") {
+    const ids = Array.isArray(nodes) ? nodes.map(String) : [named ?? url.slice(url.lastIndexOf("/") + 1)];
+    const own = ids.find((id) => url.endsWith(`/${id}`));
+    const base = own === undefined ? url : url.slice(0, -own.length - 1);
+    return { nodes: ids.map((id) => ({ id, urls: [`${base}/${id}`] })), asked: null, leader: null };
+  }
+  const status = readStatus(reply.body);
+  if (status === null) throw failure(url, reply);
+  const all = [{ id: status.node, address: String(members(raft).address) }, ...status.peers];
+  const targets = all.flatMap(({ id, address }) =>
+    id === null ? [] : { id, urls: [address, `${url}/${id}`] },
+  );
+  return { nodes: targets.sort((a, b) => (a.id < b.id ? -1 : 1)), asked: status.node, leader: status.leader };
+}
+
+/** Throws `no-leader` and `unknown-node`. */
+export async function findTarget(ask: Ask, cluster: Cluster, name: string): Promise<Target> {
+  const ids = cluster.nodes.map(({ id }) => id);
+  const id = name === "leader" && !ids.includes(name) ? await findLeader(ask, cluster) : name;
+  if (id === null) throw new RaftLiteError("no-leader", "the cluster has no leader: name the node by its id");
+  const node = cluster.nodes.find((one) => one.id === id);
+  if (node !== undefined) return node;
+  throw new RaftLiteError("unknown-node", `there is no node ${id}; the nodes are ${ids.join(", ")}`);
+}
+
+/** A read wakes a cluster that sleeps, and names the leader that a majority has confirmed. Any node may be cut off. */
+function findLeader(ask: Ask, { nodes, leader }: Cluster): Promise<string | null> {
+  const reads = nodes.map(async ({ urls }) => {
+    const reply = await ask(`${urls[0]}/command?timeout=10s`, { body: { cmd: "GET x" }, timeoutMs: 11_000 });
+    const named = members(reply.body).leader;
+    if (reply.status !== 200 || typeof named !== "string") throw failure(urls[0]!, reply);
+    return named;
+  });
+  return Promise.any(reads).catch(() => leader);
+}
+
+/** Empty where the node cannot be asked. */
+export async function stateOf(ask: Ask, { urls }: Target): Promise<Partial<ChaosState>> {
+  const reply = await firstReached(urls, (url) => ask(`${url}/chaos`, { method: "GET" })).catch(() => null);
+  return reply?.status === 200 ? members(reply.body) : {};
+}
+
+export async function answers(ask: Ask, { urls }: Target): Promise<boolean> {
+  const reply = await ask(`${urls[0]}/status?log=0`, { method: "GET" }).catch(() => null);
+  return reply?.status === 200;
+}

@@ -1,0 +1,47 @@
+import { isIP } from "node:net";
+import { domainToASCII } from "node:url";
+import { Command } from "commander";
+import { print } from "../../ec2-node/options/output.ts";
+import { APPLE_MAX_DAYS } from "../../ec2-node/tls/settings.ts";
+import { listItems } from "../../shared/config/lists.ts";
+import { wholeNumber } from "../../shared/config/numbers.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { quoted } from "../support/shell-text.ts";
+
+/** `raft-lite certs DIR --hosts …`: makes a CA and a certificate for nodes, or renews the certificate. */
+export function certsCommand(): Command {
+  return new Command("certs")
+    .description("make a CA and a certificate for the nodes; run again, it renews the certificate")
+    .argument("<dir>", "where the files go")
+    .option("--hosts <list...>", "names and IP addresses of the nodes (default: as in the last run)")
+    .option("--days <days>", "how long the certificate is valid", "730")
+    .action(async (directory: string, flags: { hosts?: string[]; days: string }) => {
+      if (directory === "") throw usageError("the name of the directory is empty");
+      const days = wholeNumber("--days", flags.days, 1, 3650);
+      const words = listItems(flags.hosts ?? []);
+      // Loaded now, so that the other commands start without it.
+      const { writeCertificates } = await import("../certs/certificate-directory.ts");
+      const set = await writeCertificates(directory, [...new Set(words.map(readCertifiedHost))], days);
+      const [cert, key, ca] = [set.certFile, set.keyFile, set.caFile].map(quoted);
+      print([
+        `Made a certificate for ${set.hosts.join(", ")}, valid for ${days} days, under ${set.isNewCa ? "a new" : "the same"} CA.`,
+        `Nodes:   --tls-cert ${cert} --tls-key ${key} --tls-ca ${ca}`,
+        `Clients: --ca ${ca}, or curl --cacert ${ca}`,
+        `Keep ${set.caKeyFile} for renewals. No node needs it.`,
+        ...(days > APPLE_MAX_DAYS
+          ? [`macOS and iOS refuse it: they take --days ${APPLE_MAX_DAYS} at most.`]
+          : []),
+      ]);
+    });
+}
+
+function readCertifiedHost(text: string): string {
+  const address = text.replace(/^\[(.*)\]$/, "$1");
+  if (isIP(address) === 4) return address;
+  // In hexadecimal throughout: the library misreads ::ffff:1.2.3.4.
+  const ipv6 = isIP(address) === 6 ? URL.parse(`http://[${address}]`) : null;
+  if (ipv6 !== null) return ipv6.hostname.slice(1, -1);
+  const name = /[/?#\\]/.test(text) ? "" : domainToASCII(text);
+  if (/^(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/.test(name) && !isIP(name)) return name;
+  throw usageError(`--hosts: "${text}" is not a name or an IP address: write it without scheme and port`);
+}

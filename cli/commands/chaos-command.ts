@@ -1,0 +1,134 @@
+import type { Command } from "commander";
+import { Argument } from "commander";
+import { DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
+import { print } from "../../ec2-node/options/output.ts";
+import { readToken, TOKEN_FLAG } from "../../ec2-node/options/secrets.ts";
+import type { ChaosAction } from "../../shared/chaos.ts";
+import { CHAOS_ACTIONS } from "../../shared/chaos.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { nodeIdProblem } from "../../shared/ids.ts";
+import { members } from "../../shared/json.ts";
+import type { Ask, Target } from "../chaos/targets.ts";
+import { answers, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
+import { firstReached, requestJson } from "../support/http-json.ts";
+import { commandLine } from "../support/shell-text.ts";
+import { callingCommand, readNodeUrl } from "../support/trusted-ca.ts";
+import { withoutQuotes } from "../support/typed-words.ts";
+import { failure } from "./command-command.ts";
+
+const TIMEOUT_MS = 5000;
+/** All nodes of `npm start`, because the first may be the one that was stopped. */
+const DEFAULT_URLS = Array.from({ length: DEFAULT_NODES }, (_, at) => `${LOCAL_HOST}:${DEFAULT_PORT + at}`);
+
+const DONE: Readonly<Record<ChaosAction, string>> = {
+  stop: "has crashed, and stays down",
+  start: "is started",
+  crash: "has crashed, and comes back by itself",
+  cut: "is cut off: it runs, but no message of another node reaches it or leaves it",
+  reconnect: "is connected again",
+};
+
+/** The fault that each of these actions ends: its field in GET /chaos, and its name. */
+const FAULTS = {
+  start: { field: "stopped", word: "stopped" },
+  reconnect: { field: "cut", word: "cut off" },
+} as const;
+
+type Flags = Partial<Record<"command" | "url" | "tokenFile" | "ca", string | undefined>>;
+
+/** `raft-lite chaos cut B`: causes a fault in a cluster that allows it, or ends one. */
+export function chaosCommand(): Command {
+  return callingCommand("chaos")
+    .description("crash a node or cut it off, under npm start, npm run dev or RAFT_CHAOS=1")
+    .addArgument(
+      new Argument("<action>", "stop lasts until start, cut until reconnect").choices(CHAOS_ACTIONS),
+    )
+    .argument("[id]", 'the node, or "leader"; start and reconnect without it mean every node that needs it')
+    .option("--command <command>", 'with cut: send it to that node right afterwards, e.g. "SET x=7"')
+    .option("--url <url>", "any node of the cluster, or the Worker (default: those of npm start)")
+    .option(...TOKEN_FLAG)
+    .action(run);
+}
+
+async function run(action: ChaosAction, name: string | undefined, flags: Flags): Promise<void> {
+  if (flags.command !== undefined && action !== "cut") throw usageError("--command goes with cut");
+  if (name === undefined && !(action in FAULTS)) throw usageError(`${action} needs a node's id, or "leader"`);
+  const problem = name === undefined ? null : nodeIdProblem(name);
+  if (problem !== null) throw usageError(`${JSON.stringify(name)} ${problem}`);
+  const token = readToken(flags.tokenFile);
+  const ask: Ask = (url, request) =>
+    requestJson(url, { method: "POST", token, timeoutMs: TIMEOUT_MS, ...request });
+  const asked = (flags.url === undefined ? DEFAULT_URLS : [flags.url]).map((url) =>
+    readNodeUrl("--url", url),
+  );
+  const cluster = await firstReached(asked, (url) => findCluster(ask, url, name));
+  const target = name === undefined ? null : await findTarget(ask, cluster, name);
+  // A node that is stopped cannot be asked to start.
+  const other = cluster.nodes.find((node) => node !== target)?.urls[0];
+  const url =
+    action === "stop" && flags.url && target?.id === cluster.asked ? (other ?? flags.url) : flags.url;
+  const line = (...words: string[]) =>
+    commandLine(["chaos", ...words, ...connectionFlags({ ...flags, url })]);
+  if (action === "start" || action === "reconnect") {
+    print(await endFault(ask, action, cluster.nodes, target, line));
+    return;
+  }
+  const { id, urls } = target!;
+  const staysDown = action === "crash" && (await stateOf(ask, target!)).stopped === true;
+  await firstReached(urls, (url) => cause(ask, url, action));
+  print([`${id} ${DONE[staysDown ? "stop" : action]}`]);
+  if (flags.command !== undefined) await sendAlone(ask, urls[0]!, withoutQuotes(flags.command));
+  if (action !== "crash" || staysDown)
+    print([`To end it: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
+}
+
+function connectionFlags({ url, tokenFile, ca }: Flags): string[] {
+  return Object.entries({ "--url": url, "--token-file": tokenFile, "--ca": ca }).flatMap(([flag, value]) =>
+    value ? [flag, value] : [],
+  );
+}
+
+/** Ends a fault at `target`, or without one wherever it is. Gives the lines to print. It is no error if there is none. */
+async function endFault(
+  ask: Ask,
+  action: keyof typeof FAULTS,
+  nodes: readonly Target[],
+  target: Target | null,
+  line: (...words: string[]) => string,
+): Promise<string[]> {
+  const { field, word } = FAULTS[action];
+  const states = await Promise.all(nodes.map((node) => stateOf(ask, node)));
+  const faulty = nodes.filter((_, at) => states[at]![field] === true);
+  if (target === null && states.every((state) => !(field in state))) throw noChaos(nodes[0]!.urls[0]!);
+  if (target === null && faulty.length === 0) return [`No node is ${word}`];
+  const lines: string[] = [];
+  for (const node of target === null ? faulty : [target]) {
+    // `start` also brings back a process that has ended by itself.
+    const isNeeded = faulty.includes(node) || (action === "start" && !(await answers(ask, node)));
+    await firstReached(node.urls, (url) => cause(ask, url, action));
+    lines.push(`${node.id} ${isNeeded ? DONE[action] : `is not ${word}`}`);
+  }
+  const left = target === null ? [] : faulty.filter((node) => node !== target);
+  return [...lines, ...left.map(({ id }) => `${id} is still ${word}. To end it: ${line(action, id)}`)];
+}
+
+async function cause(ask: Ask, url: string, action: ChaosAction): Promise<void> {
+  const reply = await ask(`${url}/chaos/${action}`);
+  if (members(reply.body).code === "unknown-route") throw noChaos(url);
+  if (reply.status !== 200) throw failure(url, reply);
+}
+
+function noChaos(url: string): RaftLiteError {
+  return new RaftLiteError(
+    "no-chaos",
+    `${url} allows no faults: start it with RAFT_CHAOS=1, or by npm start`,
+  );
+}
+
+/** A leader that is cut off steps down within a second, which is too short to type a command. */
+async function sendAlone(ask: Ask, url: string, cmd: string): Promise<void> {
+  const reply = await ask(`${url}/command?timeout=1s`, { body: { cmd } });
+  if (reply.status !== 200 && reply.status !== 503) throw failure(url, reply);
+  print([`${cmd}: ${reply.status === 200 ? "carried out" : failure(url, reply).message}`]);
+}

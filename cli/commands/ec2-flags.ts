@@ -1,0 +1,42 @@
+import { wholeNumber } from "../../shared/config/numbers.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+
+/** Each reads the value of a flag, and throws a usage error for a wrong one. */
+
+/** The largest gp3 volume. */
+const LARGEST_VOLUME_GB = 16_384;
+/** A day. */
+const LONGEST_WAIT_SECONDS = 86_400;
+const MOST_LINES = 10_000;
+
+/** Three nodes survive one failure, five two. An even number survives no more than the odd one below it. */
+export function readNodes(text: string): 3 | 5 {
+  if (text === "3") return 3;
+  if (text === "5") return 5;
+  throw usageError(`--nodes: "${text}" is neither 3 nor 5`);
+}
+
+/** `t3.small`: a family, a dot, a size. */
+export function readInstanceType(text: string): string {
+  if (/^[a-z0-9-]+\.[a-z0-9-]+$/.test(text)) return text;
+  throw usageError(`--instance-type: "${text}" is not an instance type, such as t3.small`);
+}
+
+export function readDataGb(text: string): number {
+  return wholeNumber("--data-gb", text, 1, LARGEST_VOLUME_GB);
+}
+
+export function readSubnets(text: string): string[] {
+  const ids = [...new Set(text.split(",").map((id) => id.trim()))];
+  const wrong = ids.find((id) => !/^subnet-[0-9a-f]+$/.test(id));
+  if (wrong === undefined) return ids;
+  throw usageError(`--subnets: "${wrong}" is not a subnet's id, such as subnet-0a1b2c3d4e5f60718`);
+}
+
+export function readWait(text: string): number {
+  return wholeNumber("--wait", text, 0, LONGEST_WAIT_SECONDS);
+}
+
+export function readLines(text: string): number {
+  return wholeNumber("--lines", text, 1, MOST_LINES);
+}

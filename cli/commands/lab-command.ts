@@ -1,0 +1,52 @@
+import { join } from "node:path";
+import { Command, Option } from "commander";
+import { print } from "../../ec2-node/options/output.ts";
+import { wholeNumber } from "../../shared/config/numbers.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { EXAMPLE_TEMPLATE } from "../lab/harness/template.ts";
+import type { LabOptions } from "../lab/run-lab.ts";
+import { dropVariables } from "../node/node-variables.ts";
+import { nodeCommand } from "./node-command.ts";
+
+interface LabFlags extends Omit<LabOptions, "patienceMs"> {
+  readonly patience: string;
+  readonly json?: boolean;
+}
+
+/** `raft-lite lab`: runs the course's scenarios, and judges the program that they run on. */
+export function labCommand(): Command {
+  return new Command("lab")
+    .description(
+      "run the lab's scenarios on three fresh nodes and write the report; exit code 1 when one fails",
+    )
+    .addOption(new Option("--edge", "on Durable Objects").conflicts("cmd"))
+    .option("--out <dir>", "where report.html and report.md go", "lab-report")
+    .option(
+      "--cmd <template>",
+      `judge another program, e.g. "${EXAMPLE_TEMPLATE}"; also {dir}, {addresses}, {named-peers}`,
+    )
+    .option("--in-memory", "the program need not keep anything over a restart")
+    .option("--patience <seconds>", "how long the program gets at least to elect, commit or catch up", "12")
+    .option("--json", "print the result as JSON")
+    .action(runFlags);
+}
+
+async function runFlags({ patience, json, ...flags }: LabFlags): Promise<void> {
+  const { out } = flags;
+  if (out === "") throw usageError("--out is empty");
+  const patienceMs = 1000 * wholeNumber("--patience", patience, 1, 600);
+  if (flags.cmd === undefined) dropVariables(nodeCommand(), "lab");
+  // Loaded now, so that the other commands start without it.
+  const { runLab } = await import("../lab/run-lab.ts");
+  const { failureParts } = await import("../lab/report/blocks.ts");
+  // The report is written also when the output is no longer read, as by `head`.
+  process.stdout.on("error", () => undefined);
+  const result = await runLab({ ...flags, patienceMs }, (scenario, number) => {
+    if (json || scenario.result === "not run") return;
+    const lines = [...scenario.sentences, ...failureParts(scenario.failure).map((part) => part.join(": "))];
+    print([`${number}. ${scenario.title}: ${scenario.result}`, ...lines.map((line) => `   ${line}`), ""]);
+  });
+  const report = `The report: ${join(out, "report.html")} and ${join(out, "report.md")}`;
+  print(json ? [JSON.stringify(result)] : [...result.notes, result.summary, report]);
+  process.exitCode = result.ok ? 0 : 1;
+}

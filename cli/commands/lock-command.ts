@@ -1,0 +1,88 @@
+import { hostname } from "node:os";
+import type { Command } from "commander";
+import { Option } from "commander";
+import { printError } from "../../ec2-node/options/output.ts";
+import { readToken, TOKEN_FLAG } from "../../ec2-node/options/secrets.ts";
+import { fetchTrusting } from "../../ec2-node/tls/fetch-trusting.ts";
+import { createClient } from "../../shared/client/client.ts";
+import type { Lock } from "../../shared/client/held-lock.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { durationMs } from "../../shared/http/duration.ts";
+import { exitCodeOf, PASSED_SIGNALS, runLocked } from "../lock/locked-run.ts";
+import { callingCommand, DEFAULT_URL, readNodeUrl, trustedCa } from "../support/trusted-ca.ts";
+
+interface Flags {
+  readonly url: string;
+  readonly tokenFile?: string;
+  readonly ttl: string;
+  readonly timeout?: string;
+  readonly try?: boolean;
+  readonly holder?: string;
+}
+
+/** 75 is EX_TEMPFAIL of sysexits.h; 126 and 127 are as in shells. */
+const EXIT_CODES = new Map([
+  ["lock-taken", 75],
+  ["lock-lost", 76],
+  ["command-not-started", 126],
+  ["command-not-found", 127],
+]);
+
+/** `raft-lite lock NAME -- COMMAND`: runs a command while it holds a lock. */
+export function lockCommand(): Command {
+  return callingCommand("lock")
+    .description("run a command while holding a lock; its fencing token is in RAFT_LOCK_TOKEN")
+    .usage("[options] <name> -- <command...>")
+    .argument("<name>", "the lock's key")
+    .argument("<command...>", "a program and its arguments; no shell reads them")
+    .option("--url <urls>", "nodes of the cluster, with commas between", DEFAULT_URL)
+    .option(...TOKEN_FLAG)
+    .option("--ttl <duration>", "end the command after this time without a renewal", "10s")
+    .option("--timeout <duration>", "wait no longer for the lock, and exit with 75")
+    .addOption(new Option("--try", "do not wait: exit with 75 if the lock is taken").conflicts("timeout"))
+    .option("--holder <text>", "the holder's name on the page (default: host and process id)")
+    .action(async (name: string, words: string[], flags: Flags) => {
+      process.exitCode = await run(name, words, flags);
+    });
+}
+
+async function run(name: string, words: readonly string[], flags: Flags): Promise<number> {
+  const stop = new AbortController();
+  for (const signal of PASSED_SIGNALS) process.on(signal, () => stop.abort(signal));
+  try {
+    return await runLocked(await acquire(name, flags, stop.signal), words, stop.signal);
+  } catch (error) {
+    if (error === stop.signal.reason) return exitCodeOf(error as NodeJS.Signals);
+    const code = error instanceof RaftLiteError ? EXIT_CODES.get(error.code) : undefined;
+    if (code === undefined) throw error;
+    printError(error);
+    return code;
+  }
+}
+
+async function acquire(name: string, flags: Flags, signal: AbortSignal): Promise<Lock> {
+  const client = createClient({
+    nodes: flags.url.split(",").map((url) => readNodeUrl("--url", url.trim())),
+    fetch: (request: Request) => fetchTrusting(trustedCa(), request),
+    token: readToken(flags.tokenFile) ?? undefined,
+  });
+  const options = {
+    ttlMs: readDuration("--ttl", flags.ttl, "10s", "24h"),
+    timeoutMs:
+      flags.timeout === undefined ? undefined : readDuration("--timeout", flags.timeout, "1ms", "500h"),
+    holder: flags.holder ?? `${hostname()}, process ${process.pid}`,
+    signal,
+    onRetry: printError,
+  };
+  const lock = await (flags.try ? client.tryLock(name, options) : client.lock(name, options));
+  if (lock !== null) return lock;
+  throw new RaftLiteError("lock-taken", `the lock ${JSON.stringify(name)} is taken; the command was not run`);
+}
+
+/** A bare number is refused, because users mean seconds by it as often as milliseconds. */
+function readDuration(flag: string, text: string, least: string, most: string): number {
+  const ms = /\d$/.test(text) ? null : durationMs(text);
+  if (ms !== null && ms >= durationMs(least)! && ms <= durationMs(most)!) return ms;
+  throw usageError(`${flag}: "${text}" is not a duration from ${least} to ${most}; write e.g. 30s`);
+}

@@ -1,0 +1,68 @@
+import type { Command } from "commander";
+import { DEFAULT_HOST, DEFAULT_PORT } from "../../ec2-node/defaults.ts";
+import type { NodeFlags } from "../../ec2-node/options/process-settings.ts";
+import {
+  ALLOW_ORIGIN_HELP,
+  append,
+  HOST_NAME_HELP,
+  readNodeOptions,
+} from "../../ec2-node/options/process-settings.ts";
+import type { ManagedMachine } from "../node/node-process.ts";
+import { CommandWithVariables, namingVariables } from "../node/node-variables.ts";
+
+/** `raft-lite node`: runs one node in this process. */
+export function nodeCommand(machine?: ManagedMachine): Command {
+  return new CommandWithVariables("node")
+    .description("run one node of a cluster")
+    .requiredOption("--id <id>", "name of the node: A-Z a-z 0-9 _ -, at most 32")
+    .option("--port <port>", "port to listen on", String(DEFAULT_PORT))
+    .option("--client-port <port>", "a second port for clients, where the nodes' routes are closed")
+    .option(
+      "--peers <list>",
+      "the other nodes: http://host:port,... or host:port,... or ID=host:port,...",
+      append,
+    )
+    .option("--join <list>", "come into a living cluster: any of its nodes, http://host:port,...", append)
+    .option("--replace <id>", "with --join: take the place of this member; its own id after a lost disk")
+    .option("--learner", "with --join: never get a vote")
+    .option("--host <host>", "address to listen on", DEFAULT_HOST)
+    .option("--data-dir <dir>", "where the node keeps its state (default: .raft-lite/<id>)")
+    .option("--quota <size>", "how much its data may take, e.g. 10GB or 512MiB (default: its file system)")
+    .option("--advertise <url>", "URL under which this node is reached; with --client-port: by clients")
+    .option("--heartbeat <ms>", "pause between the leader's heartbeats (default: 100)")
+    .option("--election-timeout <min-max>", "silence in ms before an election (default: 500-1000)")
+    .option("--lab-timing", "the handout's timing: heartbeat 50, election timeout 150-300")
+    .option(
+      "--quiesce-after <ms>",
+      "let a cluster led here go quiet after so long without work (default: off)",
+    )
+    .option("--election-priority <normal|low>", "low: lead only where no other can (default: normal)")
+    .option("--secret-file <file>", "the cluster's secret, asked for on the nodes' routes (or RAFT_SECRET)")
+    .option(
+      "--token-file <file>",
+      "a token for the clients' routes, or lines of NAME SECRET write:PREFIX read:PREFIX",
+    )
+    .option("--tls-cert <file>", "serve HTTPS with this certificate, and call peers over it (see certs)")
+    .option("--tls-key <file>", "the certificate's private key")
+    .option("--tls-ca <file>", "nodes must show each other a certificate of this CA")
+    .option("--tls-optional", "while a cluster changes to TLS: also serve and speak plain HTTP")
+    .option("--allow-origin <list>", ALLOW_ORIGIN_HELP, append)
+    .option("--host-name <list>", HOST_NAME_HELP, append)
+    .option(
+      "--trace <dir|off>",
+      "where the node records what it does, for verify; off: nowhere (default: trace in the data directory)",
+    )
+    .option("--verbose", "log every event and every entry")
+    .option("--log <text|json>", "format of the log: text or json", "text")
+    .action(async (flags: NodeFlags, command: Command) => {
+      const options = namingVariables(command, () =>
+        readNodeOptions(machine?.keepsId ? { ...flags, replace: flags.id } : flags, process.env),
+      );
+      // Loaded now, so that the other commands start without it.
+      const { runNodeProcess } = await import("../node/node-process.ts");
+      process.exitCode = await runNodeProcess(options, command, machine).catch(async (error: unknown) => {
+        const { explainRestored } = await import("../node/restored-lines.ts");
+        return explainRestored(error, command, options);
+      });
+    });
+}

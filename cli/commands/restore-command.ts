@@ -1,0 +1,87 @@
+import { Command } from "commander";
+import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
+import { print } from "../../ec2-node/options/output.ts";
+import { checkId, readUrl } from "../../ec2-node/options/process-settings.ts";
+import { emptyDirectoryFor, hostOf, isLoopback, newId } from "../../ec2-node/restored/joiners.ts";
+import { wholeNumber } from "../../shared/config/numbers.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { openInputPipe } from "../backup/pipes.ts";
+import { exactLine } from "../node/node-line.ts";
+import { quoted } from "../support/shell-text.ts";
+import { onStopSignals } from "../support/stop-signals.ts";
+import { nodeCommand } from "./node-command.ts";
+
+const LAST_PORT = 65535;
+
+interface RestoreFlags {
+  readonly dataDir: string;
+  readonly id: string;
+  readonly port?: string;
+  readonly advertise?: string;
+}
+
+/** `raft-lite restore`: makes a new cluster with one member from a backup. */
+export function restoreCommand(): Command {
+  return new Command("restore")
+    .description("fill an empty data directory from a backup, for a new cluster with one member")
+    .argument("<file>", "what backup has written; - for standard input")
+    .requiredOption("--data-dir <dir>", "the directory to fill: empty, or not there yet")
+    .requiredOption("--id <id>", "name of the new member")
+    .option("--port <port>", `port that the new member will listen on (default: ${DEFAULT_PORT})`)
+    .option("--advertise <url>", "URL under which other machines will reach it")
+    .action(async (file: string, flags: RestoreFlags) => {
+      const { dataDir, id } = flags;
+      checkId(id);
+      if (dataDir === "") throw usageError("--data-dir is empty");
+      const port = flags.port === undefined ? DEFAULT_PORT : wholeNumber("--port", flags.port, 1, LAST_PORT);
+      const address =
+        flags.advertise === undefined
+          ? `http://${LOCAL_HOST}:${port}`
+          : readUrl("--advertise", flags.advertise);
+      const pipe = openInputPipe(file);
+      // Unfinished files are removed at the exit.
+      onStopSignals(() => process.exit(1));
+      // Loaded now, so that the other commands start without it.
+      const { restoreDirectory } = await import("../backup/restore-directory.ts");
+      const { keys } = await restoreDirectory(pipe ?? file, { directory: dataDir, id, address });
+      print(keys === null ? linesForProgram(flags, address) : linesForStore(keys, flags, port, address));
+    });
+}
+
+function linesForProgram({ id, dataDir }: RestoreFlags, address: string): string[] {
+  return [
+    `Restored the state of a program: start that program as node ${id} with data directory ${quoted(dataDir)}`,
+    `Restore on this node only, and give it no peers. The others start with empty directories, and join ${address}`,
+  ];
+}
+
+/** The way to three nodes: on other machines if this one has told its address, and otherwise beside it. */
+function linesForStore(keys: number, flags: RestoreFlags, port: number, address: string): string[] {
+  const { id, dataDir, advertise } = flags;
+  const node = nodeCommand();
+  const isLocal = advertise === undefined || isLoopback(hostOf(address));
+  const own = [
+    "--id",
+    id,
+    ...(flags.port === undefined ? [] : ["--port", flags.port]),
+    "--data-dir",
+    dataDir,
+  ];
+  const start = exactLine(node, [...own, ...(advertise === undefined ? [] : ["--advertise", address])]);
+  const taken = new Set([id]);
+  const joining = [1, 2].map((step) => {
+    const other = newId(taken);
+    const otherPort = isLocal ? port + (port + 2 > LAST_PORT ? -step : step) : port;
+    const directory = emptyDirectoryFor(other, { id, dataDirectory: dataDir });
+    const words = ["--id", other, "--port", String(otherPort), "--data-dir", directory, "--join", address];
+    return `  ${exactLine(node, words)}`;
+  });
+  const where = isLocal
+    ? `on other machines, put this one's address for ${hostOf(address)}`
+    : "each on its machine";
+  return [
+    `Restored ${keys} keys. Start the new cluster with: ${start}`,
+    `Restore on this node only. Two more join it with empty directories (${where}):`,
+    ...joining,
+  ];
+}

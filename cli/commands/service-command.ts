@@ -1,0 +1,89 @@
+import { existsSync, realpathSync } from "node:fs";
+import { userInfo } from "node:os";
+import { dirname, join, resolve } from "node:path";
+import type { Command, Option } from "commander";
+import type { NodeFlags, NodeOptions } from "../../ec2-node/options/process-settings.ts";
+import { readNodeOptions } from "../../ec2-node/options/process-settings.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { namingVariables } from "../node/node-variables.ts";
+import { preparations } from "../service/preparations.ts";
+import type { Service } from "../service/unit.ts";
+import { SERVICE_USER, unitText } from "../service/unit.ts";
+import { nodeCommand } from "./node-command.ts";
+
+const FIRST_UNPRIVILEGED_PORT = 1024;
+
+/** `raft-lite service`: prints a systemd unit that runs `node` with the same flags. Changes nothing. */
+export function serviceCommand(): Command {
+  const command = nodeCommand();
+  const ofNode = [...command.options];
+  return command
+    .name("service")
+    .description("print a hardened systemd unit that runs a node with these flags")
+    .option("--user <name>", `the user that runs the node (default: you; for root: ${SERVICE_USER})`)
+    .action((flags: NodeFlags & { readonly user?: string }) => {
+      if (process.platform === "win32")
+        throw usageError(
+          "service makes a unit for systemd, which Windows lacks: run it on the Linux machine that the unit is for",
+        );
+      const options = namingVariables(command, () => readNodeOptions(flags, process.env));
+      checkForService(options);
+      command.setOptionValueWithSource("dataDir", options.dataDirectory, "cli");
+      const user = readUser(flags.user);
+      const service = { id: options.id, user, ...program(), ...passedOn(command, ofNode) };
+      process.stdout.write(unitText(service));
+      for (const line of preparations(service)) process.stderr.write(`${line}\n`);
+    });
+}
+
+function checkForService({ id, joins, port, clientPort, secret, secretFile }: NodeOptions): void {
+  if (joins?.replaces === id) {
+    throw usageError(
+      `--replace ${id}: a unit would replace its own member whenever its disk is missing; run that line once with node, and make the unit without --replace`,
+    );
+  }
+  if (secret !== null && secretFile === undefined) {
+    throw usageError("RAFT_SECRET is not put into a unit, which every user may read: give --secret-file");
+  }
+  for (const [flag, value] of Object.entries({ "--port": port, "--client-port": clientPort })) {
+    if (value === null || value >= FIRST_UNPRIVILEGED_PORT) continue;
+    throw usageError(
+      `${flag}: the service has no privileges, and needs a fixed port from ${FIRST_UNPRIVILEGED_PORT} on`,
+    );
+  }
+}
+
+function readUser(given: string | undefined): string {
+  const user = given ?? (process.getuid?.() === 0 ? SERVICE_USER : userInfo().username);
+  if (/^[a-z_][\w.@-]*$/i.test(user)) return user;
+  throw usageError(`--user: "${user}" is not the name of a user`);
+}
+
+/** This Node and this copy of the package. */
+function program(): Pick<Service, "node" | "script" | "libraries"> {
+  const script = realpathSync(process.argv[1]!);
+  // An installed package has its dependencies beside it.
+  const root = /^.*?\/node_modules(?=\/)/.exec(script)?.[0] ?? dirname(dirname(script));
+  const libraries = [root, join(root, "node_modules"), resolve(process.execPath, "../../lib")];
+  return { node: process.execPath, script, libraries: libraries.filter((path) => existsSync(path)) };
+}
+
+/** The flags that were given, with absolute paths. The node reads what its help calls `<file>`, and writes to a `<dir>`. */
+function passedOn(command: Command, options: readonly Option[]) {
+  const flags: string[] = [];
+  const files: string[] = [];
+  const directories: string[] = [];
+  for (const option of options) {
+    const name = option.attributeName();
+    if (command.getOptionValueSource(name) === "default") continue;
+    const paths = option.flags.includes("<file") ? files : option.flags.includes("<dir") ? directories : null;
+    for (const value of [command.getOptionValue(name) ?? []].flat()) {
+      flags.push(option.long!);
+      if (typeof value !== "string") continue;
+      const isPath = paths !== null && !option.flags.endsWith(`|${value}>`);
+      flags.push(isPath ? resolve(value) : value);
+      if (isPath) paths.push(resolve(value));
+    }
+  }
+  return { flags, files, directories };
+}

@@ -1,0 +1,26 @@
+import { Command } from "commander";
+import { print } from "../../ec2-node/options/output.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { judgeRecordings } from "../verify/check-recordings.ts";
+import { verdictText } from "../verify/verdict-text.ts";
+
+/** `raft-lite verify`: judges the recordings of nodes. Exit code 1 when they are refused, 2 when none can be judged. */
+export function verifyCommand(): Command {
+  return new Command("verify")
+    .description("judge the recordings of nodes; exit code 1 when they break a rule of Raft, or were changed")
+    .argument(
+      "<dir...>",
+      "data directories, directories of recordings, or ones above them such as .raft-lite",
+    )
+    .option("--json", "print JSON")
+    .action(async (paths: string[], flags: { readonly json?: boolean }) => {
+      const verdict = await judgeRecordings(paths).catch((error: unknown) => {
+        // There are no recordings, or they cannot be read: the paths are wrong.
+        const isInput = error instanceof RaftLiteError && error.code.startsWith("recording-");
+        throw isInput ? usageError(error.message) : error;
+      });
+      print(flags.json ? [JSON.stringify(verdict)] : verdictText(verdict));
+      if (!verdict.accepted) process.exitCode = 1;
+    });
+}

@@ -1,0 +1,63 @@
+import { APPLE_MAX_DAYS } from "../../../ec2-node/tls/settings.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import type { Issued } from "../../certs/issue.ts";
+import type { Account } from "../account.ts";
+import { findAddresses, findInstances, findIssued, NOT_FETCHED } from "../discover.ts";
+import { hostsOfNode, instanceOf, isCertified } from "../plan.ts";
+import { runRemotely } from "../remote.ts";
+import { FETCH_SECRET_LINE } from "../user-data.ts";
+import { changedMeanwhile, createEncrypted } from "./identity.ts";
+import type { Work } from "./work.ts";
+
+/** For scripts on the instance, and for tunnels. */
+const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
+
+/**
+ * Makes one certificate for all nodes: they share a role, so each could read the keys of the others anyway. A running node is
+ * told to fetch it only where the one before did not cover it, or ends soon.
+ */
+export async function writeCertificate(work: Work): Promise<string> {
+  const { account, found } = work;
+  const ids = found.record?.nodes.map(({ id }) => id) ?? [];
+  // Another run at the same time may have given the nodes other addresses, or started them.
+  const [addresses, instances] = await Promise.all([findAddresses(account), findInstances(account)]);
+  const now = { ...found, instances };
+  const outdated = ids.filter((id) => instanceOf(now, id)?.state === "running" && !isCertified(now, id));
+  const ca = (await findIssued(account, "ca")) ?? (await writeCa(work));
+  const allocated = addresses
+    .filter(({ node }) => node !== null && ids.includes(node))
+    .map(({ address }) => address);
+  const hosts = [...new Set([...LOCAL_HOSTS, ...ids.flatMap((id) => hostsOfNode(found, id)), ...allocated])];
+  const { key, cert } = await work.issuer.issueCertificate(ca, hosts, APPLE_MAX_DAYS);
+  // bundle/fetch-secret takes the last certificate for the CA's.
+  const parameter = { Name: account.names.certificate, Value: key + cert + ca.cert };
+  const overwrite = (Value: string) =>
+    account.ssm.putParameter({ ...parameter, Value, Type: "SecureString", Overwrite: true });
+  // The mark stays if this run is interrupted, and makes the next one begin again.
+  const first = (outdated.length > 0 ? NOT_FETCHED : "") + parameter.Value;
+  if (!(await createEncrypted(account, parameter.Name, first))) await overwrite(first);
+  found.tls = { ca: ca.cert, hosts };
+  const missed: string[] = [];
+  for (const id of outdated) if (!(await fetchOn(account, instanceOf(now, id)!.id))) missed.push(id);
+  if (outdated.length > 0) await overwrite(parameter.Value);
+  return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one after the other`;
+}
+
+async function writeCa({ account, issuer }: Work): Promise<Issued> {
+  const made = await issuer.createCa();
+  if (await createEncrypted(account, account.names.ca, made.key + made.cert)) return made;
+  const other = await findIssued(account, "ca");
+  if (other === null) throw changedMeanwhile(account);
+  return other;
+}
+
+async function fetchOn(account: Account, instanceId: string): Promise<boolean> {
+  const script = { what: "certificate", lines: [FETCH_SECRET_LINE], withinSeconds: 120 };
+  try {
+    const { status, stderr } = await runRemotely(account, instanceId, script);
+    return status === "Success" && stderr === "";
+  } catch (error) {
+    if (error instanceof RaftLiteError) return false;
+    throw error;
+  }
+}

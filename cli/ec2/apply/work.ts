@@ -1,0 +1,38 @@
+import type { ResourceType, TagSpecification } from "@aws-sdk/client-ec2";
+import type { Tag } from "@aws-sdk/client-iam";
+import type { Issuer } from "../../certs/issue.ts";
+import type { Account } from "../account.ts";
+import type { Bundle } from "../bundle/load-bundle.ts";
+import type { Found } from "../model.ts";
+import type { NodeId } from "../names.ts";
+import { CLUSTER_TAG, NODE_TAG } from "../names.ts";
+
+/** What the steps of a plan share. */
+export interface Work {
+  readonly account: Account;
+  /** Steps add the record, addresses and ids that later steps need. */
+  found: { -readonly [Part in keyof Found]: Found[Part] };
+  /** Called only where a bundle must be uploaded. */
+  readonly loadBundle: () => Promise<Bundle>;
+  readonly issuer: Issuer;
+}
+
+/** The resources, with a change to the one of this id. */
+export function changed<T extends { id: string }>(all: readonly T[], id: string, change: Partial<T>): T[] {
+  return all.map((one) => (one.id === id ? { ...one, ...change } : one));
+}
+
+/** The tags of a resource: the cluster's, the node's where it belongs to one, and a name for AWS's console. */
+export function tags(account: Account, node?: NodeId, more: Readonly<Record<string, string>> = {}): Tag[] {
+  return Object.entries({
+    [CLUSTER_TAG]: account.cluster,
+    ...(node && { [NODE_TAG]: node }),
+    Name: `raft-lite ${account.cluster}${node === undefined ? "" : ` ${node}`}`,
+    ...more,
+  }).map(([Key, Value]) => ({ Key, Value }));
+}
+
+/** The same for EC2, which takes them with the kind of resource. */
+export function tagged(ResourceType: ResourceType, ...of: Parameters<typeof tags>): TagSpecification {
+  return { ResourceType, Tags: tags(...of) };
+}

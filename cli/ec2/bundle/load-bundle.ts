@@ -1,0 +1,35 @@
+import { createHash } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import { packageVersion } from "../../../ec2-node/options/version.ts";
+import type { BundleName } from "../model.ts";
+
+/** The release that instances get: one .tar.gz with the node's command line and its installer. */
+export interface Bundle extends BundleName {
+  readonly bytes: Uint8Array;
+}
+
+let loaded: Promise<Bundle> | undefined;
+
+/** The bundle of this version: built with the package, or in the repository built now from the sources. */
+export function loadBundle(): Promise<Bundle> {
+  loaded ??= load();
+  return loaded;
+}
+
+async function load(): Promise<Bundle> {
+  const bytes = import.meta.url.endsWith(".ts") ? await build() : readFileSync(PREBUILT);
+  const sha256 = createHash("sha256").update(bytes).digest("hex");
+  return { bytes, sha256, version: packageVersion() };
+}
+
+/** scripts/build.ts writes it, below dist/. */
+const PREBUILT = new URL("../../../ec2-node/aws/bundle/raft-lite.tar.gz", import.meta.url);
+
+/** The script is imported by a computed name, because the package does not contain it. */
+async function build(): Promise<Uint8Array> {
+  const script = pathToFileURL(join(import.meta.dirname, "../../../scripts/build-bundle.ts"));
+  const { buildBundle } = (await import(script.href)) as { buildBundle: () => Promise<Uint8Array> };
+  return buildBundle();
+}

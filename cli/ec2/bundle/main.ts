@@ -1,0 +1,18 @@
+import { backupCommand } from "../../commands/backup-command.ts";
+import { commandCommand } from "../../commands/command-command.ts";
+import { nodeCommand } from "../../commands/node-command.ts";
+import { restoreCommand } from "../../commands/restore-command.ts";
+import { statusCommand } from "../../commands/status-command.ts";
+import { verifyCommand } from "../../commands/verify-command.ts";
+import { runProgram } from "../../support/program.ts";
+import { thisInstance } from "./instance.ts";
+
+/** The command line on instances: runs a node, and inspects one. */
+await runProgram([
+  nodeCommand(thisInstance(process.env)),
+  statusCommand(),
+  commandCommand(),
+  backupCommand(),
+  restoreCommand(),
+  verifyCommand(),
+]);

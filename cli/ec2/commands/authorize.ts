@@ -1,0 +1,43 @@
+import { isOpenToAll, readCidrs } from "../client-cidr.ts";
+import type { CommonOptions } from "../deploy-context.ts";
+import { Session } from "../deploy-context.ts";
+import { planAuthorize } from "../plan.ts";
+import type { Tools } from "../tools.ts";
+
+export interface AuthorizeOptions extends CommonOptions {
+  /** `auto` or blocks of addresses. */
+  readonly clientCidr: string;
+  /** Keeps the blocks that are allowed now. */
+  readonly add?: boolean;
+}
+
+/** `raft-lite ec2 authorize`: changes which addresses may reach the clients' port. */
+export function authorize(options: AuthorizeOptions, tools: Tools): Promise<number> {
+  const given = givenCidrs(options.clientCidr);
+  return Session.run(options, tools, async (session) => {
+    const found = await session.existing();
+    const cidrs = given ?? (await ownCidrs(session));
+    warnIfOpen(session, cidrs);
+    const steps = planAuthorize(cidrs, options.add ?? false, found);
+    await session.apply(found, steps, "Run the same line again.");
+    if (steps.length === 0) session.say("nothing to do");
+    session.document({ clientCidrs: cidrs, steps: session.stepsDocument(steps) });
+    return 0;
+  });
+}
+
+/** The blocks that `--client-cidr` names; null for `auto`. */
+export function givenCidrs(text = "auto"): string[] | null {
+  return text === "auto" ? null : readCidrs(text);
+}
+
+/** The address of the user's machine, as a list of one block. */
+export async function ownCidrs(session: Session): Promise<string[]> {
+  return [await session.progress.task("find your own address", () => session.tools.operatorCidr())];
+}
+
+/** To be called before the clients' port is opened. */
+export function warnIfOpen(session: Session, cidrs: readonly string[]): void {
+  if (!isOpenToAll(cidrs)) return;
+  session.say("note: the clients' port will be open to every address, and each caller can read and write");
+}

@@ -1,0 +1,58 @@
+import type { CommonOptions } from "../deploy-context.ts";
+import { Session } from "../deploy-context.ts";
+import { discover } from "../discover.ts";
+import type { Found } from "../model.ts";
+import { CLUSTER_TAG } from "../names.ts";
+import { poll } from "../pace.ts";
+import { planDestroy } from "../plan.ts";
+import type { Tools } from "../tools.ts";
+
+const GONE_WITHIN_MS = 30_000;
+
+export interface DestroyOptions extends CommonOptions {
+  readonly deleteData?: boolean;
+  readonly yes?: boolean;
+}
+
+/** `raft-lite ec2 destroy`: deletes all resources with the cluster's tag; data volumes only with `deleteData`. */
+export function destroy(options: DestroyOptions, tools: Tools): Promise<number> {
+  const { deleteData = false } = options;
+  return Session.run(options, tools, async (session) => {
+    const { account } = session;
+    const found = await session.look();
+    const steps = planDestroy(found, deleteData);
+    if (steps.length > 0) {
+      session.say(`Of the cluster ${account.cluster} in ${account.region}, account ${account.id}:`);
+      session.show(steps);
+      if (!deleteData && found.volumes.length > 0) {
+        session.say(`    ${found.volumes.length} data volumes are kept (--delete-data takes them too)`);
+      }
+      if (!(await session.mayGoOn("Take all of this away?", options.yes))) return 1;
+      const again = session.commandLine(deleteData ? "destroy --delete-data" : "destroy");
+      await session.apply(found, steps, `\`${again}\` goes on from there.`);
+    }
+    // AWS may list deleted resources for a while, so this looks until nothing is left, or that takes too long.
+    const until = (left: Found): boolean => planDestroy(left, deleteData).length === 0;
+    const look = () => poll(account.pace, () => discover(account), { withinMs: GONE_WITHIN_MS, until });
+    const left = await session.progress.task("look at what is left", look);
+    const volumes = left.volumes.map(({ id, node, zone, sizeGb }) => ({ id, node, zone, sizeGb }));
+    const kept = deleteData ? [] : volumes;
+    const remaining = planDestroy(left, deleteData);
+    for (const { id, node, zone, sizeGb } of kept) {
+      session.say(
+        `kept: data volume ${id} (${node ?? "of no node"}, ${sizeGb} GB, ${zone}); \`${session.commandLine("up")}\` takes it up again`,
+      );
+    }
+    session.show(remaining);
+    const isLeft = `nothing tagged ${CLUSTER_TAG}=${account.cluster} is left${kept.length > 0 ? " but the data volumes" : ""}`;
+    if (remaining.length > 0) session.say("The above is still there: run the same line again.");
+    else session.say(steps.length === 0 ? `nothing to do: ${isLeft}` : isLeft);
+    session.document({
+      region: account.region,
+      steps: session.stepsDocument(steps),
+      kept: volumes,
+      left: session.stepsDocument(remaining),
+    });
+    return remaining.length === 0 ? 0 : 1;
+  });
+}

@@ -1,0 +1,68 @@
+import { isUsageError } from "../../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { printable } from "../../../shared/printable.ts";
+import { Account } from "../account.ts";
+import type { CommonOptions } from "../deploy-context.ts";
+import type { Check } from "../doctor.ts";
+import { examine } from "../doctor.ts";
+import { operatorPolicy } from "../policies.ts";
+import type { Tools } from "../tools.ts";
+import type { Wishes } from "../wanted.ts";
+
+export interface DoctorOptions extends CommonOptions {
+  readonly wishes: Wishes;
+  /** Print the operator's policy alone. */
+  readonly policy?: boolean;
+}
+
+const INTRODUCTION =
+  "The least that the user of these commands must be allowed, as an IAM policy (doctor --policy prints it alone):";
+
+/**
+ * `raft-lite ec2 doctor`: checks that credentials, region, quotas and permissions are as a cluster needs them, and
+ * prints the policy that allows what is needed. Changes nothing. Exit code 1 where a check fails.
+ */
+export async function doctor(options: DoctorOptions, tools: Tools): Promise<number> {
+  const { name: cluster, wishes } = options;
+  const checks: Check[] = [];
+  const people = options.json || options.policy ? tools.stderr : tools.stdout;
+  const tell = (check: Check): void => {
+    checks.push(check);
+    if (!options.policy) people.write(`${checkLine(check)}\n`);
+  };
+  let { region } = options;
+  let account: Account | null = null;
+  // The first check: whose credentials these are, and for which region.
+  try {
+    const clients = await tools.openClients(region);
+    region = clients.region;
+    account = await Account.open(clients, tools.pace, cluster);
+    tell({ name: "credentials", verdict: "ok", text: `${account.caller}, account ${account.id}` });
+  } catch (error) {
+    if (!(error instanceof RaftLiteError)) throw error;
+    const name = error.code === "region-unknown" || isUsageError(error) ? "region" : "credentials";
+    tell({ name, verdict: "failed", text: error.message });
+  }
+  if (account !== null && !options.policy) await examine(account, wishes, tell);
+  const place = account ?? { id: "ACCOUNT", region: region ?? "REGION", partition: "aws", cluster };
+  const policy = operatorPolicy(place);
+  if (options.policy) {
+    if (account === null) {
+      const missing = region === undefined ? "ACCOUNT and REGION are" : "ACCOUNT is";
+      people.write(`note: ${missing} yours to fill in: ${checks[0]?.text ?? ""}\n`);
+    }
+    tools.stdout.write(`${policy}\n`);
+    return 0;
+  }
+  if (options.json) tools.stdout.write(`${JSON.stringify({ checks, policy: JSON.parse(policy) })}\n`);
+  else tools.stdout.write(`\n${INTRODUCTION}\n${policy}\n`);
+  return checks.some(({ verdict }) => verdict === "failed") ? 1 : 0;
+}
+
+const VERDICT_WIDTH = "unknown".length;
+const NAME_WIDTH = "ec2:CreateSecurityGroup".length;
+
+function checkLine({ name, verdict, text }: Check): string {
+  const shown = verdict === "failed" ? "FAILED" : verdict;
+  return printable(`${shown.padEnd(VERDICT_WIDTH)}  ${name.padEnd(NAME_WIDTH)}  ${text}`);
+}

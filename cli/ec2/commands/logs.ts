@@ -1,0 +1,71 @@
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { printable } from "../../../shared/printable.ts";
+import type { CommonOptions } from "../deploy-context.ts";
+import { Session } from "../deploy-context.ts";
+import type { Cluster } from "../model.ts";
+import type { NodeId } from "../names.ts";
+import { instanceOf } from "../plan.ts";
+import { runRemotely } from "../remote.ts";
+import type { Tools } from "../tools.ts";
+import { requireNode } from "./replace.ts";
+
+export interface LogsOptions extends CommonOptions {
+  readonly node?: string | undefined;
+  readonly follow?: boolean;
+  /** How many of the newest lines of each node to begin with. */
+  readonly lines: number;
+}
+
+/** The node, and its installation: by cloud-init, or by a unit of its own after a restart in the middle of it. */
+const UNITS = "-u raft-lite.service -u raft-lite-boot.service -u cloud-final.service";
+const READ_WITHIN_SECONDS = 30;
+const ASK_AGAIN_MS = 3_000;
+/** Systems Manager returns the first 24,000 characters. The newest lines, and the cursor after them, must fit in. */
+const LONGEST_ANSWER = 23_000;
+
+/** `raft-lite ec2 logs`: the journals of the nodes, through Systems Manager. */
+export function logs(options: LogsOptions, tools: Tools): Promise<number> {
+  return Session.run(options, tools, async (session) => {
+    const cluster = await session.existing();
+    const all = cluster.record.nodes.map(({ id }) => id);
+    const ids = options.node === undefined ? all : [requireNode(options.node, cluster)];
+    const outcomes = await Promise.allSettled(ids.map((id) => readNode(session, cluster, id, options)));
+    const failures = outcomes.filter((outcome) => outcome.status === "rejected");
+    if (failures.length === 0) return 0;
+    for (const { reason } of failures.slice(1)) session.say(String((reason as Error).message));
+    throw failures[0]?.reason;
+  });
+}
+
+async function readNode(session: Session, cluster: Cluster, id: NodeId, options: LogsOptions): Promise<void> {
+  const { tools } = session;
+  const { follow, lines } = options;
+  const prefix = options.node === undefined ? `${id}  ` : "";
+  const instance = instanceOf(cluster, id);
+  if (instance === null) {
+    throw new RaftLiteError("node-incomplete", `${id} has no instance: run \`raft-lite ec2 up\``);
+  }
+  let from = `-n ${lines}`;
+  do {
+    const journal = `journalctl ${UNITS} --no-pager --no-hostname -o short-iso --show-cursor ${from}`;
+    const { status, stdout, stderr } = await runRemotely(session.account, instance.id, {
+      what: "logs",
+      lines: [`${journal} | tail -c ${LONGEST_ANSWER}`],
+      withinSeconds: READ_WITHIN_SECONDS,
+    });
+    if (status !== "Success") {
+      throw new RaftLiteError(
+        "logs-unreadable",
+        `${id}: its journal could not be read (${status}): ${printable(stderr.trim() || "it said nothing")}`,
+      );
+    }
+    const read = stdout.split("\n").filter((line) => line !== "");
+    const cursor = /^-- cursor: ([\w=;-]+)$/.exec(read.at(-1) ?? "")?.[1];
+    if (cursor !== undefined) {
+      read.pop();
+      from = `--after-cursor='${cursor}'`;
+    }
+    for (const line of read) session.say(`${prefix}${printable(line)}`);
+    if (follow && !tools.stop.aborted) await tools.pace.sleep(ASK_AGAIN_MS);
+  } while (follow && !tools.stop.aborted);
+}

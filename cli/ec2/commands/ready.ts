@@ -1,0 +1,83 @@
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { printable } from "../../../shared/printable.ts";
+import { textTable } from "../../support/text-table.ts";
+import type { Account } from "../account.ts";
+import type { Session } from "../deploy-context.ts";
+import { askCluster, badVolumeText, missing, urlOf } from "../health.ts";
+import { lackingMembers } from "../members.ts";
+import type { Cluster } from "../model.ts";
+import type { NodeId } from "../names.ts";
+import { poll } from "../pace.ts";
+import { instanceOf, interfaceOf } from "../plan.ts";
+
+const CONSOLE_LINES = 25;
+const ASK_EVERY_MS = 2_000;
+
+/** The nodes as they stand in the document. `nodeLines` shows the same values in the same order. */
+export function describeNodes(cluster: Cluster): Record<string, string | null>[] {
+  return cluster.record.nodes.map(({ id, zone }) => ({
+    id,
+    zone,
+    instance: instanceOf(cluster, id)?.id ?? null,
+    privateAddress: interfaceOf(cluster, id)?.privateAddress ?? null,
+    url: urlOf(cluster, id),
+  }));
+}
+
+export function nodeLines(cluster: Cluster): string[] {
+  const rows = describeNodes(cluster).map((node) => Object.values(node).map((value) => value ?? "-"));
+  return textTable([["node", "zone", "instance", "private address", "for clients"], ...rows]);
+}
+
+/**
+ * Waits until a leader is known and the nodes of `ids` have caught up and are members. Resolves with true, or with null
+ * at once where `waitSeconds` is 0. After that time it shows the end of the console of the first node that is missing,
+ * and throws `not-ready`.
+ */
+export async function awaitHealth(
+  session: Session,
+  cluster: Cluster,
+  ids: readonly NodeId[],
+  waitSeconds: number,
+): Promise<true | null> {
+  if (waitSeconds === 0) return null;
+  const pauses = { withinMs: waitSeconds * 1000, firstMs: ASK_EVERY_MS, longestMs: ASK_EVERY_MS };
+  const title = ids.length === 1 ? `wait for ${ids[0]}` : "wait for a leader and for all nodes";
+  const { health, lacking } = await session.progress.task(title, (note) => {
+    const ask = async () => {
+      const health = await askCluster(session, cluster);
+      const lacking = missing(health, ids) || (await lackingMembers(session, cluster, ids, health));
+      note(lacking || `${health.view.leader?.node ?? "a quiet cluster"} leads`);
+      return { health, lacking };
+    };
+    return poll(session.tools.pace, ask, { ...pauses, until: ({ lacking }) => lacking === "" });
+  });
+  if (lacking === "") return true;
+  const failing = health.nodes.find(({ id, status }) => ids.includes(id) && status === null)?.id ?? ids[0];
+  const instance = failing === undefined ? null : instanceOf(cluster, failing);
+  if (instance !== null) {
+    session.say(`The last lines of ${failing}'s console (${instance.id}):`);
+    for (const line of await consoleTail(session.account, instance.id)) session.say(`    ${line}`);
+  }
+  for (const text of ids.flatMap((id) => badVolumeText(session, cluster, health, id) ?? []))
+    session.say(text);
+  throw new RaftLiteError(
+    "not-ready",
+    `after ${waitSeconds} s: ${lacking}. Everything is kept: \`${session.commandLine("status")}\` shows the nodes, ` +
+      `\`${session.commandLine(`logs --node ${failing}`)}\` what they say, and \`${session.commandLine("authorize")}\` lets this machine in if its address has changed`,
+  );
+}
+
+async function consoleTail(account: Account, InstanceId: string): Promise<string[]> {
+  const read = (Latest: boolean) =>
+    account.ask(/^UnsupportedOperation$/, () => account.ec2.getConsoleOutput({ InstanceId, Latest }));
+  try {
+    // Only instances on Nitro show the console as it is now. Others show it as it was some time after their start.
+    const output = (await read(true)) ?? (await read(false));
+    const text = Buffer.from(output?.Output ?? "", "base64").toString("utf8");
+    const lines = text.split(/\r?\n/).filter((line) => line.trim() !== "");
+    return lines.length === 0 ? ["(nothing yet)"] : lines.slice(-CONSOLE_LINES).map(printable);
+  } catch (error) {
+    return [`(${error instanceof Error ? error.message : String(error)})`];
+  }
+}

@@ -1,0 +1,78 @@
+import { RaftLiteError } from "../../../shared/errors.ts";
+import type { CommonOptions, Session } from "../deploy-context.ts";
+import type { Cluster, ClusterRecord, Found } from "../model.ts";
+import type { NodeId } from "../names.ts";
+import { architectureOf, zonesOffering } from "../network.ts";
+import { planUp } from "../plan.ts";
+import { instancePolicy } from "../policies.ts";
+import type { Step } from "../steps.ts";
+
+/** What `replace` with and without `--keep-id` have in common. */
+
+export interface ReplaceOptions extends CommonOptions {
+  readonly node: string;
+  /** The node's data is damaged: a new node takes its place, as where the volume is gone. */
+  readonly newNode?: boolean;
+  /** The node's data is lost or damaged: it comes back with its id, its addresses and an empty volume. */
+  readonly keepId?: boolean;
+  readonly instanceType?: string | undefined;
+  readonly yes?: boolean;
+  /** Replaces the node also where the others have no majority without it. With `keepId`: also a node that is well. */
+  readonly force?: boolean;
+  /** Seconds. Left out: the usual time, or 0 where no node answered before the replacement either. */
+  readonly wait?: number | undefined;
+}
+
+export const USUAL_WAIT_SECONDS = 300;
+
+/** The steps of `up` for these nodes and for the cluster as a whole. Steps for the other nodes are left to `up`. */
+export function stepsFor(
+  { account }: Session,
+  record: ClusterRecord,
+  found: Found,
+  nodes: NodeId[],
+  rejoining?: NodeId,
+): Step[] {
+  const { steps } = planUp(
+    { record, clientCidrs: null, rolePolicy: instancePolicy(account), rejoining },
+    found,
+  );
+  return steps.filter((step) => !("node" in step) || nodes.some((node) => node === step.node));
+}
+
+export async function withInstanceType(
+  session: Session,
+  record: ClusterRecord,
+  node: NodeId,
+  instanceType: string | undefined,
+): Promise<ClusterRecord> {
+  if (instanceType === undefined || instanceType === record.instanceType) return record;
+  const { account } = session;
+  await architectureOf(account, instanceType);
+  const zones = await zonesOffering(account, instanceType);
+  const refused = record.nodes.filter(({ zone }) => !zones.has(zone));
+  if (refused.length > 0) {
+    throw new RaftLiteError(
+      "instance-type-not-offered",
+      `${instanceType} is not offered in ${refused.map(({ zone, id }) => `${zone} (${id})`).join(", ")}, where the cluster lives: take another --instance-type`,
+    );
+  }
+  session.say(
+    `note: the cluster's instance type becomes ${instanceType}; the others get it when they are replaced after ${node}`,
+  );
+  return { ...record, instanceType };
+}
+
+/** Two replacements at once, perhaps by two users, could leave no majority. */
+export function refuseSecondReplacement(node: NodeId, { interfaces, record }: Cluster): void {
+  const marked = interfaces.filter(({ replaced }) => replaced !== null).map((one) => one.node);
+  const other = record.nodes.find(
+    ({ id, rejoin }) => id !== node && (marked.includes(id) || rejoin?.stage === "asked"),
+  );
+  if (other === undefined) return;
+  const words = `replace ${other.id}${other.rejoin?.stage === "asked" ? " --keep-id" : ""}`;
+  throw new RaftLiteError(
+    "replacement-under-way",
+    `${other.id} is being replaced: wait for it, go on with \`raft-lite ec2 ${words}\` if that was interrupted, or say --force`,
+  );
+}

@@ -1,0 +1,93 @@
+import { textTable } from "../../support/text-table.ts";
+import type { CommonOptions } from "../deploy-context.ts";
+import { Session } from "../deploy-context.ts";
+import type { NodeHealth } from "../health.ts";
+import { badVolumeText, showHealth } from "../health.ts";
+import type { Cluster, ClusterRecord } from "../model.ts";
+import { hasLostData, instanceOf, lostDataText } from "../plan.ts";
+import { costSoFar, dollars } from "../prices.ts";
+import type { Tools } from "../tools.ts";
+
+const HEADING = "node,zone,instance,state,address,role,term,commit,lag,version,uptime,cost".split(",");
+
+/** `raft-lite ec2 status`: shows instances and nodes in one table. Exit code 1 without a quorum. */
+export function status(options: CommonOptions, tools: Tools): Promise<number> {
+  return Session.run(options, tools, async (session) => {
+    const cluster = await session.existing();
+    const health = await showHealth(session, cluster);
+    const { nodes, view, isBlind } = health;
+    const now = tools.wallTime();
+    const rows = nodes.map((node) => describe(node, cluster, now));
+    for (const line of textTable([HEADING, ...rows.map(cellsOf)])) session.say(line);
+    for (const { id, reason, status } of nodes) {
+      if (reason !== "") session.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
+      // Which of several volumes is the node's may be unclear. That must not fail this command.
+      const hasSeveral = cluster.volumes.filter(({ node }) => node === id).length > 1;
+      const advice =
+        !hasSeveral && hasLostData(id, cluster)
+          ? lostDataText(id, cluster, (words) => session.commandLine(words))
+          : badVolumeText(session, cluster, health, id);
+      if (advice !== null) session.say(advice);
+    }
+    if (isBlind) {
+      session.say(
+        `No node answers here. Has your own address changed? \`${session.commandLine("authorize")}\` lets it in.`,
+      );
+    }
+    session.remindOfRenewal(cluster);
+    session.say(view.summary);
+    const leader = view.leader?.node ?? null;
+    session.document({ region: session.account.region, quorum: view.quorum, leader, nodes: rows });
+    return view.quorum ? 0 : 1;
+  });
+}
+
+type Row = Readonly<Record<string, string | number | null>>;
+
+/** A node as it stands in the document. The table has the same values in the same order. */
+function describe(node: NodeHealth, cluster: Cluster, now: number): Row {
+  const { record } = cluster;
+  const instance = instanceOf(cluster, node.id);
+  const launched = instance?.launchedAt ?? null;
+  return {
+    node: node.id,
+    zone: record.nodes.find(({ id }) => id === node.id)?.zone ?? "",
+    instance: instance?.id ?? null,
+    state: instance?.state ?? null,
+    url: node.url,
+    role: node.status?.state ?? null,
+    term: node.status?.term ?? null,
+    commitIndex: node.status?.commitIndex ?? null,
+    lag: node.lag,
+    version: versionOf(instance?.bundle ?? null, record),
+    uptimeSeconds: launched === null ? null : Math.max(0, Math.round((now - Date.parse(launched)) / 1000)),
+    usdSoFar:
+      instance === null || launched === null
+        ? null
+        : costSoFar({ ...record, nodes: 1, instanceType: instance.instanceType }, launched, now),
+  };
+}
+
+/** The version that the instance was last given. */
+function versionOf(sha256: string | null, { bundle, previousBundle }: ClusterRecord): string | null {
+  if (sha256 === null) return null;
+  const known = [bundle, previousBundle].find((one) => one?.sha256 === sha256);
+  return `${known ? `${known.version} ` : ""}${sha256.slice(0, 12)}`;
+}
+
+function cellsOf(row: Row): string[] {
+  return Object.entries(row).map(([name, value]) => {
+    if (value === null) return "-";
+    if (name === "uptimeSeconds") return durationText(Number(value));
+    return name === "usdSoFar" ? dollars(Number(value)) : String(value);
+  });
+}
+
+/** `3d 4h`, `5h 12m`, `40m`, `12s`. */
+function durationText(seconds: number): string {
+  const minutes = Math.floor(seconds / 60);
+  const hours = Math.floor(minutes / 60);
+  if (hours >= 24) return `${Math.floor(hours / 24)}d ${hours % 24}h`;
+  if (hours > 0) return `${hours}h ${minutes % 60}m`;
+  return minutes > 0 ? `${minutes}m` : `${seconds}s`;
+}

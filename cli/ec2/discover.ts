@@ -1,0 +1,322 @@
+import { X509Certificate } from "node:crypto";
+import type {
+  Filter,
+  Instance,
+  IpPermission,
+  NetworkInterface,
+  SecurityGroup,
+  Tag,
+  Volume,
+} from "@aws-sdk/client-ec2";
+import type { GetParameterRequest } from "@aws-sdk/client-ssm";
+import { certificatesOf, endOf, hostsOf, keyText, privateKeyOf } from "../../ec2-node/tls/pem-files.ts";
+import type { Issued } from "../certs/issue.ts";
+import type { Account } from "./account.ts";
+import { awsCode, httpStatus } from "./explain.ts";
+import type {
+  ClusterRecord,
+  Found,
+  FoundAddress,
+  FoundGroup,
+  FoundInstance,
+  FoundInterface,
+  FoundTls,
+  FoundVolume,
+  IngressRule,
+} from "./model.ts";
+import type { NodeId } from "./names.ts";
+import {
+  BUNDLE_TAG,
+  CLIENT_PORT,
+  CLUSTER_TAG,
+  GENERATION_TAG,
+  isNodeId,
+  NODE_TAG,
+  PEER_PORT,
+  REPLACED_TAG,
+} from "./names.ts";
+import { poll } from "./pace.ts";
+import { readRecord } from "./record.ts";
+
+const TAGS_WITHIN_MS = 30_000;
+
+/** Finds the cluster's resources by tag and by name. Changes nothing. Throws RaftLiteErrors of one line each. */
+export async function discover(account: Account): Promise<Found> {
+  const [record, secret, bucket, role, profile, group, interfaces, volumes, addresses, instances] =
+    await Promise.all([
+      findRecord(account),
+      // Without decryption: only the nodes need the secret itself.
+      findParameter(account, { Name: account.names.secret }),
+      findBucket(account),
+      findRole(account),
+      findProfile(account),
+      findGroup(account),
+      findInterfaces(account),
+      findVolumes(account),
+      findAddresses(account),
+      findInstances(account),
+    ]);
+  // Where there is a record, a group without tags was most likely made a moment ago, and its tags are not shown yet.
+  const shown = record === null || !group.isUntagged ? group : await awaitTags(account);
+  return {
+    record,
+    hasSecret: secret !== undefined,
+    // The IAM policy of an earlier version does not allow these parameters.
+    ...((record === null || record.hasTls) && { tls: await findTls(account) }),
+    bucket,
+    role: role.own,
+    profile: profile.own,
+    group: shown.own,
+    interfaces,
+    volumes,
+    addresses,
+    instances,
+    foreign: [...role.foreign, ...profile.foreign, ...shown.foreign],
+  };
+}
+
+/** The resource of a name that the cluster uses, if it has the cluster's tag, and foreign ones of that name in words. */
+interface Named<T> {
+  readonly own: T | null;
+  readonly foreign: readonly string[];
+}
+
+const NOTHING = { own: null, foreign: [] } as const;
+
+/** Null where there is none. Throws `record-unreadable`. */
+export async function findRecord(account: Account): Promise<ClusterRecord | null> {
+  const text = await findParameter(account, { Name: account.names.record });
+  return text === undefined ? null : readRecord(text, account.names.record);
+}
+
+/** The value of an SSM parameter; undefined where there is none. */
+export async function findParameter(account: Account, input: GetParameterRequest) {
+  const found = await account.ask(/^ParameterNotFound$/, () => account.ssm.getParameter(input));
+  return found?.Parameter?.Value;
+}
+
+/** The first line of a certificate's parameter, until the running nodes have been told to fetch it. */
+export const NOT_FETCHED = "Not fetched yet\n";
+
+interface Stored extends Issued {
+  readonly isFetched: boolean;
+}
+
+/** The key and the first certificate in one of the two parameters; null where it is missing. Throws `bad-tls-file`. */
+export async function findIssued(account: Account, which: "ca" | "certificate"): Promise<Stored | null> {
+  const Name = account.names[which];
+  const text = await findParameter(account, { Name, WithDecryption: true });
+  if (text === undefined) return null;
+  const file = { name: `the SSM parameter ${Name}`, text };
+  return {
+    cert: String(certificatesOf(file)[0]),
+    key: keyText(privateKeyOf(file)),
+    isFetched: !text.startsWith(NOT_FETCHED),
+  };
+}
+
+/** A year, because nothing in the account renews the certificate: only a run of `up` does. */
+const RENEW_BEFORE_MS = 365 * 24 * 3_600_000;
+
+async function findTls(account: Account): Promise<FoundTls> {
+  const [ca, node] = await Promise.all([findIssued(account, "ca"), findIssued(account, "certificate")]);
+  if (node === null) return { ca: ca?.cert ?? null, hosts: null };
+  const certificate = new X509Certificate(node.cert);
+  const isSigned = ca !== null && certificate.verify(new X509Certificate(ca.cert).publicKey);
+  const isDue = endOf(certificate) - Date.now() < RENEW_BEFORE_MS;
+  return {
+    ca: ca?.cert ?? null,
+    hosts: isSigned && node.isFetched ? hostsOf(certificate) : [],
+    ...(isDue && { endsOn: certificate.validToDate.toISOString().slice(0, 10) }),
+  };
+}
+
+async function findBucket(account: Account): Promise<Found["bucket"]> {
+  const { bucket } = account;
+  // The answer to HEAD has no body, so the status says what a code would.
+  const ignoreAbsence = (error: unknown): undefined => {
+    if (httpStatus(error) !== 404 && awsCode(error) !== "NoSuchBucket") throw error;
+  };
+  const subject = `the bucket ${bucket.Bucket}, which may be another account's`;
+  const head = await account.call(() => account.s3.headBucket(bucket).catch(ignoreAbsence), { subject });
+  if (head === undefined) return null;
+  const tagging = await account.ask(/^NoSuchTagSet|^NoSuchBucket$/, () =>
+    account.s3.getBucketTagging(bucket),
+  );
+  const pages = await Array.fromAsync(account.s3.paginateListObjectsV2({ ...bucket, Prefix: "bundles/" }));
+  return {
+    isTagged: isOwn(account, tagging?.TagSet),
+    bundles: pages
+      .flatMap(({ Contents = [] }) => Contents)
+      .flatMap(({ Key = "" }) => /^bundles\/([0-9a-f]{64})\./.exec(Key)?.[1] ?? []),
+  };
+}
+
+async function findRole(account: Account): Promise<Named<{ policy: string | null }>> {
+  const { role, policy } = account.names;
+  const found = await account.ask(/^NoSuchEntity/, () => account.iam.getRole({ RoleName: role }));
+  if (found === undefined) return NOTHING;
+  if (!isOwn(account, found.Role?.Tags)) return { own: null, foreign: [`the IAM role ${role}`] };
+  const document = await account.ask(/^NoSuchEntity/, () =>
+    account.iam.getRolePolicy({ RoleName: role, PolicyName: policy }),
+  );
+  const text = document?.PolicyDocument;
+  return { own: { policy: text === undefined ? null : decodeURIComponent(text) }, foreign: [] };
+}
+
+async function findProfile(account: Account): Promise<Named<{ hasRole: boolean }>> {
+  const { profile, role } = account.names;
+  const found = await account.ask(/^NoSuchEntity/, () =>
+    account.iam.getInstanceProfile({ InstanceProfileName: profile }),
+  );
+  if (found === undefined) return NOTHING;
+  const { Tags, Roles = [] } = found.InstanceProfile ?? {};
+  if (!isOwn(account, Tags)) return { own: null, foreign: [`the instance profile ${profile}`] };
+  return { own: { hasRole: Roles.some(({ RoleName }) => RoleName === role) }, foreign: [] };
+}
+
+interface NamedGroup extends Named<FoundGroup> {
+  /** One of the foreign groups has no tag at all. */
+  readonly isUntagged: boolean;
+}
+
+/** Looks again until every group of the name has tags. Resolves with the last look when that takes too long. */
+function awaitTags(account: Account): Promise<NamedGroup> {
+  const until = ({ isUntagged }: NamedGroup): boolean => !isUntagged;
+  return poll(account.pace, () => findGroup(account), { withinMs: TAGS_WITHIN_MS, until });
+}
+
+async function findGroup(account: Account): Promise<NamedGroup> {
+  const find = async (Filters: Filter[]): Promise<SecurityGroup[]> => {
+    const pages = await Array.fromAsync(account.ec2.paginateDescribeSecurityGroups({ Filters }));
+    return pages.flatMap(({ SecurityGroups = [] }) => SecurityGroups);
+  };
+  const [tagged, named] = await Promise.all([
+    find(ownFilter(account)),
+    find([{ Name: "group-name", Values: [account.names.group] }]),
+  ]);
+  const foreign = named.filter(({ Tags }) => !isOwn(account, Tags));
+  return {
+    own: tagged[0] === undefined ? null : readGroup(tagged[0]),
+    foreign: foreign.map(({ GroupId }) => `the security group ${account.names.group} (${GroupId})`),
+    isUntagged: foreign.some(({ Tags = [] }) => Tags.length === 0),
+  };
+}
+
+export function readGroup({ GroupId = "", IpPermissions = [] }: SecurityGroup): FoundGroup {
+  return { id: GroupId, rules: IpPermissions.flatMap((permission) => readRules(permission, GroupId)) };
+}
+
+export async function findInterfaces(account: Account): Promise<FoundInterface[]> {
+  const Filters = ownFilter(account);
+  const pages = await Array.fromAsync(account.ec2.paginateDescribeNetworkInterfaces({ Filters }));
+  return pages.flatMap(({ NetworkInterfaces = [] }) => NetworkInterfaces.map(readInterface));
+}
+
+export function readInterface(found: NetworkInterface): FoundInterface {
+  return {
+    id: found.NetworkInterfaceId ?? "",
+    node: nodeOf(found.TagSet),
+    zone: found.AvailabilityZone ?? "",
+    privateAddress: found.PrivateIpAddress ?? "",
+    instanceId: found.Attachment?.InstanceId ?? null,
+    generation: Number(tagOf(found.TagSet, GENERATION_TAG) ?? 0) || 0,
+    replaced: tagOf(found.TagSet, REPLACED_TAG) || null,
+  };
+}
+
+async function findVolumes(account: Account): Promise<FoundVolume[]> {
+  const Filters = ownFilter(account);
+  const pages = await Array.fromAsync(account.ec2.paginateDescribeVolumes({ Filters }));
+  // A root volume has the cluster's tag too, and is deleted with its instance. One that is available was left over.
+  return pages
+    .flatMap(({ Volumes = [] }) => Volumes)
+    .filter(
+      (one) => !isDeleted(one) && (tagOf(one.Tags, NODE_TAG) !== undefined || one.State === "available"),
+    )
+    .map(readVolume);
+}
+
+export function isDeleted({ State }: Volume): boolean {
+  return State === "deleting" || State === "deleted";
+}
+
+export function readVolume(found: Volume): FoundVolume {
+  return {
+    id: found.VolumeId ?? "",
+    node: tagOf(found.Tags, REPLACED_TAG) ? null : nodeOf(found.Tags),
+    zone: found.AvailabilityZone ?? "",
+    sizeGb: found.Size ?? 0,
+    instanceId: found.Attachments?.[0]?.InstanceId ?? null,
+  };
+}
+
+export async function findAddresses(account: Account): Promise<FoundAddress[]> {
+  const found = await account.ec2.describeAddresses({ Filters: ownFilter(account) });
+  return (found.Addresses ?? []).map((one) => ({
+    allocationId: one.AllocationId ?? "",
+    node: nodeOf(one.Tags),
+    address: one.PublicIp ?? "",
+    interfaceId: one.NetworkInterfaceId || null,
+    associationId: one.AssociationId || null,
+  }));
+}
+
+export async function findInstances(account: Account): Promise<FoundInstance[]> {
+  const instances = await listInstances(account, ownFilter(account));
+  return instances.map(readInstance).filter(({ state }) => state !== "terminated");
+}
+
+export async function listInstances(account: Account, Filters: Filter[]): Promise<Instance[]> {
+  const pages = await Array.fromAsync(account.ec2.paginateDescribeInstances({ Filters }));
+  return pages.flatMap(({ Reservations = [] }) => Reservations).flatMap(({ Instances = [] }) => Instances);
+}
+
+export function readInstance(found: Instance): FoundInstance {
+  return {
+    id: found.InstanceId ?? "",
+    node: nodeOf(found.Tags),
+    state: found.State?.Name ?? "pending",
+    instanceType: found.InstanceType ?? "",
+    bundle: tagOf(found.Tags, BUNDLE_TAG) ?? null,
+    launchedAt: found.LaunchTime?.toISOString() ?? null,
+  };
+}
+
+function readRules(permission: IpPermission, groupId: string): IngressRule[] {
+  const { IpProtocol, FromPort, ToPort } = permission;
+  const only = (port: number): boolean => IpProtocol === "tcp" && FromPort === port && ToPort === port;
+  const ports = FromPort === undefined || FromPort === -1 ? "all ports" : `${FromPort}-${ToPort}`;
+  const other = (from: string): IngressRule => ({
+    kind: "other",
+    text: `${IpProtocol} ${ports} from ${from}`,
+  });
+  return [
+    ...(permission.UserIdGroupPairs ?? []).map(({ GroupId }) =>
+      only(PEER_PORT) && GroupId === groupId ? ({ kind: "peers" } as const) : other(GroupId ?? "a group"),
+    ),
+    ...(permission.IpRanges ?? []).map(({ CidrIp = "" }) =>
+      only(CLIENT_PORT) ? ({ kind: "clients", cidr: CidrIp } as const) : other(CidrIp),
+    ),
+    ...(permission.Ipv6Ranges ?? []).map(({ CidrIpv6 = "" }) => other(CidrIpv6)),
+    ...(permission.PrefixListIds ?? []).map(({ PrefixListId = "" }) => other(PrefixListId)),
+  ];
+}
+
+/** Whether the cluster's tag is there. Without it a resource is foreign, also where it has a name of the cluster's. */
+export function isOwn(account: Account, tags: readonly Tag[] | undefined): boolean {
+  return tagOf(tags, CLUSTER_TAG) === account.cluster;
+}
+
+function ownFilter(account: Account): Filter[] {
+  return [{ Name: `tag:${CLUSTER_TAG}`, Values: [account.cluster] }];
+}
+
+function tagOf(tags: readonly Tag[] | undefined, key: string): string | undefined {
+  return tags?.find(({ Key }) => Key === key)?.Value;
+}
+
+function nodeOf(tags: readonly Tag[] | undefined): NodeId | null {
+  const id = tagOf(tags, NODE_TAG);
+  return isNodeId(id) ? id : null;
+}

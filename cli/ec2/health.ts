@@ -1,0 +1,134 @@
+import { parseJson } from "../../shared/json.ts";
+import type { ClusterView } from "../support/cluster-view.ts";
+import { judgeCluster, lagOf } from "../support/cluster-view.ts";
+import type { NodeReport, ReportedStatus } from "../support/node-report.ts";
+import { readStatus } from "../support/node-report.ts";
+import type { Session } from "./deploy-context.ts";
+import type { Cluster } from "./model.ts";
+import type { NodeId } from "./names.ts";
+import { CLIENT_PORT } from "./names.ts";
+import { addressOf, instanceOf, interfaceOf } from "./plan.ts";
+import { askOnInstance } from "./remote.ts";
+
+/** How many entries a node may be behind the leader and still count as caught up: new ones come all the time. */
+const CAUGHT_UP_LAG = 1_000;
+
+/** A node's answer, or why there is none. */
+export interface NodeHealth {
+  readonly id: NodeId;
+  /** null: it has no address. */
+  readonly url: string | null;
+  readonly status: ReportedStatus | null;
+  readonly reason: string;
+  /** Raft entries behind the leader; null: not known. */
+  readonly lag: number | null;
+}
+
+export interface ClusterHealth {
+  readonly nodes: readonly NodeHealth[];
+  readonly view: ClusterView;
+  /** No node answers here. */
+  readonly isBlind: boolean;
+}
+
+/** The URL by which clients reach a node; null where it has no address. */
+export function urlOf(cluster: Cluster, id: NodeId): string | null {
+  const address = cluster.record.isPrivate
+    ? interfaceOf(cluster, id)?.privateAddress
+    : addressOf(cluster, id)?.address;
+  const scheme = cluster.record.hasTls ? "https" : "http";
+  return address === undefined ? null : `${scheme}://${address}:${CLIENT_PORT}`;
+}
+
+/** As `askCluster`, shown as a task of its own. */
+export function showHealth(session: Session, cluster: Cluster): Promise<ClusterHealth> {
+  return session.progress.task("ask the nodes", () => askCluster(session, cluster));
+}
+
+/** Asks all nodes at once. */
+export async function askCluster(session: Session, cluster: Cluster): Promise<ClusterHealth> {
+  const ids = cluster.record.nodes.map(({ id }) => id);
+  const reports = await Promise.all(ids.map((id) => askNode(session, cluster, id)));
+  const view = judgeCluster(reports);
+  const nodes = ids.map((id, at): NodeHealth => {
+    const report = reports[at]!;
+    const { status } = report;
+    const silent = { id, url: report.url || null, status: null, lag: null };
+    if (status === null) return { ...silent, reason: report.reason };
+    if (status.node !== id) return { ...silent, reason: `answers as ${status.node}, another node` };
+    const lag = status.quiet ? 0 : lagOf(status, view.leader);
+    return { id, url: report.url, status, reason: status.problem ?? "", lag };
+  });
+  return { nodes, view, isBlind: nodes.every(({ status }) => status === null) };
+}
+
+async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId): Promise<NodeReport> {
+  const url = urlOf(cluster, id);
+  if (url === null) return { url: "", status: null, reason: "has no address" };
+  const report = await tools.report(url);
+  if (report.status !== null) return report;
+  try {
+    const output = await askOnInstance(account, cluster, id, "status", (node) => [
+      `${node}'/status?log=0'; echo`,
+      `--output /dev/null --write-out '%{http_code}' ${node}/health`,
+    ]);
+    if (output === null) return report;
+    const [body = "", health = ""] = output.split("\n");
+    const status = readStatus(parseJson(body));
+    if (status !== null) return { url, status, healthy: health.trim() === "200" };
+    return { url, status, reason: "its node does not answer on the instance either" };
+  } catch (error) {
+    return { url, status: null, reason: error instanceof Error ? error.message : String(error) };
+  }
+}
+
+/** The node answers, takes part, and has nearly all entries of the leader. */
+function isCaughtUp({ status, lag }: NodeHealth): boolean {
+  if (status?.lacksEntries) return false;
+  return status !== null && status.problem === null && lag !== null && lag <= CAUGHT_UP_LAG;
+}
+
+/** The node says that its data directory was wiped or is an older copy: these refusals end with `--replace ID`. */
+export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeId): boolean {
+  return nodes.some((node) => node.id === id && node.status?.problem?.endsWith(`--replace ${id}`));
+}
+
+/**
+ * The lines that mend a node with a bad volume; null where nothing points to one. A node with a damaged volume ends at
+ * each start, and so does a wiped one that has `--join`. Only its log tells that from other causes.
+ */
+export function badVolumeText(
+  session: Session,
+  cluster: Cluster,
+  health: ClusterHealth,
+  id: NodeId,
+): string | null {
+  const line = (words: string): string => `\`${session.commandLine(words)}\``;
+  const remedy = `${line(`replace ${id} --keep-id`)} brings it back with its id and addresses, and --new-node instead starts a new node in its place`;
+  if (isRefusedForItsData(health, id))
+    return `the data volume of ${id} was wiped or is an older copy: ${remedy}`;
+  const isSilent = health.nodes.some((node) => node.id === id && node.status === null);
+  if (!isSilent || !health.view.quorum || instanceOf(cluster, id)?.state !== "running") return null;
+  return `if ${line(`logs --node ${id}`)} says that its data was wiped or is damaged: ${remedy}`;
+}
+
+/** The nodes other than `node` that have not caught up, each in words. */
+export function othersBehind({ nodes }: ClusterHealth, node: NodeId): string[] {
+  const behind = nodes.filter((other) => other.id !== node && !isCaughtUp(other));
+  return behind.map(({ id, reason }) => `${id} ${reason || "is behind"}`);
+}
+
+/** What is missing until a leader is known and the nodes of `ids` have caught up; "": nothing. */
+export function missing({ nodes, view }: ClusterHealth, ids: readonly NodeId[]): string {
+  const wanted = nodes.filter(({ id }) => ids.includes(id));
+  const silent = wanted.filter(({ status }) => status === null);
+  if (silent.length > 0) return silent.map(({ id, reason }) => `${id}: ${reason}`).join(", ");
+  if (!view.quorum) return view.summary;
+  return wanted
+    .filter((node) => !isCaughtUp(node))
+    .map(({ id, lag, reason }) => {
+      const behind = lag === null ? "not yet in touch" : `${lag} entries behind`;
+      return `${id}: ${reason || behind}`;
+    })
+    .join(", ");
+}

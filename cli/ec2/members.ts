@@ -1,0 +1,128 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { parseJson } from "../../shared/json.ts";
+import type { MemberStatus } from "../../shared/node/api.ts";
+import type { Session } from "./deploy-context.ts";
+import type { ClusterHealth } from "./health.ts";
+import { urlOf } from "./health.ts";
+import type { Cluster, ClusterRecord, PlacedNode } from "./model.ts";
+import type { NodeId } from "./names.ts";
+import { isNodeId, nextNodeId } from "./names.ts";
+import { askOnInstance } from "./remote.ts";
+
+type Members = readonly MemberStatus[];
+
+/** The members as a node other than `except` tells them; null where none does. */
+function askMembers(session: Session, cluster: Cluster, except?: NodeId): Promise<Members | null> {
+  const asked = cluster.record.nodes.filter(({ id }) => id !== except);
+  const answers = asked.map(({ id }) => askNode(session, cluster, id));
+  return Promise.any(answers).catch(({ errors }: AggregateError) => {
+    const unforeseen = errors.find((one) => !(one instanceof RaftLiteError));
+    if (unforeseen !== undefined) throw unforeseen;
+    return null;
+  });
+}
+
+async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId): Promise<Members> {
+  const url = urlOf(cluster, id);
+  if (url === null) throw new RaftLiteError("unreachable", `${id} has no address`);
+  return tools.members(url).catch(async (error: unknown) => {
+    const output = await askOnInstance(account, cluster, id, "members", (node) => [`${node}/v1/members`]);
+    if (output === null) throw error;
+    const members = parseJson(output);
+    if (Array.isArray(members)) return members;
+    throw new RaftLiteError("unreachable", `${id} does not tell its members`);
+  });
+}
+
+/**
+ * Sets `isFounded` in the record once all of its nodes are members. Instances that start from then on are told to join.
+ * Before that they may still have to found the cluster.
+ */
+export async function markFounded(session: Session, cluster: Cluster): Promise<ClusterRecord> {
+  const { record } = cluster;
+  if (record.isFounded) return record;
+  const members = await session.progress.task("ask for the members", () => askMembers(session, cluster));
+  const isFounded = record.nodes.every(({ id }) => members?.some((member) => member.id === id));
+  return isFounded ? { ...record, isFounded } : record;
+}
+
+/** Adds nodes to the record until it has `count`, each in the zone that has the fewest. Throws `not-founded`. */
+export async function withMoreNodes(
+  session: Session,
+  cluster: Cluster,
+  count: number,
+): Promise<ClusterRecord> {
+  const members = await requireMembers(session, cluster);
+  const nodes = [...cluster.record.nodes];
+  const countIn = (zone: string): number => nodes.filter((one) => one.zone === zone).length;
+  while (nodes.length < count) {
+    const [emptiest] = nodes.toSorted((a, b) => countIn(a.zone) - countIn(b.zone));
+    nodes.push(newcomer(emptiest!, newId(nodes, members), null));
+  }
+  return { ...cluster.record, nodes, isFounded: true };
+}
+
+/** What the cluster is to be with a new node. */
+export interface Replacement {
+  readonly record: ClusterRecord;
+  readonly node: NodeId;
+}
+
+/** Puts a new node into the record, in the place of one whose data is lost. Throws `not-founded`. */
+export async function withNewNode(session: Session, cluster: Cluster, lost: NodeId): Promise<Replacement> {
+  const { record } = cluster;
+  const members = await requireMembers(session, cluster, lost);
+  const id = newId(record.nodes, members);
+  // If the lost node had not joined yet, the new one replaces the member that the lost one was to replace.
+  const isMember = (one: NodeId | null): boolean => members.some((member) => member.id === one);
+  const nodes = record.nodes.map((one) => {
+    if (one.id !== lost) return one;
+    return newcomer(one, id, [lost, one.joins?.replaces ?? null].find(isMember) ?? null);
+  });
+  return { record: { ...record, nodes, isFounded: true }, node: id };
+}
+
+/** A cluster takes in new nodes only when all its founders are members. */
+export async function requireMembers(session: Session, cluster: Cluster, except?: NodeId): Promise<Members> {
+  const members = await session.progress.task("ask for the members", () =>
+    askMembers(session, cluster, except),
+  );
+  // A node that comes back under its id is no member for a while.
+  const founders = cluster.record.nodes.filter(({ joins, rejoin }) => !joins && !rejoin);
+  const missing = founders.filter(({ id }) => !members?.some((member) => member.id === id));
+  if (members !== null && missing.length === 0) return members;
+  const why =
+    members === null
+      ? "no node tells the members of the cluster"
+      : `${missing.map(({ id }) => id).join(", ")} never joined the others`;
+  throw new RaftLiteError(
+    "not-founded",
+    `a new node can only join a cluster that is complete and serves, and ${why}: see \`${session.commandLine("status")}\``,
+  );
+}
+
+function newId(nodes: readonly PlacedNode[], members: Members): NodeId {
+  return nextNodeId([...nodes, ...members].map(({ id }) => id).filter(isNodeId));
+}
+
+function newcomer({ subnetId, zone }: PlacedNode, id: NodeId, replaces: NodeId | null): PlacedNode {
+  return { id, subnetId, zone, privateAddress: null, joins: { replaces } };
+}
+
+/** Which of these nodes were added, or came back under their id, and are not voters yet, in words; "": none. */
+export async function lackingMembers(
+  session: Session,
+  cluster: Cluster,
+  ids: readonly NodeId[],
+  health: ClusterHealth,
+): Promise<string> {
+  const added = cluster.record.nodes.filter(({ id, joins, rejoin }) => (joins || rejoin) && ids.includes(id));
+  const lacking: string[] = [];
+  for (const { id, rejoin } of added) {
+    // The list has the earlier member of this id until the new node has the cluster's log.
+    const own = health.nodes.find((node) => node.id === id)?.status;
+    const members = rejoin && own?.clusterId === undefined ? null : await askMembers(session, cluster, id);
+    if (!members?.some((one) => one.id === id && one.role === "voter")) lacking.push(`${id}: no member yet`);
+  }
+  return lacking.join(", ");
+}

@@ -1,0 +1,163 @@
+import { printable } from "../../shared/printable.ts";
+import { LiveView } from "../start/live-view.ts";
+
+/** The part of a stream that is written to; all but `write` is a terminal's. */
+export interface OutputStream {
+  readonly isTTY?: boolean;
+  readonly rows?: number;
+  readonly columns?: number;
+  readonly writableLength?: number;
+  write(text: string): unknown;
+  on?(event: "error", listener: () => void): unknown;
+}
+
+interface Running {
+  readonly title: string;
+  readonly startedAt: number;
+  detail: string;
+  /** When the task was last named, where there is no terminal. */
+  saidAt: number;
+}
+
+const DRAW_EVERY_MS = 100;
+const SPINNER = ["⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"];
+/** Width of the column of times: enough for "12 m 05 s". */
+const TIME_WIDTH = 9;
+
+/** Without a terminal a running task is named this often, so that the log does not look as if the program hung. */
+const STILL_RUNNING_AFTER_MS = 10_000;
+
+/**
+ * Shows tasks and how long they take. On a terminal the running ones are at the bottom, and each moves up when it is
+ * done. Elsewhere each gets a plain line when it is done. Lines that were written stay.
+ */
+export class Progress {
+  readonly #stream: OutputStream;
+  readonly #now: () => number;
+  readonly #paint: (text: string, color: keyof typeof COLORS) => string;
+  readonly #view: LiveView | null;
+  readonly #timer: NodeJS.Timeout;
+  readonly #running = new Set<Running>();
+  #frame = 0;
+  #isClosed = false;
+
+  /** `now`: milliseconds of any clock that does not go back. */
+  constructor(stream: OutputStream, now: () => number) {
+    this.#stream = stream;
+    this.#now = now;
+    const isTerminal = stream.isTTY === true && process.env.TERM !== "dumb";
+    const hasColors = isTerminal && !process.env.NO_COLOR;
+    this.#paint = (text, color) => (hasColors ? `${COLORS[color]}${text}${PLAIN}` : text);
+    this.#view = isTerminal ? new LiveView(stream) : null;
+    // The reader of a pipe may leave (EPIPE). The command is finished all the same.
+    stream.on?.("error", () => {});
+    this.#timer = setInterval(() => this.#tick(), DRAW_EVERY_MS);
+    // The display alone must not keep the process alive.
+    this.#timer.unref();
+  }
+
+  /** Runs `work` and shows it under `title`, with the newest text given to `note`. Settles as `work` does. */
+  async task<T>(title: string, work: (note: (detail: string) => void) => Promise<T>): Promise<T> {
+    const startedAt = this.#now();
+    const running: Running = { title, startedAt, detail: "", saidAt: startedAt };
+    this.#running.add(running);
+    this.#draw();
+    try {
+      const result = await work((detail) => {
+        running.detail = detail;
+      });
+      this.#end(running, "");
+      return result;
+    } catch (error) {
+      this.#end(running, "FAILED: ");
+      throw error;
+    }
+  }
+
+  /** Writes a line that stays. */
+  line(text: string): void {
+    this.#say(printable(text));
+  }
+
+  /** Ends the display. Tasks that still run are named as not finished. */
+  close(): void {
+    if (this.#isClosed) return;
+    clearInterval(this.#timer);
+    for (const running of this.#running) this.#end(running, "not finished: ");
+    this.#isClosed = true;
+  }
+
+  #end(running: Running, outcome: string): void {
+    if (!this.#running.delete(running)) return;
+    const time = this.#paint(this.#elapsed(running), "dim");
+    const text = `${outcome}${describe(running)}`;
+    this.#say(`${time}  ${outcome === "FAILED: " ? this.#paint(text, "red") : text}`);
+  }
+
+  #say(line: string): void {
+    if (this.#isClosed || this.#view === null) {
+      this.#stream.write(`${line}\n`);
+    } else {
+      this.#view.setTable(this.#table());
+      this.#view.note([line]);
+    }
+  }
+
+  #tick(): void {
+    this.#frame++;
+    if (this.#running.size === 0) return;
+    if (this.#view !== null) this.#draw();
+    else this.#nameLongRunning();
+  }
+
+  #draw(): void {
+    // The terminal takes no output now, as after CTRL+S. The next frame replaces this one.
+    if (this.#view === null || this.#isClosed || (this.#stream.writableLength ?? 0) > 0) return;
+    this.#view.setTable(this.#table());
+    this.#view.draw();
+  }
+
+  #table(): string[] {
+    const spinner = SPINNER[this.#frame % SPINNER.length]!;
+    // A line that the terminal wraps would take two rows and spoil the next frame.
+    const width = (this.#stream.columns || Number.POSITIVE_INFINITY) - TIME_WIDTH - 5;
+    return [...this.#running].map((running) => {
+      const time = this.#paint(this.#elapsed(running), "dim");
+      return `${time}  ${spinner} ${cut(describe(running), width)}`;
+    });
+  }
+
+  #nameLongRunning(): void {
+    for (const running of this.#running) {
+      if (this.#now() - running.saidAt < STILL_RUNNING_AFTER_MS) continue;
+      running.saidAt = this.#now();
+      this.#say(`${this.#elapsed(running)}  ... ${describe(running)}`);
+    }
+  }
+
+  #elapsed(running: Running): string {
+    return elapsedText(this.#now() - running.startedAt).padStart(TIME_WIDTH);
+  }
+}
+
+const COLORS = { red: "\u001b[31m", dim: "\u001b[2m" };
+const PLAIN = "\u001b[0m";
+
+function describe({ title, detail }: Running): string {
+  return printable(detail === "" ? title : `${title} (${detail})`);
+}
+
+function cut(text: string, width: number): string {
+  return text.length <= width ? text : `${text.slice(0, Math.max(0, width - 1))}…`;
+}
+
+/**
+ * `3.2 s`, `2 m 05 s`.
+ * @internal for tests
+ */
+export function elapsedText(ms: number): string {
+  const seconds = Math.max(0, ms) / 1000;
+  if (seconds < 59.95) return `${seconds.toFixed(1)} s`;
+  const whole = Math.round(seconds);
+  return `${Math.floor(whole / 60)} m ${String(whole % 60).padStart(2, "0")} s`;
+}

@@ -1,0 +1,61 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { MemberStatus } from "../../shared/node/api.ts";
+import type { Issuer } from "../certs/issue.ts";
+import { createCa, issueCertificate } from "../certs/issue.ts";
+import { sendCommand } from "../commands/command-command.ts";
+import { membersAt } from "../commands/members-command.ts";
+import type { NodeReport } from "../support/node-report.ts";
+import { reportOf } from "../support/node-report.ts";
+import { trustCa } from "../support/trusted-ca.ts";
+import { loadBundle } from "./bundle/load-bundle.ts";
+import { operatorCidr } from "./client-cidr.ts";
+import { openClients } from "./clients.ts";
+import { confirm } from "./confirm.ts";
+import type { Pace } from "./pace.ts";
+import type { OutputStream } from "./progress.ts";
+
+/** Everything outside this program that the commands use. Tests replace it. */
+export interface Tools {
+  readonly openClients: typeof openClients;
+  readonly pace: Pace;
+  /** Milliseconds since 1970. */
+  readonly wallTime: () => number;
+  readonly stdout: OutputStream;
+  readonly stderr: OutputStream;
+  readonly confirm: (question: string) => Promise<boolean>;
+  readonly operatorCidr: () => Promise<string>;
+  readonly loadBundle: typeof loadBundle;
+  readonly issuer: Issuer;
+  /** From now on, nodes must have a certificate of this CA. */
+  readonly trustCa: (pem: string) => void;
+  /** Asks a node for its status; never rejects. */
+  readonly report: (url: string) => Promise<NodeReport>;
+  /** Asks a node for the members of its cluster. Throws RaftLiteErrors. */
+  readonly members: (url: string) => Promise<readonly MemberStatus[]>;
+  /** Sends one command to a node and prints the result. */
+  readonly sendCommand: typeof sendCommand;
+  /** Aborted when the user ends a command that has no end of its own. */
+  readonly stop: AbortSignal;
+}
+
+/** Enough for an answer from another continent. */
+const REPORT_WITHIN_MS = 5_000;
+
+export function realTools(stop: AbortSignal): Tools {
+  return {
+    openClients,
+    pace: { now: () => performance.now(), sleep },
+    wallTime: Date.now,
+    stdout: process.stdout,
+    stderr: process.stderr,
+    confirm,
+    operatorCidr,
+    loadBundle,
+    issuer: { createCa, issueCertificate },
+    trustCa,
+    report: (url) => reportOf(url, null, REPORT_WITHIN_MS),
+    members: (url) => membersAt(url, null),
+    sendCommand,
+    stop,
+  };
+}

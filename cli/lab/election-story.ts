@@ -1,0 +1,41 @@
+import type { LabCluster } from "./cluster.ts";
+import { IDS } from "./harness/harness.ts";
+import type { Sample } from "./status.ts";
+import { inTerm } from "./words.ts";
+
+/** A node's lines may arrive a moment after its status. */
+const LINES_WITHIN_MS = 200;
+
+/** When the lab first saw this leader in its office. */
+export function electedAt({ observer }: LabCluster, { id, term }: Sample): number {
+  return (observer.safety.leaders.get(term ?? -1) ?? observer.journal.phaseOf(id)).atMs;
+}
+
+/** Which node won, why, and by which votes. Cause and votes come from the course's log lines, if the program prints them. */
+export async function electionStory(
+  { observer }: LabCluster,
+  { id, term }: Sample,
+  away?: string,
+): Promise<string> {
+  const lines = await observer.until(() => candidacy(observer.journal.printedBy(id), term), LINES_WITHIN_MS);
+  const why = lines?.some((line) => line.includes("is gone: its port refuses"))
+    ? "It found the old leader's port closed, and asked for votes without waiting for its election timeout."
+    : "It heard no heartbeat for its election timeout. That is random, so that one node asks for votes before the others.";
+  const others = IDS.filter((other) => other !== id && other !== away);
+  const voters =
+    others.length === 1
+      ? others
+      : others.filter((other) => lines?.some((line) => line.endsWith(`Vote received from ${other}`)));
+  const votes =
+    voters.length === 0
+      ? `It needed the vote of ${others.join(" or ")} beside its own; the program does not print whose it got.`
+      : `The vote of ${voters.join(" and ")} and its own made a majority of the ${IDS.length} nodes.`;
+  return `${id} won the election${inTerm(term)}. ${why} ${votes}`;
+}
+
+/** The lines from the one before a candidacy, which may name its cause, to its success. */
+function candidacy(lines: readonly string[], term: number | null): readonly string[] | undefined {
+  const first = lines.findLastIndex((line) => line.includes(`Candidate (term ${term})`));
+  const end = lines.findIndex((line, at) => at > first && /(Became|>|→) Leader/.test(line));
+  return first < 0 || end < 0 ? undefined : lines.slice(Math.max(0, first - 1), end);
+}

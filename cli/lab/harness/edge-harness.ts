@@ -1,0 +1,123 @@
+import { writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { dirname, extname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
+import type { ChaosAction } from "../../../shared/chaos.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { failure } from "../../commands/command-command.ts";
+import { requestJson } from "../../support/http-json.ts";
+import { quoted } from "../../support/shell-text.ts";
+import type { Stage, StageEvents } from "./harness.ts";
+import { IDS } from "./harness.ts";
+import { reservePorts } from "./ports.ts";
+import type { ShellRun } from "./shell-run.ts";
+import { runInShell } from "./shell-run.ts";
+
+const READY_WITHIN_MS = 60_000;
+const CHAOS_TIMEOUT_MS = 20_000;
+
+/** The cluster of `npm run dev`, which never goes quiet. */
+const CONFIGURATION = {
+  name: "raft-lite-lab",
+  main: "worker.js",
+  compatibility_date: "2026-10-01",
+  compatibility_flags: ["enable_request_signal", "request_signal_passthrough"],
+  durable_objects: { bindings: [{ name: "RAFT", class_name: "RaftObject" }] },
+  migrations: [{ tag: "v1", new_sqlite_classes: ["RaftObject"] }],
+  vars: {
+    RAFT_NODES: IDS.map((id) => `${id}=do`).join(","),
+    RAFT_HEARTBEAT: "100",
+    RAFT_ELECTION_TIMEOUT: "500-1000",
+    RAFT_QUIESCE_AFTER: "off",
+    RAFT_CHAOS: "1",
+  },
+};
+
+/** As in scripts/dev.ts: wrangler calls no server, and does not trace. */
+const ENVIRONMENT = {
+  NO_COLOR: "1",
+  FORCE_COLOR: "0",
+  WRANGLER_SEND_METRICS: "false",
+  WRANGLER_HIDE_BANNER: "true",
+  CLOUDFLARE_CF_FETCH_ENABLED: "false",
+  X_LOCAL_OBSERVABILITY: "false",
+  X_LOCAL_EXPLORER: "false",
+};
+
+/** Nodes as Durable Objects under `wrangler dev`. Throws `no-wrangler` where it is not installed or does not start. */
+export async function openEdgeStage(scratch: string, events: StageEvents): Promise<Stage> {
+  const { ports, release } = await reservePorts(1);
+  const port = ports[0]!;
+  writeProject(scratch);
+  const wrangler = await startWrangler(scratch, port, events);
+  const urlOf = (id: string) => `http://${LOCAL_HOST}:${port}/${id}`;
+  const cause = async (id: string, action: ChaosAction) => {
+    const request = { method: "POST", timeoutMs: CHAOS_TIMEOUT_MS } as const;
+    const reply = await requestJson(`${urlOf(id)}/chaos/${action}`, request);
+    if (reply.status !== 200) throw failure(urlOf(id), reply);
+  };
+  return {
+    urlOf,
+    start: (id) => cause(id, "start"),
+    crash: (id) => cause(id, "stop"),
+    async isolate(ids) {
+      await Promise.all(IDS.map((id) => cause(id, ids.includes(id) ? "cut" : "reconnect")));
+    },
+    async close() {
+      wrangler.signal("SIGKILL");
+      await wrangler.ended;
+      release();
+    },
+  };
+}
+
+function writeProject(directory: string): void {
+  // The source in a checkout, the compiled file in the package.
+  const entry = join(import.meta.dirname, `../../../exports/worker${extname(import.meta.filename)}`);
+  const lines = [
+    'import { DurableObject } from "cloudflare:workers";',
+    `import { createRaftObject, createRaftWorker } from ${JSON.stringify(entry)};`,
+    "export class RaftObject extends createRaftObject(DurableObject) {}",
+    "export default createRaftWorker();",
+  ];
+  writeFileSync(join(directory, CONFIGURATION.main), lines.join("\n"));
+  writeFileSync(join(directory, "wrangler.json"), JSON.stringify(CONFIGURATION));
+}
+
+async function startWrangler(cwd: string, port: number, events: StageEvents): Promise<ShellRun> {
+  const program = [process.execPath, findWrangler()].map(quoted).join(" ");
+  const ready = Promise.withResolvers<null>();
+  let complaint = "";
+  const tree = runInShell(
+    `${program} dev --ip ${LOCAL_HOST} --port ${port} --inspector-port 0`,
+    { cwd, env: { ...process.env, ...ENVIRONMENT } },
+    (line) => {
+      const id = /^\[(?:Node|Leader) (\w+)\]/.exec(line)?.[1];
+      if (id !== undefined) events.printed(id, line);
+      else if (line.includes("Ready on")) ready.resolve(null);
+      else if (/error/i.test(line)) complaint ||= `: ${line.trim()}`;
+    },
+  );
+  const problem = await Promise.race([
+    ready.promise,
+    tree.ended,
+    sleep(READY_WITHIN_MS, "it took too long", { ref: false }),
+  ]);
+  if (problem === null) return tree;
+  tree.signal("SIGKILL");
+  await tree.ended;
+  throw new RaftLiteError("no-wrangler", `wrangler dev did not start (${problem})${complaint}`);
+}
+
+function findWrangler(): string {
+  try {
+    const paths = [import.meta.dirname, process.cwd()];
+    const manifest = createRequire(import.meta.url).resolve("wrangler/package.json", { paths });
+    return join(dirname(manifest), "bin/wrangler.js");
+  } catch (cause) {
+    throw new RaftLiteError("no-wrangler", "--edge needs wrangler: npm install --save-dev wrangler", {
+      cause,
+    });
+  }
+}

@@ -1,0 +1,66 @@
+import { randomInt } from "node:crypto";
+import type { Socket } from "node:dgram";
+import { createSocket } from "node:dgram";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
+import { listenError } from "../../start/free-ports.ts";
+
+/** Consecutive ports that are this process's own until they are given back. */
+export interface ReservedPorts {
+  readonly ports: readonly number[];
+  release(): void;
+}
+
+const FIRST = 10_240;
+/** Windows and macOS give out 0.0.0.0 although the port is taken on loopback, and their firewalls then ask the user. */
+const HOST = process.platform === "linux" ? "0.0.0.0" : LOCAL_HOST;
+
+/**
+ * Takes `count` consecutive ports below the kernel's ephemeral ones, so that no outgoing connection takes one while its
+ * node is down. The UDP port of the same number is held as a token that keeps other labs and tests away. The token is
+ * freed when this process ends, also by a crash.
+ */
+export async function reservePorts(count: number): Promise<ReservedPorts> {
+  const end = firstEphemeralPort();
+  for (let attempt = 0; attempt < 200; attempt++) {
+    const first = randomInt(FIRST, end - count);
+    const tokens: Socket[] = [];
+    const ports = Array.from({ length: count }, (_, position) => first + position);
+    const release = () => {
+      for (const token of tokens.splice(0)) token.close();
+    };
+    for (const port of ports) {
+      const token = await holdToken(port);
+      if (token === null) break;
+      tokens.push(token);
+    }
+    if (tokens.length === count) return { ports, release };
+    release();
+  }
+  throw new Error(`found no ${count} free ports`);
+}
+
+function firstEphemeralPort(): number {
+  try {
+    const [first] = readFileSync("/proc/sys/net/ipv4/ip_local_port_range", "utf8").split("\t");
+    return Math.max(FIRST + 1000, Number(first));
+  } catch {
+    return 32_768;
+  }
+}
+
+/** null: the token or the port is taken. */
+async function holdToken(port: number): Promise<Socket | null> {
+  const token = createSocket("udp4");
+  try {
+    token.bind({ address: HOST, port, exclusive: true });
+    await once(token, "listening");
+    const error = await listenError(HOST, port);
+    if (error !== null) throw error;
+    return token.unref();
+  } catch {
+    token.close();
+    return null;
+  }
+}

@@ -1,0 +1,41 @@
+import type { ChildProcess, SpawnOptions, StdioOptions } from "node:child_process";
+import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
+import { endOf, ProcessTree } from "../../support/process-tree.ts";
+import { killWindowsTree } from "../../support/windows-processes.ts";
+
+export const HAS_SIGNALS: boolean = process.platform !== "win32";
+
+/** Runs the line `$0`. A second process reads a pipe of the lab, and ends the whole group when the lab has died. */
+const GUARDED = '(read _ <&3; kill -9 0) >/dev/null 2>&1 & exec sh -c "$0" 3<&-';
+
+/** A command line that a shell runs, with all processes that it starts. */
+export interface ShellRun {
+  /** Resolves with the exit code or signal of the command, for people. */
+  readonly ended: Promise<string>;
+  signal(signal: "SIGKILL" | "SIGSTOP" | "SIGCONT"): void;
+}
+
+export function runInShell(line: string, options: SpawnOptions, onLine: (line: string) => void): ShellRun {
+  const stdio: StdioOptions = ["pipe", "pipe", "pipe", "pipe"];
+  const child = HAS_SIGNALS
+    ? spawn("sh", ["-c", GUARDED, line], { ...options, detached: true, stdio })
+    : spawn(line, { ...options, shell: true });
+  for (const input of [child.stdout, child.stderr]) {
+    if (input) createInterface({ input }).on("line", onLine);
+  }
+  if (!HAS_SIGNALS) return killable(child);
+  const tree = child.pid === undefined ? null : new ProcessTree(child.pid);
+  return { ended: endOf(child), signal: (signal) => tree?.signalGroups(signal) };
+}
+
+/** On Windows every signal kills. The run has ended when the shell's descendants have too. */
+function killable(child: ChildProcess): ShellRun {
+  let killing: Promise<void> | undefined;
+  return {
+    ended: endOf(child).finally(() => killing),
+    signal() {
+      if (child.pid !== undefined && child.exitCode === null) killing ??= killWindowsTree(child.pid);
+    },
+  };
+}

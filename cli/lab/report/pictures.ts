@@ -1,0 +1,95 @@
+import { IDS } from "../harness/harness.ts";
+import type { Phase } from "../journal.ts";
+import { escapeHtml, shortened } from "../words.ts";
+import type { NodeResult } from "./result.ts";
+
+/** As on the page of a node, colour tells the term, and leaders and committed entries are solid. */
+const TERM_COLOURS = ["#66761a", "#2e6fb3", "#b0550f", "#54307c"];
+const GREY = "#4b5d67";
+const WIDTH = 880;
+const LEFT = 24;
+const ROW = 42;
+const BOX = 28;
+const CHARACTER = 7;
+const LOG_COLUMNS = 9;
+const TICKS = 6;
+
+type Look = "solid" | "outlined" | "dashed";
+
+/** A row for each node, with what it was at each moment. */
+export function timelinePicture(timeline: readonly Phase[], fromMs: number, toMs: number): string {
+  const spanMs = Math.max(1, toMs - fromMs);
+  const xOf = (ms: number) =>
+    Math.round(LEFT + (WIDTH - LEFT - 1) * Math.min(1, Math.max(0, (ms - fromMs) / spanMs)));
+  const boxes = IDS.flatMap((id, row) => {
+    const phases = timeline.filter((phase) => phase.id === id);
+    return phases.flatMap(({ atMs, state, term, isCutOff }, at) => {
+      const x = xOf(atMs);
+      const width = xOf(phases[at + 1]?.atMs ?? toMs) - x;
+      if (width === 0) return [];
+      const shownTerm = state === "Leader" || state === "Follower" || state === "Candidate" ? term : null;
+      const look = state === "Leader" ? "solid" : state === "Follower" ? "outlined" : "dashed";
+      const names = shownTerm === null ? [state] : [`${state}, term ${term}`, `${state[0]} ${term}`];
+      const wall = isCutOff
+        ? `<rect x="${x}" y="${row * ROW + BOX + 4}" width="${width}" height="4" fill="#14232b"/>`
+        : "";
+      return box(x, row, width, shownTerm, look, names) + wall;
+    });
+  });
+  const ticks = Array.from({ length: TICKS }, (_, at) => fromMs + (spanMs * at) / TICKS).map((ms) =>
+    axisLabel(xOf(ms), `${(ms / 1000).toFixed(2)} s`),
+  );
+  return picture("Roles over time. The colour is the term; a black bar means cut off.", [...boxes, ...ticks]);
+}
+
+/** The newest entries of the logs, those of one index above each other. */
+export function logsPicture(nodes: readonly NodeResult[]): string {
+  const end = Math.max(...nodes.map(({ log }) => (log?.at(-1)?.index ?? -1) + 1));
+  const first = Math.max(0, end - LOG_COLUMNS);
+  const column = Math.floor((WIDTH - LEFT) / LOG_COLUMNS);
+  const boxes = nodes.flatMap(({ log }, row) =>
+    (log ?? [])
+      .filter(({ index }) => index >= first)
+      .map(({ index, term, cmd, isCommitted }) =>
+        box(LEFT + (index - first) * column, row, column - 6, term, isCommitted ? "solid" : "dashed", [
+          shortened(cmd, 11),
+        ]),
+      ),
+  );
+  const indexes = Array.from({ length: end - first }, (_, at) =>
+    axisLabel(LEFT + at * column, `index ${first + at}`),
+  );
+  const caption = "The logs at the end. Filled entries are those that the node calls committed.";
+  return picture(caption, [...boxes, ...indexes]);
+}
+
+/** `names`: the first that fits is written. */
+function box(
+  x: number,
+  row: number,
+  width: number,
+  term: number | null,
+  look: Look,
+  names: readonly string[],
+): string {
+  const colour = (term && TERM_COLOURS[term % TERM_COLOURS.length]) || GREY;
+  const name = names.find(({ length }) => length * CHARACTER + 8 <= width) ?? "";
+  const paint = `fill="${look === "solid" ? colour : "#fff"}" stroke="${colour}"${look === "dashed" ? ' stroke-dasharray="4 3"' : ""}`;
+  const rect = `<rect x="${x}" y="${row * ROW + 1}" width="${width}" height="${BOX}" rx="3" ${paint}><title>${escapeHtml(names[0] ?? "")}</title></rect>`;
+  return rect + label(x + 5, row * ROW + 19, name, look === "solid" ? "#fff" : colour);
+}
+
+function axisLabel(x: number, text: string): string {
+  const y = IDS.length * ROW;
+  return `<path d="M${x} ${y - 3}v12" stroke="${GREY}"/>${label(x + 4, y + 8, text)}`;
+}
+
+function label(x: number, y: number, text: string, colour = GREY): string {
+  return `<text x="${x}" y="${y}" fill="${colour}">${escapeHtml(text)}</text>`;
+}
+
+function picture(caption: string, parts: readonly string[]): string {
+  const height = IDS.length * ROW + 34;
+  const names = IDS.map((id, row) => label(0, row * ROW + 19, id));
+  return `<svg viewBox="0 0 ${WIDTH} ${height}" font-size="12" role="img" aria-label="${caption}">${[...names, ...parts, label(LEFT, height - 5, caption)].join("")}</svg>`;
+}

@@ -1,0 +1,89 @@
+import type { ChildProcess } from "node:child_process";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { constants } from "node:os";
+import type { Lock } from "../../shared/client/held-lock.ts";
+import { STOP_WITHIN_MS } from "../../shared/client/lock.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { ProcessTree } from "../support/process-tree.ts";
+import { batchLine } from "../support/windows-processes.ts";
+import type { KillOrder } from "./lock-watchdog.ts";
+import { startWatchdog } from "./lock-watchdog.ts";
+
+const IS_WINDOWS = process.platform === "win32";
+export const PASSED_SIGNALS: readonly NodeJS.Signals[] = IS_WINDOWS
+  ? ["SIGINT", "SIGBREAK", "SIGHUP"]
+  : ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2"];
+/** Between SIGTERM and SIGKILL. */
+const GRACE_MS = STOP_WITHIN_MS - 1000;
+const ORDER_EVERY_MS = 250;
+
+/** As shells report a process that a signal has ended. */
+export function exitCodeOf(signal: NodeJS.Signals): number {
+  return 128 + constants.signals[signal];
+}
+
+/**
+ * Runs a command, ends all that is left of it, and then releases the lock. Resolves with its exit code. Throws `lock-lost`,
+ * `command-not-found`, `command-not-started`, `command-survives`, and the reason of `stop` if that fires before the start.
+ */
+export async function runLocked(lock: Lock, words: readonly string[], stop: AbortSignal): Promise<number> {
+  let watchdog: ChildProcess | undefined;
+  let orders: NodeJS.Timeout | undefined;
+  let isRunning = false;
+  try {
+    watchdog = await startWatchdog();
+    stop.throwIfAborted();
+    lock.lost.throwIfAborted();
+    const lost = once(lock.lost, "abort");
+    const child = await start(lock, words);
+    isRunning = true;
+    const pid = child.pid!;
+    const order = (): void => {
+      const at = Date.now() + lock.remainingMs + GRACE_MS;
+      if (!lock.lost.aborted) watchdog?.send({ pid, at } satisfies KillOrder);
+    };
+    order();
+    orders = setInterval(order, ORDER_EVERY_MS);
+    const tree = new ProcessTree(pid);
+    for (const signal of PASSED_SIGNALS) process.on(signal, () => isRunning && tree.pass(signal));
+    await Promise.race([once(child, "exit"), lost]);
+    const wasLost = lock.lost.aborted;
+    isRunning = !(await tree.end(GRACE_MS));
+    if (isRunning)
+      throw new RaftLiteError(
+        "command-survives",
+        `processes of the command (pid ${pid}) could not be killed; the lock ends by its TTL`,
+      );
+    if (wasLost)
+      throw new RaftLiteError("lock-lost", `${(lock.lost.reason as Error).message}; the command was ended`);
+    return child.exitCode ?? exitCodeOf(child.signalCode!);
+  } finally {
+    clearInterval(orders);
+    if (!isRunning) {
+      watchdog?.kill("SIGKILL");
+      await lock.release();
+    }
+  }
+}
+
+async function start(lock: Lock, [program = "", ...args]: readonly string[]): Promise<ChildProcess> {
+  const env = {
+    ...process.env,
+    RAFT_LOCK_NAME: lock.name,
+    RAFT_LOCK_TOKEN: String(lock.token),
+    RAFT_LOCK_SESSION: lock.session,
+  };
+  try {
+    const line = IS_WINDOWS ? batchLine(program, args, process.env) : null;
+    const options = { env, stdio: "inherit", detached: !IS_WINDOWS } as const;
+    const child = line === null ? spawn(program, args, options) : spawn(line, { ...options, shell: true });
+    await once(child, "spawn");
+    return child;
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const what = `cannot run ${JSON.stringify(program)}`;
+    if (code === "ENOENT") throw new RaftLiteError("command-not-found", `${what}: there is no such program`);
+    throw new RaftLiteError("command-not-started", `${what} (${code ?? message})`, { cause });
+  }
+}

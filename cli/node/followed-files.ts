@@ -1,0 +1,34 @@
+import { followCredentials } from "../../ec2-node/options/credential-files.ts";
+import type { NodeOptions } from "../../ec2-node/options/process-settings.ts";
+import { NodeTls } from "../../ec2-node/tls/node-tls.ts";
+import type { CredentialText } from "../../shared/http/access/credentials.ts";
+import type { NodeTrace } from "../../shared/node/observe/events.ts";
+import { onReloadSignal } from "../support/stop-signals.ts";
+
+/** A changed file counts after two equal reads. After SIGHUP they are this far apart. */
+const SECOND_READ_MS = 50;
+
+interface FollowedSettings {
+  readonly tls: NodeTls | undefined;
+  readonly secret: CredentialText | null;
+  readonly token: CredentialText | null;
+}
+
+/** A node's certificate, secret and tokens. Their files are read again every second, and at SIGHUP. Throws `bad-tls-file`. */
+export function followFiles(options: NodeOptions, report: (trace: NodeTrace) => void): FollowedSettings {
+  const tell = (message: string) => report({ type: "notice", message });
+  const follow = (flag: "--secret-file" | "--token-file", file: string | undefined, first: string | null) =>
+    file === undefined || first === null ? undefined : followCredentials(flag, file, first, tell);
+  const tls = options.tlsSettings && new NodeTls(options.tlsSettings, report);
+  const secret = follow("--secret-file", options.secretFile, options.secret);
+  const token = follow("--token-file", options.tokenFile, options.token);
+  const reread = (): void => {
+    for (const files of [tls, secret, token]) files?.reread();
+  };
+  onReloadSignal(() => {
+    tell("SIGHUP: rereads its certificate, secret and token files, and keeps running");
+    reread();
+    setTimeout(reread, SECOND_READ_MS).unref();
+  });
+  return { tls, secret: secret?.text ?? options.secret, token: token?.text ?? options.token };
+}

@@ -1,0 +1,30 @@
+import type { Command } from "commander";
+import { commandLine } from "../support/shell-text.ts";
+
+/** Values of flags, by their long names. null: the flag is left out. */
+export type Changes = Readonly<Record<string, string | number | null>>;
+
+/** They say where a node is, and in which cluster. */
+const PLACE_FLAGS = "--port --client-port --advertise --trace --peers --join --replace --learner".split(" ");
+
+/** The line with which this `node` command was started, with these changes, to be pasted into a shell. */
+export function nodeLine(command: Command, changes: Changes): string {
+  const flags = command.options.flatMap((option) => {
+    const [flag, name] = [option.long!, option.attributeName()];
+    const given = command.getOptionValueSource(name) === "default" ? null : command.getOptionValue(name);
+    const values: unknown[] = [(flag in changes ? changes[flag] : given) ?? []].flat();
+    return values.flatMap((value) => (value === true ? [flag] : [flag, String(value)]));
+  });
+  return exactLine(command, flags);
+}
+
+/** A line that runs `node` with these flags. It unsets the variables that would give the node another place. */
+export function exactLine(node: Command, flags: readonly string[]): string {
+  const unset = node.options.flatMap(({ long, envVar }) => {
+    const isOverruled = flags.includes(long!) || (long === "--peers" && flags.includes("--join"));
+    return PLACE_FLAGS.includes(long!) && !isOverruled && process.env[envVar!] !== undefined ? envVar! : [];
+  });
+  const line = commandLine(["node", ...flags]);
+  if (process.platform === "win32") return unset.map((name) => `set "${name}=" && `).join("") + line;
+  return unset.length === 0 ? line : `env ${unset.map((name) => `-u ${name} `).join("")}${line}`;
+}

@@ -1,0 +1,166 @@
+import type { Command } from "commander";
+import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../../ec2-node/defaults.ts";
+import { LastingNode } from "../../ec2-node/disk-full-supervisor.ts";
+import { systemClock } from "../../ec2-node/host.ts";
+import { printError } from "../../ec2-node/options/output.ts";
+import type { NodeOptions } from "../../ec2-node/options/process-settings.ts";
+import { packageVersion } from "../../ec2-node/options/version.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { NodeEvent, NodeTrace } from "../../shared/node/observe/events.ts";
+import { LogLines } from "../../shared/node/observe/log-lines.ts";
+import { keepIdAdvice, REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
+import { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import { terminalLine } from "../../shared/terminal-line.ts";
+import { allowsChaos, NodeChaos } from "../chaos/node-chaos.ts";
+import { LineOutput } from "../support/line-output.ts";
+import { openStdout } from "../support/stdout.ts";
+import { onStopSignals } from "../support/stop-signals.ts";
+import { followFiles } from "./followed-files.ts";
+import { nodeLine } from "./node-line.ts";
+import { isSupervised, onSupervisorGone, WIPED_EXIT_CODE } from "./supervision.ts";
+
+/** How often the log is asked for its summary of entries that were too many to log one by one. */
+const POLL_MS = 250;
+const FLUSH_WITHIN_MS = 100;
+
+/** A token does not guard the nodes' routes, which carry commands too (docs/threat-model.md). */
+const TOKEN_ALONE =
+  "warning: a token alone keeps nobody out: whoever reaches this port can still speak as a node; " +
+  "give all nodes the same --secret-file";
+
+/** A machine whose node is started by a tool, and not by a line that its user can change. */
+export interface ManagedMachine {
+  /** The tool was asked to bring the node back under its id. */
+  readonly keepsId: boolean;
+  /** The line that asks the tool for that. */
+  readonly keepIdLine: string;
+  readonly onMember: () => void;
+}
+
+/** Runs one node until it is stopped or fails. Resolves with the exit code; throws when it could not start. */
+export async function runNodeProcess(
+  options: NodeOptions,
+  command: Command,
+  machine?: ManagedMachine,
+): Promise<number> {
+  const supervised = isSupervised();
+  const chaos = allowsChaos(supervised) ? new NodeChaos(supervised) : null;
+  const isJson = options.logFormat === "json";
+  const stdout = openStdout();
+  const output = new LineOutput(stdout, OUTPUT_BUFFER_BYTES, (lines) =>
+    isJson
+      ? JSON.stringify({ event: "lines-dropped", lines })
+      : `[Node ${options.id}] ${lines} lines dropped: they are not read fast enough`,
+  );
+  const writeText = (line: string) => output.write(terminalLine(stdout, line, performance.now()));
+  const log = new LogLines({
+    id: options.id,
+    format: options.logFormat,
+    verbose: options.verbose,
+    wallTime: systemClock.wallTime,
+    // A line of JSON already has a time.
+    write: (line) => (isJson ? output.write(line) : writeText(line)),
+  });
+  const { promise: ended, resolve: end } = Promise.withResolvers<number>();
+
+  const complain = (error: unknown) => {
+    printError(error);
+    if (options.verbose && error instanceof Error) process.stderr.write(`${error.stack}\n`);
+  };
+  const fail = (error: unknown) => {
+    if (isRemoval(error)) {
+      // Its removal was asked for, which is no failure.
+      writeText(`[Node ${options.id}] ${error.message}`);
+      end(0);
+      return;
+    }
+    complain(error);
+    adviseAfter(error);
+    end(1);
+  };
+  // After an error that no code caught, the state in memory may be wrong; the state on disk is right.
+  process.on("uncaughtException", fail);
+  // A closed stderr is no reason to end.
+  process.stderr.on("error", () => {});
+
+  const { tlsSettings } = options;
+  const provesNodes = tlsSettings?.caFile !== undefined && !tlsSettings.optional;
+  if (options.token !== null && options.secret === null && !provesNodes)
+    process.stderr.write(`${TOKEN_ALONE}\n`);
+
+  const report = (trace: NodeTrace) => log.report({ now: systemClock.now(), trace });
+  const tell = (message: string) => report({ type: "notice", message });
+  const settings = { ...options, ...followFiles(options, report) };
+
+  let hasAdvised = options.joins?.replaces === options.id;
+  /** `problem` ends with `--replace ID` where the directory was wiped or is an older copy. */
+  const adviseOnMachine = (problem: string, isDamaged = false) => {
+    if (!machine || hasAdvised || !(isDamaged || problem.endsWith(`--replace ${options.id}`))) return;
+    hasAdvised = true;
+    tell(
+      `If the data of ${options.id} is lost, bring it back from your own machine with: ${machine.keepIdLine}`,
+    );
+  };
+  const adviseAfter = (error: unknown) => {
+    if (error instanceof RaftLiteError) adviseOnMachine(error.message, error.code === "storage-damaged");
+  };
+  /** A node whose directory was wiped is refused. It never replaces its earlier self unasked: the disk may only be unmounted. */
+  const advise = ({ trace }: NodeEvent) => {
+    if (trace.type !== "refused") return;
+    adviseOnMachine(trace.message);
+    if (hasAdvised || !trace.message.endsWith(keepIdAdvice(options.id))) return;
+    hasAdvised = true;
+    const others = options.peers.map(({ address }) => address).join(",");
+    const line = nodeLine(command, { "--peers": null, "--join": others || "URL", "--replace": options.id });
+    const stays = !supervised && options.joins === null;
+    tell(
+      `If the data of ${options.id} is lost, ${stays ? "stop this process and " : ""}bring it back with: ${line}`,
+    );
+    // No user can stop one process of `start`, and the line needs its port.
+    if (supervised) void node.stop().finally(() => end(WIPED_EXIT_CODE));
+  };
+
+  let stopping = false;
+  const node = new LastingNode(settings, {
+    parts: () => ({
+      stateMachine: new KeyValueStore(),
+      onEvent: (event) => {
+        log.report(event);
+        advise(event);
+      },
+      countEntries: log.count.bind(log),
+      onRequestError: complain,
+      onMember: machine?.onMember,
+      facts: { chaos: chaos?.actions ?? [], release: packageVersion() },
+      fetch: chaos?.routesOf.bind(chaos),
+    }),
+    onFull: complain,
+    onFatal: fail,
+  });
+  const starting = node.start();
+  const stop = () => {
+    if (stopping) return;
+    stopping = true;
+    setTimeout(() => end(0), STOP_WITHIN_MS);
+    // A failure to start is reported below, where `starting` is awaited.
+    node.stop().then(() => end(0), fail);
+  };
+  onStopSignals(stop, () => end(0));
+  onSupervisorGone(stop);
+
+  await Promise.race([starting, ended]).catch((error: unknown) => {
+    adviseAfter(error);
+    // After exit code 1 a service manager would start a removed node again and again.
+    if (process.env.RAFT_SERVICE !== "1" || !isRemoval(error)) throw error;
+    fail(error);
+  });
+  const poll = setInterval(() => log.poll(systemClock.now()), POLL_MS);
+  const code = await ended;
+  clearInterval(poll);
+  await output.flush(FLUSH_WITHIN_MS);
+  return code;
+}
+
+function isRemoval(error: unknown): error is RaftLiteError {
+  return error instanceof RaftLiteError && error.code === REMOVED;
+}

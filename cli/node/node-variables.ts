@@ -1,0 +1,119 @@
+import type { Option } from "commander";
+import { Command } from "commander";
+import type { NodeFlags } from "../../ec2-node/options/process-settings.ts";
+import { parseTimings } from "../../shared/config/timings.ts";
+import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
+import { defaultTimings } from "../../shared/node/defaults.ts";
+
+/** Flags that keep strangers out. */
+const PROTECTIONS = ["--secret-file", "--token-file", "--tls-cert", "--tls-key", "--tls-ca"];
+/**
+ * An empty variable has most likely lost its value. For these flags the default would do harm: an open node, a second cluster,
+ * data beside its volume.
+ */
+const NEVER_EMPTY = [...PROTECTIONS, "--id", "--peers", "--join", "--host", "--data-dir"];
+/** Kubernetes and Docker set RAFT_PORT to such a value beside a service named `raft`. */
+const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
+
+type Flags = Partial<NodeFlags>;
+
+/** For each variable: whether the typed flags overrule it. */
+const CONFLICTS: { readonly [Name in keyof Flags]: (typed: Flags, all: Flags) => unknown } = {
+  peers: (typed) => typed.join ?? typed.replace ?? typed.learner,
+  join: (typed) => typed.peers,
+  replace: (typed, all) => typed.peers ?? (typed.learner && all.replace !== all.id),
+  learner: (typed, all) => typed.peers ?? (typed.replace !== undefined && all.replace !== all.id),
+  port: (typed, all) => typed.clientPort === all.port && all.port !== "0",
+  clientPort: (typed, all) => typed.port === all.clientPort && all.port !== "0",
+  heartbeat: (typed, all) => typed.labTiming ?? (typed.electionTimeout && !timingsFit(all)),
+  electionTimeout: (typed, all) => typed.labTiming ?? (typed.heartbeat && !timingsFit(all)),
+};
+
+/** A command whose flags can be given as variables: `--data-dir` as RAFT_DATA_DIR. */
+export class CommandWithVariables extends Command {
+  constructor(name: string) {
+    super(name);
+    this.hook("preAction", readVariables);
+  }
+
+  override addOption(option: Option): this {
+    return super.addOption(option.env(`RAFT_${option.name().toUpperCase().replaceAll("-", "_")}`));
+  }
+}
+
+/** Corrects what commander has read from variables: it takes empty ones for values, and any text for true. */
+function readVariables(command: Command): void {
+  const unset = (option: Option) =>
+    command.setOptionValueWithSource(option.attributeName(), option.defaultValue, "default");
+  const empty = fromVariables(command).filter(({ envVar }) => process.env[envVar!]!.trim() === "");
+  for (const option of fromVariables(command)) {
+    const value = readVariable(option);
+    if (value === undefined) unset(option);
+    else command.setOptionValueWithSource(option.attributeName(), value, "env");
+  }
+  const all: Flags = { ...command.opts() };
+  for (const { long, envVar } of empty) {
+    // One file for all nodes may have both variables, and fill one.
+    const hasOther = (long === "--peers" || long === "--join") && (all.peers ?? all.join);
+    if (NEVER_EMPTY.includes(long!) && !hasOther)
+      throw usageError(`${envVar} is empty: give it a value, or unset it`);
+  }
+  const typed = Object.fromEntries(
+    Object.entries(all).filter(([name]) => command.getOptionValueSource(name) === "cli"),
+  );
+  for (const option of fromVariables(command))
+    if (CONFLICTS[option.attributeName() as keyof Flags]?.(typed, all)) unset(option);
+  // A Worker's RAFT_LOG takes this word.
+  if (all.log === "verbose" && typed.log === undefined)
+    command.setOptionValueWithSource("log", "text", "env").setOptionValueWithSource("verbose", true, "env");
+}
+
+/** undefined: the variable counts as not set. Throws usage errors. */
+function readVariable(option: Option): string | string[] | true | undefined {
+  const name = option.envVar!;
+  // cmd.exe keeps the space in `set RAFT_ID=A && …`.
+  const text = process.env[name]!.trim();
+  if (text === "" || (name.endsWith("_PORT") && SERVICE_LINK.test(text))) return undefined;
+  if (option.required) return option.parseArg ? [text] : text;
+  if (/^(1|true|yes|on)$/i.test(text)) return true;
+  if (/^(0|false|no|off)$/i.test(text)) return undefined;
+  throw usageError(`${name} is ${JSON.stringify(text)}: set it to true or false`);
+}
+
+function fromVariables(command: Command): Option[] {
+  return command.options.filter((option) => command.getOptionValueSource(option.attributeName()) === "env");
+}
+
+function timingsFit(flags: Flags): boolean {
+  try {
+    parseTimings(flags, defaultTimings, { heartbeat: "", election: "" });
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Calls `read`. Its usage errors name the variable in the place of each flag that was given as one. */
+export function namingVariables<Result>(command: Command, read: () => Result): Result {
+  try {
+    return read();
+  } catch (error) {
+    if (!isUsageError(error)) throw error;
+    const variables = new Map(fromVariables(command).map(({ long, envVar }) => [long, envVar]));
+    throw usageError(error.message.replace(/--[a-z-]+/g, (flag) => variables.get(flag) ?? flag));
+  }
+}
+
+/**
+ * For a command that starts nodes with flags of its own: they do not inherit the variables of `node`. Throws a usage error for
+ * a protection, which would be missing without a word.
+ */
+export function dropVariables(node: Command, starter: string): void {
+  for (const { long, envVar } of node.options) {
+    if (process.env[envVar!] !== undefined && PROTECTIONS.includes(long!))
+      throw usageError(
+        `${starter} does not read ${envVar}: run each node with \`raft-lite node\`, or unset it`,
+      );
+    delete process.env[envVar!];
+  }
+}

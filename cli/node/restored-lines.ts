@@ -1,0 +1,68 @@
+import type { Command } from "commander";
+import { print } from "../../ec2-node/options/output.ts";
+import { parsePeers } from "../../ec2-node/options/peers.ts";
+import type { NodeOptions } from "../../ec2-node/options/process-settings.ts";
+import type { Joiner } from "../../ec2-node/restored/joiners.ts";
+import { emptyDirectoryFor, hostOf, isLoopback } from "../../ec2-node/restored/joiners.ts";
+import { RestoredStartError } from "../../ec2-node/restored/restored-start.ts";
+import type { Changes } from "./node-line.ts";
+import { nodeLine } from "./node-line.ts";
+
+/**
+ * Prints why a restored directory does not start with the flags of `command`, and the lines to type. Returns the exit code.
+ * Throws any other error again.
+ */
+export function explainRestored(error: unknown, command: Command, node: NodeOptions): number {
+  if (!(error instanceof RestoredStartError)) throw error;
+  print(restoredLines(command, node, error.joiners), process.stderr);
+  return 1;
+}
+
+function restoredLines(command: Command, node: NodeOptions, joiners: readonly Joiner[]): string[] {
+  const cause = `raft-lite: ${node.dataDirectory} was restored from a backup, and is a cluster of its own`;
+  const line = (changes: Changes) => `  ${nodeLine(command, changes)}`;
+  const alone = line({ "--peers": null, "--join": null, "--replace": null, "--learner": null });
+  if (joiners.length === 0) {
+    return [
+      `${cause}: it cannot join another one.`,
+      "A node joins with an empty directory, and gets the data from the cluster:",
+      line({ "--data-dir": emptyDirectoryFor(node.id, node) }),
+      "Only if no other node was started from the backup, start the new cluster here:",
+      alone,
+    ];
+  }
+  return [
+    `${cause}: --peers names nodes that are no members of it.`,
+    "Start one restored node without --peers. If several nodes print these lines, follow those of one only:",
+    alone,
+    ...joiners.flatMap((joiner) => [
+      `Then on ${joiner.machine}, with an empty directory:`,
+      line(changesFor(joiner, command, node)),
+    ]),
+  ];
+}
+
+function changesFor(joiner: Joiner, command: Command, node: NodeOptions): Changes {
+  // A file or directory that is named after this node stands for one that is named after the other.
+  const ownName = new RegExp(`(?<![A-Za-z0-9])${node.id}(?![A-Za-z0-9])`, "g");
+  const renamed = (path: string | undefined) => path?.replace(ownName, joiner.id) ?? null;
+  const { trace, tlsCert, tlsKey } = command.opts<Record<string, string | undefined>>();
+  const listed = parsePeers(command.getOptionValue("peers") as string[]);
+  const ownEntry = listed.find(
+    ({ address }) => !node.peers.some((peer) => peer.address === address),
+  )?.address;
+  const isReached = ownEntry !== undefined && isLoopback(hostOf(ownEntry)) === isLoopback(joiner.machine);
+  return {
+    "--id": joiner.id,
+    "--port": joiner.port,
+    "--client-port": joiner.clientPort,
+    "--peers": null,
+    "--join": isReached ? ownEntry : joiner.join,
+    ...(joiner.host !== node.host && { "--host": joiner.host }),
+    "--data-dir": joiner.dataDirectory,
+    "--advertise": joiner.advertise,
+    "--tls-cert": renamed(tlsCert),
+    "--tls-key": renamed(tlsKey),
+    "--trace": trace === "off" ? trace : null,
+  };
+}

@@ -1,0 +1,114 @@
+import { existsSync, readFileSync, realpathSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { usageError } from "../../shared/config/usage-error.ts";
+
+/** A node as a service of this machine. All paths are absolute. */
+export interface Service {
+  readonly id: string;
+  readonly user: string;
+  /** The executable of Node. */
+  readonly node: string;
+  readonly script: string;
+  /** Directories from which the two load code. */
+  readonly libraries: readonly string[];
+  /** The words after `raft-lite node`. */
+  readonly flags: readonly string[];
+  /** What the node reads, at its start and again later. */
+  readonly files: readonly string[];
+  /** Where the node writes. */
+  readonly directories: readonly string[];
+}
+
+export const SERVICE_USER = "raft-lite";
+
+const EC2_UNIT = new URL("../ec2/bundle/raft-lite.service", import.meta.url);
+/** Hidden by ProtectHome. */
+const HOMES = /^\/(home|root|run\/user)(\/|$)/;
+/** Hidden by PrivateTmp. */
+export const TEMPORARY = /^(\/var)?\/tmp(\/|$)/;
+
+/** The unit, with the restarts, limits and hardening of the one on EC2. Throws a usage error for what a unit cannot hold. */
+export function unitText(service: Service): string {
+  const { id, user, node, script, flags, directories } = service;
+  checkPaths(service);
+  const { readOnly, writable } = boundPaths(service);
+  const visible = directories.map(realPath).filter((path) => !isHidden(path));
+  const changed: Record<string, readonly string[]> = {
+    ReadWritePaths: [
+      ...settings("ReadWritePaths", visible),
+      ...settings("BindPaths", writable),
+      ...settings("BindReadOnlyPaths", readOnly),
+    ],
+  };
+  // With `true` nothing can be mounted below the hidden directories.
+  if ([...readOnly, ...writable].some((path) => HOMES.test(path)))
+    changed.ProtectHome = ["ProtectHome=tmpfs"];
+  // It would remove the shared memory of that user's other programs.
+  if (user !== SERVICE_USER) changed.RemoveIPC = [];
+  const ofEc2 = readFileSync(EC2_UNIT, "utf8");
+  const common = ofEc2.slice(ofEc2.search(/^Restart=/m)).split("\n");
+  const words = [node, script, "node", ...flags].map((word) => quoted(word.split("$").join("$$")));
+  return [
+    "[Unit]",
+    `Description=Raft Lite node ${id}`,
+    "Wants=network-online.target",
+    "After=network-online.target",
+    ...settings("RequiresMountsFor", directories),
+    "StartLimitIntervalSec=0",
+    "",
+    "[Service]",
+    "Type=exec",
+    `User=${user}`,
+    `ExecStart=${words.join(" ")}`,
+    ...common.flatMap((line) => changed[line.split("=")[0]!] ?? line),
+  ].join("\n");
+}
+
+function checkPaths({ node, files, directories }: Service): void {
+  if (/["'\\$]/.test(node))
+    throw usageError(`systemd does not start ${node}: use a Node with a plainer path`);
+  const special = [...files, ...directories].find((path) => /^\/(dev|proc|sys)\//.test(path));
+  if (special !== undefined) throw usageError(`the service cannot use ${special}: give a path on a disk`);
+}
+
+/**
+ * The directories that the hardening would hide, and that are mounted for the service. Files are not mounted by themselves:
+ * after a replacement the service would still see the old file.
+ */
+export function boundPaths(service: Service): Record<"readOnly" | "writable", string[]> {
+  const { node, libraries, files, directories } = service;
+  const withTargets = (paths: readonly string[]) => paths.flatMap((path) => [path, realPath(path)]);
+  const writable = outermost(withTargets(directories).filter(isHidden));
+  const read = [...withTargets(libraries), ...withTargets([node, ...files]).map(dirname)].filter(isHidden);
+  const readOnly = outermost(read).filter((path) => !writable.some((top) => isWithin(path, top)));
+  return { writable, readOnly };
+}
+
+export function isHidden(path: string): boolean {
+  return HOMES.test(path) || TEMPORARY.test(path);
+}
+
+export function isWithin(path: string, directory: string): boolean {
+  return `${path}/`.startsWith(`${directory}/`);
+}
+
+/** Without links. The end of the path need not exist. */
+export function realPath(path: string): string {
+  return existsSync(path) ? realpathSync(path) : join(realPath(dirname(path)), basename(path));
+}
+
+function outermost(paths: readonly string[]): string[] {
+  return [...new Set(paths)].filter((path) => !paths.some((top) => top !== path && isWithin(path, top)));
+}
+
+function settings(name: string, paths: readonly string[]): string[] {
+  // In a list of mounts a bare colon ends the path.
+  return paths.map((path) => `${name}=${quoted(path, /^[\w./-]+$/)}`);
+}
+
+/** One word, by "Quoting" in systemd.syntax(7) and "Specifiers" in systemd.unit(5). */
+function quoted(word: string, plain = /^[\w./:=,@+-]+$/): string {
+  if (/\p{Cc}/u.test(word))
+    throw usageError(`${JSON.stringify(word)}: a unit cannot hold control characters`);
+  return plain.test(word) ? word : `"${word.replace(/["\\]/g, "\\$&").replaceAll("%", "%%")}"`;
+}

@@ -1,0 +1,51 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathProblem } from "../../ec2-node/disk/file-names.ts";
+import { makeDirectory } from "../../ec2-node/disk/make-directory.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { removalLine } from "../support/shell-text.ts";
+
+/**
+ * Makes the directory of a local cluster, or checks that an existing one holds a cluster of `count` nodes: the number
+ * of voters cannot change later. Throws errors of one line.
+ */
+export function claimClusterDirectory(directory: string, count: number): void {
+  const file = join(directory, "cluster.json");
+  const problem = pathProblem(directory);
+  if (problem !== null) throw unusable(directory, new Error(problem));
+  try {
+    makeDirectory(directory);
+    writeFileSync(file, `${JSON.stringify({ nodes: count })}\n`, { flag: "wx" });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw unusable(directory, error);
+    const found = readCount(directory, file);
+    if (found === count) return;
+    throw new RaftLiteError(
+      "other-cluster-size",
+      `${directory} holds a cluster of ${found}, not ${count}: start it with --nodes ${found}, ` +
+        `take another --data-dir, or start afresh with ${removalLine(directory)}`,
+    );
+  }
+}
+
+function readCount(directory: string, file: string): number {
+  try {
+    const note = JSON.parse(readFileSync(file, "utf8")) as { nodes?: unknown } | null;
+    if (typeof note?.nodes === "number") return note.nodes;
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw unusable(directory, error);
+  }
+  throw new RaftLiteError(
+    "data-directory-unusable",
+    `${file} does not say how many nodes there are: write {"nodes":3} into it, or start afresh with ${removalLine(directory)}`,
+  );
+}
+
+function unusable(directory: string, error: unknown): RaftLiteError {
+  const { code, message } = error as NodeJS.ErrnoException;
+  return new RaftLiteError(
+    "data-directory-unusable",
+    `cannot use ${directory} (${code ?? message}): give a directory you may write to with --data-dir`,
+    { cause: error },
+  );
+}

@@ -1,0 +1,133 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { HttpServer } from "../../ec2-node/http/server.ts";
+import type { ChaosWish } from "../../shared/http/admin/chaos-route.ts";
+import type { ChaosResult } from "../chaos/messages.ts";
+import { holdPorts } from "../chaos/stopped-ports.ts";
+import { WIPED_EXIT_CODE } from "../node/supervision.ts";
+import { commandLine } from "../support/shell-text.ts";
+import { NodeChild } from "./node-child.ts";
+import type { LocalNode, StartOptions } from "./start-options.ts";
+import type { StartScreen } from "./start-screen.ts";
+
+/** Time for the answer to leave a process or a port that the request is about to end. */
+const ANSWER_MS = 50;
+
+interface Member {
+  readonly node: LocalNode;
+  /** null: its process has ended. */
+  child: NodeChild | null;
+  /** Ended by a user's request. */
+  stopped: boolean;
+  cut: boolean;
+}
+
+/** The processes of `start`, and the faults that users cause in them. */
+export class LocalCluster {
+  readonly #options: StartOptions;
+  readonly #screen: StartScreen;
+  readonly #members: readonly Member[];
+  readonly #end = Promise.withResolvers<number>();
+  /** Resolves with the exit code. */
+  readonly ended: Promise<number> = this.#end.promise;
+  #heldPorts: HttpServer[] = [];
+  /** Processes are killed and started one after the other. */
+  #steps: Promise<void> = Promise.resolve();
+  #isStopping = false;
+
+  constructor(options: StartOptions, screen: StartScreen) {
+    this.#options = options;
+    this.#screen = screen;
+    this.#members = options.nodes.map((node) => ({ node, child: null, stopped: false, cut: false }));
+    for (const member of this.#members) this.#spawn(member);
+  }
+
+  /** Asks all nodes for a clean stop. */
+  stop(): void {
+    this.#isStopping = true;
+    for (const { child } of this.#members) child?.release();
+    void this.#inTurn(() => this.#whenNoneRuns());
+  }
+
+  kill(): void {
+    for (const { child } of this.#members) child?.kill();
+  }
+
+  #spawn(member: Member): void {
+    const onLine = (line: string) => this.#screen.line(line);
+    const child = new NodeChild(member.node, onLine, async ({ number, id, wish }) =>
+      child.send({ type: "result", number, result: await this.#carryOut(id, wish, member) }),
+    );
+    member.child = child;
+    member.stopped = false;
+    child.send({ type: "links", isCutOff: member.cut });
+    void child.ended.then((how) => {
+      member.child = null;
+      if (!this.#isStopping && !member.stopped) this.#screen.note(farewell(member.node, how));
+      return this.#inTurn(() => this.#whenNoneRuns());
+    });
+  }
+
+  async #whenNoneRuns(): Promise<void> {
+    if (this.#members.some(({ child }) => child !== null)) return;
+    const stopped = this.#members.filter((member) => member.stopped).map(({ node }) => node);
+    if (this.#isStopping) this.#end.resolve(0);
+    else if (stopped.length === 0) {
+      this.#screen.note(["No node is left."]);
+      this.#end.resolve(1);
+    } else if (this.#heldPorts.length === 0) {
+      this.#heldPorts = await holdPorts(this.#options, stopped, (id, wish) => this.#carryOut(id, wish, null));
+    }
+  }
+
+  /** `asker`: the node that took the request; null: a held port did. */
+  async #carryOut(id: string, wish: ChaosWish, asker: Member | null): Promise<ChaosResult> {
+    const member = this.#members.find(({ node }) => node.id === id);
+    const ids = this.#options.nodes.map((node) => node.id);
+    if (member === undefined) return { refused: `start runs no node ${id}, only ${ids.join(", ")}` };
+    if (member.child === null && !member.stopped && wish !== "start" && wish !== "state") {
+      return { refused: `node ${id} has ended, or was started again by hand` };
+    }
+    if (wish === "cut" || wish === "reconnect") {
+      member.cut = wish === "cut";
+      member.child?.send({ type: "links", isCutOff: member.cut });
+    } else if (wish !== "state") {
+      const answersFirst = asker === null || asker === member;
+      const done = this.#inTurn(async () => {
+        if (answersFirst) await sleep(ANSWER_MS);
+        const comesBack = wish === "start" || (wish === "crash" && !member.stopped);
+        if (wish !== "start") await this.#crash(member);
+        if (comesBack) await this.#startAgain(member);
+      });
+      if (!answersFirst) await done;
+    }
+    return { stopped: member.stopped, cut: member.cut };
+  }
+
+  async #crash(member: Member): Promise<void> {
+    const { child, node } = member;
+    if (child === null) return;
+    member.stopped = true;
+    this.#screen.line(`[Node ${node.id}] Crashed on request (kill -9)`);
+    child.kill();
+    await child.ended;
+  }
+
+  async #startAgain(member: Member): Promise<void> {
+    await Promise.all(this.#heldPorts.splice(0).map((server) => server.close(0)));
+    if (member.child === null && !this.#isStopping) this.#spawn(member);
+  }
+
+  #inTurn(step: () => Promise<void>): Promise<void> {
+    this.#steps = this.#steps.then(step).catch(this.#end.reject);
+    return this.#steps;
+  }
+}
+
+function farewell({ id, args }: LocalNode, how: string): string[] {
+  if (how === `exit code ${WIPED_EXIT_CODE}`)
+    return [`[Node ${id}] Ended: it has lost its data. Type the line above in another terminal.`];
+  // A node that was removed from the cluster also exits with 0. It has printed that it cannot come back.
+  if (how === "exit code 0")
+    return [`[Node ${id}] Ended. Unless it was removed, start it again with:`, `  ${commandLine(args)}`];
+  return [`[Node ${id}] Ended unexpectedly (${how}). Start it again with:`, `  ${commandLine(args)}`];
+}

@@ -1,0 +1,51 @@
+import { OUTPUT_BUFFER_BYTES } from "../../ec2-node/defaults.ts";
+import { LineOutput } from "../support/line-output.ts";
+import { firstWriteLines, quoted, removalLine } from "../support/shell-text.ts";
+import { openStdout } from "../support/stdout.ts";
+import { onStopSignals } from "../support/stop-signals.ts";
+import { claimClusterDirectory } from "./cluster-directory.ts";
+import { awaitFreePorts } from "./free-ports.ts";
+import { LocalCluster } from "./local-cluster.ts";
+import type { StartOptions } from "./start-options.ts";
+import { startScreen } from "./start-screen.ts";
+
+/** A node stops within two seconds. One that does not is killed, which loses no data. */
+const STOP_WITHIN_MS = 2500;
+
+/** Runs a cluster on this machine until it is stopped. Resolves with the exit code. Throws when it cannot start. */
+export async function runStartProcess(options: StartOptions): Promise<number> {
+  const { host, nodes } = options;
+  const ports = nodes.map(({ port }) => port);
+  await awaitFreePorts(host, ports);
+  claimClusterDirectory(options.dataDirectory, nodes.length);
+
+  const stdout = openStdout();
+  const output = new LineOutput(stdout, OUTPUT_BUFFER_BYTES, (lines) => `${lines} lines dropped`);
+  for (const line of introduction(options)) output.write(line);
+  const screen = startScreen(stdout, output, nodes);
+  const cluster = new LocalCluster(options, screen);
+  const kill = () => cluster.kill();
+  onStopSignals(() => {
+    cluster.stop();
+    setTimeout(kill, STOP_WITHIN_MS);
+  }, kill);
+
+  const code = await cluster.ended;
+  screen.close();
+  await output.flush(100);
+  return code;
+}
+
+function introduction({ nodes, dataDirectory }: StartOptions): string[] {
+  const first = nodes[0]!;
+  const second = nodes[1] ?? first;
+  const tries = [...firstWriteLines(first.url), `curl ${quoted(`${second.url}/status`)}`];
+  return [
+    `${nodes.length === 1 ? "A single node" : `${nodes.length} nodes`} on this machine, state under ${dataDirectory}. CTRL+C stops all.`,
+    ...nodes.map(({ id, url }) => `  ${id}  ${url}`),
+    `Watch:   ${first.url}/ in a browser`,
+    ...tries.map((line, at) => `${at === 0 ? "Try:" : "    "}     ${line}`),
+    `Afresh:  CTRL+C, then ${removalLine(dataDirectory)}`,
+    "",
+  ];
+}

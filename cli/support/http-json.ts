@@ -1,0 +1,92 @@
+import { readAll } from "../../ec2-node/http/read-all.ts";
+import { sendRequest } from "../../ec2-node/tls/send-request.ts";
+import { tlsProblem } from "../../ec2-node/tls/tls-problem.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { parseJson } from "../../shared/json.ts";
+import { trustedCa } from "./trusted-ca.ts";
+
+export interface JsonRequest {
+  /** Left out: POST with a body, and GET without. */
+  readonly method?: "GET" | "POST" | "DELETE";
+  /** Sent as JSON. */
+  readonly body?: unknown;
+  readonly token?: string | null;
+  readonly timeoutMs: number;
+}
+
+export interface JsonReply {
+  readonly status: number;
+  /** undefined when the reply was not JSON. */
+  readonly body: unknown;
+}
+
+/**
+ * Sends one request for a command. Throws `unreachable` in one line, with `reason` and `refused` as details. Not by
+ * fetch, which refuses to call some ports.
+ */
+export async function requestJson(
+  url: string,
+  { body, method = body === undefined ? "GET" : "POST", token = null, timeoutMs }: JsonRequest,
+): Promise<JsonReply> {
+  const text = body === undefined ? "" : JSON.stringify(body);
+  try {
+    const options = {
+      method,
+      // The connection is closed after the reply, so that it does not keep the process alive.
+      agent: false,
+      ca: trustedCa(),
+      signal: AbortSignal.timeout(timeoutMs),
+      headers: {
+        accept: "application/json",
+        ...(text !== "" && { "content-type": "application/json", "content-length": Buffer.byteLength(text) }),
+        ...(token !== null && { authorization: `Bearer ${token}` }),
+      },
+    };
+    const response = await sendRequest(url, options, text);
+    return { status: response.statusCode ?? 0, body: parseJson(await readAll(response)) };
+  } catch (error) {
+    throw unreachable(url, error, timeoutMs);
+  }
+}
+
+/** As `requestJson`, but resolves with the reason where no reply comes. */
+export function replyOrReason(url: string, request: JsonRequest): Promise<JsonReply | string> {
+  return requestJson(url, request).catch((error: RaftLiteError) => String(error.details.reason));
+}
+
+const REASONS = new Map<string | undefined, string>([
+  ["ECONNREFUSED", "nobody listens there"],
+  ["ENOTFOUND", "no such host"],
+  ["EAI_AGAIN", "no such host"],
+]);
+
+/** The error for a request that got no reply, or only a part of one. */
+export function unreachable(url: string, error: unknown, timeoutMs: number): RaftLiteError {
+  const { code, message, name } = error as NodeJS.ErrnoException;
+  const handshake = tlsProblem(error, "--ca or RAFT_CA");
+  const isLate = name === "AbortError" || name === "TimeoutError";
+  const known = isLate ? `no answer within ${timeoutMs} ms` : REASONS.get(code);
+  const reason = known || handshake || message || code || "the connection failed";
+  return new RaftLiteError("unreachable", `cannot reach ${new URL(url).host}: ${reason}`, {
+    cause: error,
+    details: { reason, refused: code === "ECONNREFUSED", ...(handshake !== null && { outcome: "none" }) },
+  });
+}
+
+/** Asks one node after the other while `goesOn` says so of the error. Throws the first error when none is left. */
+export async function firstReached<Result>(
+  urls: readonly string[],
+  ask: (url: string) => Promise<Result>,
+  goesOn = (error: RaftLiteError): boolean => error.code === "unreachable",
+): Promise<Result> {
+  let first: unknown;
+  for (const url of urls) {
+    try {
+      return await ask(url);
+    } catch (error) {
+      if (!(error instanceof RaftLiteError) || !goesOn(error)) throw error;
+      first ??= error;
+    }
+  }
+  throw first;
+}

@@ -1,0 +1,142 @@
+import { TLS_REQUIRED } from "../../ec2-node/tls/tls-problem.ts";
+import type { DiskStatus } from "../../shared/disk-notice.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { members } from "../../shared/json.ts";
+import { requestJson } from "./http-json.ts";
+
+/** The part of a node's /status that the command line uses. */
+export interface ReportedStatus {
+  readonly node: string;
+  readonly state: string;
+  readonly term: number;
+  readonly leader: string | null;
+  /** How many commands of clients its log has held since the beginning. */
+  readonly logLength: number;
+  readonly commitIndex: number;
+  readonly lastIndex: number;
+  readonly clusterSize: number;
+  readonly peers: readonly {
+    readonly id: string | null;
+    readonly address: string;
+    readonly lag: number | null;
+    /** Why calls to it fail. */
+    readonly problem?: string;
+  }[];
+  /** The cluster sends no heartbeats until the next request. */
+  readonly quiet: boolean;
+  /** Why it does not take part; null when all is well. */
+  readonly problem: string | null;
+  /** The first release does not tell. */
+  readonly disk?: DiskStatus | undefined;
+  /** Absent while it is in no cluster. */
+  readonly clusterId?: string;
+  /** The cluster's level. The first release does not tell. */
+  readonly level?: number;
+  readonly isLearner?: true;
+  /** It lacks entries that were committed an election timeout ago. */
+  readonly lacksEntries?: true;
+  /** Why writes cannot commit; null when they can. Absent: its release does not tell. */
+  readonly writeProblem?: string | null;
+}
+
+/** A node's answer, or why there is none. */
+export type NodeReport =
+  /** `healthNote`: the reason or the warning of its /health. */
+  | {
+      readonly url: string;
+      readonly status: ReportedStatus;
+      readonly healthy: boolean;
+      readonly healthNote?: string;
+    }
+  | { readonly url: string; readonly status: null; readonly reason: string };
+
+/** Asks the node at `url` for its status. Never rejects. */
+export async function reportOf(url: string, token: string | null, timeoutMs: number): Promise<NodeReport> {
+  const request = { token, timeoutMs };
+  try {
+    const [reply, health] = await Promise.all([
+      requestJson(`${url}/status?log=1`, request),
+      requestJson(`${url}/health`, request),
+    ]);
+    if (members(reply.body).code === TLS_REQUIRED) {
+      return { url, status: null, reason: "speaks TLS: use https:// and --ca" };
+    }
+    if (reply.status === 401) {
+      return { url, status: null, reason: "asks for a token: give it by --token-file" };
+    }
+    const status = reply.status === 200 ? readStatus(reply.body) : null;
+    if (status === null) return { url, status: null, reason: `is no node of ours (HTTP ${reply.status})` };
+    const { reason, warning } = members(health.body);
+    const note = reason ?? warning;
+    return {
+      url,
+      status,
+      healthy: health.status === 200,
+      ...(typeof note === "string" && { healthNote: note }),
+    };
+  } catch (error) {
+    const details = error instanceof RaftLiteError ? error.details : {};
+    return { url, status: null, reason: String(details.reason ?? error) };
+  }
+}
+
+/** null when `body` is not a node's status. Another program may be listening at that port. */
+export function readStatus(body: unknown): ReportedStatus | null {
+  const status = members(body);
+  const raft = members(status.raft);
+  const { node, state, term, leader, log, logStart, commitIndex } = status;
+  if (typeof node !== "string" || typeof state !== "string") return null;
+  if (!isNumber(term) || !isNumber(commitIndex) || !Array.isArray(log)) return null;
+  const peers = readPeers(raft.peers);
+  // From the founding on, listed nodes that have never come are in no majority.
+  const open = Number(raft.commitIndex) > 0 ? peers.filter(({ id }) => id === null).length : 0;
+  return {
+    node,
+    state,
+    term,
+    leader: typeof leader === "string" ? leader : null,
+    logLength: (isNumber(logStart) ? logStart : 0) + log.length,
+    commitIndex,
+    lastIndex: isNumber(raft.lastIndex) ? raft.lastIndex : 0,
+    clusterSize: isNumber(raft.clusterSize) ? raft.clusterSize - open : peers.length + 1,
+    peers,
+    quiet: raft.quiet === true,
+    problem: typeof raft.problem === "string" ? raft.problem : null,
+    disk: readDisk(raft.disk),
+    ...(typeof raft.clusterId === "string" && { clusterId: raft.clusterId }),
+    ...(isNumber(raft.level) && { level: raft.level }),
+    ...(raft.learner === true && { isLearner: true }),
+    ...(raft.lacksEntries === true && { lacksEntries: true }),
+    ...((raft.writeProblem === null || typeof raft.writeProblem === "string") && {
+      writeProblem: raft.writeProblem,
+    }),
+  };
+}
+
+function readDisk(disk: unknown): DiskStatus | undefined {
+  const { used, quota, left, full, writesRefused } = members(disk);
+  if (!isNumber(used) || !isNumber(quota)) return undefined;
+  return {
+    used,
+    quota,
+    ...(isNumber(left) && { left }),
+    ...(typeof full === "boolean" && { full }),
+    ...(typeof writesRefused === "boolean" && { writesRefused }),
+  };
+}
+
+function readPeers(list: unknown): ReportedStatus["peers"] {
+  return (Array.isArray(list) ? list : []).map(members).flatMap(({ id, address, lag, problem }) => {
+    if (typeof address !== "string") return [];
+    return {
+      id: typeof id === "string" ? id : null,
+      address,
+      lag: isNumber(lag) ? lag : null,
+      ...(typeof problem === "string" && { problem }),
+    };
+  });
+}
+
+function isNumber(value: unknown): value is number {
+  return typeof value === "number";
+}

@@ -1,0 +1,126 @@
+import { existsSync } from "node:fs";
+import { BlockList, isIP } from "node:net";
+import { hostname, networkInterfaces } from "node:os";
+import { basename, dirname, join } from "node:path";
+import type { ListedPeer } from "../../shared/node/peers/discovery/peer-list.ts";
+import { LOCAL_HOST } from "../defaults.ts";
+import { ownAddresses } from "../options/self.ts";
+import type { RestoredCluster } from "./restored-cluster.ts";
+
+/** Works out, from the settings of a restored node, those of the nodes that are to join it. */
+
+/** A part of `NodeSettings`. */
+export interface StartedNode {
+  readonly id: string;
+  readonly host: string;
+  readonly port: number;
+  readonly clientPort: number | null;
+  readonly advertise: string | null;
+  readonly dataDirectory: string;
+  readonly peers: readonly ListedPeer[];
+  readonly joins: object | null;
+  readonly tls?: object | undefined;
+}
+
+export interface Joiner extends Omit<StartedNode, "peers" | "joins" | "tls"> {
+  /** Name or address of its machine. */
+  readonly machine: string;
+  /** Base URL by which it reaches the restored node. */
+  readonly join: string;
+}
+
+const EVERYWHERE = ["0.0.0.0", "::"];
+
+/** `ownAddress`: an entry of the list that has turned out to be the restored node. */
+export function joinersFor(
+  peers: readonly ListedPeer[],
+  node: StartedNode,
+  { joined, former }: RestoredCluster,
+  ownAddress?: string,
+): Joiner[] {
+  const taken = new Set([node.id, ...[...joined, ...peers].flatMap(({ id }) => id ?? [])]);
+  const formerAt = (address: string) => former.find((one) => isSamePlace(one.address, address));
+  const formerIds = peers.map(({ id, address }) => id ?? take([formerAt(address)?.id], taken));
+  // Where the nodes have stayed at their addresses, the old cluster knows by which name this one is called.
+  const formerOwn = peers.every(({ address }) => formerAt(address))
+    ? former.find(({ id, address }) => id === node.id && portOf(address) === node.port)?.address
+    : undefined;
+  return peers.map(({ address }, at) => {
+    const id = formerIds[at] ?? newId(taken, former);
+    const [machine, port] = [hostOf(address), portOf(address)];
+    const isHere = isLoopback(machine) || ownAddresses().includes(machine);
+    const known = [ownAddress, formerOwn].find((one) => one && (isHere || !isLoopback(hostOf(one))));
+    const hasPath = new URL(address).pathname !== "/";
+    return {
+      id,
+      machine,
+      host: EVERYWHERE.includes(node.host) ? node.host : machine,
+      port,
+      clientPort: node.clientPort && node.clientPort + (isHere ? port - node.port : 0),
+      advertise: node.advertise !== null || hasPath ? address : null,
+      dataDirectory: emptyDirectoryFor(id, node),
+      join: node.advertise ?? urlOf(node, known === undefined ? ownHostFor(machine, node) : hostOf(known)),
+    };
+  });
+}
+
+/** A name that is not in `taken`, and is added to it. Any will do for a node that joins, so those of `former` come first. */
+export function newId(taken: Set<string>, former: RestoredCluster["former"] = []): string {
+  const names = [...former.map(({ id }) => id), ..."ABCDEFGHIJKLMNOPQRSTUVWXYZ"];
+  return take(names, taken) ?? take([`N${taken.size}`], taken)!;
+}
+
+function take(names: readonly (string | undefined)[], taken: Set<string>): string | undefined {
+  const free = names.find((name) => name !== undefined && !taken.has(name));
+  if (free !== undefined) taken.add(free);
+  return free;
+}
+
+/** Beside the restored directory. Not the usual one of node `id`, which may hold old data or another restored copy. */
+export function emptyDirectoryFor(id: string, node: Pick<StartedNode, "id" | "dataDirectory">): string {
+  const own = basename(node.dataDirectory);
+  const name = `${own === node.id || own === `${node.id}-new` ? "" : `${own}-`}${id}-new`;
+  const first = join(dirname(node.dataDirectory), name);
+  let directory = first;
+  for (let number = 2; existsSync(directory); number++) directory = `${first}${number}`;
+  return directory;
+}
+
+/** The name or address by which `machine` reaches this node. */
+function ownHostFor(machine: string, { host }: StartedNode): string {
+  if (!EVERYWHERE.includes(host)) return host;
+  if (isLoopback(machine)) return isIP(machine) === 4 ? LOCAL_HOST : machine;
+  const family = isIP(machine) === 6 ? "ipv6" : "ipv4";
+  const outer = Object.values(networkInterfaces())
+    .flatMap((list = []) => list)
+    .filter((one) => !one.internal && !one.scopeid && one.family.toLowerCase() === family);
+  if (isIP(machine) === 0) return hostname();
+  const inSubnet = outer.find(({ address, cidr }) => {
+    const subnet = new BlockList();
+    if (cidr !== null) subnet.addSubnet(address, Number(cidr.split("/")[1]), family);
+    return subnet.check(machine, family);
+  });
+  return (inSubnet ?? outer[0])?.address ?? hostname();
+}
+
+function urlOf({ tls, port }: StartedNode, host: string): string {
+  return `${tls ? "https" : "http"}://${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
+
+export function isLoopback(host: string): boolean {
+  return host === "localhost" || host === "::1" || (isIP(host) === 4 && host.startsWith("127."));
+}
+
+/** Without the brackets of an IPv6 address. */
+export function hostOf(address: string): string {
+  return URL.parse(address)?.hostname.replace(/^\[|\]$/g, "") ?? "";
+}
+
+export function portOf(address: string): number {
+  return Number(URL.parse(address)?.port || (address.startsWith("https:") ? 443 : 80));
+}
+
+/** Whether two base URLs differ in their scheme at most. */
+export function isSamePlace(one: string, other: string): boolean {
+  return one.replace(/^https?:/, "") === other.replace(/^https?:/, "");
+}

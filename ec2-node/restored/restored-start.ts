@@ -1,0 +1,95 @@
+import { lookup } from "node:dns/promises";
+import { setTimeout as sleep } from "node:timers/promises";
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { ListedPeer } from "../../shared/node/peers/discovery/peer-list.ts";
+import type { SqlStorage } from "../../shared/storage/port.ts";
+import { DEFAULT_NODES } from "../defaults.ts";
+import { ownAddresses, withoutSelf } from "../options/self.ts";
+import type { Joiner, StartedNode } from "./joiners.ts";
+import { emptyDirectoryFor, hostOf, isLoopback, isSamePlace, joinersFor, portOf } from "./joiners.ts";
+import type { NamedAddress } from "./restored-cluster.ts";
+import { readRestoredCluster } from "./restored-cluster.ts";
+
+const LOOKUP_WITHIN_MS = 3000;
+
+/** A restored directory was started as one of several. The message is for a caller of `startNode`. */
+export class RestoredStartError extends RaftLiteError {
+  /** How the listed nodes that are no members become members. Empty: this node itself was to join. */
+  readonly joiners: readonly Joiner[];
+
+  constructor(message: string, joiners: readonly Joiner[]) {
+    super("restored-directory", message);
+    this.joiners = joiners;
+  }
+}
+
+/**
+ * Each restore makes a cluster of its own. So a restored directory must not serve where its settings say that it is one of several
+ * nodes, until these have joined it. Call it before the node opens its log or a port. Throws `RestoredStartError`.
+ */
+export async function checkRestoredStart(sql: SqlStorage, node: StartedNode): Promise<void> {
+  const { id, peers, dataDirectory } = node;
+  const cluster = peers.length === 0 ? null : readRestoredCluster(sql, id);
+  if (cluster === null) return;
+  const cause = `${dataDirectory} was restored from a backup, and is a cluster of its own`;
+  if (node.joins !== null) {
+    if (cluster.joined.length > 0) return;
+    const empty = JSON.stringify(emptyDirectoryFor(id, node));
+    const advice = `join with an empty dataDir such as ${empty}, or leave out join to start the new cluster here`;
+    throw new RestoredStartError(`${cause}: ${advice}`, []);
+  }
+  if (nonMembers(peers, cluster.joined).length === 0) return;
+  const areOwn = await Promise.all(peers.map((peer) => resolvesToSelf(peer, node)));
+  const missing = nonMembers(
+    peers.filter((_, at) => !areOwn[at]),
+    cluster.joined,
+  );
+  if (missing.length === 0) return;
+  const joiners = joinersFor(missing, node, cluster, peers[areOwn.indexOf(true)]?.address);
+  const options = joiners.map(({ id, port, dataDirectory: dataDir, join }) =>
+    JSON.stringify({ id, port, dataDir, join: [join] }),
+  );
+  const advice = `start ${id} without peers, and the others with empty directories: ${options.join(" and ")}`;
+  throw new RestoredStartError(`${cause}, which not all of its peers have joined: ${advice}`, joiners);
+}
+
+/**
+ * The listed nodes that have never joined. A list may spell an address otherwise than the log, and a member may be down and
+ * cannot be asked. So each node that the list does not name accounts for one of the unknown addresses without an id.
+ */
+function nonMembers(peers: readonly ListedPeer[], joined: readonly NamedAddress[]): ListedPeer[] {
+  const names = (peer: ListedPeer, node: NamedAddress) =>
+    peer.id === null ? isSamePlace(peer.address, node.address) : peer.id === node.id;
+  const left = peers.filter((peer) => !joined.some((node) => names(peer, node)));
+  for (const { address } of joined.filter((node) => !peers.some((peer) => names(peer, node)))) {
+    const unnamed = left.filter(({ id }) => id === null);
+    const likeliest = unnamed.find((peer) => portOf(peer.address) === portOf(address)) ?? unnamed[0];
+    if (likeliest !== undefined) left.splice(left.indexOf(likeliest), 1);
+  }
+  // One address may lead to this node itself, through a proxy. That must not keep a member of a full cluster from starting.
+  const mayBeOwn = left.length === 1 && left[0]!.id === null && joined.length + 1 >= DEFAULT_NODES;
+  return mayBeOwn ? [] : left;
+}
+
+/** Whether the peer is listed by a name of this machine, with this node's port. */
+async function resolvesToSelf({ id, address }: ListedPeer, node: StartedNode): Promise<boolean> {
+  if (id !== null || portOf(address) !== node.port) return false;
+  const [found, bound] = await Promise.all([addressesOf(hostOf(address)), addressesOf(node.host)]);
+  const resolved = found.map((ip) => {
+    const url = new URL(address);
+    url.hostname = ip.includes(":") ? `[${ip}]` : ip;
+    return { id, address: url.href };
+  });
+  const self = { ...node, host: bound[0] ?? node.host, interfaces: ownAddresses(), hasTls: !!node.tls };
+  // A name that also leads to other machines stands for other nodes.
+  const others = withoutSelf(resolved, self).map((one) => hostOf(one.address));
+  return (
+    others.length < resolved.length && others.every((ip) => isLoopback(ip) || self.interfaces.includes(ip))
+  );
+}
+
+async function addressesOf(name: string): Promise<string[]> {
+  const found = lookup(name, { all: true }).catch(() => []);
+  const inTime = await Promise.race([found, sleep(LOOKUP_WITHIN_MS, [], { ref: false })]);
+  return inTime.map(({ address }) => address);
+}

@@ -1,0 +1,117 @@
+import type { HandlerOptions } from "../handler-options.ts";
+import { httpError } from "../http-error.ts";
+import type { HttpRequest } from "../request.ts";
+import { Access, FULL_ACCESS } from "./access.ts";
+import { followed, parseSecrets, parseTokens } from "./credentials.ts";
+
+/** The cluster's secret opens the clients' routes too. A client's token never opens the Raft routes. */
+type AuthOptions = Pick<
+  HandlerOptions,
+  "secret" | "token" | "closesRaftRoutes" | "clientsOnly" | "onForbidden"
+>;
+
+/** Throws `unauthorized` (401) or `raft-routes-closed` (403). Looks at the request's header alone. */
+export type Guard = (request: HttpRequest) => Access;
+
+/** Gives the credentials that are good now. */
+type Accepted = () => readonly { readonly secret: string; readonly access: Access }[];
+
+export interface Guards {
+  readonly client: Guard;
+  readonly raft: Guard;
+}
+
+/**
+ * Both credentials travel as `authorization: Bearer …`: curl, proxies and log redaction know the header. On the clients'
+ * routes the forms that Consul's clients use are as good. One request needs one credential, since the cluster's secret is
+ * good for every route.
+ */
+export function guards(options: AuthOptions): Guards {
+  const { secret, token } = options;
+  const secrets =
+    secret === undefined
+      ? null
+      : followed(secret, (text) =>
+          parseSecrets("secret", text).map((one) => ({ secret: one, access: FULL_ACCESS })),
+        );
+  const tokens =
+    token === undefined
+      ? null
+      : followed(token, (text) =>
+          parseTokens("token", text).map((one) => ({
+            secret: one.secret,
+            access: new Access(one, options.onForbidden),
+          })),
+        );
+  const ofNodes = secrets === null ? [] : [secrets];
+  const isClosed = secret === undefined && options.closesRaftRoutes === true;
+  return {
+    raft: options.clientsOnly
+      ? closed(NOT_HERE)
+      : isClosed
+        ? closed(NOT_WITHOUT_SECRET)
+        : guard(ofNodes, bearer, "the cluster's secret", SECRET_HINT),
+    client: guard(tokens === null ? [] : [tokens, ...ofNodes], consulToken, "a token"),
+  };
+}
+
+/** A node that is refused prints what it was answered. */
+const SECRET_HINT = ": give every node the same one, by --secret-file or RAFT_SECRET";
+
+const NOT_WITHOUT_SECRET =
+  "the nodes' routes are closed here: they open to those who know RAFT_SECRET, once it is set";
+const NOT_HERE =
+  "the nodes' routes are closed here: this port is for clients; list this node in --peers or --join by the port that its --port names";
+
+function closed(message: string): Guard {
+  return () => {
+    throw httpError(403, "raft-routes-closed", message);
+  };
+}
+
+/** The header that carries `credential`. */
+export function authorization(credential: string): string {
+  return `Bearer ${credential}`;
+}
+
+function bearer({ headers }: HttpRequest): string | undefined {
+  return /^bearer +(.*)$/i.exec(headers.get("authorization") ?? "")?.[1];
+}
+
+function consulToken(request: HttpRequest): string | undefined {
+  const shown = bearer(request) ?? request.headers.get("x-consul-token");
+  if (shown !== null) return shown;
+  return new URL(request.url).searchParams.get("token") ?? undefined;
+}
+
+function guard(
+  accepted: readonly Accepted[],
+  shownBy: (request: HttpRequest) => string | undefined,
+  what: string,
+  hint = "",
+): Guard {
+  if (accepted.length === 0) return () => FULL_ACCESS;
+  return (request) => {
+    const shown = shownBy(request);
+    if (shown === undefined) {
+      const message = `this route needs ${what}, sent as "authorization: Bearer …"${hint}`;
+      throw httpError(401, "unauthorized", message);
+    }
+    // Every one is compared, so that the time taken does not tell which one was nearly right.
+    let found: Access | undefined;
+    for (const present of accepted) {
+      for (const { secret, access } of present()) if (equalInConstantTime(shown, secret)) found = access;
+    }
+    if (found === undefined) throw httpError(401, "unauthorized", `this is not ${what} of this node${hint}`);
+    return found;
+  };
+}
+
+/** Takes as long for a wrong first character as for a wrong last one; only the length shows. */
+function equalInConstantTime(left: string, right: string): boolean {
+  let difference = left.length ^ right.length;
+  for (let i = 0; i < left.length; i++) {
+    difference |= left.charCodeAt(i) ^ right.charCodeAt(i % right.length);
+  }
+  return difference === 0;
+}

@@ -1,0 +1,82 @@
+import { joinBytes } from "../../join-bytes.ts";
+import type { Backup } from "../../node/api.ts";
+import type { NodeContext, RouteHandler } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import type { Pacer } from "../pacer.ts";
+import { flag, requestOptions } from "../parameters.ts";
+
+/** A client that reads nothing for this time is given up, because the log cannot be shortened during a backup. */
+const PATIENCE_MS = 30_000;
+/** A piece has at least so many bytes, unless it is the last one. */
+const PIECE_BYTES = 128 << 10;
+/** To copy so many bytes takes about as long as a step of the pacer. */
+const BYTES_PER_STEP = 4 << 10;
+
+/** GET /v1/backup: a consistent copy of the node's data, made as the client takes it. For nodes that give one. */
+export function backupRoute({ node, host, pacer }: NodeContext): RouteHandler {
+  return async (request) => {
+    const options = { ...requestOptions(request), stale: flag(request, "stale") };
+    const backup = await node.backup!(options);
+    const headers = {
+      "content-type": "application/octet-stream",
+      "content-disposition": 'attachment; filename="raft-lite.backup"',
+      "cache-control": "no-store",
+    };
+    return host.respond(bodyOf(backup, pacer), { status: 200, headers });
+  };
+}
+
+function bodyOf(backup: Backup, pacer: Pacer): ReadableStream<Uint8Array> {
+  let patience: ReturnType<typeof setTimeout> | undefined;
+  const end = () => {
+    clearTimeout(patience);
+    backup.end();
+  };
+  const waitForClient = (controller: ReadableStreamDefaultController<Uint8Array>) => {
+    patience = setTimeout(() => {
+      backup.end();
+      controller.error(httpError(408, "client-too-slow", "the client has taken nothing for 30 s"));
+    }, PATIENCE_MS);
+  };
+  return new ReadableStream<Uint8Array>(
+    {
+      start: waitForClient,
+      async pull(controller) {
+        clearTimeout(patience);
+        await pacer.turn();
+        const piece = takePiece(backup, pacer);
+        if (piece.length > 0) {
+          // One piece for each `pull`. With several in the queue, the client's progress would not be seen.
+          controller.enqueue(piece);
+          waitForClient(controller);
+        } else {
+          end();
+          controller.close();
+        }
+      },
+      cancel: end,
+    },
+    // No piece is made before the connection takes it.
+    { highWaterMark: 0 },
+  );
+}
+
+/** Empty at the end of the backup. Ends the pacer's turn. */
+function takePiece(backup: Backup, pacer: Pacer): Uint8Array {
+  const parts: Uint8Array[] = [];
+  let bytes = 0;
+  try {
+    while (bytes < PIECE_BYTES) {
+      const part = backup.next();
+      if (part === null) break;
+      parts.push(part);
+      bytes += part.length;
+    }
+    return joinBytes(parts);
+  } catch (error) {
+    backup.end();
+    throw error;
+  } finally {
+    pacer.done(Math.ceil(bytes / BYTES_PER_STEP));
+  }
+}

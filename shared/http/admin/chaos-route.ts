@@ -1,0 +1,18 @@
+import type { ChaosAction } from "../../chaos.ts";
+import { CHAOS_ACTIONS } from "../../chaos.ts";
+import { httpError } from "../http-error.ts";
+
+/** What is asked of a node: a fault, or which faults it has. */
+export type ChaosWish = ChaosAction | "state";
+
+/** Reads the paths /chaos and /chaos/ACTION; null for any other. */
+export function chaosWish(path: string): ChaosWish | null {
+  return path === "/chaos" ? "state" : (CHAOS_ACTIONS.find((action) => path === `/chaos/${action}`) ?? null);
+}
+
+/** Throws `method-not-allowed` 405. */
+export function checkChaosMethod(wish: ChaosWish, method: string): void {
+  const allowed = wish === "state" ? "GET" : "POST";
+  if (method !== allowed)
+    throw httpError(405, "method-not-allowed", `this route takes ${allowed}`, { allow: [allowed] });
+}

@@ -1,0 +1,30 @@
+import type { HttpRequest } from "../request.ts";
+
+type SenderHeaders = HttpRequest["headers"];
+
+/**
+ * Whether a browser sent a request with these headers. curl, health checks of proxies and programs either send none of
+ * the headers checked here, or also send one that no browser sends.
+ */
+export function isFromBrowser(headers: SenderHeaders): boolean {
+  return isMarked(headers) || isUnmarkedBrowser(headers);
+}
+
+/** A browser says where the request comes from. Pages can neither change nor remove these two headers. */
+export function isMarked(headers: SenderHeaders): boolean {
+  return headers.get("origin") !== null || headers.get("sec-fetch-site") !== null;
+}
+
+/**
+ * Over plain HTTP, browsers send a same-origin GET to a host name without `Origin` and without any `Sec-Fetch` header.
+ * A page reads a node by exactly such a request after DNS rebinding. It is recognised by `Accept-Language`, which a page
+ * can change but not leave out. The fetch of Node and of Deno sends that header too. They are recognised by headers that
+ * no page can set: Node's by `Sec-Fetch-Mode`, Deno's by its `Accept-Encoding`.
+ */
+export function isUnmarkedBrowser(headers: SenderHeaders): boolean {
+  return (
+    headers.get("accept-language") !== null &&
+    headers.get("sec-fetch-mode") === null &&
+    headers.get("accept-encoding") !== "gzip,br"
+  );
+}

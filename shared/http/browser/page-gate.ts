@@ -1,0 +1,60 @@
+import type { HttpHost } from "../host.ts";
+import type { HttpRequest } from "../request.ts";
+import type { PageRules } from "./page-rules.ts";
+import { admitPage } from "./page-rules.ts";
+
+type Handler<Asked extends HttpRequest> = (request: Asked) => Promise<Response>;
+
+/**
+ * Puts the rules for web pages in front of a handler. Nothing of a refused request is carried out; `refuse` answers it,
+ * and sees to its body where the host needs that.
+ */
+export function behindPageRules<Asked extends HttpRequest>(
+  host: HttpHost,
+  rules: PageRules,
+  handler: Handler<Asked>,
+  refuse: (request: Asked, error: unknown) => Response | Promise<Response>,
+): Handler<Asked> {
+  return async (request) => {
+    let origin: string | null;
+    try {
+      origin = admitPage(request, rules);
+    } catch (error) {
+      return refuse(request, error);
+    }
+    if (origin === null) return handler(request);
+    const { method, headers } = request;
+    // A browser asks by OPTIONS whether a page of another origin may send what it is about to.
+    const wantedMethod = method === "OPTIONS" ? headers.get("access-control-request-method") : null;
+    if (wantedMethod !== null) return preflightReply(host, request, origin, wantedMethod);
+    return readableBy(host, origin, await handler(request));
+  };
+}
+
+/** Lets the page at `origin` send any request: the routes check the request itself when it comes. */
+function preflightReply(host: HttpHost, { headers }: HttpRequest, origin: string, method: string): Response {
+  const wanted = headers.get("access-control-request-headers");
+  return host.respond(null, {
+    status: 204,
+    headers: {
+      "access-control-allow-origin": origin,
+      "access-control-allow-methods": method,
+      ...(wanted !== null && { "access-control-allow-headers": wanted }),
+      "access-control-max-age": "600",
+      vary: "origin",
+    },
+  });
+}
+
+/** The same reply, which the page at `origin` may read. */
+function readableBy(host: HttpHost, origin: string, reply: Response): Response {
+  const headers = {
+    "access-control-allow-origin": origin,
+    "access-control-expose-headers": "*",
+    vary: "origin",
+  };
+  if (host.withHeaders !== undefined) return host.withHeaders(reply, headers);
+  const readable = new Response(reply.body, reply);
+  for (const [name, value] of Object.entries(headers)) readable.headers.set(name, value);
+  return readable;
+}

@@ -1,0 +1,127 @@
+import type { RaftLiteError } from "../../errors.ts";
+import { httpError } from "../http-error.ts";
+import type { HttpRequest } from "../request.ts";
+import { isFromBrowser } from "./browser-request.ts";
+
+/** Which web pages may ask a node, and under which names browsers may reach it. */
+export interface PageOptions {
+  /** Origins of other sites whose pages may ask, as browsers write them: `https://tools.example:8443`. */
+  readonly allowOrigins?: readonly string[] | undefined;
+  /** Names under which browsers may reach the node, beside IP addresses, localhost and the members' own names. */
+  readonly hostNames?: readonly string[] | undefined;
+  /** Called for every refusal. */
+  readonly onRefused?: ((refusal: PageRefusal) => void) | undefined;
+}
+
+export interface PageRules extends PageOptions {
+  /** Base URLs of the cluster's members: the page of each may ask the others. Must not wake a quiet cluster. */
+  readonly members: (request: HttpRequest) => readonly string[];
+  /** How this host knows browsers' requests; `isFromBrowser` (browser-request.ts) unless given. */
+  readonly isFromBrowser?: ((headers: HttpRequest["headers"]) => boolean) | undefined;
+  /** How a value is added to one of the settings, as it is typed. The flags of `raft-lite node` unless given. */
+  readonly settingText?: SettingText | undefined;
+}
+
+export type SettingText = (setting: "allow-origin" | "host-name", value: string) => string;
+
+export interface PageRefusal {
+  /** Origin of the page; null where the browser does not say it. */
+  readonly site: string | null;
+  /** One line that says what was refused and how to allow it. */
+  readonly message: string;
+}
+
+const flagText: SettingText = (setting, value) => `--${setting} ${value}`;
+
+/**
+ * Decides about a browser's request. Returns the origin of a page of another site that may ask, and needs CORS headers to
+ * read the answer; null for a request that needs none: of a program, of the node's own page, or a link that the user
+ * followed. Throws `cross-site` (403) for all others.
+ */
+export function admitPage(request: HttpRequest, rules: PageRules): string | null {
+  const { headers } = request;
+  if (!(rules.isFromBrowser ?? isFromBrowser)(headers)) return null;
+  const host = parsed(`http://${headers.get("host") ?? parsed(request.url)?.host}`);
+  const members = () => rules.members(request).flatMap((address) => parsed(address) ?? []);
+  // Checked first: to its browser, a page under a rebound name is of the node's own origin.
+  if (host === null || !isOwnName(host.hostname, rules, members)) {
+    throw refused(rules, headers, hostMessage(host, rules));
+  }
+  const site = headers.get("sec-fetch-site");
+  const origin = headers.get("origin");
+  if (site === "same-origin") return null;
+  const saysNothing = site === null || site === "none";
+  if (origin === null) {
+    if (saysNothing || isFollowedLink(request)) return null;
+  } else {
+    // Older browsers do not say `same-origin`. Another port is another program.
+    if (saysNothing && parsed(origin)?.host === host.host) return null;
+    if (rules.allowOrigins?.includes(origin) || isMember(origin, host, members())) return origin;
+  }
+  throw refused(rules, headers, siteMessage(siteOf(headers), rules));
+}
+
+function isOwnName(name: string, { hostNames = [] }: PageRules, members: () => readonly URL[]): boolean {
+  return isAddress(name) || hostNames.includes(name) || members().some(({ hostname }) => hostname === name);
+}
+
+/** A browser that opens a page in a window of its own shows it to the person alone, not to the site with the link. */
+function isFollowedLink({ method, headers }: HttpRequest): boolean {
+  return (
+    method === "GET" &&
+    headers.get("sec-fetch-mode") === "navigate" &&
+    headers.get("sec-fetch-dest") === "document"
+  );
+}
+
+/**
+ * Nodes on one machine may list each other by 127.0.0.1, and people open their pages by localhost, or by the name or
+ * address under which they reach this node.
+ */
+function isMember(origin: string, host: URL, members: readonly URL[]): boolean {
+  const page = parsed(origin);
+  if (page === null) return false;
+  const isHere = isLoopback(page.hostname) || page.hostname === host.hostname;
+  const isSameListener = ({ hostname, protocol, port }: URL) =>
+    isLoopback(hostname) && protocol === page.protocol && port === page.port;
+  return members.some((member) => member.origin === page.origin || (isHere && isSameListener(member)));
+}
+
+function isLoopback(hostname: string): boolean {
+  return hostname === "localhost" || hostname === "[::1]" || /^127(\.\d+){3}$/.test(hostname);
+}
+
+/** No DNS answer can lead these elsewhere. */
+function isAddress(name: string): boolean {
+  return name === "localhost" || name.startsWith("[") || /^\d+(\.\d+){3}$/.test(name);
+}
+
+function parsed(url: string): URL | null {
+  return URL.canParse(url) ? new URL(url) : null;
+}
+
+/** People paste what a message tells them to type: names that mean something to a shell are not repeated. */
+const PLAIN_SITE = /^[a-z][a-z0-9+.-]*:\/\/[a-z0-9._:[\]-]{1,260}$/i;
+
+function siteOf(headers: HttpRequest["headers"]): string | null {
+  const site = headers.get("origin") ?? parsed(headers.get("referer") ?? "")?.origin;
+  return site !== undefined && PLAIN_SITE.test(site) ? site : null;
+}
+
+function siteMessage(site: string | null, { settingText = flagText }: PageRules): string {
+  if (site === null) {
+    return `a page of another site may not ask this node; ${settingText("allow-origin", "ORIGIN")} allows it, with the page's own origin`;
+  }
+  return `a page of ${site} may not ask this node; ${settingText("allow-origin", site)} allows it`;
+}
+
+function hostMessage(host: URL | null, { settingText = flagText }: PageRules): string {
+  const name = host !== null && /^[a-z0-9._-]{1,255}$/.test(host.hostname) ? host.hostname : null;
+  const allowed = settingText("host-name", name ?? "NAME");
+  return `a browser asked for this node under ${name ?? "a name"}, which is none of its names; if it is one, ${allowed} allows it`;
+}
+
+function refused(rules: PageRules, headers: HttpRequest["headers"], message: string): RaftLiteError {
+  rules.onRefused?.({ site: siteOf(headers), message });
+  return httpError(403, "cross-site", message);
+}

@@ -1,0 +1,51 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { CommandOutcome, RequestOptions } from "../../node/api.ts";
+import { isRefusal, refusalError } from "../../refusal.ts";
+import type { NodeContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { requestOptions } from "../parameters.ts";
+import { publicError } from "../reply.ts";
+
+/**
+ * Whether a failed command may have been carried out. `none`: certainly not, it may be sent again as it is. `unknown`:
+ * it may have been, or may yet be.
+ */
+type Outcome = "none" | "unknown";
+
+/** The bytes of the command that a request asks for, or the answer to a request that needs none. */
+type Prepared = Uint8Array | Response;
+
+/**
+ * A route whose requests are one command each, and so one entry of the log. `answer` tells what came of it. Every error
+ * says whether the command may have been carried out.
+ */
+export function clientCommand(
+  { node }: NodeContext,
+  schema: number,
+  prepare: (request: RoutedRequest, options: RequestOptions) => Prepared | Promise<Prepared>,
+  answer: (outcome: CommandOutcome) => Response | Promise<Response>,
+): RouteHandler {
+  return async (request) => {
+    let outcome: Outcome = "none";
+    try {
+      const options = requestOptions(request);
+      const prepared = prepare(request, options);
+      // To wait for what is there takes a turn of the queue, and there is one for each put.
+      const bytes = prepared instanceof Promise ? await prepared : prepared;
+      if (!(bytes instanceof Uint8Array)) return bytes;
+      outcome = "unknown";
+      const committed = await node.execute(schema, bytes, options);
+      if (isRefusal(committed.result)) throw refusalError(committed.result);
+      return answer(committed);
+    } catch (error) {
+      throw withOutcome(error, outcome);
+    }
+  };
+}
+
+/** Every 5xx says whether the command may have been carried out; what the node itself says of it goes first. */
+function withOutcome(error: unknown, outcome: Outcome): RaftLiteError {
+  const known = publicError(error);
+  if (known.status < 500 || "outcome" in known.details) return known;
+  const details = { ...known.details, outcome };
+  return new RaftLiteError(known.code, known.message, { status: known.status, details, cause: known.cause });
+}

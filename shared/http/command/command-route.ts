@@ -1,0 +1,74 @@
+import type { ReadPoint } from "../../node/api.ts";
+import { TEXT_SCHEMA } from "../../storage/entry.ts";
+import { showValue } from "../../store/commands/results.ts";
+import { acceptCommand } from "../../store/commands/text-commands.ts";
+import type { GuardPlace } from "../../stray-guard.ts";
+import type { HttpContext, NodeContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { withBody } from "../context.ts";
+import { badField, bodyText, kindOf, parseObject } from "../json.ts";
+import { refuseStrayFields, refuseStrayParameters } from "../kv/write-guards.ts";
+import { jsonReply } from "../reply.ts";
+import { clientCommand } from "./client-command.ts";
+
+type Body = Readonly<Record<string, unknown>>;
+
+const COMMAND: GuardPlace = { reads: [], advice: "a command's condition is in its text, as in CAS x 5 6" };
+
+/** POST /command: the lab's route. A GET is a linearizable read and leaves no entry; all else is committed first. */
+export function commandRoute(context: HttpContext): RouteHandler {
+  const { node, store } = context;
+  return textRoute(context, async (request, options) => {
+    const { text, body } = await readCommand(context, request, '{"cmd":"SET x=5"}');
+    const { command, bytes } = acceptCommand(text);
+    if (command.verb !== "GET") refuseGuards(request, body);
+    request.access.check(command.verb === "GET" ? "read" : "write", command.key);
+    if (command.verb !== "GET") return bytes;
+    const point = await node.read(options);
+    const found = store.get(command.key);
+    return answer(context, { ...point, result: found === null ? null : showValue(found.value) });
+  });
+}
+
+/** POST /command where the state machine is another one than the key-value store: every text is a command to commit. */
+export function textCommandRoute(
+  context: NodeContext,
+  acceptText: (text: string) => Uint8Array,
+): RouteHandler {
+  return textRoute(context, async (request) => {
+    const { text, body } = await readCommand(context, request, '{"cmd":"..."}');
+    refuseGuards(request, body);
+    return acceptText(text);
+  });
+}
+
+function refuseGuards(request: RoutedRequest, body: Body): void {
+  refuseStrayParameters(request, COMMAND);
+  refuseStrayFields(body, COMMAND);
+}
+
+function textRoute(context: NodeContext, prepare: Parameters<typeof clientCommand>[2]): RouteHandler {
+  return clientCommand(context, TEXT_SCHEMA, prepare, (outcome) => answer(context, outcome));
+}
+
+function answer(
+  { host }: NodeContext,
+  { ordinal, term, leader, result = null }: ReadPoint & { readonly result: unknown },
+): Response {
+  return jsonReply(host, { ok: true, index: ordinal, term, leader, result });
+}
+
+/** The one command in the body, under either of its names. `example`: a right body, shown in the error. */
+async function readCommand(
+  context: NodeContext,
+  request: RoutedRequest,
+  example: string,
+): Promise<{ readonly text: string; readonly body: Body }> {
+  const body = parseObject(await withBody(context, request, bodyText), example);
+  const names = ["cmd", "command"].filter((name) => Object.hasOwn(body, name));
+  const name = names[0];
+  if (name === undefined) throw badField(`the field "cmd" is missing; send e.g. ${example}`);
+  if (names.length > 1) throw badField('"cmd" and "command" are two names of one field: send only one');
+  const command = body[name];
+  if (typeof command === "string") return { text: command, body };
+  throw badField(`the field "${name}" must be a string, not ${kindOf(command)}; send e.g. ${example}`);
+}

@@ -1,0 +1,156 @@
+import type { Flags } from "../../store/flags.ts";
+import { FLAGS_RANGE, parseFlags } from "../../store/flags.ts";
+import type { GuardPlace } from "../../stray-guard.ts";
+import type { RoutedRequest } from "../context.ts";
+import { durationMs } from "../duration.ts";
+import type { HttpHost } from "../host.ts";
+import { httpError } from "../http-error.ts";
+import { badParameter, badValue, flag, parameter } from "../parameters.ts";
+import { percentDecoded } from "../percent-decoded.ts";
+import { keyIn } from "./key-path.ts";
+import { refuseStrayParameters } from "./write-guards.ts";
+
+/** What can be asked of /v1/kv/KEY, read from a request's path and query; Consul's words for it. */
+
+/** What a GET is answered with. */
+export type ReadForm =
+  | { readonly type: "row" }
+  | { readonly type: "raw" }
+  | { readonly type: "rows" }
+  | { readonly type: "keys"; readonly separator: string };
+
+/** Whether the key is a prefix, which may be empty. */
+export function isList({ type }: ReadForm): boolean {
+  return type === "rows" || type === "keys";
+}
+
+export interface Blocking {
+  /** Wait for a change after this index. */
+  readonly index: number;
+  readonly waitMs: number;
+}
+
+export interface ReadRequest {
+  readonly key: string;
+  readonly form: ReadForm;
+  /** Answer from what this node has applied, however old that is. */
+  readonly isStale: boolean;
+  readonly blocking: Blocking | null;
+  /**
+   * Its `?timeout` has no unit, as our own client has sent it since the first release. That client takes an index below one that
+   * it knows for another cluster's, and would report an old state as new. So it gets the whole store's index.
+   */
+  readonly wantsStoreIndex?: boolean;
+}
+
+const DEFAULT_WAIT_MS = 5 * 60_000;
+const MAX_WAIT_MS = 10 * 60_000;
+
+/** Throws `bad-parameter`, `bad-query`, `bad-path`, `missing-key` 400 and `key-too-large` 413. */
+export function readRequest(host: HttpHost, request: RoutedRequest): ReadRequest {
+  checkQueryEncoding(request);
+  const form = readForm(request);
+  const isStale = isStaleRead(request);
+  const key = keyIn(host, request, isList(form));
+  const wantsStoreIndex = /^\d+$/.test(parameter(request, "timeout") ?? "");
+  return { key, form, isStale, blocking: blocking(request), wantsStoreIndex };
+}
+
+export function isStaleRead(request: RoutedRequest): boolean {
+  const isStale = flag(request, "stale");
+  if (flag(request, "consistent") && isStale) throw contradiction("stale", "consistent");
+  return isStale;
+}
+
+function readForm(request: RoutedRequest): ReadForm {
+  const raw = flag(request, "raw");
+  const recurse = flag(request, "recurse");
+  const keys = flag(request, "keys");
+  const separator = parameter(request, "separator") ?? parameter(request, "seperator") ?? "";
+  if (raw && recurse) throw contradiction("raw", "recurse");
+  if (raw && keys) throw contradiction("raw", "keys");
+  // A list of keys is one of all keys below in any case.
+  if (keys) return { type: "keys", separator };
+  return { type: raw ? "raw" : recurse ? "rows" : "row" };
+}
+
+export function blocking(request: RoutedRequest): Blocking | null {
+  const index = parameter(request, "index");
+  const waitMs = waitTimeMs(parameter(request, "wait"));
+  if (index === undefined) return null;
+  // Beyond 2^53 the number is not exact any more; it is above every index all the same.
+  if (!/^\d{1,20}$/.test(index)) throw badValue("index", index, "an X-Consul-Index: a whole number");
+  return { index: Number(index), waitMs };
+}
+
+function waitTimeMs(text: string | undefined): number {
+  if (text === undefined) return DEFAULT_WAIT_MS;
+  const ms = durationMs(text);
+  if (ms === null)
+    throw badValue("wait", text, "10s, 5m, 1m30s or milliseconds; more than 10m counts as 10m");
+  return Math.min(ms, MAX_WAIT_MS);
+}
+
+const PUT: GuardPlace = {
+  reads: ["cas", "acquire", "release"],
+  advice: "a put takes one of ?cas=INDEX, ?acquire=SESSION and ?release=SESSION, in lower case",
+};
+const DELETE: GuardPlace = {
+  reads: ["cas"],
+  advice: "a deletion takes ?cas=INDEX, in lower case; /v1/txn can check a session",
+};
+
+export interface PutRequest extends Flags {
+  readonly key: string;
+  readonly cas: number | null;
+}
+
+/** Throws as `readRequest` does. */
+export function putRequest(host: HttpHost, request: RoutedRequest): PutRequest {
+  checkQueryEncoding(request);
+  refuseStrayParameters(request, PUT);
+  const cas = wholeNumber(request, "cas");
+  const text = parameter(request, "flags");
+  if (text === undefined) return { key: keyIn(host, request, false), cas, flags: 0 };
+  const flags = parseFlags(text);
+  if (flags === null) throw badValue("flags", text, FLAGS_RANGE);
+  return { key: keyIn(host, request, false), cas, ...flags };
+}
+
+export interface DeleteRequest {
+  readonly key: string;
+  readonly cas: number | null;
+  readonly recurse: boolean;
+}
+
+/** Throws as `readRequest` does. */
+export function deleteRequest(host: HttpHost, request: RoutedRequest): DeleteRequest {
+  checkQueryEncoding(request);
+  refuseStrayParameters(request, DELETE);
+  const recurse = flag(request, "recurse");
+  const cas = wholeNumber(request, "cas");
+  if (recurse && cas !== null) throw contradiction("cas", "recurse");
+  return { key: keyIn(host, request, recurse), cas, recurse };
+}
+
+function wholeNumber(request: RoutedRequest, name: string): number | null {
+  const text = parameter(request, name);
+  if (text === undefined) return null;
+  const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
+  if (!Number.isSafeInteger(value)) throw badValue(name, text, "a whole number from 0 to 2^53-1");
+  return value;
+}
+
+/** The URL class lets malformed percent-encoding pass as it is, and replaces what is not UTF-8. */
+function checkQueryEncoding(request: RoutedRequest): void {
+  const { url } = request;
+  const start = url.indexOf("?");
+  if (start < 0 || url.indexOf("%", start) < 0) return;
+  if (percentDecoded(url.slice(start)) === null) {
+    throw httpError(400, "bad-query", "the query's percent-encoding is malformed, or not UTF-8");
+  }
+}
+
+function contradiction(one: string, other: string): Error {
+  return badParameter(one, `the parameters ${one} and ${other} contradict each other`);
+}

@@ -1,0 +1,68 @@
+import { toBase64 } from "../../base64.ts";
+import type { RaftLiteError } from "../../errors.ts";
+import { NO_CONTACT_MS } from "../../node/defaults.ts";
+import { flagsText } from "../../store/flags.ts";
+import type { StoredKey } from "../../store/stored-key.ts";
+import type { HttpContext } from "../context.ts";
+import { JSON_TYPE, jsonText, problemReply } from "../reply.ts";
+import { currentIndex } from "./consul-index.ts";
+
+/** Replies of /v1/kv: each tells how far the store was when it was made. */
+
+type Headers = Readonly<Record<string, string>>;
+
+export function kvReply(
+  context: HttpContext,
+  json: string | Uint8Array | ReadableStream<Uint8Array>,
+  told: Headers = indexHeaders(currentIndex(context)),
+): Response {
+  const headers = { "content-type": JSON_TYPE, ...told };
+  return context.host.respond(json, { status: 200, headers });
+}
+
+/** A client has stored these bytes: a browser must neither guess their type nor run them. */
+export function rawReply(
+  context: HttpContext,
+  value: Uint8Array | ReadableStream<Uint8Array>,
+  told: Headers,
+): Response {
+  const headers = {
+    "content-type": "application/octet-stream",
+    "x-content-type-options": "nosniff",
+    "content-security-policy": "sandbox",
+    ...told,
+  };
+  return context.host.respond(value, { status: 200, headers });
+}
+
+/** A refusal that is an answer of the store: it carries the index as well. */
+export function kvProblem(
+  context: HttpContext,
+  error: RaftLiteError,
+  told: Headers = indexHeaders(currentIndex(context)),
+): Response {
+  return problemReply(context.host, error, told);
+}
+
+/** Consul's row. `hasNull`: an empty value is null, as in Consul. Clusters of earlier levels write "". */
+export function rowText(row: StoredKey, hasNull = false): string {
+  const { key, value, createRevision, modifyRevision, lockIndex = 0, session } = row;
+  const base64 = hasNull && value.length === 0 ? "null" : `"${toBase64(value)}"`;
+  const head = `{"Key":${jsonText(key)},"Value":${base64},"Flags":${flagsText(row)}`;
+  const lock = `"LockIndex":${lockIndex}${session === undefined ? "" : `,"Session":"${session}"`}`;
+  return `${head},"CreateIndex":${createRevision},"ModifyIndex":${modifyRevision},${lock}}`;
+}
+
+export function indexHeaders(index: number): Headers {
+  return { "x-consul-index": String(index), "cache-control": "no-store" };
+}
+
+/** These headers tell a client how old the answer to a `?stale` read may be. The leader has confirmed any other read. */
+export function readHeaders({ node }: HttpContext, index: number, isStale = false): Headers {
+  const contactMs = isStale && node.leaderContactMs ? node.leaderContactMs() : 0;
+  return {
+    ...indexHeaders(index),
+    "x-consul-knownleader": String(contactMs !== null),
+    "x-consul-lastcontact": String(contactMs ?? NO_CONTACT_MS),
+  };
+}

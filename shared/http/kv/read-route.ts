@@ -1,0 +1,89 @@
+import type { NodeApi, RequestOptions, Undecided } from "../../node/api.ts";
+import { commitUnknownError } from "../../node/requests/refusals.ts";
+import { TouchedKeys } from "../../store/commands/touched-keys.ts";
+import { checkRights } from "../access/session-access.ts";
+import type { HttpContext, RouteHandler } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import { requestOptions } from "../parameters.ts";
+import { answerOne, pacedAnswers } from "./answers.ts";
+import { currentIndex, firstIndex } from "./consul-index.ts";
+import type { Blocking, ReadRequest } from "./kv-parameters.ts";
+import { isList, readRequest } from "./kv-parameters.ts";
+
+/** GET /v1/kv/KEY, as Consul: a row, its bytes, or all rows or keys below; at once or after the next change. */
+export function kvReadRoute(context: HttpContext): RouteHandler {
+  const answer = pacedAnswers(context);
+  return async (request) => {
+    const asked = readRequest(context.host, request);
+    const options = requestOptions(request);
+    if (!request.access.may("read", asked.key))
+      await checkRights(context, request, [
+        { verb: isList(asked.form) ? "get-tree" : "get", key: asked.key, session: "" },
+      ]);
+    // A signal is made when it is first asked for, and costs more than the rest of a read.
+    const signal = asked.blocking ? request.signal : undefined;
+    const hasWaited = await untilReadable(context, asked, options, signal);
+    if (hasWaited) context.accessOf(request).check("read", asked.key);
+    // Thousands may have waited for the same key, or the same leader.
+    if (hasWaited || isList(asked.form)) return await answer(asked);
+    return answerOne(context, asked);
+  };
+}
+
+/** What a read needs to wait; the simulator runs it too. */
+export interface ReadContext extends Pick<HttpContext, "store"> {
+  readonly node: Pick<NodeApi, "read" | "wait" | "undecided" | "firstIndex">;
+}
+
+/** Waits until the store may be read for this request. Resolves with whether it had to wait for a change. */
+export async function untilReadable(
+  context: ReadContext,
+  asked: ReadRequest,
+  options: RequestOptions,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  if (asked.isStale) checkStaleRead(context.node, asked.key, isList(asked.form));
+  else await context.node.read(options);
+  return asked.blocking !== null && (await untilChanged(context, asked, asked.blocking, signal));
+}
+
+/**
+ * The read before the wait was linearizable, and what the node applies while it waits is committed. So the store's
+ * content when the wait ends is an answer that the read could have got between its beginning and now, for whichever
+ * reason the wait ends. Returns whether it had to wait.
+ */
+async function untilChanged(
+  context: ReadContext,
+  { key, form }: ReadRequest,
+  { index, waitMs }: Blocking,
+  signal: AbortSignal | undefined,
+): Promise<boolean> {
+  const { node, store } = context;
+  // Nothing to wait for. Below the first index: 0, or one of the cluster whose backup this one was made from. Above what this
+  // node has: the index is another cluster's, or the node that gave it was ahead.
+  if (index < firstIndex(node) || index > currentIndex(context)) return false;
+  const isPrefix = isList(form);
+  if (isPrefix ? store.hasChangedUnder(key, index) : store.lastChangeOf(key) > index) return false;
+  const end = await node.wait(
+    (wake) => (isPrefix ? store.onChangeUnder(key, wake) : store.onChange(key, wake)),
+    { waitMs, signal },
+  );
+  if (end !== "aborted") return true;
+  throw httpError(499, "client-closed-request", "the client has closed the connection");
+}
+
+/** What undecided commands may change: read once from the log, which may hold thousands of them. */
+const touchedBy = new WeakMap<Undecided, TouchedKeys>();
+
+/**
+ * A `?stale` read is answered from this node's own log and state. Throws `commit-unknown` 503 where the log holds a
+ * command that may change the answer and may have been acknowledged before the node was started.
+ */
+export function checkStaleRead(node: ReadContext["node"], key: string, isPrefix: boolean): void {
+  const undecided = node.undecided?.() ?? null;
+  if (undecided === null) return;
+  const touched = touchedBy.get(undecided) ?? new TouchedKeys(undecided);
+  touchedBy.set(undecided, touched);
+  const last = isPrefix ? touched.lastUnder(key) : touched.lastTo(key);
+  if (last > undecided.appliedIndex) throw commitUnknownError();
+}

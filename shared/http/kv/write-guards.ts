@@ -1,0 +1,20 @@
+import type { GuardPlace } from "../../stray-guard.ts";
+import { strayGuard } from "../../stray-guard.ts";
+import type { RoutedRequest } from "../context.ts";
+import { badField } from "../json.ts";
+import { badParameter } from "../parameters.ts";
+
+/** Throws `bad-parameter` 400 for a parameter that would guard the write, and that the route does not read. */
+export function refuseStrayParameters({ parameters }: RoutedRequest, place: GuardPlace): void {
+  if (parameters.size === 0) return;
+  // An empty or repeated parameter is refused too, so only the names count. `index` beside `wait` is that of a blocking read.
+  const names = [...parameters.keys()].filter((name) => name !== "index" || !parameters.has("wait"));
+  const stray = strayGuard(Object.fromEntries(names.map((name) => [name, name])), place);
+  if (stray !== null) throw badParameter(stray.name, `the parameter ${stray.message}`);
+}
+
+/** The same for the fields of a JSON object, with `bad-field`. */
+export function refuseStrayFields(fields: Readonly<Record<string, unknown>>, place: GuardPlace): void {
+  const stray = strayGuard(fields, place);
+  if (stray !== null) throw badField(`the field ${stray.message}`);
+}

@@ -1,0 +1,90 @@
+import type { Operation } from "../../store/commands/operations.ts";
+import { encodeOperations, OPERATIONS_SCHEMA } from "../../store/commands/operations.ts";
+import type { BatchResult, OperationResult } from "../../store/commands/results.ts";
+import { clientCommand } from "../command/client-command.ts";
+import { conditionalPutRoute } from "../consul/conditional-put.ts";
+import { withTextErrors } from "../consul/text-errors.ts";
+import type { HttpContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { withBody } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import { bodyText } from "../json.ts";
+import { BATCH_QUERY, parseBatch } from "./batch.ts";
+import { deleteRequest, putRequest } from "./kv-parameters.ts";
+import { kvProblem, kvReply } from "./kv-reply.ts";
+import { refuseStrayParameters } from "./write-guards.ts";
+
+/** PUT /v1/kv/KEY, as Consul: the body is the value; `false` when its cas did not hold, or the lock is another's. */
+export function kvPutRoute(context: HttpContext): RouteHandler {
+  const plain = write(context, (request) => {
+    const { key, cas, flags, exactFlags } = putRequest(context.host, request);
+    request.access.check("write", key);
+    return withBody(context, request, (value) => one({ type: "put", key, value, flags, exactFlags, cas }));
+  });
+  const conditional = conditionalPutRoute(context);
+  const ofLock = withTextErrors(context, conditional);
+  return (request) => {
+    const { parameters } = request;
+    if (parameters.size === 0) return plain(request);
+    if (parameters.has("acquire") || parameters.has("release")) return ofLock(request);
+    return parameters.has("cas") && context.store.hasLocks ? conditional(request) : plain(request);
+  };
+}
+
+/** DELETE /v1/kv/KEY, as Consul: `true` also when there was nothing to delete. */
+export function kvDeleteRoute(context: HttpContext): RouteHandler {
+  return write(context, (request) => {
+    const deletion = deleteRequest(context.host, request);
+    request.access.check("write", deletion.key);
+    return one({ type: "delete", ...deletion });
+  });
+}
+
+function write(
+  context: HttpContext,
+  prepare: (request: RoutedRequest) => Uint8Array | Promise<Uint8Array>,
+): RouteHandler {
+  return clientCommand(context, OPERATIONS_SCHEMA, prepare, ({ result }) =>
+    kvReply(context, String((result as BatchResult).results[0]?.ok === true)),
+  );
+}
+
+function one(operation: Operation): Uint8Array {
+  return encodeOperations({ atomic: false, operations: [operation] });
+}
+
+/** POST /v1/kv: many operations in one entry of the log, with a result each. */
+export function kvBatchRoute(context: HttpContext): RouteHandler {
+  const prepare = (request: RoutedRequest) => {
+    refuseStrayParameters(request, BATCH_QUERY);
+    return withBody(context, request, (body) => {
+      const batch = parseBatch(bodyText(body));
+      for (const { key } of batch.operations) request.access.check("write", key);
+      return encodeOperations(batch);
+    });
+  };
+  return clientCommand(context, OPERATIONS_SCHEMA, prepare, ({ result }) => {
+    const { ok, results } = result as BatchResult;
+    if (ok) return kvReply(context, `{"ok":true,"results":[${resultTexts(results)}]}`);
+    const at = results.findIndex(({ code }) => code === "cas-failed");
+    const message = `nothing was done: cas of operation ${at} does not hold`;
+    return kvProblem(context, httpError(409, "cas-failed", message, { operation: at, results }));
+  });
+}
+
+/** JSON of the results, without the brackets. Nothing in them needs to be escaped, and most are as the one before. */
+function resultTexts(results: readonly OperationResult[]): string {
+  let before: OperationResult | undefined;
+  let text = "";
+  return results
+    .map((result) => {
+      if (result !== before) text = resultText(result);
+      before = result;
+      return text;
+    })
+    .join(",");
+}
+
+function resultText({ ok, ModifyIndex, code }: OperationResult): string {
+  const head = `{"ok":${ok},"ModifyIndex":${ModifyIndex}`;
+  return code === undefined ? `${head}}` : `${head},"code":"${code}"}`;
+}

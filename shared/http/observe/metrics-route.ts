@@ -1,0 +1,88 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { Metric, MetricFamily } from "../../node/api.ts";
+import { gauge } from "../../node/observe/metrics.ts";
+import type { NodeContext, RouteHandler, StoreReader } from "../context.ts";
+import type { Pacer } from "../pacer.ts";
+
+const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
+const LOCKS_PER_TURN = 256;
+
+/** GET /metrics. */
+export function metricsRoute(
+  { node, host, pacer }: NodeContext,
+  store: StoreReader | null,
+  certificateEndsAt?: () => number,
+): RouteHandler {
+  // The route needs no token, so requests at the same time share one count.
+  let counting: Promise<Metric[]> | null = null;
+  return async () => {
+    const metrics = [...node.metrics(), ...(node.metricFamilies?.() ?? [])];
+    if (certificateEndsAt !== undefined) {
+      const help = "When this node's certificate expires.";
+      metrics.push(gauge("certificate_expiry_timestamp_seconds", help, certificateEndsAt() / 1000));
+    }
+    counting ??= lockMetrics(store, pacer).finally(() => {
+      counting = null;
+    });
+    metrics.push(...(await counting));
+    return host.respond(expositionText(metrics), { status: 200, headers: { "content-type": METRICS_TYPE } });
+  };
+}
+
+async function lockMetrics(store: StoreReader | null, pacer: Pacer): Promise<Metric[]> {
+  try {
+    if (store?.sessions === undefined) return [];
+    let locks = 0;
+    let lookedAt = 0;
+    for (const taken of store.takenKeys?.() ?? []) {
+      if (taken?.isDelayed === false) locks++;
+      if (++lookedAt % LOCKS_PER_TURN !== 0) continue;
+      await pacer.turn();
+      pacer.done(LOCKS_PER_TURN);
+    }
+    return [
+      gauge("sessions", "Sessions that have not ended.", store.sessions.size),
+      gauge("locks", "Keys that a session holds.", locks),
+    ];
+  } catch (error) {
+    // The store is closed while the node starts from a snapshot.
+    if (error instanceof RaftLiteError && error.code === "starting") return [];
+    throw error;
+  }
+}
+
+/**
+ * Prometheus' text exposition format 0.0.4.
+ *
+ * @internal
+ */
+export function expositionText(metrics: readonly (Metric | MetricFamily)[]): string {
+  return metrics.map(exposition).join("");
+}
+
+function exposition(metric: Metric | MetricFamily): string {
+  const samples: MetricFamily["samples"] = "samples" in metric ? metric.samples : [metric];
+  if (samples.length === 0) return "";
+  const name = `raft_lite_${metric.name}`;
+  const lines = samples.map(
+    ({ suffix = "", labels = {}, value }) => `${name}${suffix}${labelText(labels)} ${numberText(value)}\n`,
+  );
+  return `# HELP ${name} ${escaped(metric.help)}\n# TYPE ${name} ${metric.type}\n${lines.join("")}`;
+}
+
+function labelText(labels: Readonly<Record<string, string>>): string {
+  const pairs = Object.entries(labels).map(
+    ([name, value]) => `${name}="${escaped(value).replaceAll('"', '\\"')}"`,
+  );
+  return pairs.length === 0 ? "" : `{${pairs.join(",")}}`;
+}
+
+function escaped(text: string): string {
+  return text.replaceAll("\\", "\\\\").replaceAll("\n", "\\n");
+}
+
+function numberText(value: number): string {
+  if (value === Number.POSITIVE_INFINITY) return "+Inf";
+  if (value === Number.NEGATIVE_INFINITY) return "-Inf";
+  return String(value);
+}

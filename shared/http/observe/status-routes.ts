@@ -1,0 +1,71 @@
+import type { LogLine } from "../../node/api.ts";
+import type { NodeContext, RouteHandler } from "../context.ts";
+import { httpError } from "../http-error.ts";
+import { jsonArrayBody } from "../json-array.ts";
+import { logLimit } from "../parameters.ts";
+import { JSON_TYPE, jsonReply, jsonText } from "../reply.ts";
+
+/** GET /status: one snapshot, the lab's seven fields first and in the lab's order. */
+export function statusRoute({ node, host, pacer }: NodeContext): RouteHandler {
+  return async (request) => {
+    const limit = logLimit(request);
+    const status = node.picture?.(limit) ?? node.status(limit);
+    const { node: id, state, term, leader, log, commitIndex, logStart, raft } = status;
+    const around = {
+      before: `${jsonText({ node: id, state, term, leader }).slice(0, -1)},"log":`,
+      behind: `,${jsonText({ commitIndex, logStart, raft }).slice(1)}`,
+    };
+    await pacer.turn();
+    const body = jsonArrayBody(lines(request.access.visible(log)), pacer, around);
+    return host.respond(body, { status: 200, headers: { "content-type": JSON_TYPE } });
+  };
+}
+
+/** A line counts as two steps, because its entry is read, verified and described. */
+function* lines(log: Iterable<LogLine>): Generator<string | null, void> {
+  for (const { term, cmd } of log) yield* [jsonText({ term, cmd }), null];
+}
+
+/** GET /v1/status/leader, as Consul: the leader's address, "" when none is known. */
+export function leaderRoute({ node, host }: NodeContext): RouteHandler {
+  return () => {
+    const { leader } = node.addresses();
+    return jsonReply(host, leader === null ? "" : withoutScheme(leader));
+  };
+}
+
+/** GET /v1/status/peers, as Consul: every member's address, this node's too. */
+export function peersRoute({ node, host }: NodeContext): RouteHandler {
+  return () => jsonReply(host, node.addresses().peers.map(withoutScheme));
+}
+
+/** A certificate that expires within this time is worth a warning. */
+export const CERTIFICATE_WARNING_MS = 14 * 24 * 3_600_000;
+
+function certificateWarning(endsAt: number | undefined): { readonly certificateExpires?: string } {
+  const isNear = endsAt !== undefined && endsAt - Date.now() <= CERTIFICATE_WARNING_MS;
+  return isNear ? { certificateExpires: new Date(endsAt).toISOString() } : {};
+}
+
+/** GET /health: for load balancers, and for tools that replace machines. */
+export function healthRoute({ node, host }: NodeContext, certificateEndsAt?: () => number): RouteHandler {
+  return () => {
+    const health = node.health();
+    const warning = certificateWarning(certificateEndsAt?.());
+    if (!health.healthy) {
+      const { reason } = health;
+      throw httpError(503, "unhealthy", reason, { node: node.id, reason, ...warning });
+    }
+    const notes = {
+      ...(health.quiet && { quiet: true }),
+      ...(health.diskFull && { diskFull: true }),
+      ...(health.warning !== undefined && { warning: health.warning }),
+    };
+    return jsonReply(host, { ok: true, node: node.id, ...notes, ...warning });
+  };
+}
+
+/** A path prefix stays: it is what tells the Durable Objects behind one Worker apart. */
+function withoutScheme(url: string): string {
+  return url.replace(/^https?:\/\//i, "").replace(/\/$/, "");
+}

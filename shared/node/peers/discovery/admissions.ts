@@ -1,0 +1,196 @@
+import { findNode, hasNode } from "../../../raft/configuration.ts";
+import { FIRST_LEVEL } from "../../../raft/level.ts";
+import type { Learner, NodeId, StepResult } from "../../../raft/types.ts";
+import type { NodeContext } from "../../node-context.ts";
+import type { ExchangeRequest } from "../../wire/messages.ts";
+import type { Refusal } from "../identity/peer-refusals.ts";
+import { joinRefusal, joinRefused } from "./joining.ts";
+import type { MemberAddress, Probe } from "./member-addresses.ts";
+import { candidatesOf, correctionsFor, OutdatedAddresses } from "./member-addresses.ts";
+import { asSeenFrom } from "./object-addresses.ts";
+import type { PeerDirectory } from "./peer-directory.ts";
+
+/** A node that has not answered at any of its addresses for so long is refused. A name may take a while to resolve. */
+const UNREACHED_MS = 10_000;
+/** A node asks once a second. Its answer counts no longer than this, so that no member is removed for a node that has gone. */
+const CONFIRMED_MS = 3000;
+const MOST_APPLICANTS = 32;
+
+/** One start of a node that asks to join. */
+interface Applicant {
+  readonly request: ExchangeRequest;
+  readonly since: number;
+  isProbing: boolean;
+  /** What is to be stored, once it has answered. */
+  confirmed: {
+    readonly learner: Learner;
+    readonly corrections: readonly MemberAddress[];
+    readonly until: number;
+  } | null;
+  refusal: Refusal | null;
+}
+
+/**
+ * What a member does about a caller that does not have the cluster's log yet. The leader adds a node after it has answered at
+ * the address that is to be stored. Other members say where the leader is.
+ */
+export class Admissions {
+  readonly #context: NodeContext;
+  readonly #directory: PeerDirectory;
+  readonly #probe: Probe;
+  readonly #outdated: OutdatedAddresses;
+  /** By data directory. */
+  readonly #applicants = new Map<string, Applicant>();
+
+  constructor(context: NodeContext, directory: PeerDirectory, probe: Probe) {
+    this.#context = context;
+    this.#directory = directory;
+    this.#probe = probe;
+    this.#outdated = new OutdatedAddresses(context, directory, probe);
+  }
+
+  /** `from`: the IP address that the call came from. */
+  consider(
+    request: ExchangeRequest,
+    from: string | undefined,
+  ): { readonly leaderAt?: string; readonly refused: Refusal | null } {
+    const context = this.#context;
+    const directory = this.#directory;
+    const { raft } = context;
+    if (directory.clusterId === null) return { refused: null };
+    const missed = missedBy(context, directory, request);
+    if (request.joins === undefined && missed === null) return { refused: null };
+    const isExpected =
+      directory.hasTakenIn(request) || (directory.mayClaim(request) && !directory.isMember(request.id));
+    const refused = isExpected ? null : joinRefusal(raft.configuration!, directory.levels, request);
+    if (raft.role === "Leader") {
+      const refusal = isExpected || refused !== null ? refused : this.#apply(request, from);
+      // A node that is not taken in must not keep the cluster awake.
+      if (refusal === null) context.wake();
+      return { refused: refusal };
+    }
+    if (refused === null) context.wake();
+    const named = raft.leader ?? missed;
+    const leaderAt = named === null ? null : directory.addressOf(named);
+    return {
+      refused: null,
+      ...(leaderAt !== null && { leaderAt: asSeenFrom(request.to, context.id, leaderAt) }),
+    };
+  }
+
+  /** Calls the node back. Returns the refusal that earlier calls have led to. */
+  #apply(request: ExchangeRequest, from: string | undefined): Refusal | null {
+    const { id, storeId, run } = request;
+    const candidates = candidatesOf(this.#directory, request, from);
+    if (candidates.length === 0)
+      return joinRefused(id, "it does not say where it is reached; start it with --advertise URL");
+    let applicant = this.#applicants.get(storeId);
+    if (applicant === undefined || applicant.request.run !== run) {
+      applicant = {
+        request,
+        since: this.#context.clock.now(),
+        isProbing: false,
+        confirmed: null,
+        refusal: null,
+      };
+      this.#applicants.set(storeId, applicant);
+      const [oldest] = this.#applicants.keys();
+      if (this.#applicants.size > MOST_APPLICANTS) this.#applicants.delete(oldest!);
+    }
+    if (!applicant.isProbing)
+      this.#confirm(applicant, candidates).catch((error) => this.#context.failRead(error));
+    return applicant.refusal;
+  }
+
+  async #confirm(applicant: Applicant, candidates: readonly string[]): Promise<void> {
+    const context = this.#context;
+    const { id, storeId, joins, to } = applicant.request;
+    const problems: string[] = [];
+    applicant.isProbing = true;
+    for (const address of candidates) {
+      const problem = await this.#probe(address, storeId);
+      if (problem !== null) {
+        problems.push(`${address} ${problem}`);
+        continue;
+      }
+      const corrections = await correctionsFor(to, context, this.#directory, this.#probe);
+      const { replaces, stays } = joins ?? {};
+      const learner = {
+        id,
+        storeId,
+        address,
+        ...(replaces && replaces !== id && { replaces }),
+        ...(stays && { stays }),
+      };
+      applicant.confirmed = { learner, corrections, until: context.clock.now() + CONFIRMED_MS };
+      applicant.refusal = null;
+      context.schedule();
+      break;
+    }
+    applicant.isProbing = false;
+    if (problems.length < candidates.length || context.clock.now() < applicant.since + UNREACHED_MS) return;
+    const advice = "start it with --advertise URL, where URL leads to its --port";
+    applicant.refusal = joinRefused(
+      id,
+      `leader ${context.id} cannot reach it: ${problems.join(", ")}; ${advice}`,
+    );
+  }
+
+  /** At a leader: takes the next step for each node that has answered, and stores the address of a member that has moved. */
+  poll(now: number): void {
+    const { raft } = this.#context;
+    for (const applicant of this.#applicants.values()) this.#advance(applicant, now);
+    if (raft.quiet || this.#directory.levels.inForce === FIRST_LEVEL) return;
+    const moved = this.#outdated.next(raft.configuration!, now);
+    if (moved !== undefined) raft.step({ type: "address", ...moved }, now);
+  }
+
+  #advance(applicant: Applicant, now: number): void {
+    const { raft } = this.#context;
+    const { request, confirmed } = applicant;
+    const configuration = raft.configuration!;
+    if (hasNode(configuration, request)) this.#applicants.delete(request.storeId);
+    else if (confirmed !== null && now <= confirmed.until) {
+      if (joinRefusal(configuration, this.#directory.levels, request) !== null) return;
+      const { id, joins } = request;
+      const correction = confirmed.corrections.find(
+        (one) => (findNode(configuration, one.id) ?? one).address !== one.address,
+      );
+      if (findNode(configuration, id) !== undefined) {
+        if (joins?.replaces === id)
+          applicant.refusal = removalRefusal(id, raft.step({ type: "remove", id }, now));
+      } else if (correction !== undefined) {
+        raft.step({ type: "address", ...correction }, now);
+      } else {
+        raft.step({ type: "join", learner: confirmed.learner }, now);
+      }
+    }
+  }
+}
+
+function removalRefusal(id: NodeId, result: StepResult): Refusal | null {
+  if (result.accepted) return null;
+  const first = `the earlier ${id} must be removed first, and`;
+  if (result.reason === "last-voter")
+    return joinRefused(id, `${first} it is the last voter; give the new node another id`);
+  if (result.reason !== "no-majority") return null;
+  return joinRefused(id, `${first} the other voters that answer are no majority; start one of them first`);
+}
+
+/**
+ * A founder that is not bound yet hears only the nodes that it has found. Returns one that came later and needs to be heard: the
+ * leader, or while there is none, any voter, because it may be the only one that can win.
+ */
+function missedBy(context: NodeContext, directory: PeerDirectory, request: ExchangeRequest): NodeId | null {
+  if (request.clusterId !== null || !directory.hasTakenIn(request)) return null;
+  const { raft, log, options } = context;
+  const voters = directory.memberIds();
+  if (raft.leader === null && !voters.includes(request.id)) return null;
+  // This node's own list alone does not tell what the founder's has: it may have got the later voters with a restart.
+  const founders = log.configurations[0]?.configuration.slots ?? [];
+  const mayBeMissed = (id: NodeId) => !directory.lists(id) || !founders.some((slot) => slot.id === id);
+  const later = (raft.leader === null ? voters : [raft.leader]).filter(
+    (id) => id !== context.id && id !== request.id && mayBeMissed(id),
+  );
+  return later[later.length > 1 ? options.host.random32() % later.length : 0] ?? null;
+}

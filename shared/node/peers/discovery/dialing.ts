@@ -1,0 +1,87 @@
+import type { NodeContext } from "../../node-context.ts";
+import type { PeerDirectory } from "./peer-directory.ts";
+
+/**
+ * Finds out which node is at which address: decides which addresses are asked, and when. An address is not asked again
+ * once a node that fits has answered there.
+ */
+
+/** While no node answers at an address, the pause before the next question doubles, between these two. */
+const shortestPauseMs = 10;
+const firstPauseMs = 100;
+/** The pause while the node at the address has not yet looked at its own list. */
+const unsettledPauseMs = 20;
+const longestPauseMs = 1000;
+
+interface Dial {
+  nextAt: number;
+  pauseMs: number;
+  underWay: boolean;
+}
+
+export class Dialing {
+  readonly #context: NodeContext;
+  readonly #directory: PeerDirectory;
+  readonly #askAt: (address: string) => Promise<unknown>;
+  readonly #dials = new Map<string, Dial>();
+
+  /** `ask`: asks which node is at `address`, and has the directory take in the answer. Rejects when there was none. */
+  constructor(context: NodeContext, directory: PeerDirectory, ask: (address: string) => Promise<unknown>) {
+    this.#context = context;
+    this.#directory = directory;
+    this.#askAt = ask;
+  }
+
+  /** Asks the addresses that are due. */
+  dial(now: number): void {
+    for (const address of this.#directory.addressesToAsk()) {
+      let dial = this.#dials.get(address);
+      if (!dial) {
+        dial = { nextAt: now, pauseMs: firstPauseMs, underWay: false };
+        this.#dials.set(address, dial);
+      }
+      if (!dial.underWay && dial.nextAt <= now) this.#ask(address, dial);
+    }
+  }
+
+  /** When an address is to be asked next; Infinity when none is. */
+  get nextAt(): number {
+    let nextAt = Number.POSITIVE_INFINITY;
+    for (const address of this.#directory.addressesToAsk()) {
+      const dial = this.#dials.get(address);
+      if (!dial?.underWay) nextAt = Math.min(nextAt, dial?.nextAt ?? Number.NEGATIVE_INFINITY);
+    }
+    return nextAt;
+  }
+
+  #ask(address: string, dial: Dial): void {
+    dial.underWay = true;
+    const directory = this.#directory;
+    const { discoveries } = directory;
+    const end = (answered: boolean) => {
+      dial.underWay = false;
+      if (!answered) dial.pauseMs = Math.min(2 * dial.pauseMs, longestPauseMs);
+      else dial.pauseMs = directory.isUnsettled(address) ? unsettledPauseMs : longestPauseMs;
+      // It is asked again when that node calls.
+      dial.nextAt = directory.isSettled(address)
+        ? Number.POSITIVE_INFINITY
+        : this.#context.clock.now() + dial.pauseMs;
+      if (directory.isLooking) this.askSoon();
+      else this.#context.schedule();
+    };
+    this.#askAt(address).then(
+      () => end(true),
+      () => {
+        directory.recordSilence(address, discoveries);
+        end(false);
+      },
+    );
+  }
+
+  /** A node has started, perhaps at an address that did not answer a moment ago: asks them all soon. */
+  askSoon(): void {
+    const soon = this.#context.clock.now() + shortestPauseMs;
+    for (const dial of this.#dials.values()) dial.nextAt = Math.min(dial.nextAt, soon);
+    this.#context.schedule();
+  }
+}

@@ -1,0 +1,38 @@
+import { findNode, generationOf } from "../../../raft/configuration.ts";
+import { findMember, members } from "../../../raft/quorum.ts";
+import type { Configuration, NodeId } from "../../../raft/types.ts";
+import type { Introduction } from "../../wire/messages.ts";
+import type { MemberLevels } from "../identity/member-levels.ts";
+import type { Refusal } from "../identity/peer-refusals.ts";
+import { keepIdAdvice, refuse, removedRefusal } from "../identity/peer-refusals.ts";
+
+const WAITS = "or has not answered; upgrade or start it. The leader waits ten minutes for one that is away";
+
+export function joinRefused(id: NodeId, why: string): Refusal {
+  return refuse("join-refused", `node ${id} cannot join: ${why}`);
+}
+
+/** Why a cluster does not take in the node that asks for it, wherever that node is; null when it does. */
+export function joinRefusal(
+  configuration: Configuration,
+  levels: MemberLevels,
+  { id, storeId, joins }: Introduction,
+): Refusal | null {
+  const no = (why: string) => joinRefused(id, why);
+  if (!levels.allowChanges) return no(`a member runs a release that does not know how nodes join, ${WAITS}`);
+  // Not the code of a committed removal, which ends a node for good.
+  if (configuration.removed?.some((one) => one.storeId === storeId)) return no(removedRefusal(id).message);
+  const replaces = joins?.replaces;
+  const wasRemoved = generationOf(configuration, id) > 0;
+  if (replaces === id && (wasRemoved || findNode(configuration, id) !== undefined)) {
+    if (levels.allowReuseOf(id)) return null;
+    return no(`a member runs a release in which a new node needs a new id, ${WAITS}`);
+  }
+  if (wasRemoved) {
+    const advice = `give the new one a name of its own. ${keepIdAdvice(id)}`;
+    return no(`a node of the name ${id} was removed from this cluster; ${advice}`);
+  }
+  if (replaces === undefined || findMember(configuration, replaces) !== undefined) return null;
+  const voters = members(configuration).map((member) => member.id);
+  return no(`there is no voter ${replaces} that it could replace; there are ${voters.join(", ")}`);
+}

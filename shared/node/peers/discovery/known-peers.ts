@@ -1,0 +1,259 @@
+import { httpsAddress } from "../../../https-address.ts";
+import { findNode, generationOf, hasNode, nodesOf } from "../../../raft/configuration.ts";
+import { members } from "../../../raft/quorum.ts";
+import type { Configuration, Member, NodeId } from "../../../raft/types.ts";
+import type { Introduction } from "../../wire/messages.ts";
+import type { SelfOptions } from "../identity/self-introduction.ts";
+import { announcedAddress, MovedPeers } from "./moved-peers.ts";
+import { asSeenFrom, isObject } from "./object-addresses.ts";
+import { hasOpenPlace } from "./open-slots.ts";
+import type { ListedPeer } from "./peer-list.ts";
+import { PeerList } from "./peer-list.ts";
+
+export interface KnownPeersOptions extends Pick<SelfOptions, "id" | "storeId" | "advertise"> {
+  readonly peers: readonly ListedPeer[];
+  /** See `NodeOptions`. */
+  readonly tlsOnly?: boolean | undefined;
+}
+
+const MOST_NEWCOMERS = 32;
+
+/** Which node is at which address, by the list of peers, the log and their calls. `PeerDirectory` keeps it up to date. */
+export class KnownPeers {
+  readonly moved: MovedPeers;
+  protected readonly list: PeerList;
+  protected configuration: Configuration | null = null;
+  /** Nodes of this cluster that have called and are not in this node's log yet. */
+  readonly #newcomers = new Map<NodeId, Member>();
+  /** Members that have taken over an id, while this node's log still has the earlier member. */
+  readonly #successors = new Map<NodeId, { readonly storeId: string; readonly generation: number }>();
+  /** The data directories whose present start this node has recorded (peer-history.ts), and the other members. */
+  readonly #recorded = new Set<string>();
+  #unrecorded: readonly Member[] = [];
+  readonly #options: KnownPeersOptions;
+
+  constructor(options: KnownPeersOptions) {
+    this.#options = options;
+    this.moved = new MovedPeers((id) => this.#usualAddressOf(id), options.tlsOnly);
+    this.list = new PeerList({
+      id: options.id,
+      advertise: options.advertise && this.asCalled(options.advertise),
+      peers: options.peers.map(({ id, address }) => ({ id, address: this.asCalled(address) })),
+    });
+  }
+
+  /** The address with the scheme by which it is called. */
+  asCalled(address: string): string {
+    return this.#options.tlsOnly ? httpsAddress(address) : address;
+  }
+
+  /** The configuration in the log: in force from the moment it is there. */
+  setConfiguration(configuration: Configuration | null): void {
+    const before = this.configuration;
+    this.configuration = configuration;
+    this.#findUnrecorded();
+    if (configuration === null) return;
+    for (const member of nodesOf(configuration)) {
+      const { id, storeId } = member;
+      const generation = generationOf(configuration, id);
+      const successor = this.#successors.get(id);
+      if (successor?.storeId === storeId) this.#successors.delete(id);
+      else if (generation > (successor?.generation ?? 0) && !(before && hasNode(before, member))) {
+        this.#successors.delete(id);
+        this.#forgetPredecessor(id, storeId);
+      }
+    }
+  }
+
+  /**
+   * A member may have taken over its id while this node was away. It must be heard, because it may be the leader. Its votes and
+   * acknowledgements do not count before this node's log has it (`hasSuccessor`). A member tells its generation once
+   * it was added for good, so another one of that generation in this node's log was never committed.
+   */
+  protected noticeSuccessor(other: Introduction, from?: string): void {
+    const { id, storeId, generation = 0 } = other;
+    if (generation === 0 || id === this.#options.id || (this.storeIdOf(id) ?? storeId) === storeId) return;
+    const known = this.#successors.get(id)?.generation ?? this.#generationInLog(id);
+    if (generation < known) return;
+    this.#successors.set(id, { storeId, generation });
+    this.#forgetPredecessor(id, storeId);
+    this.recordNewcomer(other, from);
+  }
+
+  /** Of the member that the log has under this id, or had last. */
+  #generationInLog(id: NodeId): number {
+    if (this.configuration === null) return 0;
+    return generationOf(this.configuration, id) - (this.#inLog(id) === undefined ? 1 : 0);
+  }
+
+  /** Whether messages under this id come from a later member than the one in this node's log. */
+  protected hasSuccessor(id: NodeId): boolean {
+    return this.#successors.has(id);
+  }
+
+  #forgetPredecessor(id: NodeId, storeId: string): void {
+    this.list.forgetPredecessor(id, storeId);
+    this.moved.forget(id);
+    this.#newcomers.delete(id);
+  }
+
+  /** Whether the node asks to take over its id from a member, and has not been added yet. */
+  isReturning(other: Introduction): boolean {
+    return other.joins?.replaces === other.id && !this.hasTakenIn(other);
+  }
+
+  /** `isRecorded`: whether this node has recorded the start that now runs from this data directory. */
+  recordStart(storeId: string, isRecorded: boolean): void {
+    if (isRecorded === this.#recorded.has(storeId)) return;
+    if (isRecorded) this.#recorded.add(storeId);
+    else this.#recorded.delete(storeId);
+    this.#findUnrecorded();
+  }
+
+  #findUnrecorded(): void {
+    const { configuration } = this;
+    // The configurations before this node's own name addresses that may be long out of use.
+    const members = configuration && hasNode(configuration, this.#options) ? nodesOf(configuration) : [];
+    this.#unrecorded = members.filter(
+      ({ id, storeId }) => id !== this.#options.id && !this.#recorded.has(storeId),
+    );
+  }
+
+  /** Adds the addresses of the members whose present start is not recorded. Followers do not call each other otherwise. */
+  protected addUnrecordedAddresses(addresses: string[]): void {
+    for (const { id } of this.#unrecorded) {
+      const address = this.hasSuccessor(id) ? null : this.addressOf(id);
+      if (address !== null && !addresses.includes(address)) addresses.push(address);
+    }
+  }
+
+  /** Where to reach a member: an address given to this node wins over one that came with the log. */
+  addressOf(id: NodeId): string | null {
+    return this.moved.addressOf(id) ?? this.#usualAddressOf(id);
+  }
+
+  #usualAddressOf(id: NodeId): string | null {
+    const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    const stored = member && this.#withoutStandIn(member.address);
+    const found = this.list.all.filter((one) => !one.isSelf && one.found?.id === id && one.problem === null);
+    // A balancer, or the root of a Worker, may lead to another member the next time.
+    const listed = found.find(({ address, isShared }) => !isShared && stored !== `${address}/${id}`);
+    if (listed) return listed.address;
+    const expected = this.list.all.find((one) => one.expectedId === id && one.problem === null);
+    // The list may be older than a member that has taken over its id. The entry counts once that member has answered there.
+    if (expected && !(member && this.wasRemoved(id))) return expected.address;
+    return stored === undefined ? (found[0]?.address ?? null) : this.asCalled(stored);
+  }
+
+  /** A process that joins objects reads old configurations first, which may have the stand-in for the Worker's URL. */
+  #withoutStandIn(address: string): string {
+    if (!isObject(address)) return address;
+    const via = this.list.others.find(
+      ({ expectedId, found }) =>
+        expectedId === null && found && isObject(this.#inLog(found.id)?.address ?? ""),
+    );
+    return via ? asSeenFrom(via.address, via.found!.id, address) : address;
+  }
+
+  /** Whether a member with this id was removed. */
+  protected wasRemoved(id: NodeId): boolean {
+    return this.configuration !== null && generationOf(this.configuration, id) > 0;
+  }
+
+  storeIdOf(id: NodeId): string | null {
+    const known =
+      this.#successors.get(id) ?? this.#inLog(id) ?? this.list.foundAs(id) ?? this.#newcomers.get(id);
+    return known?.storeId ?? null;
+  }
+
+  /** A member, or found at a listed address, with this very data directory. */
+  protected knows({ id, storeId }: Introduction): boolean {
+    return this.storeIdOf(id) === storeId;
+  }
+
+  /** The member or learner of this id in the log's configuration. */
+  #inLog(id: NodeId): Member | undefined {
+    return this.configuration === null ? undefined : findNode(this.configuration, id);
+  }
+
+  /** Whether the node is a member or a learner, with this data directory. */
+  hasTakenIn({ id, storeId }: Introduction): boolean {
+    return this.#inLog(id)?.storeId === storeId;
+  }
+
+  /**
+   * The node was taken in at this very address. The list may name another one there, or that one was found there before: a
+   * machine that got a new disk comes back as a new node.
+   */
+  protected isAtHome({ id, storeId }: Introduction, address: string): boolean {
+    const member = this.#inLog(id) ?? this.#newcomers.get(id);
+    return member?.storeId === storeId && this.asCalled(member.address) === address;
+  }
+
+  /** The leader may have come while this node was away: a snapshot is asked for there. */
+  protected recordNewcomer({ id, storeId, address: text }: Introduction, from: string | undefined): void {
+    const address = text === undefined ? null : announcedAddress({ text, from }, null);
+    if (address !== null && this.#newcomers.size < MOST_NEWCOMERS)
+      this.#newcomers.set(id, { id, storeId, address });
+  }
+
+  /** The address that this node's list gives for an id. */
+  listedAddressOf(id: NodeId): string | undefined {
+    return this.list.all.find(({ expectedId }) => expectedId === id)?.address;
+  }
+
+  /** Whether this node's list leads to that one. */
+  lists(id: NodeId): boolean {
+    return this.list.all.some(
+      ({ expectedId, found, isHint }) => !isHint && (expectedId === id || found?.id === id),
+    );
+  }
+
+  /** Every slot of the cluster but this node's own, as far as it is known. */
+  peers(): { readonly id: NodeId | null; readonly address: string }[] {
+    const { id: self } = this.#options;
+    if (this.configuration === null) {
+      return this.list.others.map(({ address, found, expectedId }) => ({
+        id: found?.id ?? expectedId,
+        address,
+      }));
+    }
+    return [...this.configuration.slots, ...(this.configuration.learners ?? [])]
+      .filter(({ id }) => id !== self)
+      .map(({ id, address }) => ({
+        id,
+        address: (id !== null && this.addressOf(id)) || this.asCalled(address),
+      }));
+  }
+
+  memberIds(): NodeId[] {
+    return this.configuration ? members(this.configuration).map(({ id }) => id) : [];
+  }
+
+  clusterSize(): number {
+    return this.configuration?.slots.length ?? this.list.size;
+  }
+
+  protected isLearner(): boolean {
+    const { storeId } = this.#options;
+    return this.configuration?.learners?.some((learner) => learner.storeId === storeId) === true;
+  }
+
+  protected hasChanged(): boolean {
+    return this.configuration?.learners !== undefined || this.configuration?.removed !== undefined;
+  }
+
+  protected hasOpenSlot(): boolean {
+    return this.configuration !== null && hasOpenPlace(this.configuration);
+  }
+
+  /** Whether the node is one of those with which the cluster was to be founded, and its slot is still open. */
+  mayClaim({ id }: Introduction): boolean {
+    return this.hasOpenSlot() && this.list.all.some((one) => one.expectedId === id || one.found?.id === id);
+  }
+
+  /** Whether the introduced node matters to this node's cluster: it is a member, or there is a slot for it. */
+  concerns({ id }: Introduction): boolean {
+    return this.configuration === null || this.hasOpenSlot() || this.#inLog(id) !== undefined;
+  }
+}

@@ -1,0 +1,144 @@
+import { findNode, nodesOf } from "../../../raft/configuration.ts";
+import type { Configuration, Member, NodeId } from "../../../raft/types.ts";
+import type { NodeContext } from "../../node-context.ts";
+import type { Introduction } from "../../wire/messages.ts";
+import { announcedAddress, baseUrlOf } from "./moved-peers.ts";
+import { asSeenFrom, isObject } from "./object-addresses.ts";
+import type { PeerDirectory } from "./peer-directory.ts";
+
+/** The addresses that a leader stores in the configuration. Nodes that join have no others, so each must have answered. */
+
+const MOST_CANDIDATES = 16;
+
+export type MemberAddress = Pick<Member, "id" | "address">;
+
+/** Resolves with why the data directory `storeId` does not answer at `address`, in words that follow it; null: it does. */
+export type Probe = (address: string, storeId: string) => Promise<string | null>;
+
+/** Where a joining node may be, the best address first. `from`: the IP address that its call came from. */
+export function candidatesOf(
+  directory: PeerDirectory,
+  other: Introduction,
+  from: string | undefined,
+): string[] {
+  const said = [other.address ?? [], other.otherAddresses ?? []].flat().slice(0, MOST_CANDIDATES);
+  const all = [
+    directory.listedAddressOf(other.id),
+    ...said.map((text) => announcedAddress({ text, from }, null)),
+  ];
+  return [...new Set(all.flatMap((address) => (address ? directory.asCalled(address) : [])))];
+}
+
+/**
+ * The stored addresses that a node which has reached this leader at `dialled` could not use, with better ones. A node that was
+ * alone, or was restored, has stored a guess.
+ */
+export async function correctionsFor(
+  dialled: string,
+  { id, raft, log, options }: NodeContext,
+  directory: PeerDirectory,
+  probe: Probe,
+): Promise<MemberAddress[]> {
+  const nodes = nodesOf(raft.configuration!);
+  const reachedAt = baseUrlOf(directory.asCalled(dialled));
+  if (reachedAt === null || isObject(reachedAt)) return [];
+  if (nodes.some(({ address }) => isObject(address))) {
+    return nodes
+      .filter(({ address }) => isObject(address))
+      .map((node) => {
+        const known = node.id === id ? directory.likelyAddress : directory.addressOf(node.id)!;
+        return { id: node.id, address: asSeenFrom(reachedAt, id, known) };
+      });
+  }
+  const stored = nodes.find((node) => node.id === id)?.address ?? "";
+  const likely = directory.likelyAddress;
+  const isTooLocal = (address: string) => isLoopback(address) && !isLoopback(reachedAt);
+  // An earlier release stored `--advertise` also where that is the clients' port.
+  const isForClients = stored === options.advertise && stored !== likely;
+  if (nodes.length > 1 && !isTooLocal(stored) && !isForClients) return [];
+  const answers = !isTooLocal(likely) && (await probe(likely, log.storeId)) === null;
+  return [{ id, address: answers ? likely : reachedAt }];
+}
+
+const CHECK_EVERY_MS = 1000;
+/** So many calls in a row may fail for other reasons. */
+const FAILURES_TO_REPLACE = 3;
+
+interface AddressCheck extends MemberAddress {
+  readonly stored: string;
+  state: "open" | "probing" | "stands";
+  failures: number;
+}
+
+/**
+ * At a leader: finds stored addresses that no longer lead to their members. A member that was missed and found elsewhere has moved.
+ * The leader itself, and a member whose new address is in the leader's list, are never missed. So where a member is reached at
+ * the address that it announces, and another one is stored, the stored one is tried.
+ */
+export class OutdatedAddresses {
+  readonly #context: NodeContext;
+  readonly #directory: PeerDirectory;
+  readonly #probe: Probe;
+  #checks: AddressCheck[] = [];
+  #checkAt = 0;
+
+  constructor(context: NodeContext, directory: PeerDirectory, probe: Probe) {
+    this.#context = context;
+    this.#directory = directory;
+    this.#probe = probe;
+  }
+
+  /** A member with the address that is to be stored for it. */
+  next(configuration: Configuration, now: number): MemberAddress | undefined {
+    if (now >= this.#checkAt) {
+      this.#checkAt = now + CHECK_EVERY_MS;
+      this.#checks = nodesOf(configuration).flatMap((member) => this.#check(member) ?? []);
+    }
+    const storedFor = (id: NodeId) => findNode(configuration, id)?.address;
+    const found =
+      this.#directory.moved.found.find(({ id, address }) => mayReplace(storedFor(id) ?? address, address)) ??
+      this.#checks.find(
+        ({ id, stored, failures }) => failures >= FAILURES_TO_REPLACE && stored === storedFor(id),
+      );
+    return found && { id: found.id, address: found.address };
+  }
+
+  #check({ id, storeId, address: stored }: Member): AddressCheck | null {
+    const address = this.#reachedAsAnnounced(id);
+    if (address === null || !mayReplace(this.#directory.asCalled(stored), address)) return null;
+    const known = this.#checks.find(
+      (one) => one.id === id && one.stored === stored && one.address === address,
+    );
+    const check: AddressCheck = known ?? { id, stored, address, state: "open", failures: 0 };
+    if (check.state === "open") this.#try(check, storeId).catch((error) => this.#context.failRead(error));
+    return check;
+  }
+
+  async #try(check: AddressCheck, storeId: string): Promise<void> {
+    check.state = "probing";
+    const leads = async (to: string) => (await this.#probe(this.#directory.asCalled(to), storeId)) === null;
+    const stands = await leads(check.stored);
+    check.failures = !stands && (await leads(check.address)) ? check.failures + 1 : 0;
+    check.state = stands ? "stands" : "open";
+  }
+
+  /** Any other address in use may be that of a proxy between two of the members. */
+  #reachedAsAnnounced(id: NodeId): string | null {
+    const directory = this.#directory;
+    if (id !== this.#context.id) {
+      const address = directory.addressOf(id);
+      return address === directory.moved.announcedBy(id) ? address : null;
+    }
+    const text = this.#context.options.announcedAddress?.();
+    const address = directory.calledAt && baseUrlOf(directory.asCalled(directory.calledAt));
+    return text && address?.endsWith(directory.asCalled(text)) ? address : null;
+  }
+}
+
+function mayReplace(stored: string, address: string): boolean {
+  return stored !== address && (isLoopback(stored) || !isLoopback(address));
+}
+
+function isLoopback(address: string): boolean {
+  return /^https?:\/\/(localhost|127(\.\d+){3}|\[::1\])([:/]|$)/.test(address);
+}

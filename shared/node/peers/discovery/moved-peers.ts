@@ -1,0 +1,179 @@
+import { httpsAddress } from "../../../https-address.ts";
+import type { NodeId } from "../../../raft/types.ts";
+import type { Introduction } from "../../wire/messages.ts";
+
+/**
+ * Members that have moved: they are reached elsewhere than this node was told. In its exchanges a member says where it
+ * is. When calls to its usual address fail, and it says something else than it said there, its new address is asked,
+ * and used once the member itself has answered there. The usual address is still asked, and wins as soon as it leads to
+ * the member again.
+ *
+ * A member that says the same as before has not moved: the way to it is cut, and no other way is tried. Where nodes
+ * reach each other through proxies, what they announce would lead around these.
+ */
+
+/** So many calls in a row may fail for other reasons. */
+const FEWEST_FAILURES = 3;
+
+/** What a member says of its address, and the IP address from which it says so. */
+interface Saying {
+  readonly text: string;
+  readonly from: string | undefined;
+}
+
+interface Known {
+  /** In its newest call. */
+  said: Saying | null;
+  /** Where that leads; null: to no address. */
+  address: string | null;
+  /** While it was last reached at its usual address. */
+  usual: Saying | null;
+  /** Calls in a row that did not reach it. */
+  failures: number;
+  /** It has answered at `address`. */
+  isFound: boolean;
+}
+
+/** Members are checked by the caller: id and data directory. */
+export class MovedPeers {
+  readonly #usualAddress: (id: NodeId) => string | null;
+  readonly #tlsOnly: boolean;
+  readonly #known = new Map<NodeId, Known>();
+
+  constructor(usualAddress: (id: NodeId) => string | null, tlsOnly = false) {
+    this.#usualAddress = usualAddress;
+    this.#tlsOnly = tlsOnly;
+  }
+
+  #meantBy(id: NodeId, saying: Saying): string | null {
+    const usual = this.#usualAddress(id);
+    if (!this.#tlsOnly) return announcedAddress(saying, usual);
+    // The members speak TLS themselves, so https:// is no sign of a proxy.
+    const address = announcedAddress(saying, usual?.replace("https:", "http:") ?? null);
+    return address && httpsAddress(address);
+  }
+
+  /** A member has called, from the IP address `from` where that is known. */
+  recordCall({ id, address: text }: Introduction, from: string | undefined): void {
+    if (text === undefined) return;
+    const known = this.#of(id);
+    if (known.said?.text === text && known.said.from === from) return;
+    known.said = { text, from };
+    if (known.failures === 0 && known.usual?.text === text) known.usual = known.said;
+    const address = this.#meantBy(id, known.said);
+    if (address === known.address) return;
+    known.address = address;
+    known.isFound = false;
+  }
+
+  /** A call to a member has ended; `reached`: it has answered itself. */
+  recordOutcome(id: NodeId, reached: boolean): void {
+    const known = this.#known.get(id);
+    if (known !== undefined && !known.isFound) known.failures = reached ? 0 : known.failures + 1;
+  }
+
+  /** A member has answered at `address`. Returns whether that is where it moved to. */
+  recordAnswer(address: string, { id, address: text }: Introduction): boolean {
+    if (text === undefined) return false;
+    const known = this.#of(id);
+    if (known.failures === 0 && known.usual?.text === text) return false;
+    if (address === this.#usualAddress(id)) {
+      known.usual = { text, from: known.said?.text === text ? known.said.from : undefined };
+      known.failures = 0;
+      known.isFound = false;
+    } else if (address === known.address && this.#isMissing(id, known)) known.isFound = true;
+    return known.isFound;
+  }
+
+  /** The id has passed to another data directory. */
+  forget(id: NodeId): void {
+    this.#known.delete(id);
+  }
+
+  #of(id: NodeId): Known {
+    let known = this.#known.get(id);
+    if (known === undefined) {
+      known = { said: null, address: null, usual: null, failures: 0, isFound: false };
+      this.#known.set(id, known);
+    }
+    return known;
+  }
+
+  /** Whether the member is to be looked for where it says that it is. */
+  #isMissing(id: NodeId, { said, usual, address, failures }: Known): boolean {
+    if (failures < FEWEST_FAILURES || said === null || address === null) return false;
+    const usualAddress = this.#usualAddress(id);
+    if (address === usualAddress) return false;
+    if (usual === null || usual.text !== said.text) return true;
+    const before = usual.from ?? ipOf(usualAddress);
+    return before !== undefined && said.from !== undefined && plainIp(before) !== plainIp(said.from);
+  }
+
+  /** Where the member was found; null while its usual address is to be used. */
+  addressOf(id: NodeId): string | null {
+    const known = this.#known.get(id);
+    return known?.isFound ? known.address : null;
+  }
+
+  /** The members that were found at another address than their usual one. */
+  get found(): { readonly id: NodeId; readonly address: string }[] {
+    const found = [];
+    for (const [id, { isFound, address }] of this.#known) if (isFound && address) found.push({ id, address });
+    return found;
+  }
+
+  /** Where members say that they are, moved or not, as far as they have told this node. */
+  get announced(): string[] {
+    return [...this.#known.keys()].flatMap((id) => this.announcedBy(id) ?? []);
+  }
+
+  announcedBy(id: NodeId): string | null {
+    const known = this.#known.get(id);
+    const saying = known?.said ?? known?.usual;
+    return saying ? this.#meantBy(id, saying) : null;
+  }
+
+  /** Adds the addresses at which to ask for members that are missing, or may be back. */
+  addAddressesToAsk(addresses: string[]): void {
+    for (const [id, known] of this.#known) {
+      if (known.failures < FEWEST_FAILURES) continue;
+      if (!known.isFound && !this.#isMissing(id, known)) continue;
+      const asked = known.isFound ? this.#usualAddress(id) : known.address;
+      if (asked !== null && !addresses.includes(asked)) addresses.push(asked);
+    }
+  }
+}
+
+/**
+ * The base URL that a member means. A port alone belongs to the machine that calls, which is the member's own where nodes
+ * reach each other directly. What goes by TLS usually is not sent in the clear: the cluster's secret goes along.
+ */
+export function announcedAddress({ text, from }: Saying, usual: string | null): string | null {
+  const isSecure = usual?.startsWith("https:") ?? false;
+  if (!text.startsWith(":")) {
+    const url = baseUrlOf(text);
+    return isSecure && !url?.startsWith("https:") ? null : url;
+  }
+  const isDirect = usual === null || (!isSecure && new URL(usual).pathname === "/");
+  if (from === undefined || !isDirect) return null;
+  const ip = plainIp(from);
+  return baseUrlOf(`http://${ip.includes(":") ? `[${ip}]` : ip}${text}`);
+}
+
+export function baseUrlOf(text: string): string | null {
+  if (!/^https?:\/\//.test(text) || !URL.canParse(text)) return null;
+  const { origin, pathname } = new URL(text);
+  return origin + pathname.replace(/\/+$/, "");
+}
+
+/** The address that a URL names by number; undefined for a name. */
+function ipOf(url: string | null): string | undefined {
+  const host = url === null ? "" : new URL(url).hostname;
+  if (host.startsWith("[")) return host.slice(1, -1);
+  return /^\d+\.\d+\.\d+\.\d+$/.test(host) ? host : undefined;
+}
+
+/** An IPv4 address as such, where a socket for both kinds shows it as one of IPv6. */
+function plainIp(ip: string): string {
+  return ip.replace(/^::ffff:(?=\d+\.)/i, "");
+}

@@ -1,0 +1,66 @@
+import { findNode } from "../../../raft/configuration.ts";
+import { findMember } from "../../../raft/quorum.ts";
+import type { Configuration, Member, NodeId } from "../../../raft/types.ts";
+import type { Introduction } from "../../wire/messages.ts";
+import type { Refusal } from "../identity/peer-refusals.ts";
+import { named, refuse } from "../identity/peer-refusals.ts";
+import type { Listed } from "./peer-list.ts";
+
+/** The slots of a cluster: which node may take an open one, and which node finds none. */
+
+/** Code of the refusals of a node that finds no place. */
+export const NOT_A_MEMBER = "not-a-member";
+
+export function hasOpenPlace({ slots }: Configuration): boolean {
+  return slots.some(({ id }) => id === null);
+}
+
+/**
+ * Whether this node and the one at a listed address have no place in each other's cluster. A hint says nothing about that:
+ * another cluster may have got the address of a dead member.
+ */
+export function hasNoPlace(listed: Listed | undefined): boolean {
+  return listed?.problem?.code === NOT_A_MEMBER && !listed.isHint;
+}
+
+/** The first of these nodes that was found and is not a member yet. To be called while there is an open slot. */
+export function claimantAmong(listed: readonly Listed[], configuration: Configuration): Member | null {
+  for (const { address, found, problem } of listed) {
+    if (!found || problem !== null || findMember(configuration, found.id)) continue;
+    // Where a member answers there is no open slot: a node that replaced it is a new member, not the missing one.
+    if (configuration.slots.some((slot) => slot.id !== null && slot.address === address)) continue;
+    return { ...found, address };
+  }
+  return null;
+}
+
+/** This node and its cluster. */
+interface Self {
+  readonly id: NodeId;
+  readonly clusterId: string | null;
+  readonly configuration: Configuration | null;
+}
+
+/**
+ * Refuses a node that looks for a cluster and finds no place in this one; or the cluster in which this node finds none.
+ */
+export function placeRefusal(
+  { id, clusterId, configuration }: Self,
+  other: Introduction,
+  address: string | null,
+): Refusal | null {
+  if (clusterId === null) {
+    if (!other.noPlace || configuration !== null) return null;
+    return refuse(
+      NOT_A_MEMBER,
+      `node ${id} is no member and takes no part: the cluster of ${named(other, address)} is complete without it. Start it with --join to add it`,
+    );
+  }
+  if (other.clusterId !== null || configuration === null || other.joins !== undefined) return null;
+  if (hasOpenPlace(configuration) || findNode(configuration, other.id)) return null;
+  const members = configuration.slots.map((slot) => slot.id).sort();
+  return refuse(
+    NOT_A_MEMBER,
+    `${named(other, address)} is no member: the cluster is complete with ${members.join(", ")}. Start it with --join to add it`,
+  );
+}

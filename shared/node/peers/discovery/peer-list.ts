@@ -1,0 +1,148 @@
+import type { NodeId } from "../../../raft/types.ts";
+import type { Introduction } from "../../wire/messages.ts";
+import type { Refusal } from "../identity/peer-refusals.ts";
+import { refuse } from "../identity/peer-refusals.ts";
+
+/** The list of peers that a node was started with, and what it has found out about each of them. */
+
+export interface ListedPeer {
+  /** Base URL, normalised: no trailing slash. */
+  readonly address: string;
+  /** The id the list gives it; null when the list names addresses only. */
+  readonly id: NodeId | null;
+}
+
+/** What is known of a listed address. */
+export interface Listed {
+  readonly address: string;
+  readonly expectedId: NodeId | null;
+  /** Whether the address has been asked since the newest of the other nodes was found. */
+  tried: boolean;
+  isSelf: boolean;
+  found: { readonly id: NodeId; readonly storeId: string } | null;
+  /**
+   * How many nodes the node found there counts. undefined: it has not looked at its own list yet, or is in a cluster.
+   */
+  size: number | undefined;
+  /** The cluster that the one found there belongs to; null while it has none. */
+  clusterId: string | null;
+  problem: Refusal | null;
+  /** Another entry of the list leads to the same node. */
+  isTwin: boolean;
+  /** A member named it as the leader's. It may be a second address of a listed node, and is then no mistake of the list. */
+  readonly isHint?: true;
+  /** A node joins by this address, and several members have answered there: a balancer stands in front of them. */
+  isShared?: true;
+}
+
+export class PeerList {
+  readonly all: Listed[];
+
+  constructor(self: {
+    readonly id: NodeId;
+    readonly peers: readonly ListedPeer[];
+    readonly advertise: string | null;
+  }) {
+    this.all = self.peers
+      .filter(({ id }) => id !== self.id)
+      .map(({ address, id }) => newlyListed(address, id, address === self.advertise));
+  }
+
+  /** Another address at which a member was said to be. */
+  add(address: string): void {
+    if (this.at(address) === undefined) this.all.push({ ...newlyListed(address, null, false), isHint: true });
+  }
+
+  /** Without entries that have turned out to be this node itself. */
+  get others(): Listed[] {
+    return this.all.filter(({ isSelf }) => !isSelf);
+  }
+
+  /** How many nodes it makes, this one included. */
+  get size(): number {
+    return 1 + this.others.filter(({ isHint }) => !isHint).length;
+  }
+
+  at(address: string): Listed | undefined {
+    return this.all.find((listed) => listed.address === address);
+  }
+
+  /** The node that was first found under an id, even if it was refused later. */
+  foundAs(id: NodeId): Listed["found"] {
+    return this.all.find((listed) => listed.found?.id === id)?.found ?? null;
+  }
+
+  /** An entry may lead to this node itself: until all have been asked once, the length of the list means nothing. */
+  get isKnown(): boolean {
+    return this.all.every(({ tried }) => tried);
+  }
+
+  get hasTwin(): boolean {
+    return this.all.some(({ isTwin }) => isTwin);
+  }
+
+  get namesOnlySelf(): boolean {
+    return this.all.length > 0 && this.all.every(({ isSelf }) => isSelf);
+  }
+
+  /** Why the list contradicts the node found at an address; null when it does not. */
+  refusalOf(address: string, other: Introduction): Refusal | null {
+    const listed = this.at(address);
+    if (!listed || listed.isHint || listed.isShared) return null;
+    if (listed.expectedId !== null && listed.expectedId !== other.id) {
+      return refuse(
+        "wrong-id",
+        `${address} is listed as node ${listed.expectedId} but answers as node ${other.id}`,
+      );
+    }
+    if (listed.found !== null && listed.found.id !== other.id) {
+      return refuse(
+        "two-ids-at-one-address",
+        `${address} answered as node ${listed.found.id} and now answers as node ${other.id}`,
+      );
+    }
+    const twin = this.all.find(
+      (one) => one !== listed && !one.isHint && !one.isShared && one.found?.id === other.id,
+    );
+    if (!twin) return null;
+    return twin.found?.storeId === other.storeId
+      ? refuse(
+          "one-node-at-two-addresses",
+          `${twin.address} and ${address} are the same node ${other.id}: list it once`,
+        )
+      : refuse(
+          "duplicate-id",
+          `two nodes answer as ${other.id}, at ${twin.address} and at ${address}: give each an id of its own`,
+        );
+  }
+
+  /** The id has passed to the data directory `storeId`. What was found of an earlier one no longer holds. */
+  forgetPredecessor(id: NodeId, storeId: string): void {
+    for (const listed of this.all) {
+      if ((listed.found?.id ?? listed.expectedId) !== id || listed.found?.storeId === storeId) continue;
+      listed.found = null;
+      listed.problem = null;
+    }
+  }
+
+  /** Has the addresses asked once more at which no node has answered. */
+  forgetSilence(): void {
+    for (const listed of this.all) {
+      if (listed.found === null && !listed.isSelf && listed.problem === null) listed.tried = false;
+    }
+  }
+}
+
+function newlyListed(address: string, expectedId: NodeId | null, isSelf: boolean): Listed {
+  return {
+    address,
+    expectedId,
+    tried: isSelf,
+    isSelf,
+    found: null,
+    size: undefined,
+    clusterId: null,
+    problem: null,
+    isTwin: false,
+  };
+}

@@ -1,0 +1,95 @@
+import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../raft/level.ts";
+import { members } from "../../../raft/quorum.ts";
+import type { Configuration, NodeId } from "../../../raft/types.ts";
+import type { Introduction } from "../../wire/messages.ts";
+
+interface Self {
+  readonly id: NodeId;
+  /** Of this node's state machine; 1 unless given. */
+  readonly stateMachineVersion?: number;
+}
+
+/**
+ * What the cluster's members understand, as each has said it last: the level (raft/level.ts) and the version of the state
+ * machine. The log holds what is in force. Both rise once all members are known to understand more.
+ */
+export class MemberLevels {
+  readonly #self: Self;
+  #configuration: Configuration | null = null;
+  /** The highest level that each known node understands; kept while the cluster may rise to it. */
+  readonly #levels = new Map<NodeId, number>();
+  /** The version of each known node's state machine; kept while the cluster may rise to this node's. */
+  readonly #versions = new Map<NodeId, number>();
+
+  constructor(self: Self) {
+    this.#self = self;
+  }
+
+  /** The configuration in the log: in force from the moment it is there. */
+  setConfiguration(configuration: Configuration | null): void {
+    this.#configuration = configuration;
+  }
+
+  /** What the log says that all members understand. */
+  get inForce(): number {
+    return this.#configuration?.level ?? FIRST_LEVEL;
+  }
+
+  get #versionInForce(): number {
+    return this.#configuration?.stateMachineVersion ?? 1;
+  }
+
+  get #ownVersion(): number {
+    return this.#self.stateMachineVersion ?? 1;
+  }
+
+  /** A known node has introduced itself. */
+  record({ id, level = FIRST_LEVEL, stateMachineVersion = 1 }: Introduction): void {
+    if (this.inForce < KNOWN_LEVEL) this.#levels.set(id, level);
+    if (this.#versionInForce < this.#ownVersion) this.#versions.set(id, stateMachineVersion);
+  }
+
+  /** The highest level that the node is known to understand. */
+  of(id: NodeId): number {
+    return id === this.#self.id ? KNOWN_LEVEL : (this.#levels.get(id) ?? FIRST_LEVEL);
+  }
+
+  /**
+   * The levels that the cluster may rise to, the highest first, each with the members that are known to understand it. Members of
+   * two releases agree on the level of the older one.
+   */
+  next(): { readonly level: number; readonly knownBy: readonly NodeId[] }[] {
+    if (this.inForce >= KNOWN_LEVEL) return [];
+    return [...new Set([KNOWN_LEVEL, ...this.#levels.values()])]
+      .filter((level) => level > this.inForce && level <= KNOWN_LEVEL)
+      .sort((a, b) => b - a)
+      .map((level) => ({ level, knownBy: this.#membersWhere((id) => this.of(id) >= level) }));
+  }
+
+  /** Whether all members know how nodes come and go. The cluster's level then rises as soon as that is needed. */
+  get allowChanges(): boolean {
+    return this.inForce > FIRST_LEVEL || this.#membersWhere((id) => this.of(id) === FIRST_LEVEL).length === 0;
+  }
+
+  /** Whether all members but the one with this id know that an id may be reused. */
+  allowReuseOf(id: NodeId): boolean {
+    const isOlder = (one: NodeId) => one !== id && this.of(one) < LEVEL_WITH_REUSED_IDS;
+    return this.inForce >= LEVEL_WITH_REUSED_IDS || this.#membersWhere(isOlder).length === 0;
+  }
+
+  /** As `next`, for this node's version of the state machine. Members of the first level would not keep it. */
+  nextStateMachineVersion(): { readonly version: number; readonly knownBy: readonly NodeId[] } | null {
+    const version = this.#ownVersion;
+    if (version <= this.#versionInForce || this.inForce === FIRST_LEVEL) return null;
+    const knownBy = this.#membersWhere(
+      (id) => id === this.#self.id || (this.#versions.get(id) ?? 1) >= version,
+    );
+    return { version, knownBy };
+  }
+
+  #membersWhere(holds: (id: NodeId) => boolean): NodeId[] {
+    const configuration = this.#configuration;
+    const all = configuration === null ? [] : [...members(configuration), ...(configuration.learners ?? [])];
+    return all.map(({ id }) => id).filter(holds);
+  }
+}

@@ -1,0 +1,278 @@
+import { RaftLiteError } from "../../../errors.ts";
+import type { LogIndex, NodeId, Term } from "../../../raft/types.ts";
+import type { KnownStore } from "../../../storage/peer-records.ts";
+import { PeerRecords } from "../../../storage/peer-records.ts";
+import type { NodeContext } from "../../node-context.ts";
+import type { Histories, Introduction } from "../../wire/messages.ts";
+import type { Refusal } from "./peer-refusals.ts";
+import { REMOVED } from "./peer-refusals.ts";
+
+/**
+ * Detects a data directory that went back in time, or that two processes run at once from copies. Such a directory has
+ * forgotten votes and acknowledgements, so it could elect a leader that lacks acknowledged entries.
+ *
+ * A node remembers of each peer's store the newest start that answered at the peer's address, and a committed entry
+ * that the store held. Every exchange names what its sender remembers. A store that lacks any of it is an older copy:
+ * it takes no part from then on.
+ *
+ * Every start calls all members, and each of them calls back, so that followers know each other's starts too. They learn each
+ * other's entries from the leader. Any majority may be the one that meets after a power failure.
+ *
+ * A call from a start that is not the remembered one waits until the peer's address was asked (exchanges.ts). Where
+ * another start answers there, and does not know the caller's, the caller runs from a second copy.
+ */
+
+/** Positions are told anew at most so often: each change makes every peer pack and read the introduction again. */
+const TELL_EVERY_MS = 1000;
+
+export class PeerHistory {
+  readonly #context: NodeContext;
+  readonly #records: PeerRecords;
+  #told: Histories = {};
+  #toldAt = Number.NEGATIVE_INFINITY;
+  /** Starts that run from a second copy, by store. */
+  readonly #copies = new Map<string, string>();
+  /** Entries that a follower refused after it had acknowledged them, by store, until they are committed. */
+  readonly #losses = new Map<string, { readonly index: LogIndex; readonly term: Term }>();
+  /** The start that was remembered before the present one, by store. */
+  readonly #earlierRuns = new Map<string, string>();
+  /** What peers remember, where this store was found to have all of it: it need not be compared again. */
+  readonly #confirmed = new WeakSet<readonly KnownStore[]>();
+  /** What changed since the last save. */
+  readonly #unsaved = { urgent: false, position: false };
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+    this.#records = PeerRecords.open(context.options.storage);
+    if (this.#records.isRemoved) throw removedError(context.id);
+  }
+
+  /** Why this node takes no part, in one line; null when it does. */
+  get problem(): string | null {
+    const { problem } = this.#records;
+    return problem === null ? null : problemText(this.#context.id, problem);
+  }
+
+  /** What this node tells its peers: the same object until that changes. */
+  tell(): Histories {
+    const { clock, raft } = this.#context;
+    if (clock.now() < this.#toldAt + TELL_EVERY_MS) return this.#told;
+    this.#toldAt = clock.now();
+    const { problem, stores } = this.#records;
+    const { commitIndex, durableIndex } = raft.view();
+    const index = Math.min(commitIndex, durableIndex);
+    this.#tellLosses(index);
+    const known = [...stores.values()];
+    const before = this.#told;
+    const isSame =
+      index === (before.held?.index ?? 0) &&
+      problem === (before.problem ?? null) &&
+      known.every((one, i) => one === before.known?.[i]);
+    if (isSame) return before;
+    const term = this.#termAt(index);
+    this.#told = {
+      ...(index > 0 && term !== undefined && { held: { index, term } }),
+      known,
+      ...(problem !== null && { problem }),
+    };
+    return this.#told;
+  }
+
+  /**
+   * Tells of a loss once the lost entry is committed. Before that the entry may still be replaced, and the follower may
+   * have lost nothing.
+   */
+  #tellLosses(committed: LogIndex): void {
+    const { stores } = this.#records;
+    for (const [storeId, lost] of this.#losses) {
+      if (lost.index > committed) continue;
+      this.#losses.delete(storeId);
+      const known = stores.get(storeId);
+      if (known === undefined || this.#termAt(lost.index) !== lost.term) continue;
+      stores.set(storeId, { ...known, ...lost });
+      this.#saveNow();
+    }
+  }
+
+  /** Why messages of this peer are not taken in; null when they are. */
+  refusalOf(peer: Introduction): Refusal | null {
+    this.#compare(peer);
+    const { problem } = this;
+    if (problem !== null) return { code: "older-copy", message: problem };
+    if (peer.problem !== undefined) {
+      this.#forgetRun(peer);
+      return { code: "older-copy", message: problemText(peer.id, peer.problem) };
+    }
+    if (peer.run === undefined || this.#copies.get(peer.storeId) !== peer.run) return null;
+    return {
+      code: "runs-twice",
+      message:
+        `node ${peer.id} runs twice, from copies of one data directory: the process at its listed address goes on, ` +
+        "the other one takes no part; stop it",
+    };
+  }
+
+  /**
+   * An older copy's start had been taken for the newest. The newest directory, when it is put back, does not know that
+   * start, so the one before is remembered again.
+   */
+  #forgetRun({ storeId, run }: Introduction): void {
+    const { stores } = this.#records;
+    const known = stores.get(storeId);
+    const earlier = this.#earlierRuns.get(storeId);
+    if (known === undefined || known.run !== run || earlier === undefined) return;
+    stores.set(storeId, { ...known, run: earlier });
+    this.#tellNow();
+  }
+
+  /** Checks whether this store has what the peer remembers of it. */
+  #compare({ id, known, clusterId }: Introduction): void {
+    if (known === undefined || this.#confirmed.has(known)) return;
+    const { storeId } = this.#context.log;
+    const seen = known.find((one) => one.storeId === storeId);
+    let problem: string | null = null;
+    if (seen !== undefined && !this.isOwn(seen.run))
+      problem = `is an older copy, or runs twice: node ${id} has seen a later start of it`;
+    else if (seen !== undefined && seen.index > 0 && this.#termAt(seen.index) !== seen.term)
+      problem = `is an older copy, or has lost data: node ${id} has seen entry ${seen.index} of term ${seen.term} in it`;
+    if (problem === null) {
+      this.#confirmed.add(known);
+      if (clusterId === this.#context.log.clusterId)
+        for (const one of known) this.#recordPosition(one.storeId, one.run, one);
+    } else if (this.#records.problem === null) {
+      this.#records.problem = problem;
+      this.#tellNow();
+    }
+  }
+
+  get isRemoved(): boolean {
+    return this.#records.isRemoved;
+  }
+
+  /** Peers say that this node was removed. It notes that on its disk, and ends. */
+  recordRemoval(): void {
+    if (this.#records.isRemoved) return;
+    this.#records.isRemoved = true;
+    const { options, id } = this.#context;
+    const end = (error: unknown) => this.#context.failRead(error);
+    try {
+      options.storage.transactionSync(() => this.#records.save());
+      options.storage.sync().then(() => end(removedError(id)), end);
+    } catch (error) {
+      end(error);
+    }
+  }
+
+  /** Whether this store was started under that id, now or before. */
+  isOwn(run: string): boolean {
+    try {
+      return this.#context.runs.has(run);
+    } catch (error) {
+      // The node ends by this error: its directory is not called a copy.
+      this.#context.failRead(error);
+      return true;
+    }
+  }
+
+  /** Whether this is the start that answered last at the peer's address. Older releases do not name theirs. */
+  isKnown({ storeId, run }: Introduction): boolean {
+    return run === undefined || this.#records.stores.get(storeId)?.run === run;
+  }
+
+  /** Notes what the remembered start of a peer holds, by what it says in a call or an answer. */
+  recordHeld({ storeId, run, held }: Introduction): void {
+    if (held !== undefined) this.#recordPosition(storeId, run, held);
+  }
+
+  #recordPosition(
+    storeId: string,
+    run: string | undefined,
+    { index, term }: Pick<KnownStore, "index" | "term">,
+  ): void {
+    const known = this.#records.stores.get(storeId);
+    if (known === undefined || known.run !== run || index <= known.index) return;
+    this.#records.stores.set(storeId, { ...known, index, term });
+    this.#unsaved.position = true;
+  }
+
+  /**
+   * A peer has answered at its address. `told`: what the call said to it. A new start is remembered only if the peer
+   * knew by then which start was remembered: otherwise the answer may be a late one of an earlier start.
+   */
+  recordAnswer(peer: Introduction, told: Histories): void {
+    const { storeId, run } = peer;
+    const { stores } = this.#records;
+    const known = stores.get(storeId);
+    const toldRun = told.known?.find((one) => one.storeId === storeId)?.run;
+    if (run !== undefined && run !== known?.run && toldRun === known?.run) {
+      if (known !== undefined) this.#earlierRuns.set(storeId, known.run);
+      stores.set(storeId, { storeId, run, index: known?.index ?? 0, term: known?.term ?? 0 });
+      this.#tellNow();
+    }
+    this.recordHeld(peer);
+  }
+
+  /** The start at the peer's address does not know the one that called in the peer's name. */
+  recordCopy(storeId: string, run: string): void {
+    this.#copies.set(storeId, run);
+  }
+
+  /**
+   * This start answers where the member is listed, so the one that did not know it is gone. An object may run twice for a
+   * moment, until its platform has ended the earlier one.
+   */
+  recordAtHome({ storeId, run }: Introduction): void {
+    if (this.#copies.get(storeId) === run) this.#copies.delete(storeId);
+  }
+
+  /**
+   * A follower refused an entry that it had acknowledged. Told of that entry, it finds out by itself that it has lost
+   * data.
+   */
+  recordLoss(storeId: string | null, index: LogIndex): void {
+    const term = this.#termAt(index);
+    if (storeId === null || term === undefined) return;
+    this.#losses.set(storeId, { index, term });
+    this.#toldAt = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Of an entry in the log; undefined where the log has none. */
+  #termAt(index: LogIndex): Term | undefined {
+    const { log } = this.#context;
+    return index <= log.lastIndex ? log.termAt(index) : undefined;
+  }
+
+  #tellNow(): void {
+    this.#toldAt = Number.NEGATIVE_INFINITY;
+    this.#saveNow();
+  }
+
+  #saveNow(): void {
+    this.#unsaved.urgent = true;
+    this.#context.schedule();
+  }
+
+  /** Starts and losses are written at once. An idle cluster writes nothing else that would take them along. */
+  get needsWrite(): boolean {
+    return this.#unsaved.urgent;
+  }
+
+  /** Inside the caller's transaction. `all`: also positions, which are not worth a row in every write. */
+  save(all: boolean): void {
+    const { urgent, position } = this.#unsaved;
+    if (!urgent && !(all && position)) return;
+    Object.assign(this.#unsaved, { urgent: false, position: false });
+    this.#records.save();
+  }
+}
+
+function problemText(id: NodeId, problem: string): string {
+  return `node ${id} takes no part: its data directory ${problem}. Put its newest directory back, or replace it: an empty directory, --join and --replace ${id}`;
+}
+
+function removedError(id: NodeId): RaftLiteError {
+  const message =
+    `node ${id} was removed from its cluster, and its data must not be used again. A new node comes with an empty data ` +
+    `directory and --join, under a new id or with --replace ${id}`;
+  return new RaftLiteError(REMOVED, message);
+}

@@ -1,0 +1,122 @@
+import { KNOWN_LEVEL } from "../../../raft/level.ts";
+import type { NodeId } from "../../../raft/types.ts";
+import type { Histories, Introduction, JoinWish } from "../../wire/messages.ts";
+
+/** What so many unknown callers say is kept until they are found: a list names no more. */
+const mostStrangers = 32;
+
+export interface SelfOptions {
+  readonly id: NodeId;
+  readonly storeId: string;
+  /** What `--advertise` says; wins over what is learned. */
+  readonly advertise: string | null;
+  /** How this node would be reached if no peer said. */
+  readonly fallbackAddress: () => string;
+  /** What this node says of its address: `Introduction.address`. */
+  readonly announcedAddress?: (() => string | undefined) | undefined;
+  /** See `Introduction.otherAddresses`. */
+  readonly otherAddresses?: (() => readonly string[]) | undefined;
+  /** Id of this start of the node. */
+  readonly run?: string;
+  /** What this node says of histories; the same object until that changes. */
+  readonly histories?: () => Histories;
+  /** Of this node's state machine; 1 unless given. */
+  readonly stateMachineVersion?: number;
+  /** How this node wants to be taken into a cluster; undefined: it is to be one of those that found it. */
+  readonly joins?: JoinWish | undefined;
+  /** Whether this node's disk has no room for new values. */
+  readonly isFull?: () => boolean;
+}
+
+/** How this node introduces itself, and what it knows of its own address. */
+export class SelfIntroduction {
+  readonly #options: SelfOptions;
+  #learnedAddress: string | null = null;
+  #made: Introduction | null = null;
+  #histories: Histories | undefined;
+  /** How nodes that are not found yet have addressed this one. */
+  readonly #dialledBy = new Map<NodeId, string>();
+
+  constructor(options: SelfOptions) {
+    this.#options = options;
+  }
+
+  get advertisedAddress(): string {
+    return this.#options.advertise ?? this.#learnedAddress ?? this.#options.fallbackAddress();
+  }
+
+  /** For the configuration. `--advertise` may be for clients only, so the address at which a peer has called comes first. */
+  get peerAddress(): string {
+    return this.#learnedAddress ?? this.likelyAddress;
+  }
+
+  /** For the list of members: as advertised, unless that is the clients' port. */
+  get memberAddress(): string {
+    const { advertise } = this.#options;
+    return advertise === null || advertise === this.likelyAddress ? this.advertisedAddress : this.peerAddress;
+  }
+
+  /** Where peers should reach this node, by its own settings. */
+  get likelyAddress(): string {
+    const { announcedAddress, advertise, fallbackAddress } = this.#options;
+    const announced = announcedAddress?.() ?? advertise;
+    return announced === null || announced.startsWith(":") ? fallbackAddress() : announced;
+  }
+
+  /** The same object as long as nothing of it changes. `isJoining`: it tells its wish to join. */
+  make(
+    version: number,
+    clusterId: string | null,
+    size: number | undefined,
+    isJoining: boolean,
+    generation: number,
+  ): Introduction {
+    const address = this.#options.announcedAddress?.();
+    const histories = this.#options.histories?.();
+    const diskFull = this.#options.isFull?.() === true || undefined;
+    const joins = isJoining ? this.#options.joins : undefined;
+    const made = this.#made;
+    if (
+      made?.version === version &&
+      made.clusterId === clusterId &&
+      made.size === size &&
+      made.joins === joins &&
+      (made.generation ?? 0) === generation &&
+      made.address === address &&
+      made.diskFull === diskFull &&
+      this.#histories === histories
+    )
+      return made;
+    this.#histories = histories;
+    const { id, storeId, run, stateMachineVersion = 1 } = this.#options;
+    const otherAddresses = (joins && this.#options.otherAddresses?.()) ?? [];
+    this.#made = {
+      version,
+      level: KNOWN_LEVEL,
+      ...(stateMachineVersion > 1 && { stateMachineVersion }),
+      clusterId,
+      id,
+      storeId,
+      ...(size !== undefined && { size }),
+      ...(joins !== undefined && { joins }),
+      ...(address !== undefined && { address }),
+      ...(otherAddresses.length > 0 && { otherAddresses }),
+      ...(generation > 0 && { generation }),
+      ...(run !== undefined && { run }),
+      ...(diskFull && { diskFull }),
+      ...histories,
+    };
+    return this.#made;
+  }
+
+  /** `peer` has called this node at `address`. What a stranger says counts once that stranger is found. */
+  recordDialled(peer: NodeId, address: string, isKnown: () => boolean): void {
+    if (this.#learnedAddress !== null || !URL.canParse(address)) return;
+    if (isKnown()) this.#learnedAddress = address;
+    else if (this.#dialledBy.size < mostStrangers) this.#dialledBy.set(peer, address);
+  }
+
+  recordFound(peer: NodeId): void {
+    this.#learnedAddress ??= this.#dialledBy.get(peer) ?? null;
+  }
+}

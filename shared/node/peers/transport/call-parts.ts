@@ -1,0 +1,179 @@
+import { fromBase64, toBase64 } from "../../../base64.ts";
+import { RaftLiteError } from "../../../errors.ts";
+import { joinBytes } from "../../../join-bytes.ts";
+import type { NodeId } from "../../../raft/types.ts";
+import { sizeText } from "../../../size-text.ts";
+import type { ExchangeReply } from "../../api.ts";
+import type { NodeContext } from "../../node-context.ts";
+import type { ExchangeBody, TransportReply } from "../../ports.ts";
+import { TransportError } from "../../ports.ts";
+import { badMessage } from "../../wire/fields.ts";
+import type { CallPart, RequestHead } from "../../wire/messages.ts";
+import { encodeExchange } from "../../wire/wire.ts";
+import { problemReply } from "./problem-reply.ts";
+import { transferMs } from "./transfer-time.ts";
+
+/**
+ * Calls that are too large for a proxy on their way go in parts. Each part is an exchange without messages. The receiver
+ * joins them, takes in the whole call, and answers it in its reply to the last part. A release that knows no parts answers
+ * them as any exchange without messages.
+ *
+ * Nothing is cut before a large call has failed, so a direct path pays nothing.
+ */
+
+/** The reply to each part but the last. */
+const PART_TAKEN = { status: 202, body: '{"ok":true,"part":true}' } as const;
+/** The first limit that is tried at most: proxies commonly allow 1 MiB. */
+const FIRST_LIMIT_BYTES = 1_000_000;
+/** Smaller parts would make a large value take hundreds of calls. */
+const LEAST_LIMIT_BYTES = 16_000;
+/** A limit is forgotten after this time, because the proxy may have been changed. To find it again costs a few calls. */
+const LIMIT_KEPT_MS = 60_000;
+/** What a receiver holds of one call at most, as much as POST /raft takes at once, and of how many calls. */
+const MOST_CALL_BYTES = 16 << 20;
+const MOST_OPEN_CALLS = 16;
+const MOST_OPEN_BYTES = 2 * MOST_CALL_BYTES;
+/** A call whose next part has not come within this time was given up. */
+const PATIENCE_MS = 30_000;
+
+const utf8 = new TextEncoder();
+
+function byteLength(body: ExchangeBody): number {
+  return typeof body === "string" ? utf8.encode(body).length : body.length;
+}
+
+/** Posts calls, whole or in parts, and learns how large a body may be at each address. */
+export class PartSender {
+  readonly #context: NodeContext;
+  readonly #limits = new Map<string, { readonly bytes: number; readonly until: number }>();
+  #calls = 0;
+
+  constructor(context: NodeContext) {
+    this.#context = context;
+  }
+
+  /** As `Transport.post`. `timeoutMs` is for each part, without the time that its size takes. */
+  post(head: RequestHead, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+    const limit = this.#limitAt(head.to);
+    // Bytes travel over a stream or by RPC, where no proxy counts them. A character takes three bytes at most.
+    if (typeof body === "string" && 3 * body.length > limit) {
+      const bytes = utf8.encode(body);
+      if (bytes.length > limit) return this.#postParts(head, bytes, limit, timeoutMs);
+    }
+    return this.#post(head, body, timeoutMs);
+  }
+
+  /** The size of the largest request that a call with this body makes. */
+  requestBytes(address: string, body: ExchangeBody): number {
+    return typeof body === "string" ? Math.min(byteLength(body), this.#limitAt(address)) : body.length;
+  }
+
+  /**
+   * A call has failed, with requests of up to `bytes`. If an empty part gets through, the size may be the cause, and later
+   * calls are cut smaller. Resolves with whether they are.
+   */
+  async shrink(head: RequestHead, bytes: number, timeoutMs: number): Promise<boolean> {
+    if (bytes <= LEAST_LIMIT_BYTES) return false;
+    const empty = partBody(head, { call: "", offset: 0, total: 1, data: "" });
+    const reply = await this.#post(head, empty, timeoutMs).catch(() => null);
+    if (reply === null || !isTaken(reply)) return false;
+    const { clock, reporter } = this.#context;
+    const half = Math.min(FIRST_LIMIT_BYTES, Math.floor(bytes / 2), this.#limitAt(head.to));
+    const limit = Math.max(LEAST_LIMIT_BYTES, half);
+    if (!this.#limits.has(head.to)) {
+      const message = `Sends large calls to ${head.to} in parts: one of ${sizeText(bytes)} did not get through`;
+      reporter.report({ type: "notice", message });
+    }
+    this.#limits.set(head.to, { bytes: limit, until: clock.now() + LIMIT_KEPT_MS });
+    return true;
+  }
+
+  #limitAt(address: string): number {
+    const limit = this.#limits.get(address);
+    return limit !== undefined && this.#context.clock.now() < limit.until
+      ? limit.bytes
+      : Number.POSITIVE_INFINITY;
+  }
+
+  #post({ to }: RequestHead, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+    return this.#context.options.host.transport.post(to, body, timeoutMs + transferMs(body.length));
+  }
+
+  async #postParts(
+    head: RequestHead,
+    bytes: Uint8Array,
+    limit: number,
+    timeoutMs: number,
+  ): Promise<TransportReply> {
+    const call = `${this.#context.runs.run}-${++this.#calls}`;
+    const total = bytes.length;
+    const room = limit - byteLength(partBody(head, { call, offset: total, total, data: "" }));
+    const step = 3 * Math.floor(Math.max(room, limit / 2) / 4);
+    for (let offset = 0; ; offset += step) {
+      const data = toBase64(bytes.subarray(offset, offset + step));
+      const reply = await this.#post(head, partBody(head, { call, offset, total, data }), timeoutMs);
+      if (offset + step >= total || (reply.status !== 200 && !isTaken(reply))) return reply;
+      if (reply.status === 200) {
+        this.#limits.delete(head.to);
+        throw new TransportError("broken", `${head.to} takes no parts any more`);
+      }
+      if (!this.#context.isRunning) throw new TransportError("broken", "this node has stopped");
+    }
+  }
+}
+
+function partBody(head: RequestHead, part: CallPart): string {
+  return encodeExchange({ ...head, part, messages: [] });
+}
+
+function isTaken({ status, body }: TransportReply): boolean {
+  return status === PART_TAKEN.status && body === PART_TAKEN.body;
+}
+
+interface OpenCall {
+  readonly parts: Uint8Array[];
+  bytes: number;
+  at: number;
+}
+
+/** Joins the parts of peers' calls. */
+export class PartReceiver {
+  /** By caller and call, oldest first. */
+  readonly #open = new Map<string, OpenCall>();
+
+  /** Returns the whole call with its last part, and otherwise the reply to this part. */
+  take(from: NodeId, { call, offset, total, data }: CallPart, now: number): string | ExchangeReply {
+    const bytes = fromBase64(data);
+    if (bytes === null) return problemReply(badMessage('field "data" of a part must be base64'));
+    if (total > MOST_CALL_BYTES || offset + bytes.length > total)
+      return problemReply(badMessage(`a part must lie within its call, of at most ${MOST_CALL_BYTES} bytes`));
+    const key = `${from} ${call}`;
+    const open = this.#open.get(key) ?? { parts: [], bytes: 0, at: now };
+    if (offset > open.bytes) {
+      const message = "the earlier parts of this call are not here";
+      return problemReply(new RaftLiteError("parts-missing", message, { status: 409 }));
+    }
+    // A proxy may repeat a request.
+    if (offset < open.bytes || bytes.length === 0) return { ...PART_TAKEN, peer: null };
+    open.parts.push(bytes);
+    open.bytes += bytes.length;
+    open.at = now;
+    this.#open.delete(key);
+    if (open.bytes === total) return new TextDecoder().decode(joinBytes(open.parts));
+    this.#open.set(key, open);
+    this.expire(now);
+    return { ...PART_TAKEN, peer: null };
+  }
+
+  /** Drops calls that were given up, and the oldest ones while too much is held. */
+  expire(now: number): void {
+    if (this.#open.size === 0) return;
+    let held = 0;
+    for (const { bytes } of this.#open.values()) held += bytes;
+    for (const [key, { bytes, at }] of this.#open) {
+      if (now - at < PATIENCE_MS && held <= MOST_OPEN_BYTES && this.#open.size <= MOST_OPEN_CALLS) return;
+      this.#open.delete(key);
+      held -= bytes;
+    }
+  }
+}

@@ -1,0 +1,113 @@
+import { isMember, quorumValue, withoutOpenSlots } from "../../../raft/quorum.ts";
+import type { LogIndex, NodeId } from "../../../raft/types.ts";
+import type { NodeContext } from "../../node-context.ts";
+import type { LeaderNotes, RequestHead } from "../../wire/messages.ts";
+import type { PeerDirectory } from "../discovery/peer-directory.ts";
+import type { PeerReach } from "./peer-health.ts";
+
+/** Entries that wait for so many election timeouts, while none is committed, are stuck. */
+const STUCK_AFTER_TIMEOUTS = 2;
+
+/** What the leader's last call said, and the address that it went to. */
+interface LeaderCall {
+  readonly id: NodeId;
+  readonly to: string;
+  readonly writeProblem: string | undefined;
+  readonly callProblem: string | undefined;
+}
+
+/**
+ * Knows why writes cannot commit although there is a leader: a majority answers heartbeats, but does not take entries.
+ * Only the leader sees that. It tells its followers with its calls, so that each node can show the cause.
+ */
+export class CommitWatch {
+  readonly #context: NodeContext;
+  readonly #directory: PeerDirectory;
+  readonly #reach: PeerReach;
+  /** Since when this node leads and is awake; null while it does not. */
+  #leadsSince: number | null = null;
+  /** Since when entries wait while the commit index stays at `index`; null while none waits. */
+  #waiting: { readonly since: number; readonly index: LogIndex } | null = null;
+  /** What calls say. It is worked out once for each heartbeat, not for each call. */
+  #said: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
+  #told: LeaderCall | null = null;
+
+  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerReach) {
+    this.#context = context;
+    this.#directory = directory;
+    this.#reach = reach;
+  }
+
+  /** To be called in every turn. */
+  poll(now: number): void {
+    const { view, options } = this.#context;
+    const { role, quiet, commitIndex, lastIndex } = view;
+    const leads = role === "Leader" && !quiet;
+    this.#leadsSince = leads ? (this.#leadsSince ?? now) : null;
+    if (!leads || commitIndex === lastIndex) this.#waiting = null;
+    else if (this.#waiting?.index !== commitIndex) this.#waiting = { since: now, index: commitIndex };
+    if (this.#said.problem !== null || now - this.#said.at >= options.timings.heartbeatMs)
+      this.#said = { at: now, problem: this.#ownProblem() };
+  }
+
+  /** What this node, if it leads, tells the peer at `address`. */
+  notesFor(address: string): LeaderNotes {
+    if (this.#leadsSince === null) return {};
+    const writeProblem = this.#said.problem;
+    const callProblem = this.#reach.refusalAt(address);
+    return { ...(writeProblem !== null && { writeProblem }), ...(callProblem !== null && { callProblem }) };
+  }
+
+  /** A member has called with messages. */
+  recordCall(head: RequestHead): void {
+    if (head.id !== this.#context.raft.leader) return;
+    const { id, to, writeProblem, callProblem } = head;
+    this.#told = { id, to, writeProblem, callProblem };
+  }
+
+  /** Why writes cannot commit, in one line; null when nothing is known against it. */
+  writeProblem(): string | null {
+    return this.#ownProblem() ?? this.#notes()?.writeProblem ?? null;
+  }
+
+  /** Calls to or from this node that are refused on their way, in one line; null when there are none. */
+  callProblem(): string | null {
+    const refused = this.#directory.peers().flatMap(({ id, address }) => {
+      const problem = this.#reach.refusalAt(address);
+      return problem === null ? [] : `${id ?? "a peer"} at ${address} ${problem}`;
+    });
+    const notes = this.#notes();
+    if (notes?.callProblem !== undefined)
+      refused.push(`leader ${notes.id} calls this node at ${notes.to}, which ${notes.callProblem}`);
+    return refused.length === 0 ? null : refused.join(", ");
+  }
+
+  #notes(): LeaderCall | null {
+    return this.#told?.id === this.#context.view.leader ? this.#told : null;
+  }
+
+  #ownProblem(): string | null {
+    const { id: self, clock, view, catchUp, longestElectionTimeoutMs: timeoutMs } = this.#context;
+    const now = clock.now();
+    // The followers need time to answer a new leader.
+    if (now - (this.#leadsSince ?? now) < timeoutMs || view.configuration === null) return null;
+    const voters = withoutOpenSlots(view.configuration);
+    const isStuck = now - (this.#waiting?.since ?? now) >= STUCK_AFTER_TIMEOUTS * timeoutMs;
+    const needed = isStuck ? view.commitIndex + 1 : catchUp.pastCommit;
+    const isSilent = (contactMs: number | null) => contactMs === null || contactMs > timeoutMs;
+    const late = view.peers.filter(
+      ({ id, matchIndex, contactMs }) => isMember(voters, id) && (matchIndex < needed || isSilent(contactMs)),
+    );
+    const isAble = (id: NodeId) => Number(!late.some((one) => one.id === id));
+    if (quorumValue(voters, isAble, 0) > 0) return isStuck ? `leader ${self} waits for its disk` : null;
+    const causes = late.map(({ id, matchIndex, contactMs }) => {
+      const address = this.#directory.addressOf(id) ?? "an unknown address";
+      const lag = this.#context.lagOf(matchIndex);
+      const seen = isSilent(contactMs)
+        ? "does not answer"
+        : `lacks ${lag} ${lag === 1 ? "entry" : "entries"}`;
+      return `${id} at ${address} ${this.#reach.problemAt(address) ?? seen}`;
+    });
+    return `no majority takes the entries of leader ${self}: ${causes.join(", ")}`;
+  }
+}

@@ -1,0 +1,86 @@
+import type { NodeContext } from "../../node-context.ts";
+import type { AwaitedPeer } from "../../observe/events.ts";
+import { awaitedText } from "../../observe/log-text.ts";
+import type { PeerDirectory } from "../discovery/peer-directory.ts";
+import type { PeerHistory } from "../identity/rollback-detector.ts";
+import type { PeerReach } from "./peer-health.ts";
+
+/** How often a node without a leader says whom it waits for. */
+const SAID_EVERY_MS = 10_000;
+/** Not earlier: the nodes of a cluster are started one after the other. */
+const FIRST_SAID_AFTER_MS = 5_000;
+/** Of a peer that can be called. With its vote, or that of another such peer, this node would be the leader. */
+const NO_VOTE = "answers, but does not vote for this node";
+const NOT_ADDED = "answers, but no leader has added and reached this node";
+
+/**
+ * Knows which peers a node without a majority waits for, and reports them now and then. It has no timer: a node that
+ * looks for a leader has turns anyway, and a quiet node is not woken for a line of log.
+ */
+export class MajorityWatch {
+  readonly #context: NodeContext;
+  readonly #directory: PeerDirectory;
+  readonly #reach: PeerReach;
+  readonly #history: PeerHistory;
+  /** When to report next; null while there is a leader, or this node looks for none. */
+  #reportAt: number | null = null;
+
+  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerReach, history: PeerHistory) {
+    this.#context = context;
+    this.#directory = directory;
+    this.#reach = reach;
+    this.#history = history;
+  }
+
+  /** To be called in every turn. */
+  poll(now: number): void {
+    if (!this.#isLeaderless()) {
+      this.#reportAt = null;
+      return;
+    }
+    // It takes the longest timeout to notice that a leader is gone, and perhaps as long to elect another.
+    const { electionTimeoutMaxMs } = this.#context.options.timings;
+    this.#reportAt ??= now + Math.max(FIRST_SAID_AFTER_MS, 2 * electionTimeoutMaxMs);
+    if (now < this.#reportAt) return;
+    this.#reportAt += SAID_EVERY_MS;
+    // After a pause of the process, the lines that it missed are not made up for.
+    if (this.#reportAt <= now) this.#reportAt = now + SAID_EVERY_MS;
+    const { neverFounds } = this.#context.options;
+    // A node that joins asks for no votes.
+    const silence = neverFounds && this.#directory.clusterId === null ? NOT_ADDED : NO_VOTE;
+    const awaited =
+      this.#unreached() ?? this.#others().map((peer) => ({ ...peer, problem: peer.problem ?? silence }));
+    if (awaited.length > 0) this.#context.reporter.report({ type: "no-majority", peers: awaited });
+  }
+
+  /** Whether this node looks for a leader and knows none. */
+  #isLeaderless(): boolean {
+    const { leader, quiet } = this.#context.raft;
+    return leader === null && !quiet && this.#directory.outside === null && this.#history.problem === null;
+  }
+
+  /** `problem`: why calls to the peer fail; null while they do not. */
+  #others(): (Omit<AwaitedPeer, "problem"> & { readonly problem: string | null })[] {
+    const peers = this.#directory.peers();
+    return peers.map((peer) => ({ ...peer, problem: this.#reach.problemAt(peer.address) }));
+  }
+
+  /** Why there can be no leader, as text for parentheses; null where enough peers can be called. */
+  cause(): string | null {
+    const unreached = this.#unreached();
+    return unreached && awaitedText(unreached);
+  }
+
+  /** The peers that cannot be called; null where the others are a majority. */
+  #unreached(): AwaitedPeer[] | null {
+    const size = this.#directory.clusterSize();
+    const unreached = this.#others().flatMap(({ id, address, problem }) =>
+      problem === null ? [] : [{ id, address, problem }],
+    );
+    if (!this.#context.raft.isFounded) return size - unreached.length > size / 2 ? null : unreached;
+    // From the founding on, open slots do not count.
+    const voters = this.#directory.memberIds();
+    const reached = voters.filter((voter) => !unreached.some(({ id }) => id === voter));
+    return reached.length > voters.length / 2 ? null : unreached;
+  }
+}

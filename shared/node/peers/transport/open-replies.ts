@@ -1,0 +1,87 @@
+import type { NodeId } from "../../../raft/types.ts";
+import type { Clock } from "../../ports.ts";
+import type { NodeMessage } from "../../wire/messages.ts";
+import type { PeerLink, ReplySlot } from "./peer-link.ts";
+import { laneOf } from "./peer-link.ts";
+
+/**
+ * Replies to calls of peers. Each is held until the loop has taken in the call's messages, and until what its answers
+ * promise is durable.
+ */
+export class OpenReplies {
+  readonly #links: ReadonlyMap<NodeId, PeerLink>;
+  readonly #clock: Clock;
+  readonly #holdMs: number;
+  /** Replies whose messages the loop has not taken in yet. */
+  #fresh: { readonly link: PeerLink; readonly slot: ReplySlot; readonly peer: NodeId }[] = [];
+
+  /** `holdMs`: how long a reply is held for the disk. */
+  constructor(links: ReadonlyMap<NodeId, PeerLink>, clock: Clock, holdMs: number) {
+    this.#links = links;
+    this.#clock = clock;
+    this.#holdMs = holdMs;
+  }
+
+  /** `peer` has called with messages, over `link`; `send` is given the answers, once. */
+  open(peer: NodeId, link: PeerLink, messages: readonly NodeMessage[], send: ReplySlot["send"]): void {
+    const slot: ReplySlot = {
+      lane: messages.some((one) => laneOf(one) === "entries") ? "entries" : "control",
+      messages: [],
+      waitsFor: 0,
+      deadline: this.#clock.now() + this.#holdMs,
+      send,
+    };
+    link.open(slot);
+    this.#fresh.push({ link, slot, peer });
+  }
+
+  /**
+   * The loop has taken in everything that was delivered: replies leave, except those that hold an answer which waits
+   * for the write of that number.
+   */
+  endTurn(waiting: readonly NodeMessage[], writeNumber: number): void {
+    const fresh = this.#fresh;
+    if (fresh.length === 0) return;
+    this.#fresh = [];
+    for (const { link, slot, peer } of fresh) {
+      if (waiting.length === 0) {
+        link.close(slot);
+        continue;
+      }
+      const isMine = (message: NodeMessage) => {
+        if (message.to !== peer) return false;
+        if (message.type !== "AppendEntriesResponse") return slot.lane === "control";
+        return (
+          slot.lane === "entries" || !fresh.some((one) => one.peer === peer && one.slot.lane === "entries")
+        );
+      };
+      if (waiting.some(isMine)) slot.waitsFor = writeNumber;
+      else link.close(slot);
+    }
+  }
+
+  /** Sends the replies that waited for a write up to `written`, and those that have waited long enough. */
+  settle(written: number, now: number): void {
+    for (const link of this.#links.values()) {
+      if (link.slots.length === 0) continue;
+      for (const slot of [...link.slots]) {
+        if (slot.waitsFor <= written || slot.deadline <= now) link.close(slot);
+      }
+    }
+  }
+
+  /** When a reply that is held has to leave. */
+  get nextAt(): number {
+    let nextAt = Number.POSITIVE_INFINITY;
+    for (const link of this.#links.values()) {
+      for (const slot of link.slots) nextAt = Math.min(nextAt, slot.deadline);
+    }
+    return nextAt;
+  }
+
+  /** Sends all replies as they are. */
+  close(): void {
+    for (const link of this.#links.values()) for (const slot of [...link.slots]) link.close(slot);
+    this.#fresh = [];
+  }
+}

@@ -1,0 +1,91 @@
+import type { NodeContext } from "../../node-context.ts";
+import type { ExchangeBody, TransportReply } from "../../ports.ts";
+import { TransportError } from "../../ports.ts";
+import type { ExchangeHead, ExchangeResponse, NodeMessage, RequestHead } from "../../wire/messages.ts";
+import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
+import { KnownHeads, packExchange, unpackResponse } from "../../wire/wire-packed.ts";
+import { PartSender } from "./call-parts.ts";
+import type { CallFailure, PeerReach } from "./peer-health.ts";
+import { errorCodeOf, failureOfError, failureOfReply } from "./peer-health.ts";
+import { hasPayload } from "./peer-link.ts";
+
+/** `refusal`: a node refuses this one. `error`: any other status but 200, from a node or from something on the way. */
+export type CallEnd =
+  | { readonly type: "exchange"; readonly response: ExchangeResponse }
+  | { readonly type: "refusal" | "error"; readonly reply: TransportReply }
+  | { readonly type: "unreadable"; readonly reply: TransportReply; readonly error: unknown };
+
+/** Brings one call to a peer and reads its reply. Notes whether it got through, and has later ones cut where that helps. */
+export class PeerCalls {
+  readonly #context: NodeContext;
+  readonly #reach: PeerReach;
+  readonly #parts: PartSender;
+  readonly #knownReplies = new KnownHeads();
+  #closed = false;
+
+  constructor(context: NodeContext, reach: PeerReach) {
+    this.#context = context;
+    this.#reach = reach;
+    this.#parts = new PartSender(context);
+  }
+
+  /** Rejects with a TransportError when there was no reply. `timeoutMs`: without the time that the call's size takes. */
+  async post(head: RequestHead, messages: readonly NodeMessage[], timeoutMs: number): Promise<CallEnd> {
+    const address = head.to;
+    const body = encode(
+      head,
+      messages,
+      this.#context.options.host.transport.carriesBytes?.(address) ?? false,
+    );
+    const call = { hasPayload: hasPayload(messages), bytes: () => this.#parts.requestBytes(address, body) };
+    const fail = async (failure: CallFailure, mayBeSize: boolean) => {
+      if (this.#closed) return;
+      if (mayBeSize && typeof body === "string" && (await this.#parts.shrink(head, call.bytes(), timeoutMs)))
+        return;
+      if (!this.#closed) this.#reach.recordFailure(address, failure, call);
+    };
+    let reply: TransportReply;
+    try {
+      reply = await this.#parts.post(head, body, timeoutMs);
+    } catch (error) {
+      // After a timeout the leader sends fewer entries at once by itself.
+      await fail(failureOfError(error), error instanceof TransportError && error.failure === "broken");
+      throw error;
+    }
+    const end = this.#read(reply);
+    if (end.type === "exchange" || end.type === "refusal")
+      this.#reach.recordSuccess(address, call.hasPayload);
+    // A call that a node has answered was not too large.
+    else await fail(failureOfReply(reply), reply.status === 413 || errorCodeOf(reply) === null);
+    return end;
+  }
+
+  #read(reply: TransportReply): CallEnd {
+    const { status, body } = reply;
+    if (status !== 200) {
+      const isRefusal = (status === 401 || status === 403) && errorCodeOf(reply) !== null;
+      return { type: isRefusal ? "refusal" : "error", reply };
+    }
+    const { id } = this.#context;
+    try {
+      const response =
+        typeof body === "string" ? decodeResponse(body, id) : unpackResponse(body, id, this.#knownReplies);
+      return { type: "exchange", response };
+    } catch (error) {
+      return { type: "unreadable", reply, error };
+    }
+  }
+
+  /** Calls that fail from now on say nothing about their peers. */
+  close(): void {
+    this.#closed = true;
+  }
+}
+
+export function encode(
+  head: ExchangeHead,
+  messages: readonly NodeMessage[],
+  isPacked: boolean,
+): ExchangeBody {
+  return isPacked ? packExchange(head, messages) : encodeExchange({ ...head, messages });
+}

@@ -1,0 +1,161 @@
+import { members, parseJson } from "../../../json.ts";
+import type { NodeId } from "../../../raft/types.ts";
+import { sizeText } from "../../../size-text.ts";
+import type { NodeContext } from "../../node-context.ts";
+import type { TransportReply } from "../../ports.ts";
+import { TransportError } from "../../ports.ts";
+import type { PeerDirectory } from "../discovery/peer-directory.ts";
+
+/**
+ * Which peers cannot be called, and why. Something on the way may let heartbeats pass and stop calls with entries or
+ * commands. So a failure of such calls ends only when one of them succeeds.
+ */
+
+/** Long enough for a peer to be restarted, and for the nodes of a cluster to be started one after the other. */
+const REPORTED_AFTER_MS = 5_000;
+/** The same for an answer that a restart does not explain. */
+const REFUSAL_REPORTED_AFTER_MS = 1_000;
+/**
+ * Calls that fail further apart than this are not one lasting failure: a node hardly calls the peers that it does not
+ * lead.
+ */
+const FORGOTTEN_AFTER_MS = 30_000;
+/** A refusal that is not repeated within this time is no longer shown: the call that met it was given up. */
+const REFUSAL_SHOWN_MS = 10_000;
+
+export interface CallFailure {
+  /** To follow the address in a sentence: "refuses connections". */
+  readonly problem: string;
+  /** Something has answered, and not as it does for a node that is away. */
+  readonly isRefusal: boolean;
+  readonly isAnswer: boolean;
+}
+
+export interface FailedCall {
+  /** It had entries or commands. */
+  readonly hasPayload: boolean;
+  /** Of its request. */
+  readonly bytes: () => number;
+}
+
+interface Trouble {
+  readonly since: number;
+  lastAt: number;
+  problem: string;
+  isAnswer: boolean;
+  /** Only calls with entries or commands have failed. */
+  isOfPayload: boolean;
+  /** Another call has succeeded since the last failure. */
+  isPassed: boolean;
+  isReported: boolean;
+}
+
+export class PeerReach {
+  readonly #context: NodeContext;
+  readonly #directory: PeerDirectory;
+  /** By address. */
+  readonly #troubles = new Map<string, Trouble>();
+
+  constructor(context: NodeContext, directory: PeerDirectory) {
+    this.#context = context;
+    this.#directory = directory;
+  }
+
+  /** A call has reached the node at `address`, and its reply has come back. */
+  recordSuccess(address: string, hasPayload: boolean): void {
+    const trouble = this.#troubles.get(address);
+    if (trouble === undefined) return;
+    trouble.isPassed = true;
+    if (trouble.isOfPayload && !hasPayload && this.#presentAt(address) !== undefined) return;
+    this.#troubles.delete(address);
+    if (!trouble.isReported) return;
+    const peer = this.#peerAt(address);
+    if (peer !== undefined) this.#context.reporter.report({ type: "peer-reached", peer, address });
+  }
+
+  recordFailure(address: string, { problem, isRefusal, isAnswer }: CallFailure, call: FailedCall): void {
+    const now = this.#context.clock.now();
+    const trouble = this.#presentAt(address) ?? {
+      since: now,
+      lastAt: now,
+      problem,
+      isAnswer,
+      isOfPayload: true,
+      isPassed: false,
+      isReported: false,
+    };
+    this.#troubles.set(address, trouble);
+    trouble.lastAt = now;
+    trouble.isPassed = false;
+    trouble.isAnswer = isAnswer;
+    trouble.isOfPayload &&= call.hasPayload;
+    const hasSize = isRefusal || trouble.isOfPayload;
+    trouble.problem = hasSize ? `${problem} (a call of ${sizeText(call.bytes())})` : problem;
+    if (trouble.isReported) return;
+    if (now - trouble.since < (isRefusal ? REFUSAL_REPORTED_AFTER_MS : REPORTED_AFTER_MS)) return;
+    const peer = this.#peerAt(address);
+    if (peer === undefined) return;
+    trouble.isReported = true;
+    this.#context.reporter.report({ type: "peer-unreached", peer, address, problem: trouble.problem });
+  }
+
+  /** The id of the peer that is called at `address`, null while it is not known; undefined: no peer is. */
+  #peerAt(address: string): NodeId | null | undefined {
+    return this.#directory.peers().find((peer) => peer.address === address)?.id;
+  }
+
+  #presentAt(address: string, withinMs = FORGOTTEN_AFTER_MS): Trouble | undefined {
+    const trouble = this.#troubles.get(address);
+    return trouble !== undefined && this.#context.clock.now() - trouble.lastAt <= withinMs
+      ? trouble
+      : undefined;
+  }
+
+  /** Why calls to `address` fail at present; null when they do not, or none is made. */
+  problemAt(address: string): string | null {
+    return this.#presentAt(address)?.problem ?? null;
+  }
+
+  /** Whether the last call to `address` succeeded, or none is made. */
+  answersAt(address: string): boolean {
+    return this.#presentAt(address)?.isPassed ?? true;
+  }
+
+  /** As `problemAt`, but only a lasting one that is more than a peer that is down. */
+  refusalAt(address: string): string | null {
+    const trouble = this.#presentAt(address, REFUSAL_SHOWN_MS);
+    return trouble?.isReported && (trouble.isAnswer || trouble.isOfPayload) ? trouble.problem : null;
+  }
+}
+
+/** The code of a node's error; null for the reply of something else. */
+export function errorCodeOf({ body }: TransportReply): string | null {
+  const { code } = members(typeof body === "string" ? parseJson(body) : undefined);
+  return typeof code === "string" && /^[a-z-]{1,40}$/.test(code) ? code : null;
+}
+
+/** For a reply that is no exchange. */
+export function failureOfReply(reply: TransportReply): CallFailure {
+  const { status } = reply;
+  const problem = `answers with status ${status}`;
+  // A proxy's answer for a node that is gone, or that of a node that does not run.
+  if (status >= 502 && status <= 504) return { problem, isRefusal: false, isAnswer: true };
+  const code = errorCodeOf(reply);
+  const detail = status === 200 ? ", but not as a node" : code === null ? "" : `, ${code}`;
+  return { problem: problem + detail, isRefusal: true, isAnswer: true };
+}
+
+/** For a call that ended without a reply. */
+export function failureOfError(error: unknown): CallFailure {
+  return { problem: problemOf(error), isRefusal: false, isAnswer: false };
+}
+
+function problemOf(error: unknown): string {
+  const { failure, cause } = error instanceof TransportError ? error : { failure: "broken", cause: error };
+  const { code } = (cause ?? {}) as { readonly code?: unknown };
+  if (failure === "unresolved") return "has a name that cannot be resolved";
+  if (failure === "refused") return "refuses connections";
+  if (failure === "timeout" || code === "ETIMEDOUT") return "does not answer";
+  if (typeof code !== "string" || code === "ECONNRESET" || code === "EPIPE") return "breaks off connections";
+  return `cannot be called (${code})`;
+}

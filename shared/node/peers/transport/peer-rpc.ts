@@ -1,0 +1,410 @@
+import { RaftLiteError } from "../../../errors.ts";
+import type { NodeId } from "../../../raft/types.ts";
+import type { ExchangeReply } from "../../api.ts";
+import type { NodeContext } from "../../node-context.ts";
+import type { ExchangeBody } from "../../ports.ts";
+import { wasNeverSent } from "../../ports.ts";
+import type {
+  ExchangeRequest,
+  Introduction,
+  NodeMessage,
+  RequestHead,
+  ResponseHead,
+} from "../../wire/messages.ts";
+import { decodeRequest } from "../../wire/wire.ts";
+import { KnownHeads, unpackRequest } from "../../wire/wire-packed.ts";
+import { Admissions } from "../discovery/admissions.ts";
+import { Dialing } from "../discovery/dialing.ts";
+import type { PeerDirectory } from "../discovery/peer-directory.ts";
+import type { Refusal } from "../identity/peer-refusals.ts";
+import {
+  expectedIdRefusal,
+  REMOVED,
+  refusalBy,
+  refusalOfReturn,
+  unreadableRefusal,
+  wipedRefusal,
+} from "../identity/peer-refusals.ts";
+import type { PeerHistory } from "../identity/rollback-detector.ts";
+import { PartReceiver } from "./call-parts.ts";
+import type { CommitWatch } from "./commit-watch.ts";
+import { OpenReplies } from "./open-replies.ts";
+import type { CallEnd } from "./peer-calls.ts";
+import { encode, PeerCalls } from "./peer-calls.ts";
+import type { PeerReach } from "./peer-health.ts";
+import type { Lane } from "./peer-link.ts";
+import { PeerLink } from "./peer-link.ts";
+import { probe } from "./probe.ts";
+import { problemReply } from "./problem-reply.ts";
+
+const lanes: readonly Lane[] = ["control", "entries"];
+
+/**
+ * This node's side of all exchanges: it calls peers, answers their calls, and learns which node is at which address.
+ */
+export class Exchanges {
+  readonly admissions: Admissions;
+  readonly #context: NodeContext;
+  readonly #directory: PeerDirectory;
+  readonly #calls: PeerCalls;
+  readonly #commits: CommitWatch;
+  readonly #history: PeerHistory;
+  /** Of one call on the control lane; entries may take twice as long. */
+  readonly #callTimeoutMs: number;
+  readonly #self: Introduction;
+  readonly #links = new Map<NodeId, PeerLink>();
+  readonly #dialing: Dialing;
+  /** The introduction that goes before the messages of a call, by address: it hardly ever changes. */
+  readonly #heads = new Map<string, { readonly of: Introduction; readonly head: RequestHead }>();
+  readonly #knownRequests = new KnownHeads();
+  readonly #parts = new PartReceiver();
+  readonly #replies: OpenReplies;
+  /** Number of messages that came by a route of their own (`converseApart`). */
+  #apart = 0;
+  #closed = false;
+
+  constructor(
+    context: NodeContext,
+    directory: PeerDirectory,
+    reach: PeerReach,
+    history: PeerHistory,
+    commits: CommitWatch,
+  ) {
+    this.#context = context;
+    this.#directory = directory;
+    this.#calls = new PeerCalls(context, reach);
+    this.#commits = commits;
+    this.#history = history;
+    this.#callTimeoutMs = context.options.timings.electionTimeoutMinMs;
+    this.#self = directory.introduction();
+    this.#replies = new OpenReplies(this.#links, context.clock, this.#callTimeoutMs / 2);
+    this.admissions = new Admissions(context, directory, (address, storeId) =>
+      probe(context, { ...directory.introduction(), to: address }, storeId),
+    );
+    this.#dialing = new Dialing(context, directory, (address) =>
+      this.#exchange(address, [], this.#callTimeoutMs, null, null),
+    );
+  }
+
+  post(message: NodeMessage, afterWrite: boolean): void {
+    this.#link(message.to).add(message, afterWrite);
+  }
+
+  #link(peer: NodeId): PeerLink {
+    let link = this.#links.get(peer);
+    if (!link) {
+      link = new PeerLink();
+      this.#links.set(peer, link);
+    }
+    return link;
+  }
+
+  /** Whether a message posted now would leave at once. */
+  isIdle(peer: NodeId): boolean {
+    return this.#link(peer).isIdle("control");
+  }
+
+  /** Starts a call on every lane that has messages waiting and no call under way. */
+  flush(): void {
+    if (this.#closed) return;
+    for (const [peer, link] of this.#links) {
+      for (const lane of lanes) {
+        if (link.isWaiting(lane)) this.#call(peer, link, lane, link.take(lane));
+      }
+    }
+  }
+
+  #call(peer: NodeId, link: PeerLink, lane: Lane, messages: readonly NodeMessage[]): void {
+    const address = this.#directory.addressOf(peer);
+    // A store that has lost data sends no messages: its votes and acknowledgements would be wrong. The call says why.
+    const isOut = this.#history.problem !== null;
+    const end = (failed: { neverArrived: boolean } | null) => {
+      link.finish(lane);
+      this.#directory.moved.recordOutcome(peer, failed === null);
+      if (failed) this.#context.enqueue({ type: "call-failed", peer, messages, ...failed });
+      else this.#context.schedule();
+    };
+    if (address === null) {
+      link.finish(lane);
+      this.#context.enqueue({ type: "call-failed", peer, messages, neverArrived: true });
+      return;
+    }
+    const timeoutMs = this.#callTimeoutMs * (lane === "entries" ? 2 : 1);
+    const storeId = this.#directory.storeIdOf(peer);
+    this.#exchange(address, isOut ? [] : messages, timeoutMs, storeId, peer).then(
+      (taken) => end(taken ? null : { neverArrived: isOut }),
+      (error: unknown) => end({ neverArrived: isOut || wasNeverSent(error) }),
+    );
+  }
+
+  /**
+   * One call. Resolves with whether the reply was taken in; rejects when there was none. `asksFor`: a start that has
+   * called in the peer's name, which the peer is to confirm or deny.
+   */
+  #exchange(
+    address: string,
+    messages: readonly NodeMessage[],
+    timeoutMs: number,
+    toStoreId: string | null,
+    peer: NodeId | null,
+    asksFor?: string,
+  ): Promise<boolean> {
+    const { discoveries } = this.#directory;
+    const known = this.#headTo(address, toStoreId);
+    const head = asksFor === undefined ? known : { ...known, asksFor };
+    return this.#calls
+      .post(head, messages, timeoutMs)
+      .then((end) => this.#takeReply(head, end, peer, messages.length > 0, discoveries));
+  }
+
+  #headTo(address: string, toStoreId: string | null): RequestHead {
+    const introduction = this.#directory.introduction();
+    const notes = this.#commits.notesFor(address);
+    const known = this.#heads.get(address);
+    if (
+      known?.of === introduction &&
+      known.head.toStoreId === (toStoreId ?? undefined) &&
+      known.head.writeProblem === notes.writeProblem &&
+      known.head.callProblem === notes.callProblem
+    )
+      return known.head;
+    const head = { ...introduction, to: address, ...(toStoreId !== null && { toStoreId }), ...notes };
+    this.#heads.set(address, { of: introduction, head });
+    return head;
+  }
+
+  /** Whether the reply could be taken in. `carried`: the call had messages. */
+  #takeReply(
+    call: RequestHead,
+    end: CallEnd,
+    peer: NodeId | null,
+    carried: boolean,
+    discoveries: number,
+  ): boolean {
+    if (this.#closed) return false;
+    const address = call.to;
+    if (end.type !== "exchange") {
+      this.#recordRefusedBy(address, end, peer, carried, discoveries);
+      return false;
+    }
+    const { response } = end;
+    const refusal =
+      this.#directory.recordAnswer(address, response) ?? expectedIdRefusal(peer, response.id, address);
+    if (refusal !== null) {
+      this.#reportRefusal(response.id, address, refusal);
+      return false;
+    }
+    if (response.leaderAt !== undefined) this.#directory.recordLeaderAt(response.leaderAt);
+    const isSelf = response.id === this.#self.id;
+    if (isSelf || this.#directory.storeIdOf(response.id) !== response.storeId) return !carried;
+    if (this.#directory.moved.addressOf(response.id) !== address) this.#history.recordAtHome(response);
+    const copyRefusal = this.#history.refusalOf(response);
+    if (copyRefusal !== null) {
+      this.#recordRefusal(response.id, address, copyRefusal);
+      return false;
+    }
+    this.#history.recordAnswer(response, call);
+    if (!this.#history.isKnown(response)) return false;
+    this.#directory.recordStart(response.storeId, true);
+    if (response.denied && call.asksFor !== undefined)
+      this.#history.recordCopy(response.storeId, call.asksFor);
+    for (const message of response.messages) this.#context.enqueue(message);
+    return true;
+  }
+
+  #recordRefusedBy(
+    address: string,
+    end: Exclude<CallEnd, { type: "exchange" }>,
+    peer: NodeId | null,
+    carried: boolean,
+    discoveries: number,
+  ): void {
+    const { status, body } = end.reply;
+    // A 5xx or 429 comes from a node that stops or is overloaded, or from a proxy: it says nothing about this node's
+    // identity. Neither does an error about one of the messages, or a proxy's answer to them.
+    if (status >= 500 || status === 429 || (carried && end.type !== "refusal")) {
+      this.#directory.recordSilence(address, discoveries);
+      return;
+    }
+    if (end.type === "unreadable") {
+      this.#recordRefusal(peer, address, unreadableRefusal(address, end.error));
+      return;
+    }
+    const { refusal, clusterId } = refusalBy(address, status, body);
+    if (refusal.code === REMOVED && clusterId === this.#directory.clusterId) this.#history.recordRemoval();
+    const { id, joins } = this.#directory.introduction();
+    const meant = joins?.replaces === id ? refusalOfReturn(id, address, refusal) : refusal;
+    this.#recordRefusal(peer, address, meant, clusterId);
+  }
+
+  #recordRefusal(peer: NodeId | null, address: string, refusal: Refusal, clusterId?: string | null): void {
+    this.#directory.recordRefusedBy(address, refusal, clusterId);
+    this.#reportRefusal(peer, address, refusal);
+  }
+
+  #reportRefusal(peer: NodeId | null, address: string | null, refusal: Refusal): void {
+    // A node that takes no part reports that once, not once for each peer.
+    const about = this.#history.problem === null ? { peer, address } : { peer: null, address: null };
+    this.#context.reporter.report({ type: "refused", ...about, ...refusal });
+  }
+
+  /** Asks the addresses that are due; see `askAt`. */
+  dial(now: number): void {
+    if (!this.#closed) this.#dialing.dial(now);
+  }
+
+  /** When an address is to be asked next. */
+  get askAt(): number {
+    return this.#dialing.nextAt;
+  }
+
+  /** When a reply that is held has to leave. */
+  get replyAt(): number {
+    return this.#replies.nextAt;
+  }
+
+  // ---- calls of peers ----
+
+  /** `from`: the IP address that the call came from, where the host knows it. */
+  receive(body: ExchangeBody, from?: string): Promise<ExchangeReply> {
+    const isPacked = typeof body !== "string";
+    let request: ExchangeRequest;
+    try {
+      request = isPacked
+        ? unpackRequest(body, this.#self.id, this.#knownRequests)
+        : decodeRequest(body, this.#self.id);
+    } catch (error) {
+      return Promise.resolve(problemReply(error));
+    }
+    const { toStoreId = this.#self.storeId } = request;
+    const isForAnother = toStoreId !== this.#self.storeId;
+    this.#directory.notice(request, from);
+    const refusal =
+      isForAnother && !this.#directory.own.mayBeOfAnother(toStoreId)
+        ? wipedRefusal(this.#self.id, request.id)
+        : (this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request));
+    if (refusal !== null) return Promise.resolve(this.#refuse(request, refusal));
+    if (request.part !== undefined) {
+      const whole = this.#parts.take(request.id, request.part, this.#context.clock.now());
+      return typeof whole === "string" ? this.receive(whole, from) : Promise.resolve(whole);
+    }
+    const { leaderAt, refused } = this.admissions.consider(request, from);
+    if (refused !== null) return Promise.resolve(this.#refuse(request, refused));
+    const noPlace = this.#directory.placeRefusalOf(request, null);
+    const reply = (messages: readonly NodeMessage[], peer: NodeId | null, also?: Partial<ResponseHead>) => {
+      const self = this.#directory.introduction();
+      const head = leaderAt === undefined ? self : { ...self, leaderAt };
+      return { status: 200, body: encode(also ? { ...head, ...also } : head, messages, isPacked), peer };
+    };
+    if (noPlace !== null) {
+      this.#reportRefusal(request.id, null, noPlace);
+      // No error: the caller has to learn that there is a cluster, or it may found another.
+      return Promise.resolve(reply([], null, { noPlace: true }));
+    }
+    // The introduction in the reply tells such a caller which node is here.
+    if (isForAnother || request.id === this.#self.id || this.#directory.isReturning(request))
+      return Promise.resolve(reply([], null));
+    this.#directory.adopt(request);
+    this.#directory.recordCall(request, request.to, from);
+    // A stranger that will never be let in must not keep the cluster awake.
+    if (request.messages.length === 0 && this.#directory.concerns(request)) this.#context.wake();
+    if (!this.#directory.hears(request) && !this.#directory.hearsRequestOf(request, request.messages)) {
+      this.#dialing.askSoon();
+      return Promise.resolve(reply([], null));
+    }
+    if (request.asksFor !== undefined && !this.#history.isOwn(request.asksFor))
+      return Promise.resolve(reply([], request.id, { denied: true }));
+    if (request.messages.length === 0) {
+      if (request.asksFor === undefined && !this.#history.isKnown(request)) {
+        this.#directory.recordStart(request.storeId, false);
+        this.#dialing.askSoon();
+      }
+      return Promise.resolve(reply([], request.id));
+    }
+    const take = () => this.converse(request.id, request.messages, (messages) => reply(messages, request.id));
+    // A member that came while this node was away is not in its log yet, and nothing is known that it could be a copy of.
+    const isNew = this.#directory.storeIdOf(request.id) === null;
+    if (!isNew && !this.#history.isKnown(request))
+      return this.#askBack(request).then((refused) => refused ?? take());
+    this.#history.recordHeld(request);
+    this.#commits.recordCall(request);
+    return take();
+  }
+
+  /**
+   * A start that is not known here calls. It may run from a second copy of the directory, so the member's own address
+   * is asked which start runs there. Resolves with the refusal where that is another start, or where it cannot be
+   * learned.
+   */
+  async #askBack(request: ExchangeRequest): Promise<ExchangeReply | null> {
+    const { id, storeId, run } = request;
+    const address = this.#directory.addressOf(id);
+    if (address !== null) {
+      const asked = this.#exchange(address, [], this.#callTimeoutMs / 2, storeId, id, run);
+      this.#directory.moved.recordOutcome(id, await asked.catch(() => false));
+    }
+    // The id may have passed to another member in the meantime.
+    const refusal = this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request);
+    if (refusal !== null) return this.#refuse(request, refusal);
+    if (this.#history.isKnown(request) && !this.#closed) return null;
+    const message = `node ${this.#self.id} could not ask node ${id} at its address whether this call is its own`;
+    return problemReply(new RaftLiteError("not-confirmed", message, { status: 503 }));
+  }
+
+  #refuse({ id }: ExchangeRequest, refusal: Refusal): ExchangeReply {
+    this.#reportRefusal(id, null, refusal);
+    // A node without a cluster has to learn that there is one, or it may found another.
+    const options = { status: 403, details: { clusterId: this.#directory.clusterId } };
+    return problemReply(new RaftLiteError(refusal.code, refusal.message, options));
+  }
+
+  /** Takes in messages. Resolves with the loop's answers to them, once what the answers promise is durable. */
+  converse<Reply>(
+    peer: NodeId,
+    messages: readonly NodeMessage[],
+    answer: (messages: readonly NodeMessage[]) => Reply,
+  ): Promise<Reply> {
+    return new Promise((resolve) => {
+      this.#replies.open(peer, this.#link(peer), messages, (answers) => resolve(answer(answers)));
+      for (const message of messages) if (this.#directory.admits(message)) this.#context.enqueue(message);
+    });
+  }
+
+  /**
+   * The same for one message that came by a route of its own. Anyone may send it in a member's name, so it gets a
+   * return address of its own: an answer to it is never mixed up with one to that member.
+   */
+  converseApart<Reply>(
+    message: NodeMessage,
+    answer: (messages: readonly NodeMessage[]) => Reply,
+  ): Promise<Reply> {
+    const from = `${message.from}#${++this.#apart}`;
+    // TimeoutNow has no answer, and the core must know it as the member's.
+    return this.converse(from, [message.type === "TimeoutNow" ? message : { ...message, from }], answer);
+  }
+
+  endTurn(waiting: readonly NodeMessage[], writeNumber: number): void {
+    this.#replies.endTurn(waiting, writeNumber);
+  }
+
+  /** Everything up to the write `written` is durable. */
+  settle(written: number, now: number): void {
+    this.#replies.settle(written, now);
+    this.#parts.expire(now);
+    this.#forgetStrangers();
+  }
+
+  /** Any caller that knows the cluster's id may use any id; nothing of it is kept. */
+  #forgetStrangers(): void {
+    for (const [peer, link] of this.#links) {
+      if (link.isEmpty && !this.#directory.isMember(peer)) this.#links.delete(peer);
+    }
+  }
+
+  /** Ends all exchanges: open replies leave empty, and nothing is sent any more. */
+  close(): void {
+    this.#closed = true;
+    this.#calls.close();
+    this.#replies.close();
+  }
+}

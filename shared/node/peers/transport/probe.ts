@@ -1,0 +1,23 @@
+import type { NodeContext } from "../../node-context.ts";
+import type { TransportReply } from "../../ports.ts";
+import type { RequestHead } from "../../wire/messages.ts";
+import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
+import { failureOfError, failureOfReply } from "./peer-health.ts";
+
+/** Asks which node is at `head.to`, and records nothing of the answer. Resolves as a `Probe` does (member-addresses.ts). */
+export function probe({ options }: NodeContext, head: RequestHead, storeId: string): Promise<string | null> {
+  const call = encodeExchange({ ...head, messages: [] });
+  return options.host.transport.post(head.to, call, 2 * options.timings.electionTimeoutMinMs).then(
+    (reply) => mismatchOf(reply, head.id, storeId),
+    (error: unknown) => failureOfError(error).problem,
+  );
+}
+
+function mismatchOf(reply: TransportReply, self: string, storeId: string): string | null {
+  try {
+    const other = decodeResponse(reply.body as string, self);
+    return other.storeId === storeId ? null : `leads to another node, ${other.id}`;
+  } catch {
+    return failureOfReply(reply).problem;
+  }
+}

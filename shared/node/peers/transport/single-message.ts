@@ -1,0 +1,87 @@
+import { RaftLiteError } from "../../../errors.ts";
+import { KNOWN_LEVEL } from "../../../raft/level.ts";
+import type { Message, NodeId } from "../../../raft/types.ts";
+import type { ExchangeReply, SingleMessageType } from "../../api.ts";
+import type { Fields } from "../../wire/fields.ts";
+import { badMessage, parseObject } from "../../wire/fields.ts";
+import { decodeMessage } from "../../wire/message-forms.ts";
+import type { Introduction, NodeMessage } from "../../wire/messages.ts";
+import { protocolVersion } from "../../wire/wire.ts";
+import type { PeerDirectory } from "../discovery/peer-directory.ts";
+import { problemReply } from "./problem-reply.ts";
+
+/**
+ * One message of the paper by a route of its own, for curl and for learning. Its sender is the candidate or leader that
+ * the message names. The sender says which cluster it speaks for, and other clusters do not hear it.
+ */
+export interface SingleMessageContext {
+  readonly introduction: Introduction;
+  readonly directory: PeerDirectory;
+  readonly term: () => number;
+  readonly converse: <Reply>(
+    message: NodeMessage,
+    answer: (messages: readonly NodeMessage[]) => Reply,
+  ) => Promise<Reply>;
+}
+
+const senderFields = {
+  RequestVote: "candidateId",
+  AppendEntries: "leaderId",
+  TimeoutNow: "leaderId",
+} as const;
+
+export async function answerSingle(
+  type: SingleMessageType,
+  body: string,
+  context: SingleMessageContext,
+): Promise<ExchangeReply> {
+  try {
+    const fields = parseObject(body);
+    const sender = readSender(type, fields, context);
+    const message = decodeMessage(fields.with("type", type), sender.id, context.introduction.id) as Message;
+    const refusal = context.directory.refusalOf(sender, null);
+    if (refusal) throw new RaftLiteError(refusal.code, refusal.message, { status: 403 });
+    const { clusterId, id, storeId } = context.introduction;
+    const reply = (peer: NodeId | null, answer: object = { term: context.term(), ...unheard(type) }) => {
+      return { status: 200, body: JSON.stringify({ clusterId, id, storeId, ...answer }), peer };
+    };
+    // A node without a cluster hears only nodes that it has found itself, which no message written by hand can prove.
+    if (context.directory.clusterId === null || !context.directory.hears(sender)) return reply(null);
+    return await context.converse(message, ([answer]) => {
+      if (!answer) return reply(sender.id);
+      const { from: _from, to: _to, type: _type, ...rest } = answer;
+      return reply(sender.id, rest);
+    });
+  } catch (error) {
+    return problemReply(error);
+  }
+}
+
+function readSender(
+  type: SingleMessageType,
+  fields: Fields,
+  { introduction, directory }: SingleMessageContext,
+): Introduction {
+  if (!fields.has("clusterId")) {
+    throw badMessage(
+      'field "clusterId" is missing: the cluster\'s id, or null from a node that has none yet',
+    );
+  }
+  const id = fields.name(senderFields[type]);
+  if (id === introduction.id) throw badMessage(`the message names ${id}, which is this node, as its sender`);
+  return {
+    version: fields.countOr("version", protocolVersion),
+    // No release sends its messages by these routes: a message written by hand need not name a level.
+    level: fields.countOr("level", KNOWN_LEVEL),
+    clusterId: fields.nameOrNull("clusterId"),
+    id,
+    // A caller that knows the cluster's id may leave out the sender's data directory.
+    storeId: fields.has("storeId") ? fields.name("storeId") : (directory.storeIdOf(id) ?? ""),
+    ...(fields.has("size") && { size: fields.count("size") }),
+  };
+}
+
+function unheard(type: SingleMessageType): Record<string, unknown> {
+  if (type === "RequestVote") return { voteGranted: false };
+  return type === "AppendEntries" ? { success: false } : {};
+}

@@ -1,0 +1,191 @@
+import type { RaftLiteError } from "../../errors.ts";
+import type {
+  CommandOutcome,
+  ReadPoint,
+  RequestOptions,
+  Subscribe,
+  Undecided,
+  WaitEnd,
+  WaitOptions,
+} from "../api.ts";
+import { DEFAULT_MAX_WAITS } from "../defaults.ts";
+import type { NodeContext } from "../node-context.ts";
+import type { Peers } from "../peers/peers.ts";
+import { unknownCommandError } from "../state-machine/common-version.ts";
+import { Waits } from "./blocking-queries.ts";
+import { CommandRouter } from "./command-router.ts";
+import { LeaderTimers } from "./leader-timers.ts";
+import { MemberRequests } from "./member-requests.ts";
+import { Commands } from "./pending-proposals.ts";
+import { ClientReads } from "./read-index-queue.ts";
+import {
+  noDataError,
+  notAMemberError,
+  notLeaderError,
+  oldProgramError,
+  overloadedError,
+  tooLargeError,
+  unavailableError,
+} from "./refusals.ts";
+import { Renewals } from "./renewals.ts";
+import { UndecidedCommands } from "./undecided-commands.ts";
+import { NewerCommands } from "./version-gate.ts";
+
+/** Commands and reads that may wait at one node at a time; more are refused with 429. */
+const MAX_WAITING = 10_000;
+const DEFAULT_MAX_WAITING_BYTES = 64 << 20;
+/** A value of one mebibyte, a key, and what describes them: it must fit into one exchange, however it is encoded. */
+const MAX_COMMAND_BYTES = (1 << 20) + (64 << 10);
+
+/** Takes in clients' requests, or refuses them at once. The loop's turns answer what was taken in. */
+export class Clients {
+  readonly commands: Commands;
+  readonly reads: ClientReads;
+  readonly waits: Waits;
+  readonly members: MemberRequests;
+  readonly timers: LeaderTimers;
+  readonly renewals: Renewals;
+  readonly router: CommandRouter;
+  readonly undecidedCommands: UndecidedCommands;
+  readonly newerCommands: NewerCommands;
+  readonly #context: NodeContext;
+  readonly #peers: Peers;
+
+  constructor(context: NodeContext, peers: Peers) {
+    this.#context = context;
+    this.#peers = peers;
+    const { id, options } = context;
+    const whyNoLeader = () => peers.whyNoLeader();
+    this.commands = new Commands(id, null, whyNoLeader);
+    this.reads = new ClientReads(context.callBase, whyNoLeader);
+    this.waits = new Waits(options.maxWaits ?? DEFAULT_MAX_WAITS);
+    this.members = new MemberRequests(context, peers);
+    this.timers = new LeaderTimers(context, this.reads);
+    this.renewals = new Renewals(context, peers, this.timers);
+    this.router = new CommandRouter(context, peers, this);
+    this.newerCommands = new NewerCommands(context, this, peers);
+    this.undecidedCommands = new UndecidedCommands(context.tail, () => context.applier.applied);
+  }
+
+  execute(schema: number, bytes: Uint8Array, options: RequestOptions): Promise<CommandOutcome> {
+    const command = { schema, bytes };
+    const { reporter, clock, options: own } = this.#context;
+    const refusal = this.#refusal(options, bytes.length);
+    if (refusal) return Promise.reject(refusal);
+    if (own.stateMachine.since?.(schema, bytes) === null)
+      return Promise.reject(unknownCommandError(own.stateMachine, command));
+    if (this.newerCommands.has(command)) return this.newerCommands.execute(command, options);
+    reporter.counters.commands++;
+    return new Promise((resolve, reject) => {
+      const deadline = clock.now() + options.timeoutMs;
+      this.commands.add({ schema, bytes, deadline, forward: options.forward, resolve, reject });
+      this.#context.schedule();
+    });
+  }
+
+  async read(options: RequestOptions): Promise<ReadPoint> {
+    const refusal = this.#refusal(options, 0);
+    if (refusal) throw refusal;
+    const { reporter, clock, tail, applier } = this.#context;
+    reporter.counters.reads++;
+    await new Promise<void>((resolve, reject) => {
+      this.reads.add({ deadline: clock.now() + options.timeoutMs, resolve, reject });
+      this.#context.schedule();
+    });
+    return { ordinal: tail.ordinalAfter(applier.applied) - 1, ...this.router.served };
+  }
+
+  renew(name: string, options: RequestOptions): Promise<void> {
+    const refusal = this.#refusal(options, 0);
+    if (refusal) return Promise.reject(refusal);
+    return new Promise((resolve, reject) => {
+      this.renewals.add({ name, deadline: this.#context.clock.now() + options.timeoutMs, resolve, reject });
+      this.#context.schedule();
+    });
+  }
+
+  wait(subscribe: Subscribe, options: WaitOptions): Promise<WaitEnd> {
+    const { id, clock, isOpen } = this.#context;
+    if (!isOpen) return Promise.reject(unavailableError("stopping", id, "none"));
+    const soonest = this.waits.deadline;
+    const ended = this.waits.add(subscribe, options, clock.now());
+    // A turn sets the timer.
+    if (this.waits.deadline < soonest) this.#context.schedule();
+    return ended;
+  }
+
+  undecided(): Undecided | null {
+    const { outside } = this.#peers.directory;
+    if (outside !== null) throw notAMemberError(outside.message, "none");
+    const { problem } = this.#context.applier;
+    if (problem !== null) throw oldProgramError(problem, "none");
+    this.requireData();
+    if (this.undecidedCommands.isEmpty) return null;
+    // Only a node that takes part finds out what was committed.
+    this.#context.wake();
+    return this.undecidedCommands;
+  }
+
+  /** Throws `no-data` 503 while a read that asks no majority would miss keys that this node has never held. */
+  requireData(): void {
+    if (this.#context.catchUp.hasData) return;
+    this.#context.wake();
+    throw noDataError(this.#context.id);
+  }
+
+  #refusal(options: RequestOptions, bytes: number): RaftLiteError | null {
+    const { id, isOpen, view, options: limits } = this.#context;
+    if (!isOpen) return unavailableError("stopping", id, "none");
+    if (bytes > MAX_COMMAND_BYTES) return tooLargeError(bytes, MAX_COMMAND_BYTES);
+    const { role, leader } = view;
+    if (!options.forward && role !== "Leader") {
+      // A client that asks for the leader needs one.
+      this.#context.wake();
+      const { directory } = this.#peers;
+      return notLeaderError(leader, leader && directory.addressOf(leader), () => this.#peers.whyNoLeader());
+    }
+    const maxBytes = limits.maxWaitingBytes ?? DEFAULT_MAX_WAITING_BYTES;
+    const isFull = this.waiting >= MAX_WAITING || this.commands.bytes + bytes > maxBytes;
+    return isFull ? overloadedError(this.waiting) : null;
+  }
+
+  /** Commands, reads and renewals that wait for their answer. */
+  get waiting(): number {
+    return this.commands.count + this.reads.count + this.renewals.count;
+  }
+
+  /** When a request that waits has to be looked at. */
+  get deadline(): number {
+    return Math.min(
+      this.router.deadline,
+      this.commands.deadline,
+      this.reads.deadline,
+      this.waits.deadline,
+      this.members.deadline,
+      this.renewals.deadline,
+      this.timers.deadline,
+    );
+  }
+
+  /** Answers what has waited too long, and has commands sent again whose leader does not answer. */
+  expire(now: number): void {
+    const { leader } = this.#context.view;
+    this.commands.expire(now, leader);
+    this.commands.retry(now);
+    this.reads.expire(now, leader);
+    this.waits.expire(now);
+    this.members.poll(now);
+    this.renewals.poll(now);
+    // After all renewals of this turn: they look for an expiry in the log, which has this one only when the turn is over.
+    this.timers.proposeDue(now);
+  }
+
+  /** Ends all that wait. `error`: by what is known of a command. */
+  rejectAll(error: (outcome: "none" | "unknown") => RaftLiteError): void {
+    this.commands.rejectAll(error);
+    this.reads.rejectAll(error("none"));
+    this.waits.rejectAll(error("none"));
+    this.renewals.rejectAll(error("unknown"));
+    this.members.rejectAll(error("unknown"));
+  }
+}

@@ -1,0 +1,144 @@
+import type { LogIndex, Term } from "../../raft/types.ts";
+import type { Payload } from "../../storage/entry.ts";
+import { UNLISTED_SCHEMA } from "../../storage/entry.ts";
+import type { NodeContext } from "../node-context.ts";
+import type { Timers } from "../state-machine/state-machine.ts";
+import type { Due } from "./deadline-queue.ts";
+import { DeadlineQueue } from "./deadline-queue.ts";
+import type { ClientReads } from "./read-index-queue.ts";
+
+interface Running extends Due {
+  readonly name: string;
+}
+
+/** A renewal that a majority has confirmed. */
+interface Confirmed {
+  /** The end of the log when it came. */
+  readonly lastIndex: LogIndex;
+  readonly answer: () => void;
+}
+
+/** A renewal that is not confirmed by then is dropped. Its node has asked again meanwhile. */
+const CONFIRM_WITHIN_MS = 5000;
+/** After this time an expiry that the core has refused is proposed again. */
+const PROPOSE_AGAIN_MS = 100;
+
+/**
+ * Runs the state machine's timers, at the leader and in its memory. A timer that runs out does nothing but put an entry into
+ * the log, so all nodes see it end at the same index. Each leader starts all timers anew, because it cannot know when its
+ * predecessor has renewed them.
+ */
+export class LeaderTimers {
+  readonly #context: NodeContext;
+  readonly #reads: ClientReads;
+  /** The term in which this node runs them; 0: it does not. */
+  #term: Term = 0;
+  /** Without those whose expiry is in the log. */
+  readonly #running = new Map<string, Running>();
+  readonly #queue = new DeadlineQueue<Running>();
+  /** The last expiry. The next one waits until it is applied, so that thousands do not fall into one turn. */
+  #proposed: LogIndex = 0;
+  #confirmed: Confirmed[] = [];
+
+  constructor(context: NodeContext, reads: ClientReads) {
+    this.#context = context;
+    this.#reads = reads;
+  }
+
+  get #timers(): Timers | undefined {
+    return this.#context.options.stateMachine.leaderTimers;
+  }
+
+  /** While there is any timer the cluster must not become quiet, because a quiet leader may lose its memory. */
+  get areAny(): boolean {
+    return (this.#timers?.running.size ?? 0) > 0;
+  }
+
+  /** When `proposeDue` has something to do. */
+  get deadline(): number {
+    return this.#proposed > this.#context.applier.applied ? Number.POSITIVE_INFINITY : this.#queue.deadline;
+  }
+
+  /** null: this node does not run such a timer. */
+  timeLeftMs(name: string): number | null {
+    const running = this.#running.get(name);
+    return running === undefined ? null : Math.max(0, running.deadline - this.#context.clock.now());
+  }
+
+  /**
+   * Whether this node runs the timers; takes them over or gives them up as needed. A leader waits until it has applied an entry
+   * of its own term, because an earlier one may be an expiry.
+   */
+  #leads(): boolean {
+    const { raft, applier } = this.#context;
+    const leads = raft.role === "Leader" && applier.appliedTerm === raft.term && applier.problem === null;
+    const term = leads ? raft.term : 0;
+    if (term === this.#term) return leads;
+    this.#term = term;
+    this.#running.clear();
+    this.#queue.takeAll();
+    this.#proposed = 0;
+    this.#confirmed = [];
+    const timers = this.#timers;
+    if (timers === undefined) return leads;
+    timers.onChange = leads ? (name) => this.#restart(name) : null;
+    if (leads) for (const name of timers.running.keys()) this.#restart(name);
+    return leads;
+  }
+
+  #restart(name: string, lengthMs = this.#timers?.running.get(name)): void {
+    const before = this.#running.get(name);
+    if (before !== undefined) this.#queue.remove(before);
+    this.#running.delete(name);
+    if (lengthMs === undefined) return;
+    const running = { name, deadline: this.#context.clock.now() + lengthMs, position: -1 };
+    this.#running.set(name, running);
+    this.#queue.add(running);
+  }
+
+  /**
+   * Starts timers anew. `answer` gets an index, once that is certain: each of them that the state machine still has at that
+   * index or later runs for its whole length from this call on. It is not called if this node does not lead, or ceases to.
+   */
+  renew(names: readonly string[], answer: (index: LogIndex) => void): void {
+    if (!this.#leads()) return;
+    const { tail, clock, applier } = this.#context;
+    for (const name of names) if (this.#running.has(name)) this.#restart(name);
+    const term = this.#term;
+    const { lastIndex } = tail;
+    // A majority must confirm this leader. Otherwise one that was deposed during a pause would renew what its successor has ended.
+    const resolve = () => {
+      if (this.#term === term) this.#confirmed.push({ lastIndex, answer: () => answer(applier.applied) });
+    };
+    this.#reads.add({ deadline: clock.now() + CONFIRM_WITHIN_MS, resolve, reject: () => undefined });
+  }
+
+  /** Answers the renewals whose log is applied. An entry that was in it when they came may have ended their timers. */
+  noticeApplied(): void {
+    if (!this.#leads() || this.#confirmed.length === 0) return;
+    const { applied } = this.#context.applier;
+    const ready = this.#confirmed.filter(({ lastIndex }) => lastIndex <= applied);
+    this.#confirmed = this.#confirmed.filter(({ lastIndex }) => lastIndex > applied);
+    for (const { answer } of ready) answer();
+  }
+
+  /** Appends an entry for timers that have run out. It has no origin, and so is never handed to a later leader. */
+  proposeDue(now: number): void {
+    if (!this.#leads() || now < this.deadline) return;
+    const { raft, tail, wallTime } = this.#context;
+    const taken: string[] = [];
+    const bytes = this.#timers!.expiry(this.#takeDue(now, taken));
+    const data: Payload = { time: tail.nextTime(wallTime), origin: null, schema: UNLISTED_SCHEMA, bytes };
+    const result = raft.step({ type: "propose", proposals: [{ size: bytes.length, data }] }, now);
+    if (result.accepted) this.#proposed = result.first;
+    else for (const name of taken) this.#restart(name, PROPOSE_AGAIN_MS);
+  }
+
+  *#takeDue(now: number, taken: string[]): Generator<string, void> {
+    for (let due = this.#queue.takeDue(now); due !== undefined; due = this.#queue.takeDue(now)) {
+      this.#running.delete(due.name);
+      taken.push(due.name);
+      yield due.name;
+    }
+  }
+}

@@ -1,0 +1,73 @@
+import type { LogIndex } from "../../raft/types.ts";
+import type { NodeContext } from "../node-context.ts";
+import type { Commands } from "./pending-proposals.ts";
+
+/** With more commands or bytes waiting, groups are large anyway, and it is faster to have several under way. */
+const MOST_COMMANDS = 128;
+const MOST_BYTES = 128 << 10;
+/** The longest wait for the group before. That one may never be committed. */
+const PATIENCE_MS = 10;
+/** The longest wait after it. A slow machine takes more than 2 ms to answer 64 clients and to read their next requests. */
+const GATHER_MS = 5;
+
+/**
+ * Makes a busy leader's groups of commands larger. Every group costs each node a transaction, a sync and a call, whatever its
+ * size. Clients that send their next command after an answer fall into two or three groups that take turns for ever: each
+ * group leaves just before the clients of the one before it are back.
+ *
+ * So new commands wait until the group before is applied, and then for as long as every turn brings more of them. The first
+ * wait costs little, because a follower is sent one call with entries at a time. During the second one the leader is never idle.
+ */
+export class Gathering {
+  readonly #context: NodeContext;
+  readonly #commands: Commands;
+  /** The last entry of the group before. null: it is applied, or no command has to wait for it. */
+  #awaited: LogIndex | null = null;
+  #until = Number.NEGATIVE_INFINITY;
+  /** How many commands waited in the last turn. */
+  #seen = 0;
+
+  constructor(context: NodeContext, commands: Commands) {
+    this.#context = context;
+    this.#commands = commands;
+  }
+
+  /** No command is held back from this time on. */
+  get until(): number {
+    return this.#until;
+  }
+
+  /** Whether new commands wait for a later turn. Ask once in a turn. */
+  holds(now: number): boolean {
+    const { count, bytes } = this.#commands;
+    if (now >= this.#until || count > MOST_COMMANDS || bytes > MOST_BYTES) return false;
+    if (this.#awaited !== null) return true;
+    if (count <= this.#seen) return false;
+    this.#seen = count;
+    this.#context.schedule();
+    return true;
+  }
+
+  /** So many commands were appended to the log, the last of them at `last`. */
+  recordGroup(count: number, last: LogIndex, now: number): void {
+    this.end();
+    if (count < (this.#context.options.busyCommands ?? Number.POSITIVE_INFINITY)) return;
+    this.#awaited = last;
+    this.#until = now + PATIENCE_MS;
+  }
+
+  /** Call it after entries were applied, and their commands answered. */
+  noticeApplied(now: number): void {
+    if (this.#awaited === null || this.#context.applier.applied < this.#awaited) return;
+    this.#awaited = null;
+    this.#seen = this.#commands.count;
+    this.#until = now + GATHER_MS;
+    if (this.#commands.hasUnsent) this.#context.schedule();
+  }
+
+  /** Holds no command back until the next large group. */
+  end(): void {
+    this.#awaited = null;
+    this.#until = Number.NEGATIVE_INFINITY;
+  }
+}

@@ -1,0 +1,103 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { NodeId } from "../../raft/types.ts";
+import { oldProgramText } from "../observe/log-problem.ts";
+import { NOT_A_MEMBER } from "../peers/discovery/open-slots.ts";
+
+/** Errors for clients and peers that a node cannot serve. */
+
+/** `why`: called for the cause where no leader is known. */
+export function notLeaderError(
+  leader: NodeId | null,
+  leaderUrl: string | null,
+  why: () => string | null,
+): RaftLiteError {
+  if (leader === null) return noLeaderError("No leader is known", "none", why());
+  return new RaftLiteError("not-leader", "Not leader", { status: 403, details: { leader, leaderUrl } });
+}
+
+/** `message` says what became of the request; `cause`, where it is known, why there is no leader. */
+export function noLeaderError(
+  message: string,
+  outcome: "none" | "unknown",
+  cause: string | null,
+): RaftLiteError {
+  const full = cause === null ? message : `${message} (${cause})`;
+  return new RaftLiteError("no-leader", full, { status: 503, details: { outcome } });
+}
+
+/** For a command that was for this node as leader only. */
+export function deposedError(
+  outcome: "none" | "unknown",
+  leader: NodeId | null,
+  leaderUrl: string | null,
+  why: () => string | null,
+): RaftLiteError {
+  if (outcome === "none") return notLeaderError(leader, leaderUrl, why);
+  const message = "this node lost its leadership; the command may have been carried out, or may yet be";
+  return new RaftLiteError("not-leader", message, { status: 503, details: { outcome, leader } });
+}
+
+export function overloadedError(waiting: number): RaftLiteError {
+  const message = `too much is waiting at this node (${waiting} requests): try again soon`;
+  return new RaftLiteError("overloaded", message, { status: 429 });
+}
+
+/** The code of a command that finds no room. Between nodes it is the reason of a refused one. */
+export const STORAGE_FULL = "storage-full";
+
+export function storageFullError(): RaftLiteError {
+  const message =
+    "the disks of the cluster are nearly full, and the command was not carried out: delete keys, or give the nodes more room";
+  return new RaftLiteError(STORAGE_FULL, message, { status: 507, details: { outcome: "none" } });
+}
+
+export function tooLargeError(bytes: number, limitBytes: number): RaftLiteError {
+  const message = `a command is at most ${limitBytes} bytes, this one is ${bytes}`;
+  return new RaftLiteError("command-too-large", message, { status: 413 });
+}
+
+/** `outcome`: what is certain of a write that is refused so. */
+export function unavailableError(
+  code: "stopping" | "failed",
+  id: NodeId,
+  outcome: "none" | "unknown",
+): RaftLiteError {
+  const message = code === "failed" ? `node ${id} has failed` : `node ${id} is stopping`;
+  return new RaftLiteError(code, message, { status: 503, details: { outcome } });
+}
+
+/** At a node for which there is no place in the cluster; `reason` is one line. */
+export function notAMemberError(reason: string, outcome: "none" | "unknown"): RaftLiteError {
+  return new RaftLiteError(NOT_A_MEMBER, reason, { status: 503, details: { outcome } });
+}
+
+/** At a node whose program cannot apply what is committed. */
+export function oldProgramError(problem: string, outcome: "none" | "unknown"): RaftLiteError {
+  return new RaftLiteError("program-too-old", oldProgramText(problem), { status: 503, details: { outcome } });
+}
+
+/** For a command that not all members are known to know. */
+export function olderMembersError(): RaftLiteError {
+  const message =
+    "the command is new, and not all members are known to run a program that knows it: it was not carried out. Send it again " +
+    "when they do";
+  return new RaftLiteError("older-members", message, { status: 409, details: { outcome: "none" } });
+}
+
+/** For a read that asks no majority, at a node that may lack acknowledged commands from before its start. */
+export function commitUnknownError(): RaftLiteError {
+  const message =
+    "this node was started again and has not found out yet which of its newest entries were committed; " +
+    "it does when there is a leader";
+  return new RaftLiteError("commit-unknown", message, { status: 503, details: { outcome: "none" } });
+}
+
+/** For a read that asks no majority, at a node that has not got the cluster's data yet. */
+export function noDataError(id: NodeId): RaftLiteError {
+  const message = `node ${id} has no data yet: ask another node, or wait until its /health answers 200`;
+  return new RaftLiteError("no-data", message, { status: 503, details: { outcome: "none" } });
+}
+
+export function isLogChanged(error: unknown): boolean {
+  return error instanceof RaftLiteError && error.code === "log-changed";
+}

@@ -1,0 +1,290 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { LogIndex, NodeId } from "../../raft/types.ts";
+import { recordTakenOver } from "../../storage/install-snapshot.ts";
+import { lackingSpaceText } from "../disk-quota.ts";
+import type { NodeContext } from "../node-context.ts";
+import type { Exchanges } from "../peers/transport/peer-rpc.ts";
+import type { SnapshotPart } from "../wire/messages.ts";
+import type { Frame, SnapshotEnd, SnapshotHead } from "./frames.ts";
+import { damagedSnapshot, FrameReader, SNAPSHOT_FORMAT } from "./frames.ts";
+import { IncomingTables } from "./incoming-tables.ts";
+
+/** What is asked for at once. Less after a failed call, so that a part gets through a slow link in time. */
+const MOST_BYTES = 256 << 10;
+const LEAST_BYTES = 16 << 10;
+/** The pause after a failed call. */
+const RETRY_MS = 100;
+/** A part that has not come by then is asked for again. So is a snapshot that this node could not use. */
+const PATIENCE_MS = 10_000;
+/** After a full part the node rests for this share of the time that it took, so that the leader has time for its clients. */
+const REST_SHARE = 0.75;
+const LONGEST_REST_MS = 50;
+/** A snapshot for which the disk was too small is asked for again after this time, because the data may have shrunk. */
+const RETRY_WITHOUT_SPACE_MS = 60_000;
+/** The same rows may fill their pages less well here than at the sender. */
+const SIZE_MARGIN = 1.05;
+const ENTRIES = "entries";
+
+/** The snapshot that is being read. */
+interface Reading {
+  readonly from: NodeId;
+  /** The end of this node's log when it began to read. */
+  readonly lastIndex: LogIndex;
+  readonly frames: FrameReader;
+  /** Its number at the sender; 0: not known yet. */
+  number: number;
+  offset: number;
+  /** The disk space that it takes, by its head; 0: not known. */
+  bytes: number;
+  /** The free disk space when the node began to read. */
+  readonly freeBefore: number;
+  /** When the part that is on its way was asked for. null: none is. */
+  askedAt: number | null;
+  /** Frames that have arrived and are to be written. */
+  arrived: Frame[];
+  /** Whether tables are left from an earlier snapshot. */
+  hasOldTables: boolean;
+  end: SnapshotEnd | null;
+}
+
+/**
+ * Reads the snapshot that the leader offers, because it no longer has the entries that this node needs. Rows are written to
+ * tables of their own as they arrive, each part with the node's next write. The node keeps its log and votes by it until all
+ * is there.
+ *
+ * A new leader gives another snapshot. Entries never change, so those that are there are kept, and only the others are read.
+ */
+export class FetchedSnapshot {
+  readonly #context: NodeContext;
+  readonly #exchanges: Exchanges;
+  readonly #tables: IncomingTables;
+  #reading: Reading | null = null;
+  #maxBytes = MOST_BYTES;
+  /** The last entry that is written. */
+  #lastEntry: LogIndex = 0;
+  /** Where the log begins that these entries make: the latest start of all snapshots that they come from. */
+  #start: SnapshotHead["start"] = { index: 0, time: 0, commands: 0 };
+  /** The latest `SnapshotHead.applied` of all these snapshots. */
+  #applied: LogIndex = 0;
+  /** No snapshot is asked for before that. */
+  #notBefore = 0;
+  /** No snapshot is asked for until so much disk space is free, or until that time. */
+  #waitsFor = { free: 0, until: 0 };
+  /** When the last part was asked for, if it was a full one and no rest has followed it yet. */
+  #busySince: number | null = null;
+  /** When the present rest is over; Infinity: there is none. */
+  restsUntil = Number.POSITIVE_INFINITY;
+
+  constructor(context: NodeContext, exchanges: Exchanges) {
+    this.#context = context;
+    this.#exchanges = exchanges;
+    const { storage, stateMachine } = context.options;
+    this.#tables = new IncomingTables(storage.sql, stateMachine.stateTables);
+  }
+
+  /** Whether rows are to be written, or are not needed any more and are to be removed. */
+  get needsWrite(): boolean {
+    if (this.#tables.areOldLeft) return true;
+    return this.#reading === null ? this.#tables.areBegun : this.#reading.arrived.length > 0;
+  }
+
+  /** Whether the database holds rows of a snapshot that is not complete, or rows that one has replaced. */
+  get takesSpace(): boolean {
+    return this.#tables.areBegun || this.#tables.areOldLeft;
+  }
+
+  /** Asks for the next part, if there is one to ask for. */
+  poll(now: number): void {
+    const { raft, id, log, room } = this.#context;
+    if (now >= this.restsUntil) this.restsUntil = Number.POSITIVE_INFINITY;
+    const from = raft.snapshotFrom;
+    if (from === null) {
+      room.lackingForSnapshot = 0;
+      // The leader may have changed. The next one offers a snapshot too, unless it still has what this node needs.
+      if (this.#reading !== null && log.lastIndex > this.#reading.lastIndex) this.#reading = null;
+      return;
+    }
+    if (now < this.#notBefore) return;
+    if (now < this.#waitsFor.until && (room.space?.free ?? 0) < this.#waitsFor.free) return;
+    this.#waitsFor.until = 0;
+    if (this.#reading?.from !== from) this.#begin(from);
+    const reading = this.#reading!;
+    const isWaiting = reading.askedAt !== null && now < reading.askedAt + PATIENCE_MS;
+    if (isWaiting || reading.arrived.length > 0 || reading.end !== null) return;
+    // Rows that find no room would end the node.
+    if (reading.offset > 0 && room.lacking(MOST_BYTES) > 0) {
+      this.#waitForSpace(reading, Math.max(MOST_BYTES, reading.bytes - reading.offset));
+      return;
+    }
+    if (this.#busySince !== null) {
+      this.restsUntil = now + Math.min(LONGEST_REST_MS, REST_SHARE * (now - this.#busySince));
+      this.#notBefore = this.restsUntil;
+      this.#busySince = null;
+      return;
+    }
+    reading.askedAt = now;
+    const { number: snapshot, offset } = reading;
+    const part = { snapshot, offset, maxBytes: this.#maxBytes, after: this.#lastEntry };
+    this.#exchanges.post({ type: "SnapshotRequest", from: id, to: from, ...part }, false);
+  }
+
+  #begin(from: NodeId): void {
+    const { log, reporter, room } = this.#context;
+    reporter.report({ type: "snapshot-begun", from, after: log.lastIndex });
+    this.#reading = {
+      from,
+      lastIndex: log.lastIndex,
+      frames: new FrameReader(),
+      number: 0,
+      offset: 0,
+      bytes: 0,
+      freeBefore: room.space?.free ?? 0,
+      askedAt: null,
+      arrived: [],
+      hasOldTables: true,
+      end: null,
+    };
+  }
+
+  take({ from, snapshot, offset, bytes, isLast }: SnapshotPart): void {
+    const reading = this.#reading;
+    if (reading === null || reading.from !== from || offset !== reading.offset) return;
+    // The sender has none to give now, and is asked again after a while.
+    if (snapshot === 0 && reading.number === 0) return;
+    if (bytes.length === MOST_BYTES) this.#busySince = reading.askedAt;
+    reading.askedAt = null;
+    if (snapshot === 0 || (reading.number !== 0 && snapshot !== reading.number)) {
+      // The sender has been started again, or this node did not ask for too long.
+      this.#reading = null;
+      return;
+    }
+    reading.number = snapshot;
+    reading.offset += bytes.length;
+    this.#maxBytes = Math.min(MOST_BYTES, 2 * this.#maxBytes);
+    try {
+      for (const frame of reading.frames.read(bytes)) {
+        if (frame.kind === "head") this.#checkHead(frame.head);
+        else if (frame.kind === "rows") this.#tables.check(frame.rows);
+        reading.arrived.push(frame);
+      }
+      if (isLast && reading.arrived.at(-1)?.kind !== "end") throw damagedSnapshot("it has no end");
+    } catch (error) {
+      if (!(error instanceof RaftLiteError)) throw error;
+      this.#giveUp(error.message);
+      return;
+    }
+    this.#checkSpace(reading);
+  }
+
+  /** The first part tells the size of the snapshot, so a disk that is too small is not filled in vain. */
+  #checkSpace(reading: Reading): void {
+    const { room } = this.#context;
+    const [first] = reading.arrived;
+    if (first?.kind === "head" && first.head.after === 0) reading.bytes = first.head.bytes ?? 0;
+    const needed = SIZE_MARGIN * reading.bytes + MOST_BYTES;
+    if (first?.kind === "head" && room.lacking(needed) > 0) {
+      this.#waitForSpace(reading, needed);
+      return;
+    }
+    room.lackingForSnapshot = 0;
+    room.lookAgain();
+  }
+
+  /** Gives the snapshot up, because `bytes` more of it do not fit into the file system. */
+  #waitForSpace({ freeBefore }: Reading, bytes: number): void {
+    const { room, clock } = this.#context;
+    const lacking = room.lacking(bytes);
+    room.lackingForSnapshot = lacking;
+    this.#waitsFor = { free: freeBefore + lacking, until: clock.now() + RETRY_WITHOUT_SPACE_MS };
+    this.#giveUp(lackingSpaceText(lacking));
+  }
+
+  #checkHead({ format, after }: SnapshotHead): void {
+    if (format !== SNAPSHOT_FORMAT) {
+      const message = `it has format ${format}, and this release knows ${SNAPSHOT_FORMAT}: upgrade this node`;
+      throw new RaftLiteError("snapshot-unknown", message);
+    }
+    // An answer to an earlier request, when this node had more entries than now.
+    if (after > this.#lastEntry) throw damagedSnapshot(`it begins after entry ${after}`);
+  }
+
+  /** The call for the next part has failed. */
+  recordFailure(now: number): void {
+    this.#notBefore = now + RETRY_MS;
+    if (this.#reading !== null) this.#reading.askedAt = null;
+    this.#maxBytes = Math.max(LEAST_BYTES, this.#maxBytes / 2);
+  }
+
+  /** Writes what has arrived, or removes what is not needed, in the transaction of a write. */
+  write(): void {
+    this.#tables.removeSomeOld();
+    const reading = this.#reading;
+    if (reading === null) {
+      if (this.#tables.areBegun) this.#tables.remove();
+      this.#lastEntry = 0;
+      return;
+    }
+    if (reading.arrived.length === 0) return;
+    if (reading.hasOldTables) this.#tables.remove(this.#lastEntry > 0 ? ENTRIES : undefined);
+    reading.hasOldTables = false;
+    const frames = reading.arrived;
+    reading.arrived = [];
+    for (const frame of frames) {
+      if (frame.kind === "head") {
+        const isFirst = this.#lastEntry === 0;
+        const { start, applied } = frame.head;
+        if (isFirst || start.index > this.#start.index) this.#start = start;
+        this.#applied = isFirst ? applied : Math.max(applied, this.#applied);
+      } else if (frame.kind === "rows") {
+        this.#tables.add(frame.rows);
+        if (frame.rows.table === ENTRIES)
+          this.#lastEntry = Math.max(this.#lastEntry, frame.rows.rows.at(-1)![0] as number);
+      } else {
+        this.#takeEnd(reading, frame.end);
+      }
+    }
+  }
+
+  #takeEnd(reading: Reading, end: SnapshotEnd): void {
+    try {
+      this.#tables.checkEnd(end);
+      reading.end = end;
+    } catch (error) {
+      if (!(error instanceof RaftLiteError)) throw error;
+      this.#giveUp(error.message);
+    }
+  }
+
+  /**
+   * All of it is written: returns what puts it in the place of this node's own data, in a transaction of its own. The node
+   * must have stopped by then, and must start again from its storage. null: the snapshot is not complete, or not needed any
+   * more.
+   */
+  finish(): (() => void) | null {
+    const end = this.#reading?.end ?? null;
+    if (end === null) return null;
+    const { log, options, applier } = this.#context;
+    if (end.index < this.#applied || end.index < this.#lastEntry || end.contained < this.#start.index) {
+      // An earlier sender has removed entries that this state still needs, or has given later ones.
+      this.#giveUp("it is older than the entries that were read before");
+      return null;
+    }
+    if (end.index <= log.lastIndex && log.termAt(end.index) === end.term) {
+      // The log has caught up in another way. It may have later entries that this node has acknowledged.
+      this.#reading = null;
+      return null;
+    }
+    return () => {
+      applier.dropUnflushed();
+      this.#tables.replaceOwn(end.tables, end.schema);
+      recordTakenOver(options.storage.sql, { ...end, start: this.#start });
+    };
+  }
+
+  #giveUp(problem: string): void {
+    this.#context.reporter.report({ type: "snapshot-failed", problem });
+    this.#reading = null;
+    this.#lastEntry = 0;
+    this.#notBefore = this.#context.clock.now() + PATIENCE_MS;
+  }
+}

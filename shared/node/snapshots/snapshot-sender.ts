@@ -1,0 +1,142 @@
+import { joinBytes } from "../../join-bytes.ts";
+import type { LogIndex, NodeId } from "../../raft/types.ts";
+import type { NodeContext } from "../node-context.ts";
+import type { Exchanges } from "../peers/transport/peer-rpc.ts";
+import { endsOnlyCopy } from "../state-machine/table-copies.ts";
+import type { SnapshotRequest } from "../wire/messages.ts";
+import { readSnapshot } from "./snapshot.ts";
+
+/** A reader that has not asked for so long has gone. */
+const PATIENCE_MS = 30_000;
+/** The same where space is wanted, and where calls to the reader fail too. */
+const PRESSED_PATIENCE_MS = 5000;
+const UNREACHABLE_PATIENCE_MS = 500;
+/** So long a follower may take to start from its snapshot, and to ask for the entries after it. */
+const START_PATIENCE_MS = 600_000;
+const MOST_BYTES = 1 << 20;
+
+/** A snapshot that a follower reads. */
+interface Served {
+  readonly number: number;
+  readonly frames: Generator<Uint8Array, LogIndex>;
+  /** The bytes from `offset` on that have been made. They may be asked for again. */
+  made: Uint8Array;
+  offset: number;
+  /** The last entry that the snapshot holds as applied. null: it is not complete yet. */
+  index: LogIndex | null;
+  askedAt: number;
+}
+
+/** Gives snapshots to followers that need entries which this node no longer has. Each follower reads one of its own. */
+export class ServedSnapshots {
+  readonly #context: NodeContext;
+  readonly #exchanges: Exchanges;
+  readonly #served = new Map<NodeId, Served>();
+
+  constructor(context: NodeContext, exchanges: Exchanges) {
+    this.#context = context;
+    this.#exchanges = exchanges;
+  }
+
+  /** While one is read, the log must not be shortened. */
+  get areRead(): boolean {
+    for (const { index } of this.#served.values()) if (index === null) return true;
+    return false;
+  }
+
+  /** The last entry in the snapshot that this follower has been given lately; 0: there is none. */
+  givenTo(follower: NodeId): LogIndex {
+    return this.#served.get(follower)?.index ?? 0;
+  }
+
+  answer(request: SnapshotRequest, now: number): void {
+    const { from, offset } = request;
+    const answer = { type: "SnapshotPart", from: this.#context.id, to: from, offset } as const;
+    const length = Math.min(request.maxBytes, MOST_BYTES);
+    const served = this.#read(request, length);
+    if (served === null) {
+      this.#exchanges.post({ ...answer, snapshot: 0, bytes: new Uint8Array(0), isLast: false }, false);
+      return;
+    }
+    served.askedAt = now;
+    const bytes = served.made.subarray(0, length);
+    const isLast = served.index !== null && bytes.length === served.made.length;
+    this.#exchanges.post({ ...answer, snapshot: served.number, bytes, isLast }, false);
+  }
+
+  /** Makes the bytes that are asked for. null: they cannot be given. */
+  #read(request: SnapshotRequest, length: number): Served | null {
+    try {
+      const served = this.#find(request);
+      if (served === null || request.offset < served.offset) return null;
+      makeBytes(served, request.offset, length);
+      return served;
+    } catch (error) {
+      if (!endsOnlyCopy(error)) throw error;
+      this.#end(request.from);
+      this.#context.reporter.report({ type: "snapshot-not-sent", to: request.from, problem: error.message });
+      return null;
+    }
+  }
+
+  #find({ from, snapshot, after }: SnapshotRequest): Served | null {
+    const known = this.#served.get(from);
+    if (snapshot !== 0) return known?.number === snapshot ? known : null;
+    this.#end(from);
+    const { options, log, applier, clock } = this.#context;
+    const { storage, host } = options;
+    const copy = applier.copyState();
+    if (copy === null) return null;
+    const served: Served = {
+      number: host.random32() + 1,
+      frames: readSnapshot({ storage, log, copy }, after),
+      made: new Uint8Array(0),
+      offset: 0,
+      index: null,
+      askedAt: clock.now(),
+    };
+    this.#served.set(from, served);
+    return served;
+  }
+
+  /** Forgets readers that have gone. */
+  expire(now: number): void {
+    for (const [follower, { askedAt, index }] of this.#served) {
+      if (askedAt + (index === null ? PATIENCE_MS : START_PATIENCE_MS) <= now) this.#end(follower);
+    }
+  }
+
+  /** Forgets readers sooner, because the log that they hold up takes space. One that comes back keeps the entries that it has. */
+  endIdle(now: number, canReach: (follower: NodeId) => boolean): void {
+    for (const [follower, { askedAt, index }] of this.#served) {
+      const patienceMs = canReach(follower) ? PRESSED_PATIENCE_MS : UNREACHABLE_PATIENCE_MS;
+      if (index === null && askedAt + patienceMs <= now) this.#end(follower);
+    }
+  }
+
+  close(): void {
+    for (const follower of [...this.#served.keys()]) this.#end(follower);
+  }
+
+  #end(follower: NodeId): void {
+    this.#served.get(follower)?.frames.return(0);
+    this.#served.delete(follower);
+  }
+}
+
+/** Makes `length` bytes from `offset` on, or all that are left. The reader has those before. */
+function makeBytes(served: Served, offset: number, length: number): void {
+  const parts = [served.made.subarray(offset - served.offset)];
+  served.offset = offset;
+  for (let made = parts[0]!.length; made < length && served.index === null; ) {
+    const { done, value } = served.frames.next();
+    if (done) {
+      served.index = value;
+    } else {
+      parts.push(value);
+      made += value.length;
+    }
+  }
+  if (parts.length > 1) served.made = joinBytes(parts);
+  else served.made = parts[0]!;
+}

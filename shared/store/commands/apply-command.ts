@@ -1,0 +1,73 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { KeySpace } from "../key-space.ts";
+import { isAbsent } from "../key-state.ts";
+import { compareBytes } from "../keys.ts";
+import { extraAfterPut } from "../tables/key-extra.ts";
+import { putIfOther } from "./put-if-other.ts";
+import type { ShownValue } from "./results.ts";
+import { showValue } from "./results.ts";
+import type { ByteRange, Command } from "./text-commands.ts";
+import { parseCommand } from "./text-commands.ts";
+
+/** SET: "OK". DEL: the number of deleted keys. CAS: whether the old value matched. GET: the value, or null. */
+export type CommandResult = "OK" | 0 | 1 | boolean | ShownValue | null;
+
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/**
+ * Applies the text command in the body of entry `revision`. `keepsSame`: to set what is there changes nothing. Throws like
+ * `parseCommand`, before it changes anything.
+ */
+export function applyCommand(
+  space: KeySpace,
+  revision: number,
+  body: Uint8Array,
+  keepsSame: boolean,
+): CommandResult {
+  const command = parseBody(body);
+  const { key } = command;
+  switch (command.verb) {
+    case "GET": {
+      // Clients' reads do not go through the log, but an entry may still contain one.
+      const found = space.read(key);
+      return found === null ? null : showValue(found.value);
+    }
+    case "DEL": {
+      const record = space.find(key);
+      if (isAbsent(record)) return 0;
+      space.staged.delete(revision, record);
+      space.commit(revision);
+      return 1;
+    }
+    case "CAS": {
+      const found = space.read(key);
+      if (found === null || compareBytes(found.value, slice(body, command.expected)) !== 0) return false;
+      break;
+    }
+    case "SET":
+      break;
+  }
+  const { offset, length } = command.value;
+  const record = space.find(key);
+  if (keepsSame) putIfOther(space, revision, record, body, offset, length, 0, extraAfterPut(record));
+  else space.staged.put(revision, record, body, offset, length, 0, null);
+  space.commit(revision);
+  return command.verb === "SET" ? "OK" : true;
+}
+
+/** Refuses a body with space around the command, because the ranges of the command count bytes of the trimmed text. */
+function parseBody(body: Uint8Array): Command {
+  let text: string;
+  try {
+    text = decoder.decode(body);
+  } catch {
+    throw new RaftLiteError("bad-command", "the command is not UTF-8", { status: 400 });
+  }
+  const command = parseCommand(text);
+  if (command.text.length === text.length) return command;
+  throw new RaftLiteError("bad-command", "the command has space around it", { status: 400 });
+}
+
+function slice(body: Uint8Array, range: ByteRange): Uint8Array {
+  return body.subarray(range.offset, range.offset + range.length);
+}

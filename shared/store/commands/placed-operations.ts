@@ -1,0 +1,137 @@
+import { ByteReader, decodeKey } from "../bytes.ts";
+import { FLAGS_RANGE, parseFlags } from "../flags.ts";
+import {
+  ATOMIC,
+  badOperation,
+  checkCount,
+  checkEncodedKeyOf,
+  checkNumbers,
+  DELETE,
+  HAS_CAS,
+  MAX_OPERATIONS,
+  PUT,
+  RECURSE,
+  WIDE_FLAGS,
+} from "./operation-rules.ts";
+import type { Batch, Operation } from "./operations.ts";
+
+const NO_CAS = -1;
+
+/** The number of operations that the body announces. Throws like `decodeOperations`. */
+export function operationCount(bytes: Uint8Array): number {
+  const reader = new ByteReader(bytes);
+  reader.byte();
+  return reader.varint();
+}
+
+/**
+ * The operations of one entry, with an array for each field and the place of each key and value in the entry's bytes. One
+ * object for each operation would make garbage a hundred thousand times a second.
+ */
+export class PlacedOperations {
+  atomic = false;
+  /** Whether any operation has a `cas`. */
+  hasCas = false;
+  length = 0;
+  readonly keyOffsets = new Int32Array(MAX_OPERATIONS);
+  readonly keyLengths = new Int32Array(MAX_OPERATIONS);
+  /** PUT, DELETE, or DELETE | RECURSE. */
+  readonly #kinds = new Uint8Array(MAX_OPERATIONS);
+  readonly #cas = new Float64Array(MAX_OPERATIONS);
+  readonly flags = new Float64Array(MAX_OPERATIONS);
+  /** See `Flags`. null: no operation has such flags. */
+  exactFlags: (string | undefined)[] | null = null;
+  readonly valueOffsets = new Int32Array(MAX_OPERATIONS);
+  readonly valueLengths = new Int32Array(MAX_OPERATIONS);
+
+  isPut(position: number): boolean {
+    return this.#kinds[position] === PUT;
+  }
+
+  isRecursive(position: number): boolean {
+    return this.#kinds[position] === (DELETE | RECURSE);
+  }
+
+  /** null: the operation has no condition. */
+  cas(position: number): number | null {
+    const cas = this.#cas[position]!;
+    return cas === NO_CAS ? null : cas;
+  }
+
+  /**
+   * Reads the bytes of `encodeOperations`, and replaces what this object held. Refuses keys that are not UTF-8 only with
+   * `decodesKeys`. Throws like `decodeOperations`.
+   */
+  read(bytes: Uint8Array, decodesKeys: boolean): void {
+    const reader = new ByteReader(bytes);
+    const flags = reader.byte();
+    const count = reader.varint();
+    checkCount(count);
+    this.length = count;
+    this.hasCas = false;
+    this.exactFlags = flags & WIDE_FLAGS ? [] : null;
+    for (let position = 0; position < count; position++) {
+      const kind = reader.byte();
+      const keyLength = reader.varint();
+      const keyOffset = reader.skip(keyLength);
+      if (decodesKeys) decodeKey(bytes, keyOffset, keyLength);
+      this.keyOffsets[position] = keyOffset;
+      this.keyLengths[position] = keyLength;
+      this.#readRest(reader, kind, position, keyLength);
+    }
+    if ((flags & ~(ATOMIC | WIDE_FLAGS)) !== 0 || !reader.atEnd)
+      throw badOperation("not a list of operations");
+    this.atomic = (flags & ATOMIC) !== 0;
+  }
+
+  #readRest(reader: ByteReader, kind: number, position: number, keyLength: number): void {
+    const cas = kind & HAS_CAS ? reader.varint() : null;
+    const type = kind & ~HAS_CAS;
+    let flags = 0;
+    let valueOffset = 0;
+    let valueLength = 0;
+    if (type === PUT) {
+      if (this.exactFlags === null) flags = reader.varint();
+      else {
+        const wide = parseFlags(reader.text());
+        if (wide === null) throw badOperation(`flags is not ${FLAGS_RANGE}`, position);
+        ({ flags, exactFlags: this.exactFlags[position] } = wide);
+      }
+      valueLength = reader.varint();
+      valueOffset = reader.skip(valueLength);
+    } else if (type !== DELETE && type !== (DELETE | RECURSE)) {
+      throw badOperation(`operation of unknown kind ${kind}`);
+    }
+    const recurse = type === (DELETE | RECURSE);
+    checkNumbers(cas, flags, recurse, position);
+    checkEncodedKeyOf(position, keyLength, recurse);
+    if (cas !== null) this.hasCas = true;
+    this.#kinds[position] = type;
+    this.#cas[position] = cas ?? NO_CAS;
+    this.flags[position] = flags;
+    this.valueOffsets[position] = valueOffset;
+    this.valueLengths[position] = valueLength;
+  }
+}
+
+/** Shared by all calls of `decodeOperations`, which never awaits. */
+const decoded = new PlacedOperations();
+
+/**
+ * The inverse of `encodeOperations`, and throws like it. Values are views of `bytes`. A list may have its flags in decimal digits
+ * although none needs them. Logs can hold such lists, so refusing them would make replicas of different releases differ.
+ */
+export function decodeOperations(bytes: Uint8Array): Batch {
+  decoded.read(bytes, true);
+  const { atomic, length, keyOffsets, keyLengths, flags, valueOffsets, valueLengths } = decoded;
+  const operations = Array.from({ length }, (_, position): Operation => {
+    const key = decodeKey(bytes, keyOffsets[position]!, keyLengths[position]!);
+    const cas = decoded.cas(position);
+    if (!decoded.isPut(position)) return { type: "delete", key, recurse: decoded.isRecursive(position), cas };
+    const offset = valueOffsets[position]!;
+    const value = bytes.subarray(offset, offset + valueLengths[position]!);
+    const exactFlags = decoded.exactFlags?.[position];
+    return { type: "put", key, value, flags: flags[position]!, ...(exactFlags && { exactFlags }), cas };
+  });
+  return { atomic, operations };
+}

@@ -1,0 +1,10 @@
+import { printable } from "../../printable.ts";
+
+/** The most code units of a client's text in a message. */
+const LIMIT = 64;
+
+/** A client's text for use in a message: in quotes, shortened, and safe to print. */
+export function quote(text: string): string {
+  // The slice may end with half a surrogate pair, which JSON escapes.
+  return printable(JSON.stringify(text.length > LIMIT ? `${text.slice(0, LIMIT)}…` : text));
+}

@@ -1,0 +1,32 @@
+import { toBase64 } from "../../base64.ts";
+
+/** The result of one operation, with the names of POST /v1/kv. */
+export interface OperationResult {
+  readonly ok: boolean;
+  /**
+   * If the operation was done: the index of its change, or 0 if there was nothing to delete. If not: the index of its key, or 0
+   * if the key is absent.
+   */
+  readonly ModifyIndex: number;
+  /** Why the operation was not done: its `cas` did not match, or that of another operation in an atomic batch. */
+  readonly code?: "cas-failed" | "rolled-back";
+}
+
+/** The result of a batch. `ok` is false if the batch was atomic and one operation was refused. */
+export interface BatchResult {
+  readonly ok: boolean;
+  readonly results: readonly OperationResult[];
+}
+
+/** A value as /command shows it: text, or base64 if it is not UTF-8. */
+export type ShownValue = string | { readonly base64: string };
+
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+export function showValue(value: Uint8Array): ShownValue {
+  try {
+    return decoder.decode(value);
+  } catch {
+    return { base64: toBase64(value) };
+  }
+}

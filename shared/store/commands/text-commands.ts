@@ -1,0 +1,178 @@
+import { RaftLiteError } from "../../errors.ts";
+import { checkKeySize } from "../keys.ts";
+import { quote } from "./quote.ts";
+
+/** The place of a part in the UTF-8 of its command. */
+export interface ByteRange {
+  readonly offset: number;
+  readonly length: number;
+}
+
+/** The parts of a text command. Ranges count bytes of `text`, which is the command without the space around it. */
+export type Command = { readonly text: string; readonly key: string } & (
+  | { readonly verb: "SET"; readonly value: ByteRange }
+  | { readonly verb: "GET" | "DEL" }
+  | { readonly verb: "CAS"; readonly expected: ByteRange; readonly value: ByteRange }
+);
+
+const VERBS = "the verbs are SET k=v, GET k, DEL k and CAS k old new";
+const encoder = new TextEncoder();
+
+/**
+ * Reads a text command of the log (schema TEXT_SCHEMA):
+ *
+ *     SET k=v         splits at the first `=`, and drops the space around it and around the value. `SET k=` sets an empty value
+ *     GET k
+ *     DEL k
+ *     CAS k old new   exactly three words
+ *
+ * Verbs may have any letter case. A value may contain any text, also control characters and line breaks. A key contains neither
+ * space nor control characters. "Space" is what JavaScript's `trim` removes. It is defined here, because all nodes must read a
+ * text alike, and their engines may know different versions of Unicode.
+ *
+ * Throws RaftLiteError `bad-command` 400, `unknown-verb` 400 or `key-too-large` 413. The same function refuses a command when
+ * it comes in and when the log is applied, with the same result on all nodes. So its rules can change only with a new schema.
+ */
+export function parseCommand(input: string): Command {
+  const text = trim(input);
+  if (text === "") throw badCommand("the command is empty");
+  if (!text.isWellFormed()) throw badCommand("the command is not well-formed Unicode");
+  const verbEnd = endOfWord(text, 0);
+  const verb = text.slice(0, verbEnd);
+  switch (verb.length === 3 && isAscii(verb) ? verb.toUpperCase() : verb) {
+    case "SET":
+      return parseSet(text, verbEnd);
+    case "GET":
+      return { verb: "GET", text, key: onlyKey("GET", text, verbEnd) };
+    case "DEL":
+      return { verb: "DEL", text, key: onlyKey("DEL", text, verbEnd) };
+    case "CAS":
+      return parseCas(text, verbEnd);
+    default: {
+      const message = `unknown verb ${quote(verb)}: ${VERBS}; for example: SET x=5`;
+      throw new RaftLiteError("unknown-verb", message, { status: 400 });
+    }
+  }
+}
+
+/**
+ * Parses a client's command, and returns it with the bytes for the log. It must be one line, which the log does not demand:
+ * otherwise two commands that were pasted into one body would become one value. A client can set a value with line breaks by
+ * /v1/kv. Throws like `parseCommand`.
+ */
+export function acceptCommand(input: string): { readonly command: Command; readonly bytes: Uint8Array } {
+  const command = parseCommand(input);
+  if (/[\n\r]/.test(command.text)) {
+    throw badCommand("a command is one line; PUT /v1/kv/KEY takes a value with line breaks");
+  }
+  return { command, bytes: encoder.encode(command.text) };
+}
+
+function parseSet(text: string, verbEnd: number): Command {
+  const keyStart = skipSpace(text, verbEnd);
+  const equals = text.indexOf("=", keyStart);
+  if (equals < 0) throw badCommand("SET needs a key, an = and a value");
+  const key = checkKey("SET", trim(text.slice(keyStart, equals)));
+  return { verb: "SET", text, key, value: byteRange(text, skipSpace(text, equals + 1), text.length) };
+}
+
+function onlyKey(verb: "GET" | "DEL", text: string, verbEnd: number): string {
+  const start = skipSpace(text, verbEnd);
+  const end = endOfWord(text, start);
+  if (start === end || end !== text.length) throw badCommand(`${verb} takes one word, the key`);
+  return checkKey(verb, text.slice(start, end));
+}
+
+function parseCas(text: string, verbEnd: number): Command {
+  const keyStart = skipSpace(text, verbEnd);
+  const keyEnd = endOfWord(text, keyStart);
+  const oldStart = skipSpace(text, keyEnd);
+  const oldEnd = endOfWord(text, oldStart);
+  const newStart = skipSpace(text, oldEnd);
+  const newEnd = endOfWord(text, newStart);
+  if (newStart === newEnd || newEnd !== text.length)
+    throw badCommand("CAS takes three words: the key, the old value and the new one");
+  return {
+    verb: "CAS",
+    text,
+    key: checkKey("CAS", text.slice(keyStart, keyEnd)),
+    expected: byteRange(text, oldStart, oldEnd),
+    value: byteRange(text, newStart, newEnd),
+  };
+}
+
+function checkKey(verb: string, key: string): string {
+  if (key === "") throw badCommand(`${verb} needs a key`);
+  for (let at = 0; at < key.length; at++) {
+    const unit = key.charCodeAt(at);
+    if (isSpace(unit)) throw badCommand(`the key ${quote(key)} holds a space`);
+    if (isControl(unit)) throw badCommand(`the key ${quote(key)} holds a control character`);
+  }
+  checkKeySize(key);
+  return key;
+}
+
+function badCommand(what: string): RaftLiteError {
+  return new RaftLiteError("bad-command", `${what}: ${VERBS}; for example: SET x=5`, { status: 400 });
+}
+
+function trim(text: string): string {
+  let end = text.length;
+  while (end > 0 && isSpace(text.charCodeAt(end - 1))) end--;
+  const start = skipSpace(text, 0);
+  return start < end ? text.slice(start, end) : "";
+}
+
+function skipSpace(text: string, from: number): number {
+  let at = from;
+  while (at < text.length && isSpace(text.charCodeAt(at))) at++;
+  return at;
+}
+
+function endOfWord(text: string, from: number): number {
+  let at = from;
+  while (at < text.length && !isSpace(text.charCodeAt(at))) at++;
+  return at;
+}
+
+function byteRange(text: string, start: number, end: number): ByteRange {
+  return { offset: utf8Length(text, 0, start), length: utf8Length(text, start, end) };
+}
+
+/** Bytes of the UTF-8 of well-formed text between two positions that split no surrogate pair. */
+function utf8Length(text: string, start: number, end: number): number {
+  let length = end - start;
+  for (let at = start; at < end; at++) {
+    const unit = text.charCodeAt(at);
+    if (unit < 0x80) continue;
+    // A surrogate pair is two units and four bytes: two for each half.
+    length += unit < 0x800 || (unit >= 0xd800 && unit <= 0xdfff) ? 1 : 2;
+  }
+  return length;
+}
+
+/** ECMAScript's WhiteSpace and LineTerminator. */
+function isSpace(unit: number): boolean {
+  if (unit < 0x80) return unit === 0x20 || (unit >= 0x09 && unit <= 0x0d);
+  return (
+    unit === 0xa0 ||
+    unit === 0x1680 ||
+    (unit >= 0x2000 && unit <= 0x200a) ||
+    unit === 0x2028 ||
+    unit === 0x2029 ||
+    unit === 0x202f ||
+    unit === 0x205f ||
+    unit === 0x3000 ||
+    unit === 0xfeff
+  );
+}
+
+function isControl(unit: number): boolean {
+  return unit < 0x20 || (unit >= 0x7f && unit <= 0x9f);
+}
+
+/** Verbs must be ASCII, because some other letters have an ASCII upper case: that of the long s is S. */
+function isAscii(text: string): boolean {
+  for (let at = 0; at < text.length; at++) if (text.charCodeAt(at) > 0x7f) return false;
+  return true;
+}

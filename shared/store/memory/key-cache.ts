@@ -1,0 +1,256 @@
+import { decodeKey } from "../bytes.ts";
+import { MAX_OPERATIONS } from "../commands/operation-rules.ts";
+import type { KeyPlace } from "../keys.ts";
+import { compareKeys, encodeKey, MAX_KEY_BYTES } from "../keys.ts";
+import type { ChangeLog } from "../tables/change-log.ts";
+import { KeyHash } from "../tables/key-hash.ts";
+import type { RowState } from "../tables/key-row.ts";
+import type { KeyTables } from "../tables/key-tables.ts";
+import { DirtyKeys, sortedUnder } from "./dirty-keys.ts";
+import { KeyIndex } from "./key-index.ts";
+import type { SavedRecord } from "./key-record.ts";
+import { KeyRecord } from "./key-record.ts";
+
+/** When the table of keys is written. Memory grows with `dirtyKeys`, by a few hundred bytes a key. */
+export interface KeySpaceLimits {
+  /** The table is written when so many keys are newer in memory. */
+  readonly dirtyKeys: number;
+  /** The table is written after so many changes, because a start reads all changes that are not in it. */
+  readonly dirtyChanges: number;
+  /** The least number of keys that a flush writes to the table. A larger number blocks the event loop for longer. */
+  readonly keysPerFlush: number;
+  /** A flush is asked for while so many changes wait for their rows. */
+  readonly changesPerFlush: number;
+  /** The most keys that one entry's deletions of prefixes delete one by one. For more keys only the prefix is stored. */
+  readonly deletedKeys: number;
+  /** The same as long as an older release can open the data. It cannot once a deleted prefix is stored. */
+  readonly deletedKeysForOlder: number;
+  /** If an entry deletes so many prefixes, the keys under them are looked up before it is applied. */
+  readonly prefixesLookedUp: number;
+  /** So many deletions of prefixes may wait to be carried out before flushes are made longer for them. */
+  readonly deletionsWaiting: number;
+  /** A smaller entry is not trimmed to its live values. Left out: 256. */
+  readonly trimmedBytes?: number;
+}
+
+export const DEFAULT_LIMITS: KeySpaceLimits = {
+  dirtyKeys: 16_384,
+  dirtyChanges: 65_536,
+  keysPerFlush: 512,
+  changesPerFlush: 1024,
+  deletedKeys: 1000,
+  deletedKeysForOlder: 10_000,
+  prefixesLookedUp: 256,
+  deletionsWaiting: 8192,
+};
+
+/** Reading so many takes a few milliseconds. */
+const CHANGES_PER_STEP = 1024;
+
+/** The places of up to MAX_OPERATIONS keys in one byte string. */
+export interface KeyPlaces {
+  readonly length: number;
+  readonly keyOffsets: Int32Array;
+  readonly keyLengths: Int32Array;
+}
+
+/**
+ * Keys in memory: those whose newest state is not in the table of keys ("dirty"), and others that were changed lately, so that
+ * their next change need not read the table.
+ *
+ * The table is written in rounds. A round writes the keys that were dirty when it began, some with each flush. So the table may
+ * have older states than the log of changes, and a start reads the changes since the last complete round began.
+ */
+export class KeyCache {
+  /** The newest segment of changes that is in the table with all its keys; 0: none. */
+  writtenSegment: number;
+  readonly #tables: KeyTables;
+  readonly #log: ChangeLog;
+  readonly #limits: KeySpaceLimits;
+  /** The keys that were changed in this generation. */
+  #young = new KeyIndex();
+  /** The keys that were changed in the generation before. All dirty keys are in one of the two. */
+  #old = new KeyIndex();
+  readonly #hash = new KeyHash();
+  /** Used by `locate`: the hashes of all its keys. */
+  readonly #hashes = new Int32Array(MAX_OPERATIONS);
+  /** Used by `held`: the bytes of its key. */
+  readonly #text = new Uint8Array(MAX_KEY_BYTES);
+  #generation = 1;
+  /** The keys that were changed since the last round began. */
+  readonly #dirty = new DirtyKeys();
+  /** The number of changes since then. */
+  #changes = 0;
+  /** The keys of the current round, sorted. Those before `#written` are written. Empty: there is no round. */
+  #round: KeyRecord[] = [];
+  #written = 0;
+  /** The newest segment when the round began. */
+  #roundSegment = 0;
+
+  /** `writtenSegment`: from the table `keys_written`. Call `opening` before all other methods. */
+  constructor(tables: KeyTables, log: ChangeLog, writtenSegment: number, limits: KeySpaceLimits) {
+    this.writtenSegment = writtenSegment;
+    this.#tables = tables;
+    this.#log = log;
+    this.#limits = limits;
+  }
+
+  /** Reads the changes that the table does not have yet, in steps. After a snapshot there may be any number. */
+  *opening(): Generator<void, void> {
+    for (const change of this.#log.from(this.writtenSegment + 1)) {
+      const record = this.#heldAt(change.keyBytes) ?? new KeyRecord(change.key, change.keyBytes);
+      record.take(change);
+      this.addDirty(record);
+      if (++this.#changes % CHANGES_PER_STEP === 0) yield;
+    }
+  }
+
+  /** The record of a key, from memory or from the table. Throws like `encodeKey`. */
+  find(key: string): KeyRecord {
+    const held = this.held(key);
+    if (held !== undefined) return held;
+    const record = KeyRecord.named(key);
+    const state = this.#tables.find(record.keyBytes);
+    if (state === null) return record;
+    record.take(state);
+    record.rowSum = state.rowSum;
+    return record;
+  }
+
+  /** The record of a key, if it is in memory. */
+  held(key: string): KeyRecord | undefined {
+    const bytes = this.#text;
+    const { length } = key;
+    if (length > bytes.length) return this.#heldAt(encodeKey(key));
+    for (let at = 0; at < length; at++) {
+      const unit = key.charCodeAt(at);
+      if (unit >= 0x80) return this.#heldAt(encodeKey(key));
+      bytes[at] = unit;
+    }
+    return this.#heldAt(bytes, 0, length);
+  }
+
+  /**
+   * For each of these keys, in their order, its record if that is in memory, and otherwise its text. The keys have at most
+   * MAX_KEY_BYTES bytes. Throws like `decodeKey` for a key that is not UTF-8.
+   */
+  locate(bytes: Uint8Array, { keyOffsets, keyLengths, length: count }: KeyPlaces): (KeyRecord | string)[] {
+    const hashes = this.#hashes;
+    for (let at = 0; at < count; at++) hashes[at] = this.#hash.of(bytes, keyOffsets[at]!, keyLengths[at]!);
+    this.#young.prefetch(hashes, count);
+    const located: (KeyRecord | string)[] = [];
+    for (let at = 0; at < count; at++) {
+      const offset = keyOffsets[at]!;
+      const length = keyLengths[at]!;
+      located.push(this.#find(hashes[at]!, bytes, offset, length) ?? decodeKey(bytes, offset, length));
+    }
+    return located;
+  }
+
+  #heldAt(bytes: Uint8Array, offset = 0, length = bytes.length): KeyRecord | undefined {
+    return this.#find(this.#hash.of(bytes, offset, length), bytes, offset, length);
+  }
+
+  #find(hash: number, bytes: Uint8Array, offset: number, length: number): KeyRecord | undefined {
+    return this.#young.find(hash, bytes, offset, length) ?? this.#old.find(hash, bytes, offset, length);
+  }
+
+  /**
+   * Tells the record of a key, if it is in memory, the sum of the key's row. Called for each row at a start, because records that
+   * were made from newer changes do not know it, and when a row was removed (NO_ROW).
+   */
+  noteRow({ keys, keyOffset, keyLength }: KeyPlace, rowSum: number): void {
+    const record = this.#heldAt(keys, keyOffset, keyLength);
+    if (record !== undefined) record.rowSum = rowSum;
+  }
+
+  /** The record of a key whose state was read from the table. */
+  recordOf(state: RowState): KeyRecord {
+    return this.#heldAt(state.keyBytes) ?? KeyRecord.of(state);
+  }
+
+  /** Notes that a record becomes newer than the table. */
+  addDirty(record: KeyRecord): void {
+    if (record.generation !== this.#generation) {
+      record.generation = this.#generation;
+      this.#young.add(this.#hashOf(record), record);
+    }
+    if (record.isDirty) return;
+    record.isDirty = true;
+    this.#dirty.add(record);
+  }
+
+  /** Undoes the last calls of `addDirty`, and restores the records. */
+  takeBack(saved: readonly SavedRecord[]): void {
+    let added = 0;
+    // In reverse, because the index can remove only the record that was added last.
+    for (const { record, fields } of saved.toReversed()) {
+      if (!fields.isDirty) added++;
+      if (fields.generation !== this.#generation) {
+        this.#young.removeLast(this.#hashOf(record), record);
+      }
+      record.restore(fields);
+    }
+    this.#dirty.removeLast(added);
+  }
+
+  /** Dirty keys that begin with `prefix`, deleted ones included, in the order of their bytes. */
+  dirtyUnder(prefix: string): KeyRecord[] {
+    return this.dirtyInAnyOrder(prefix).sort(compareKeys);
+  }
+
+  /** The last change of these keys; 0: there is none. */
+  lastChangeUnder(prefix: string): number {
+    return this.dirtyInAnyOrder(prefix).reduce((last, { revision }) => Math.max(last, revision), 0);
+  }
+
+  /** The same as `dirtyUnder`, not sorted. */
+  dirtyInAnyOrder(prefix: string): KeyRecord[] {
+    const found = this.#dirty.under(prefix);
+    for (const record of sortedUnder(this.#round, prefix, this.#written)) {
+      // A key that has changed again is in `#dirty` too.
+      if (!record.isDirty) found.push(record);
+    }
+    return found;
+  }
+
+  /**
+   * Writes `rows` keys of the current round, or begins one if it is due. Called in each flush, with the number of changes since
+   * the last. `isForced`: a round is due however few keys are dirty.
+   */
+  writeSome(changes: number, rows: number, isForced = false): void {
+    this.#changes += changes;
+    const { dirtyKeys, dirtyChanges } = this.#limits;
+    if (this.#round.length === 0) {
+      if (!isForced && this.#dirty.length < dirtyKeys && this.#changes < dirtyChanges) return;
+      this.#beginRound();
+    }
+    const end = Math.min(this.#round.length, this.#written + rows);
+    this.#tables.write(this.#round, this.#written, end);
+    this.#written = end;
+    if (end === this.#round.length) this.#endRound();
+  }
+
+  #hashOf({ keys, keyOffset, keyLength }: KeyRecord): number {
+    return this.#hash.of(keys, keyOffset, keyLength);
+  }
+
+  #beginRound(): void {
+    this.#round = this.#dirty.take();
+    for (const record of this.#round) record.isDirty = false;
+    this.#changes = 0;
+    this.#written = 0;
+    this.#roundSegment = this.#log.lastId;
+  }
+
+  #endRound(): void {
+    this.writtenSegment = this.#roundSegment;
+    this.#round = [];
+    this.#written = 0;
+    if (this.#young.size < 2 * this.#limits.dirtyKeys) return;
+    // The keys that are dirty now are in `#young`. They stay in memory as `#old` until the next round has written them.
+    this.#old = this.#young;
+    this.#young = new KeyIndex();
+    this.#generation++;
+  }
+}

@@ -1,0 +1,130 @@
+import { decodeKey } from "../bytes.ts";
+import type { Change, KeyState, KeyValue } from "../key-state.ts";
+import type { KeyPlace } from "../keys.ts";
+import { encodeKey } from "../keys.ts";
+import type { RowState } from "../tables/key-row.ts";
+import { NO_ROW } from "../tables/key-row.ts";
+
+/** A record and its fields before an entry changed it. */
+export interface SavedRecord {
+  readonly record: KeyRecord;
+  readonly fields: Partial<KeyRecord>;
+}
+
+export const UNKNOWN_SUM = -1;
+
+/** A key in memory with its newest state, which changes in place. A key that was never put has revision 0. */
+export class KeyRecord implements Change, KeyPlace {
+  readonly key: string;
+  keys: Uint8Array;
+  keyOffset = 0;
+  readonly keyLength: number;
+  revision = 0;
+  previousRevision = 0;
+  createRevision = 0;
+  version = 0;
+  valueOffset = 0;
+  valueLength = 0;
+  flags = 0;
+  extra: string | null = null;
+  /** A checksum of the value, by which most other values are told from it without reading it. */
+  valueSum = UNKNOWN_SUM;
+  /** The body of the entry that holds the value. null: the change is flushed, and the value is read from there. */
+  body: Uint8Array | null = null;
+  /** The sum of the key's row in the table, which may have an older state (key-row.ts). */
+  rowSum = NO_ROW;
+  /** This state is not in the table of keys yet. */
+  isDirty = false;
+  /** The generation of the cache to which this record belongs; 0: none. */
+  generation = 0;
+
+  /** Throws like `encodeKey`. */
+  static named(key: string): KeyRecord {
+    const keyBytes = onHeap(encodeKey(key));
+    // The key is decoded again, because `key` may be a slice of a command's text and would keep the whole text in memory.
+    return new KeyRecord(decodeKey(keyBytes), keyBytes);
+  }
+
+  constructor(key: string, keyBytes: Uint8Array) {
+    this.key = key;
+    this.keys = keyBytes;
+    this.keyLength = keyBytes.length;
+  }
+
+  /** A view of the key's UTF-8. */
+  get keyBytes(): Uint8Array {
+    return this.keys.subarray(this.keyOffset, this.keyOffset + this.keyLength);
+  }
+
+  static of(state: RowState): KeyRecord {
+    const record = new KeyRecord(state.key, state.keyBytes);
+    record.take(state);
+    record.rowSum = state.rowSum;
+    return record;
+  }
+
+  /** Makes this the state of the record. */
+  take(state: KeyState): void {
+    this.revision = state.revision;
+    this.createRevision = state.createRevision;
+    this.version = state.version;
+    this.valueOffset = state.valueOffset;
+    this.valueLength = state.valueLength;
+    this.flags = state.flags;
+    this.extra = state.extra;
+    this.valueSum = UNKNOWN_SUM;
+    this.body = null;
+  }
+
+  /** Makes the key deleted by entry `revision`. */
+  empty(revision: number): void {
+    this.revision = revision;
+    this.createRevision = 0;
+    this.version = 0;
+    this.valueOffset = 0;
+    this.valueLength = 0;
+    this.flags = 0;
+    this.extra = null;
+    this.body = null;
+  }
+
+  /** A copy of the current state, with the value if that is in memory. */
+  snapshot(): KeyState | KeyValue {
+    const { key, keyBytes, revision, createRevision, version, valueOffset, valueLength, flags, extra, body } =
+      this;
+    const state = {
+      key,
+      keyBytes,
+      revision,
+      createRevision,
+      version,
+      valueOffset,
+      valueLength,
+      flags,
+      extra,
+    };
+    if (body === null) return state;
+    return { ...state, value: body.subarray(valueOffset, valueOffset + valueLength) };
+  }
+
+  save(): SavedRecord {
+    const { revision, previousRevision, createRevision, version, valueOffset, valueLength } = this;
+    const { flags, extra, valueSum, body, keys, keyOffset, isDirty, generation } = this;
+    const numbers = { revision, previousRevision, createRevision, version, valueOffset, valueLength };
+    return {
+      record: this,
+      fields: { ...numbers, flags, extra, valueSum, body, keys, keyOffset, isDirty, generation },
+    };
+  }
+
+  restore(fields: Partial<KeyRecord>): void {
+    Object.assign(this, fields);
+  }
+}
+
+/** A copy that takes far less memory: engines keep small arrays on the heap if `new Uint8Array` made them. */
+function onHeap(bytes: Uint8Array): Uint8Array {
+  const copy = new Uint8Array(bytes.length);
+  copy.set(bytes);
+  return copy;
+}

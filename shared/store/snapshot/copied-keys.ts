@@ -1,0 +1,69 @@
+import type { TableRows } from "../../storage/table-rows.ts";
+import { decodeKey } from "../bytes.ts";
+import type { KeyState } from "../key-state.ts";
+import { isAbsent } from "../key-state.ts";
+import { readSegment } from "../tables/change-segment.ts";
+import { PrefixDeletions } from "../tombstones/prefix-deletions.ts";
+import { DELETIONS, KEYS, SEGMENTS } from "./state-copies.ts";
+
+type CopiedState = Pick<KeyState, "key" | "revision" | "version">;
+
+export interface KeyColumns {
+  readonly keys: readonly string[];
+  readonly revisions: readonly number[];
+  readonly versions: readonly number[];
+}
+
+/**
+ * Counts the keys in a copy of the store's tables (state-copies.ts). First `noteChanges` gets all rows, and then `count` gets
+ * what `keysIn` found in them, because the rows of keys come before what may have changed them.
+ */
+export class CopiedKeys {
+  readonly #changed = new Map<string, CopiedState>();
+  readonly #deletions = new PrefixDeletions();
+
+  noteChanges(copied: TableRows): void {
+    if (copied.table === SEGMENTS.table) {
+      for (const changes of column(copied, "changes")) {
+        for (const change of readSegment(changes as Uint8Array)) this.#changed.set(change.key, change);
+      }
+    } else if (copied.table === DELETIONS.table) {
+      for (const text of column(copied, "deletions")) {
+        for (const [prefix, revision] of JSON.parse(text as string) as [string, number][])
+          this.#deletions.add(prefix, revision);
+      }
+    }
+  }
+
+  /** The number of keys that changed last. */
+  get changed(): number {
+    return [...this.#changed.values()].filter((state) => this.#isPresent(state)).length;
+  }
+
+  /** The number of these keys that did not change after their rows. */
+  count({ keys, revisions, versions }: KeyColumns): number {
+    return keys.filter((key, at) => {
+      const state = { key, revision: revisions[at]!, version: versions[at]! };
+      return !this.#changed.has(key) && this.#isPresent(state);
+    }).length;
+  }
+
+  #isPresent(state: CopiedState): boolean {
+    return !isAbsent(state) && this.#deletions.of(state) === 0;
+  }
+}
+
+/** null: these are no rows of keys. */
+export function keysIn(copied: TableRows): KeyColumns | null {
+  if (copied.table !== KEYS.table) return null;
+  return {
+    keys: column(copied, "key").map((bytes) => decodeKey(bytes as Uint8Array)),
+    revisions: column(copied, "revision") as number[],
+    versions: column(copied, "version") as number[],
+  };
+}
+
+function column({ columns, rows }: TableRows, name: string): unknown[] {
+  const at = columns.indexOf(name);
+  return rows.map((row) => row[at]);
+}

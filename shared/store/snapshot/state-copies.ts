@@ -1,0 +1,89 @@
+import type { StateCopy } from "../../node/state-machine/state-machine.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import type { TableRows } from "../../storage/table-rows.ts";
+import { readTable } from "../../storage/table-rows.ts";
+import type { KeyCache } from "../memory/key-cache.ts";
+import type { ChangeLog } from "../tables/change-log.ts";
+import { writtenChecksum } from "../tables/keys-written.ts";
+import type { PendingDeletions } from "../tombstones/range-tombstones.ts";
+import type { ForgottenDeletions } from "../tombstones/tombstone-gc.ts";
+
+export const KEYS = {
+  table: "keys",
+  columns: [
+    ...["key", "revision", "value_offset", "value_length", "create_revision", "version", "flags", "checksum"],
+    "extra",
+  ],
+  first: new Uint8Array(0),
+  together: 512,
+};
+export const SEGMENTS = {
+  table: "change_segments",
+  columns: ["id", "first_revision", "last_revision", "checksum", "changes"],
+  first: 0,
+  together: 32,
+};
+export const DELETIONS = {
+  table: "prefix_deletions",
+  columns: ["id", "segment", "deletions", "checksum"],
+  first: 0,
+  together: 1,
+};
+const WRITTEN = { table: "keys_written", columns: ["id", "segment", "checksum", "forgotten"] };
+
+/**
+ * Copies of the store's tables for other nodes.
+ *
+ * The table of keys is read while it is written to. Its rows then have at least the changes that the table had at the
+ * beginning, and the segments of changes since then bring them up to date, as they do at every start. So a copy keeps no
+ * states in memory, however much changes meanwhile. While one is open, no segment is removed, no deletion of a prefix is
+ * carried out and forgotten, and no deleted key's row is removed.
+ */
+export class StateCopies {
+  readonly #sql: SqlStorage;
+  readonly #log: ChangeLog;
+  readonly #cache: KeyCache;
+  readonly #deletions: PendingDeletions;
+  readonly #forgotten: ForgottenDeletions;
+  #open = 0;
+
+  constructor(
+    sql: SqlStorage,
+    log: ChangeLog,
+    cache: KeyCache,
+    deletions: PendingDeletions,
+    forgotten: ForgottenDeletions,
+  ) {
+    this.#sql = sql;
+    this.#log = log;
+    this.#cache = cache;
+    this.#deletions = deletions;
+    this.#forgotten = forgotten;
+  }
+
+  get areOpen(): boolean {
+    return this.#open > 0;
+  }
+
+  begin(): StateCopy {
+    this.#open++;
+    const segment = this.#cache.writtenSegment;
+    return {
+      tables: [KEYS, SEGMENTS, DELETIONS, WRITTEN].map(({ table }) => table),
+      early: readTable(this.#sql, KEYS),
+      late: () => this.#late(segment, this.#log.lastId, this.#deletions.lastId),
+      end: () => {
+        this.#open--;
+      },
+    };
+  }
+
+  /** `segment`: the table of keys had all changes up to there when the copy began. */
+  *#late(segment: number, lastSegment: number, lastDeletion: number): Generator<TableRows, void> {
+    // The newest segment is always there, because it tells the last id.
+    yield* readTable(this.#sql, SEGMENTS, Math.min(segment, lastSegment - 1), lastSegment);
+    yield* readTable(this.#sql, DELETIONS, 0, lastDeletion);
+    const forgotten = this.#forgotten.upTo;
+    yield { ...WRITTEN, rows: [[1, segment, writtenChecksum({ segment, forgotten }), forgotten]] };
+  }
+}

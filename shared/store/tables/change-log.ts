@@ -1,0 +1,133 @@
+import { crc32c } from "../../storage/crc32c.ts";
+import { damaged, readable, rowChecksum } from "../../storage/entry-row.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import type { Change } from "../key-state.ts";
+import type { KeyPlace } from "../keys.ts";
+import type { Segment } from "./change-segment.ts";
+import { readSegment, SegmentWriter } from "./change-segment.ts";
+
+/**
+ * All changes of all keys, in their order, in segments of a few kilobytes. A row for each change would cost ten times as much.
+ * Rows are never changed. The changes of a large entry may be in several segments.
+ *
+ * A start reads the segments that are not in the table of keys yet (`keys_written`). The older ones are never read, and are
+ * removed, except for the newest segment, which tells the last id.
+ */
+const TABLE = `
+  CREATE TABLE IF NOT EXISTS change_segments (
+    id INTEGER PRIMARY KEY,
+    first_revision INTEGER NOT NULL,
+    last_revision INTEGER NOT NULL,
+    checksum INTEGER NOT NULL,
+    changes BLOB NOT NULL
+  );
+  DROP INDEX IF EXISTS change_segments_by_revision;
+`;
+const INSERT = `
+  INSERT INTO change_segments (id, first_revision, last_revision, checksum, changes) VALUES (?, ?, ?, ?, ?)`;
+const REMOVE = "DELETE FROM change_segments WHERE id <= ?";
+/** The most segments that a flush removes. It never adds nearly so many for long. */
+const MOST_REMOVED = 64;
+const FIRST_ID = "SELECT coalesce(min(id), 1) AS id FROM change_segments";
+const LAST_ID = "SELECT coalesce(max(id), 0) AS id FROM change_segments";
+const READ = `
+  SELECT id, first_revision, last_revision, checksum, changes FROM change_segments WHERE id = ?`;
+
+/** The log of changes, with those that are not written yet. */
+export class ChangeLog {
+  readonly #sql: SqlStorage;
+  readonly #writer = new SegmentWriter();
+  #full: Segment[] = [];
+  #lastId: number;
+  #lastWritten: number;
+  /** No segment has a lower id. */
+  #firstId: number;
+
+  /** Creates the table if it is missing, in the caller's transaction. */
+  static create(sql: SqlStorage): void {
+    sql.exec(TABLE);
+  }
+
+  /** `lastId`: the newest segment's id, or null if it is not known. Throws `storage-damaged` if the table has another one. */
+  constructor(sql: SqlStorage, lastId: number | null) {
+    this.#sql = sql;
+    const found = sql.exec<{ id: number }>(LAST_ID).one().id;
+    if (lastId !== null && found < lastId) {
+      throw damaged("change_segments", `id=${found + 1}`, "the row is missing");
+    }
+    if (lastId !== null && found > lastId) {
+      throw damaged("change_segments", `id=${lastId + 1}`, "there should be no such row");
+    }
+    this.#lastId = found;
+    this.#firstId = sql.exec<{ id: number }>(FIRST_ID).one().id;
+    this.#lastWritten = found === 0 ? 0 : this.#read(found).last;
+  }
+
+  /** The newest segment's id; 0: there is none. */
+  get lastId(): number {
+    return this.#lastId;
+  }
+
+  /** Revision of the last written change; 0: there is none. */
+  get lastWritten(): number {
+    return this.#lastWritten;
+  }
+
+  /** Adds the next change, which `write` will write. */
+  add(change: Change & KeyPlace): void {
+    this.#writer.add(change);
+    if (this.#writer.isFull) this.#full.push(this.#writer.finish());
+  }
+
+  /** Writes the added changes, in the caller's transaction. */
+  write(): void {
+    if (!this.#writer.isEmpty) this.#full.push(this.#writer.finish());
+    for (const { first, last, bytes } of this.#full) {
+      const id = ++this.#lastId;
+      this.#sql.exec(INSERT, id, first, last, checksumOf(id, first, last, bytes), bytes);
+      this.#lastWritten = last;
+    }
+    this.#full = [];
+  }
+
+  /** Removes some of the segments up to `segment`, in the caller's transaction. Returns whether there were any. */
+  removeSome(segment: number): boolean {
+    const end = Math.min(segment, this.#lastId - 1, this.#firstId + MOST_REMOVED - 1);
+    if (end < this.#firstId) return false;
+    this.#sql.exec(REMOVE, end);
+    this.#firstId = end + 1;
+    return true;
+  }
+
+  /** The written changes, from the first one of `segment` on. Throws `storage-damaged` if a row is not as it was written. */
+  *from(segment: number): Generator<Change, void> {
+    let before = 0;
+    for (let id = segment; id <= this.#lastId; id++) {
+      const { first, last, bytes } = this.#read(id);
+      if (first < before || last < first) {
+        throw damaged("change_segments", `id=${id}`, "its revisions do not follow those before");
+      }
+      before = last;
+      yield* readSegment(bytes);
+    }
+  }
+
+  #read(id: number): Segment {
+    const [row] = readable("change_segments", `id=${id}`, () =>
+      this.#sql.exec<SegmentRow>(READ, id).toArray(),
+    );
+    if (row === undefined) throw damaged("change_segments", `id=${id}`, "the row is missing");
+    const { first_revision: first, last_revision: last, checksum, changes } = row;
+    const bytes = new Uint8Array(changes);
+    const actual = checksumOf(id, first, last, bytes);
+    if (actual === checksum) return { first, last, bytes };
+    const problem = `the checksum of its columns is ${actual}, the stored one ${checksum}`;
+    throw damaged("change_segments", `id=${id}`, problem);
+  }
+}
+
+type SegmentRow = { first_revision: number; last_revision: number; checksum: number; changes: ArrayBuffer };
+
+function checksumOf(id: number, first: number, last: number, bytes: Uint8Array): number {
+  return crc32c(bytes, rowChecksum(id, first, last));
+}

@@ -1,0 +1,130 @@
+import { invariant } from "../../errors.ts";
+import { ByteReader, decodeKey, putVarint } from "../bytes.ts";
+import type { Change } from "../key-state.ts";
+import type { KeyPlace } from "../keys.ts";
+import { MAX_KEY_BYTES } from "../keys.ts";
+import { MAX_EXTRA_BYTES } from "./key-extra.ts";
+
+/** Consecutive changes as bytes. */
+export interface Segment {
+  /** Revisions of the first and of the last change. */
+  readonly first: number;
+  readonly last: number;
+  readonly bytes: Uint8Array;
+}
+
+/** A segment with so many bytes is full. That is large enough to make the cost of its row small. */
+const SEGMENT_BYTES = 4096;
+/** A key, its extra, and nine numbers of up to 2^53-1. */
+const LARGEST_CHANGE = MAX_KEY_BYTES + MAX_EXTRA_BYTES + 9 * 8;
+/** Above every length of a key. */
+const HAS_EXTRA = 1024;
+const ASCII = /^[ -~]*$/;
+
+/**
+ * Writes changes as bytes, in the order in which they were made. All numbers are LEB128 varints:
+ *
+ *     change = revision less that of the change before (less 0 for the first), key,
+ *              revision less the previous one (0: there is none), version,
+ *              unless version is 0, which is a deletion: value offset, value length, revision less the create revision,
+ *              flags, [extra]
+ *     key    = length in bytes (plus HAS_EXTRA if there is one), bytes
+ *     extra  = length in bytes, ASCII
+ */
+export class SegmentWriter {
+  readonly #bytes = new Uint8Array(SEGMENT_BYTES + LARGEST_CHANGE);
+  #length = 0;
+  #first = 0;
+  #last = 0;
+
+  get isEmpty(): boolean {
+    return this.#length === 0;
+  }
+
+  /** Whether `finish` must come before the next `add`. */
+  get isFull(): boolean {
+    return this.#length >= SEGMENT_BYTES;
+  }
+
+  add(change: Change & KeyPlace): void {
+    const { revision, previousRevision, version, extra } = change;
+    if (this.#length === 0) {
+      this.#first = revision;
+      this.#last = 0;
+    }
+    const bytes = this.#bytes;
+    let end = putVarint(bytes, this.#length, revision - this.#last);
+    end = putVarint(bytes, end, change.keyLength + (extra === null ? 0 : HAS_EXTRA));
+    end = putKey(bytes, end, change);
+    end = putVarint(bytes, end, previousRevision === 0 ? 0 : revision - previousRevision);
+    end = putVarint(bytes, end, version);
+    if (version !== 0) {
+      end = putVarint(bytes, end, change.valueOffset);
+      end = putVarint(bytes, end, change.valueLength);
+      end = putVarint(bytes, end, revision - change.createRevision);
+      end = putVarint(bytes, end, change.flags);
+    }
+    if (extra !== null) {
+      end = putVarint(bytes, end, extra.length);
+      for (let at = 0; at < extra.length; at++) bytes[end++] = extra.charCodeAt(at);
+    }
+    this.#last = revision;
+    this.#length = end;
+  }
+
+  /** Returns the changes since the last call. There must be at least one. */
+  finish(): Segment {
+    invariant(
+      this.#length <= this.#bytes.length,
+      "a segment has room for its changes",
+      () => `${this.#length} bytes, and room for ${this.#bytes.length}`,
+    );
+    const bytes = this.#bytes.slice(0, this.#length);
+    this.#length = 0;
+    return { first: this.#first, last: this.#last, bytes };
+  }
+}
+
+/** Returns the position after the key. */
+function putKey(bytes: Uint8Array, at: number, { keys, keyOffset, keyLength }: KeyPlace): number {
+  for (let from = 0; from < keyLength; from++) bytes[at + from] = keys[keyOffset + from]!;
+  return at + keyLength;
+}
+
+/** The changes of a segment, in their order. Throws like a ByteReader, or an InvariantViolation. */
+export function readSegment(bytes: Uint8Array): Change[] {
+  const reader = new ByteReader(bytes);
+  const changes: Change[] = [];
+  for (let revision = 0; !reader.atEnd; ) {
+    revision += reader.varint();
+    const marked = reader.varint();
+    const keyLength = marked % HAS_EXTRA;
+    const keyOffset = reader.skip(keyLength);
+    const keyBytes = bytes.slice(keyOffset, keyOffset + keyLength);
+    const back = reader.varint();
+    const previousRevision = back === 0 ? 0 : revision - back;
+    const version = reader.varint();
+    const isDeletion = version === 0;
+    const valueOffset = isDeletion ? 0 : reader.varint();
+    const valueLength = isDeletion ? 0 : reader.varint();
+    const createRevision = isDeletion ? 0 : revision - reader.varint();
+    const flags = isDeletion ? 0 : reader.varint();
+    const extra = marked < HAS_EXTRA ? null : reader.text();
+    invariant(
+      previousRevision < revision && createRevision <= revision,
+      "changes are chained backwards",
+      () => `revision ${revision}: previous ${previousRevision}, created ${createRevision}`,
+    );
+    invariant(
+      Number.isSafeInteger(revision) &&
+        previousRevision >= 0 &&
+        createRevision >= 0 &&
+        (extra === null || ASCII.test(extra)),
+      "a change has indexes as revisions, and ASCII as its extra",
+      () => `revision ${revision}: previous ${previousRevision}, created ${createRevision}`,
+    );
+    const state = { revision, version, valueOffset, valueLength, createRevision, flags, extra };
+    changes.push({ key: decodeKey(keyBytes), keyBytes, previousRevision, ...state });
+  }
+  return changes;
+}

@@ -1,0 +1,324 @@
+import { crc32c } from "../../storage/crc32c.ts";
+import { damaged } from "../../storage/entry-row.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import { quote } from "../commands/quote.ts";
+import type { KeyHead, KeyState } from "../key-state.ts";
+import type { KeyPlace } from "../keys.ts";
+import { AFTER_ALL_KEYS, compareBytes } from "../keys.ts";
+import { ALL, readPages } from "./key-pages.ts";
+import type { KeyRow } from "./key-row.ts";
+import { keyOf, NO_ROW, ROW_SUM, SUM_MODULUS, sumProblem, verifyNext } from "./key-row.ts";
+
+/** The rows of a new block at a start, and the most that a block may have later. */
+const FIRST_ROWS = 32;
+const MOST_ROWS = 64;
+/** About how many rows `next` returns at once. */
+const SPAN_ROWS = 256;
+
+const SUM = `
+  SELECT count(*) AS rows, coalesce(sum(${ROW_SUM}), 0) AS sum, coalesce(max(revision), 0) AS newest
+  FROM keys WHERE key >= ? AND key < ?`;
+const SUM_AND_KEYS = `
+  SELECT count(*) AS rows, coalesce(sum(sum), 0) AS sum, coalesce(max(version), 0) AS version,
+    CAST(group_concat(key, '') AS BLOB) AS keys
+  FROM (SELECT key, version, ${ROW_SUM} AS sum FROM keys WHERE key >= ? AND key < ? ORDER BY key)`;
+const NEWEST = "SELECT coalesce(max(revision), 0) AS newest FROM keys WHERE key >= ? AND key < ?";
+const NTH_KEY = "SELECT key FROM keys WHERE key >= ? AND key < ? ORDER BY key LIMIT 1 OFFSET ?";
+
+/** The number of some rows, and the sum of their `rowSum`. */
+type Sum = { rows: number; sum: number };
+type SumAndKeys = Sum & { readonly version: number; readonly keys: ArrayBuffer | null };
+
+/** A range of keys. */
+export interface Span {
+  readonly from: Uint8Array;
+  /** The first key after the range. */
+  readonly end: Uint8Array;
+}
+
+/** The consecutive rows from the key `first` to before the first key of the next block. */
+interface Block extends Sum {
+  readonly first: Uint8Array;
+  /** The checksum of all keys, one after the other. null: unknown, because a key was added since they were last read. */
+  keysChecksum: number | null;
+  /** The last change of any of these keys that is in the table. */
+  newest: number;
+  /** Whether any of these keys is present. null: unknown. */
+  hasPresent: boolean | null;
+  /**
+   * The entry that deleted a prefix of all these keys: the first one after `newest`, if it is known. 0: there is none. The
+   * rows may still hold the states from before.
+   */
+  deletedAt: number;
+}
+
+/**
+ * Sums over the table of keys, one for each block of up to 64 rows. They show that no row is missing. The checksum of a row
+ * cannot: one flipped bit in a page of SQLite, or in a key, can hide other rows from a search. So the answers "none" and
+ * "these and no others" are given only after the blocks that were searched have been compared with their sums.
+ *
+ * The blocks also say where no key is present: if a million keys were deleted, their rows are not read again.
+ */
+export class KeyBlocks {
+  readonly #sql: SqlStorage;
+  readonly #blocks: Block[];
+  /** One key of each block that may have too many rows. */
+  #large: Uint8Array[] = [];
+  #rows = 0;
+  #sum = 0;
+
+  /** `first`: no row is before it. */
+  constructor(sql: SqlStorage, first: Uint8Array = new Uint8Array(0)) {
+    this.#sql = sql;
+    this.#blocks = [newBlock(first)];
+  }
+
+  /** The number of rows in the table. */
+  get rows(): number {
+    return this.#rows;
+  }
+
+  /** The sum of the whole table, modulo SUM_MODULUS. */
+  get sum(): number {
+    return this.#sum;
+  }
+
+  /** Adds a row of the table that comes after all those before. */
+  append(row: KeyPlace & KeyHead, rowSum: number): void {
+    let block = this.#blocks.at(-1)!;
+    if (block.rows >= FIRST_ROWS) {
+      block = newBlock(keyOf(row).slice());
+      this.#blocks.push(block);
+    }
+    block.keysChecksum = crc32c(row.keys, block.keysChecksum!, row.keyOffset, row.keyLength);
+    block.newest = Math.max(block.newest, row.revision);
+    if (row.version > 0) block.hasPresent = true;
+    this.#count(block, NO_ROW, rowSum);
+  }
+
+  /** The row of a key has been written. Its sum was `before` (NO_ROW: there was no row) and is now `after`. */
+  replace({ keyBytes: key, revision, version }: KeyState, before: number, after: number): void {
+    const block = this.#blocks[this.#indexOf(key)]!;
+    block.newest = Math.max(block.newest, revision);
+    if (version > 0) block.hasPresent = true;
+    else if (block.hasPresent) block.hasPresent = null;
+    this.#count(block, before, after);
+    if (before !== NO_ROW) return;
+    block.keysChecksum = null;
+    if (block.rows === MOST_ROWS + 1) this.#large.push(key);
+  }
+
+  /** Splits the blocks that have too many rows. Call it after `replace` was called for every write. */
+  split(): void {
+    for (const key of this.#large) this.#split(this.#indexOf(key));
+    this.#large = [];
+  }
+
+  /**
+   * Compares the blocks from that of `first` to that of `last` with their sums, and throws `storage-damaged` if one differs.
+   * After it a search there has found all rows. Skips the blocks in `checked`, and adds the others to it.
+   */
+  check(first: Uint8Array, last = first, checked?: Set<unknown>): void {
+    const end = this.#indexOf(last);
+    for (let at = this.#indexOf(first); at <= end; at++) {
+      const block = this.#blocks[at]!;
+      if (checked?.has(block)) continue;
+      this.#check(at);
+      checked?.add(block);
+    }
+  }
+
+  /** The last change of any key from `first` to before `end` that is in the table; 0: there is none. */
+  newest(first: Uint8Array, end: Uint8Array): number {
+    let newest = 0;
+    // There may be thousands of blocks and many callers, so most blocks are skipped after one comparison.
+    const last = this.#indexOf(end);
+    for (let at = this.#indexOf(first); at <= last; at++) {
+      const block = this.#blocks[at]!;
+      if (block.newest <= newest) continue;
+      if (compareBytes(block.first, end) >= 0) break;
+      const from = later(block.first, first);
+      const upTo = sooner(this.#endOf(at), end);
+      if (from === block.first && upTo !== end) newest = block.newest;
+      else {
+        this.#check(at);
+        newest = Math.max(newest, this.#sql.exec<{ newest: number }>(NEWEST, from, upTo).one().newest);
+      }
+    }
+    return newest;
+  }
+
+  /**
+   * The first part of the range from `from` to before `end` where a key may be present, or may have changed after `revision`.
+   * It has a few hundred rows at most. null: there is no such part.
+   */
+  next(from: Uint8Array, end: Uint8Array, revision: number): Span | null {
+    let at = this.#indexOf(from);
+    const isOver = () => at === this.#blocks.length || compareBytes(this.#blocks[at]!.first, end) >= 0;
+    while (!isOver() && !this.#mayHave(at, revision)) at++;
+    if (isOver()) return null;
+    const first = this.#blocks[at]!.first;
+    for (let rows = 0; !isOver() && rows < SPAN_ROWS && this.#mayHave(at, revision); at++) {
+      rows += this.#blocks[at]!.rows;
+    }
+    return { from: later(first, from), end: sooner(this.#endOf(at - 1), end) };
+  }
+
+  /**
+   * Makes the blocks of a span, which `next` has given, anew, because some of its rows are removed. `rows`: all rows that it
+   * had. Throws `storage-damaged` if one is missing.
+   */
+  rebuild({ from, end }: Span, rows: readonly KeyRow[], isRemoved: (row: KeyRow) => boolean): void {
+    const left = new KeyBlocks(this.#sql, from);
+    const found: Sum = { rows: 0, sum: 0 };
+    let last: KeyRow | null = null;
+    for (const row of rows) {
+      const sum = verifyNext(row, last);
+      last = row;
+      found.rows++;
+      found.sum += sum;
+      if (!isRemoved(row)) left.append(row, sum);
+    }
+    const first = this.#indexOf(from);
+    const before: Sum = { rows: 0, sum: 0 };
+    let after = first;
+    for (; after < this.#blocks.length && compareBytes(this.#blocks[after]!.first, end) < 0; after++) {
+      before.rows += this.#blocks[after]!.rows;
+      before.sum += this.#blocks[after]!.sum;
+    }
+    if (!isSame(found, before)) throw damagedFrom(from, before.rows, found.rows);
+    const replaced = this.#blocks.splice(first, after - first, ...left.#blocks);
+    const { deletedAt } = replaced[0]!;
+    if (replaced.every((block) => block.deletedAt === deletedAt)) {
+      for (const block of left.#blocks) block.deletedAt = deletedAt;
+    }
+    this.#rows += left.rows - before.rows;
+    this.#sum = (this.#sum + left.sum + SUM_MODULUS - (before.sum % SUM_MODULUS)) % SUM_MODULUS;
+  }
+
+  /** Notes that entry `revision` has deleted all keys from `first` to before `end`. */
+  markDeleted(first: Uint8Array, end: Uint8Array, revision: number): void {
+    // Only the blocks at both ends may also have other keys.
+    let [from, last] = [this.#indexOf(first), this.#indexOf(end)];
+    if (compareBytes(this.#blocks[from]!.first, first) < 0) from++;
+    if (compareBytes(this.#endOf(last), end) > 0) last--;
+    for (let at = from; at <= last; at++) {
+      const block = this.#blocks[at]!;
+      // An earlier deletion stays, because it says more: no key has been present since then.
+      if (block.newest >= block.deletedAt) block.deletedAt = revision;
+    }
+  }
+
+  #mayHave(at: number, revision: number): boolean {
+    const block = this.#blocks[at]!;
+    if (block.newest > revision) return true;
+    if (block.newest < block.deletedAt && block.deletedAt <= revision) return false;
+    if (block.hasPresent === null) this.#check(at);
+    return block.hasPresent!;
+  }
+
+  #check(at: number): void {
+    const block = this.#blocks[at]!;
+    if (block.keysChecksum !== null) {
+      const found = this.#sql.exec<SumAndKeys>(SUM_AND_KEYS, block.first, this.#endOf(at)).one();
+      const keys = new Uint8Array(found.keys ?? new ArrayBuffer(0));
+      if (isSame(found, block) && crc32c(keys) === block.keysChecksum) {
+        block.hasPresent = found.version > 0;
+        return;
+      }
+    }
+    // Row by row takes ten times as long, but names the damaged row.
+    const found: Sum = { rows: 0, sum: 0 };
+    let keysChecksum = 0;
+    let hasPresent = false;
+    let last: KeyRow | null = null;
+    for (const rows of readPages(this.#sql, block.first, this.#endOf(at), ALL)) {
+      for (const row of rows) {
+        found.sum += verifyNext(row, last);
+        found.rows++;
+        if (row.version > 0) hasPresent = true;
+        last = row;
+      }
+      if (rows[0] !== undefined) keysChecksum = crc32c(rows[0].keys, keysChecksum);
+    }
+    if (!isSame(found, block)) throw this.#damaged(at, found.rows);
+    block.keysChecksum = keysChecksum;
+    block.hasPresent = hasPresent;
+  }
+
+  #damaged(at: number, found: number): Error {
+    const { first, rows } = this.#blocks[at]!;
+    return damagedFrom(first, rows, found);
+  }
+
+  #count(block: Block, before: number, after: number): void {
+    const more = before === NO_ROW ? after : after - before;
+    block.sum += more;
+    this.#sum = (this.#sum + more + SUM_MODULUS) % SUM_MODULUS;
+    if (before !== NO_ROW) return;
+    block.rows++;
+    this.#rows++;
+  }
+
+  /** Halves a block until no part has too many rows. */
+  #split(at: number): void {
+    const block = this.#blocks[at]!;
+    if (block.rows <= MOST_ROWS) return;
+    const end = this.#endOf(at);
+    const [middle] = this.#sql
+      .exec<{ key: ArrayBuffer }>(NTH_KEY, block.first, end, block.rows >>> 1)
+      .toArray();
+    if (middle === undefined) throw this.#damaged(at, block.rows >>> 1);
+    const lower = newBlock(block.first);
+    const upper = newBlock(new Uint8Array(middle.key));
+    const unknown = { keysChecksum: null, hasPresent: null, deletedAt: block.deletedAt };
+    Object.assign(lower, this.#sumOf(lower.first, upper.first), unknown);
+    Object.assign(upper, this.#sumOf(upper.first, end), unknown);
+    const found = { rows: lower.rows + upper.rows, sum: lower.sum + upper.sum };
+    if (!isSame(found, block)) throw this.#damaged(at, found.rows);
+    this.#blocks.splice(at, 1, lower, upper);
+    this.#split(at + 1);
+    this.#split(at);
+  }
+
+  #sumOf(first: Uint8Array, end: Uint8Array): Pick<Block, "rows" | "sum" | "newest"> {
+    return this.#sql.exec<Sum & { newest: number }>(SUM, first, end).one();
+  }
+
+  #endOf(at: number): Uint8Array {
+    return this.#blocks[at + 1]?.first ?? AFTER_ALL_KEYS;
+  }
+
+  /** The position of the block to which a key belongs. */
+  #indexOf(key: Uint8Array): number {
+    let low = 0;
+    let high = this.#blocks.length - 1;
+    while (low < high) {
+      const middle = (low + high + 1) >>> 1;
+      if (compareBytes(this.#blocks[middle]!.first, key) <= 0) low = middle;
+      else high = middle - 1;
+    }
+    return low;
+  }
+}
+
+function newBlock(first: Uint8Array): Block {
+  return { first, rows: 0, sum: 0, keysChecksum: 0, newest: 0, hasPresent: false, deletedAt: 0 };
+}
+
+function damagedFrom(first: Uint8Array, expected: number, found: number): Error {
+  const place = `rows from key=${quote(new TextDecoder().decode(first))} on`;
+  return damaged("keys", place, sumProblem(expected, found));
+}
+
+function later(a: Uint8Array, b: Uint8Array): Uint8Array {
+  return compareBytes(a, b) >= 0 ? a : b;
+}
+
+function sooner(a: Uint8Array, b: Uint8Array): Uint8Array {
+  return compareBytes(a, b) <= 0 ? a : b;
+}
+
+function isSame(a: Sum, b: Sum): boolean {
+  return a.rows === b.rows && a.sum === b.sum;
+}

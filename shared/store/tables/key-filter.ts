@@ -1,0 +1,71 @@
+import type { KeyPlace } from "../keys.ts";
+import { KeyHash } from "./key-hash.ts";
+
+const BITS_PER_KEY = 16;
+/** How many bits each key sets. */
+const BITS_SET = 4;
+const LEAST_KEYS = 4096;
+
+/**
+ * A Bloom filter (1970): says of most keys without a row that they have none, so that the table need not be searched. About
+ * two in a thousand pass it. It has several parts. When the last one is full, a new one of twice the size is added.
+ */
+export class KeyFilter {
+  readonly #hash = new KeyHash();
+  readonly #parts: Int32Array[] = [];
+  /** How many more keys fit into the last part. */
+  #room = 0;
+  #nextSize: number;
+
+  /** `expected`: the number of keys for which the first part must have room. */
+  constructor(expected: number) {
+    this.#nextSize = Math.max(LEAST_KEYS, 2 ** Math.ceil(Math.log2(expected + 1)));
+  }
+
+  add({ keys, keyOffset, keyLength }: KeyPlace): void {
+    if (this.#room === 0) this.#grow();
+    this.#room--;
+    const part = this.#parts.at(-1)!;
+    let hash = this.#hash.of(keys, keyOffset, keyLength);
+    for (let bit = 0; bit < BITS_SET; bit++, hash = nextHash(hash)) set(part, hash);
+  }
+
+  mayHave(bytes: Uint8Array): boolean {
+    const hash = this.#hash.of(bytes, 0, bytes.length);
+    return this.#parts.some((part) => hasAll(part, hash));
+  }
+
+  #grow(): void {
+    this.#parts.push(new Int32Array((this.#nextSize * BITS_PER_KEY) / 32));
+    this.#room = this.#nextSize;
+    this.#nextSize *= 2;
+  }
+}
+
+function hasAll(part: Int32Array, first: number): boolean {
+  let hash = first;
+  for (let bit = 0; bit < BITS_SET; bit++, hash = nextHash(hash)) if (!isSet(part, hash)) return false;
+  return true;
+}
+
+function nextHash(hash: number): number {
+  return Math.imul(hash ^ (hash >>> 15), 0x85ebca6b);
+}
+
+/** The upper bits of a hash choose the word. The length is a power of two, up to 2^27. */
+function wordOf(part: Int32Array, hash: number): number {
+  return hash >>> (Math.clz32(part.length) + 1);
+}
+
+/** The lower bits of the hash, mixed once more, choose the bit. */
+function bitOf(hash: number): number {
+  return 1 << (Math.imul(hash, 0x27d4eb2f) >>> 27);
+}
+
+function set(part: Int32Array, hash: number): void {
+  part[wordOf(part, hash)]! |= bitOf(hash);
+}
+
+function isSet(part: Int32Array, hash: number): boolean {
+  return (part[wordOf(part, hash)]! & bitOf(hash)) !== 0;
+}

@@ -1,0 +1,122 @@
+import { readable } from "../../storage/entry-row.ts";
+import type { SqlStorage } from "../../storage/port.ts";
+import { quote } from "../commands/quote.ts";
+import { keyAfter } from "../keys.ts";
+import type { KeyRow } from "./key-row.ts";
+import { keyOf } from "./key-row.ts";
+
+const COLUMNS = {
+  keyLength: "length(key)",
+  revision: "revision",
+  valueOffset: "value_offset",
+  valueLength: "value_length",
+  createRevision: "create_revision",
+  version: "version",
+  flags: "flags",
+  extra: "extra",
+  checksum: "checksum",
+} as const;
+
+/** Returns all keys as one BLOB and each column as a list. To make an object for each row would take three times as long. */
+const ALL_COLUMNS = `
+  CAST(group_concat(key, '') AS BLOB) AS keys,
+  ${Object.entries(COLUMNS).map(([name, column]) => `json_group_array(${column}) AS ${name}`)}`;
+const READ = `
+  SELECT ${ALL_COLUMNS}
+  FROM (SELECT * FROM keys WHERE key >= ? AND key < ? AND (version > 0 OR revision > ?) ORDER BY key LIMIT ?)`;
+
+/** Each range has two bindings, of which the storage port allows 100 in a statement. */
+export const RANGES_AT_ONCE = 50;
+/** The first row with a value in each of some ranges. One query for many takes a third of the time of one for each. */
+const READ_FIRST = Array.from(
+  { length: RANGES_AT_ONCE + 1 },
+  (_, ranges) => `
+    SELECT json_group_array(position) AS positions, ${ALL_COLUMNS} FROM (
+      WITH ranges (position, first, after) AS (VALUES ${Array.from({ length: ranges }, (_, at) => `(${at},?,?)`)})
+      SELECT * FROM ranges CROSS JOIN keys ON key = (
+        SELECT key FROM keys WHERE key >= first AND key < after AND version > 0 ORDER BY key LIMIT 1))`,
+);
+
+type Page = { keys: ArrayBuffer | null } & Record<keyof typeof COLUMNS, string>;
+
+/** Values of `deletionsSince`: deleted keys are read if their deletion is newer than that revision. */
+export const ALL = -1;
+export const NONE = Number.MAX_SAFE_INTEGER;
+export const NO_LIMIT = -1;
+
+/** The most rows of a page. Reading them takes half a millisecond. */
+const PAGE_ROWS = 512;
+
+/** Reads the rows from `first` to before `end` in their order, page by page. The caller must verify them. */
+export function* readPages(
+  sql: SqlStorage,
+  first: Uint8Array,
+  end: Uint8Array,
+  deletionsSince: number,
+): Generator<KeyRow[], void> {
+  let from = first;
+  for (;;) {
+    const rows = readRows(sql, from, end, deletionsSince, PAGE_ROWS);
+    yield rows;
+    if (rows.length < PAGE_ROWS) return;
+    from = keyAfter(keyOf(rows.at(-1)!));
+  }
+}
+
+/** Reads the first `limit` of these rows. The caller must verify them. */
+export function readRows(
+  sql: SqlStorage,
+  from: Uint8Array,
+  end: Uint8Array,
+  deletionsSince: number,
+  limit: number,
+): KeyRow[] {
+  return rowsOf(
+    readable("keys", `rows from key=${quote(new TextDecoder().decode(from))} on`, () =>
+      sql.exec<Page>(READ, from, end, deletionsSince, limit).one(),
+    ),
+  );
+}
+
+/**
+ * Reads the first row with a value in each range. `ranges` are at most RANGES_AT_ONCE pairs of a range's first key and the
+ * first after it. Returns the rows by the position of their range. The caller must verify them.
+ */
+export function readFirstRows(sql: SqlStorage, ranges: readonly Uint8Array[]): Map<number, KeyRow> {
+  const page = readable("keys", "some row", () =>
+    sql.exec<Page & { positions: string }>(READ_FIRST[ranges.length / 2]!, ...ranges).one(),
+  );
+  const positions = JSON.parse(page.positions) as number[];
+  return new Map(rowsOf(page).map((row, at) => [positions[at]!, row]));
+}
+
+function rowsOf(page: Page): KeyRow[] {
+  const keys = new Uint8Array(page.keys ?? new ArrayBuffer(0));
+  const column = (name: keyof typeof COLUMNS) => JSON.parse(page[name]) as number[];
+  const revisions = column("revision");
+  const valueOffsets = column("valueOffset");
+  const valueLengths = column("valueLength");
+  const createRevisions = column("createRevision");
+  const versions = column("version");
+  const flags = column("flags");
+  const extras = JSON.parse(page.extra) as (string | null)[];
+  const checksums = column("checksum");
+  let keyOffset = 0;
+  return column("keyLength").map((keyLength, at) => {
+    const row = {
+      keys,
+      keyOffset,
+      keyLength,
+      revision: revisions[at]!,
+      valueOffset: valueOffsets[at]!,
+      valueLength: valueLengths[at]!,
+      createRevision: createRevisions[at]!,
+      version: versions[at]!,
+      flags: flags[at]!,
+      extra: extras[at] ?? null,
+      checksum: checksums[at]!,
+    };
+    keyOffset += keyLength;
+    return row;
+  });
+}

@@ -1,0 +1,105 @@
+import { crc32c } from "../../storage/crc32c.ts";
+import { damaged, rowChecksum } from "../../storage/entry-row.ts";
+import { decodeKey } from "../bytes.ts";
+import { quote } from "../commands/quote.ts";
+import type { KeyState } from "../key-state.ts";
+import type { KeyPlace } from "../keys.ts";
+import { compareKeys } from "../keys.ts";
+
+/** A row of the table of keys. */
+export interface KeyRow extends KeyPlace {
+  readonly revision: number;
+  readonly valueOffset: number;
+  readonly valueLength: number;
+  readonly createRevision: number;
+  readonly version: number;
+  readonly flags: number;
+  readonly extra: string | null;
+  /** null: an older release without checksums has written the row. */
+  checksum: number | null;
+}
+
+/** A state from the table of keys. */
+export interface RowState extends KeyState {
+  /** See `rowSum`. */
+  readonly rowSum: number;
+}
+
+/** The `rowSum` of a key without a row. */
+export const NO_ROW = -1;
+
+/** Sums are taken modulo this prime, so that one flipped bit in a column always changes them. */
+export const SUM_MODULUS = 2 ** 31 - 1;
+
+/**
+ * The part of a row in the sum of its block (key-blocks.ts). SQL can compute it too (`ROW_SUM`), so that many rows are
+ * verified without reading each. It contains the checksum and the two columns by which rows are selected.
+ */
+export function rowSum(checksum: number, revision: number, version: number): number {
+  return (checksum + revision + version) % SUM_MODULUS;
+}
+
+export const ROW_SUM = `(checksum + revision + version) % ${SUM_MODULUS}`;
+
+const numbers = new Uint8Array(6 * 8);
+const numbersView = new DataView(numbers.buffer);
+
+/** CRC-32C of all columns except the checksum. */
+export function keyChecksum(row: Omit<KeyRow, "checksum">): number {
+  numbersView.setFloat64(0, row.revision, true);
+  numbersView.setFloat64(8, row.valueOffset, true);
+  numbersView.setFloat64(16, row.valueLength, true);
+  numbersView.setFloat64(24, row.createRevision, true);
+  numbersView.setFloat64(32, row.version, true);
+  numbersView.setFloat64(40, row.flags, true);
+  const plain = crc32c(row.keys, crc32c(numbers), row.keyOffset, row.keyLength);
+  return row.extra === null ? plain : rowChecksum(plain, row.extra);
+}
+
+/** The row's `rowSum`. Throws `storage-damaged` unless the row is as it was written. */
+function verifyRow(row: KeyRow): number {
+  const checksum = keyChecksum(row);
+  if (checksum === row.checksum) return rowSum(checksum, row.revision, row.version);
+  throw damagedRow(row, `the checksum of its columns is ${checksum}, the stored one ${row.checksum}`);
+}
+
+/** The same for a row that must come after `before`, if that is not null. */
+export function verifyNext(row: KeyRow, before: KeyRow | null): number {
+  if (before === null || compareKeys(before, row) < 0) return verifyRow(row);
+  throw damagedRow(row, "it is not in its place");
+}
+
+/** The state in a row. Throws `storage-damaged` unless the row is as it was written. */
+export function stateOf(row: KeyRow): RowState {
+  const { revision, valueOffset, valueLength, createRevision, version, flags, extra } = row;
+  const sum = verifyRow(row);
+  const keyBytes = keyOf(row);
+  const key = decodeKey(keyBytes);
+  return {
+    key,
+    keyBytes,
+    revision,
+    valueOffset,
+    valueLength,
+    createRevision,
+    version,
+    flags,
+    extra,
+    rowSum: sum,
+  };
+}
+
+/** A view of the key's UTF-8. */
+export function keyOf({ keys, keyOffset, keyLength }: KeyPlace): Uint8Array {
+  return keys.subarray(keyOffset, keyOffset + keyLength);
+}
+
+/** What is wrong with rows that do not have their sum, when there should be `expected` and are `found`. */
+export function sumProblem(expected: number, found: number): string {
+  if (expected === found) return "some are older than they should be";
+  return `there should be ${expected}, and are ${found}`;
+}
+
+function damagedRow(row: KeyPlace, problem: string): Error {
+  return damaged("keys", `key=${quote(new TextDecoder().decode(keyOf(row)))}`, problem);
+}

@@ -1,0 +1,248 @@
+import { readable } from "../../storage/entry-row.ts";
+import type { SqlBinding, SqlStorage } from "../../storage/port.ts";
+import type { KeyPlace } from "../keys.ts";
+import { AFTER_ALL_KEYS, compareBytes, encodeKey, endOfPrefix } from "../keys.ts";
+import type { KeyRecord } from "../memory/key-record.ts";
+import { EntryValues } from "./entry-values.ts";
+import { KeyBlocks } from "./key-blocks.ts";
+import { KeyFilter } from "./key-filter.ts";
+import { ALL, NO_LIMIT, RANGES_AT_ONCE, readFirstRows, readPages, readRows } from "./key-pages.ts";
+import type { KeyRow, RowState } from "./key-row.ts";
+import { keyChecksum, NO_ROW, rowSum, stateOf, verifyNext } from "./key-row.ts";
+
+/**
+ * `keys` has one row for each key, with the key's newest state. Also a deleted key has one (version 0), until its deletion is
+ * forgotten (forgotten-deletions.ts). If a segment after
+ * `keys_written.segment` has changed the key, its row may be older, or missing. So the table and those segments together give
+ * the newest state of every key. Values are not in it: a state refers to `entries.body`, the row of the log, by revision
+ * (= entries.idx), offset and length.
+ *
+ * Keys are BLOBs of UTF-8, so they sort by their bytes. There is no index of changes by key. Because a deleted key keeps its
+ * row, the last change of a key is one look-up and that of a prefix one range, without any cost for a put.
+ */
+const TABLE = `
+  CREATE TABLE IF NOT EXISTS keys (
+    key BLOB PRIMARY KEY,
+    revision INTEGER NOT NULL,
+    value_offset INTEGER NOT NULL,
+    value_length INTEGER NOT NULL,
+    create_revision INTEGER NOT NULL,
+    version INTEGER NOT NULL,
+    flags INTEGER NOT NULL,
+    checksum INTEGER,
+    extra TEXT
+  ) WITHOUT ROWID`;
+const DEFINITION = "SELECT sql FROM sqlite_master WHERE name = 'keys'";
+
+const STATE = `revision, value_offset AS valueOffset, value_length AS valueLength, create_revision AS createRevision,
+  version, flags, checksum, extra`;
+const FIND = `SELECT ${STATE} FROM keys WHERE key = ?`;
+const REMOVE_DELETED = "DELETE FROM keys WHERE key >= ? AND key < ? AND version = 0 AND revision <= ?";
+
+const COLUMNS = 9;
+/** The storage port allows 100 bindings in a statement. */
+const KEYS_PER_INSERT = Math.floor(100 / COLUMNS);
+const PLACES = `(${Array(COLUMNS).fill("?").join(",")})`;
+/** The statement for each number of rows. The texts are constant, so that the storage can keep them prepared. */
+const PUT_KEYS = Array.from(
+  { length: KEYS_PER_INSERT + 1 },
+  (_, rows) => `
+    INSERT OR REPLACE INTO keys
+      (key, revision, value_offset, value_length, create_revision, version, flags, checksum, extra)
+    VALUES ${Array(rows).fill(PLACES).join(",")}`,
+);
+
+type Columns = Omit<KeyRow, keyof KeyPlace>;
+
+export interface KeyPage {
+  readonly states: readonly RowState[];
+  /** The first key after the page. */
+  readonly end: Uint8Array;
+}
+
+/** Some rows that were looked at, and those of them that were removed. */
+export interface RemovedRows {
+  readonly rows: readonly KeyRow[];
+  readonly removed: readonly KeyRow[];
+  /** The first key after them. */
+  readonly end: Uint8Array;
+}
+
+/**
+ * Reads and writes the table of keys.
+ *
+ * Damaged data is never returned. The checksum of a row shows that the row is as it was written, and the sums of
+ * key-blocks.ts show that no other row is missing. All methods throw `storage-damaged`.
+ */
+export class KeyTables {
+  /** Needs the log's table `entries`. */
+  readonly values: EntryValues;
+  readonly blocks: KeyBlocks;
+  /** No more rows than these are of deleted keys. `removeDeleted` counts them anew on its way through the table. */
+  deletedRows = 0;
+  readonly #sql: SqlStorage;
+  /** Deletions that the blocks get when a page is next read. For thousands that would make applying their entry too long. */
+  readonly #unmarked: (readonly [prefix: string, revision: number])[] = [];
+  #filter = new KeyFilter(0);
+  /** The filter that will take the place of `#filter`, which still has the keys of removed rows. null: none is being made. */
+  #nextFilter: KeyFilter | null = null;
+
+  /** Creates the table if it is missing, in the caller's transaction. Call `verifyKeys` before all other methods. */
+  constructor(sql: SqlStorage) {
+    this.#sql = sql;
+    this.values = new EntryValues(sql);
+    this.blocks = new KeyBlocks(sql);
+    sql.exec(TABLE);
+    const { sql: definition } = sql.exec<{ sql: string }>(DEFINITION).one();
+    // An older release made the table. If it runs here again, it ignores the columns.
+    if (!definition.includes("checksum")) sql.exec("ALTER TABLE keys ADD COLUMN checksum INTEGER");
+    if (!definition.includes("extra")) sql.exec("ALTER TABLE keys ADD COLUMN extra TEXT");
+  }
+
+  /** Prepares for about `rows` calls of `append`. */
+  expect(rows: number): void {
+    this.#filter = new KeyFilter(rows);
+  }
+
+  /** Notes a row of the table, in the order of keys. Called for every row at a start. */
+  append(row: KeyRow, rowSum: number): void {
+    this.#filter.add(row);
+    this.blocks.append(row, rowSum);
+    if (row.version === 0) this.deletedRows++;
+  }
+
+  /** The state of a key, which may be deleted. null: it has no row. */
+  find(keyBytes: Uint8Array): RowState | null {
+    if (!this.#filter.mayHave(keyBytes)) return null;
+    // `toArray` reads the statement to its end, so that it does not stay open.
+    const [columns] = readable("keys", "some row", () => this.#sql.exec<Columns>(FIND, keyBytes).toArray());
+    if (columns !== undefined) {
+      return stateOf({ keys: keyBytes, keyOffset: 0, keyLength: keyBytes.length, ...columns });
+    }
+    this.blocks.check(keyBytes);
+    return null;
+  }
+
+  /**
+   * For each prefix the first key with a value in the table that begins with it; null: there is none. `checked`: see
+   * `KeyBlocks`.
+   */
+  findFirst(prefixes: readonly Uint8Array[], checked: Set<unknown>): (RowState | null)[] {
+    const found: (RowState | null)[] = [];
+    for (let from = 0; from < prefixes.length; from += RANGES_AT_ONCE) {
+      const some = prefixes.slice(from, from + RANGES_AT_ONCE);
+      const rows = readFirstRows(
+        this.#sql,
+        some.flatMap((prefix) => [prefix, endOfPrefix(prefix)]),
+      );
+      for (const [at, prefix] of some.entries()) {
+        const row = rows.get(at);
+        if (row === undefined) this.blocks.check(prefix, endOfPrefix(prefix), checked);
+        found.push(row === undefined ? null : stateOf(row));
+      }
+    }
+    return found;
+  }
+
+  /**
+   * The first rows from `from` to before `end` whose keys are present, or have changed after `revision`. The next page begins
+   * at the `end` of this one.
+   */
+  findPage(from: Uint8Array, end: Uint8Array, revision: number): KeyPage {
+    for (const [prefix, deletedAt] of this.#unmarked.splice(0)) {
+      const first = encodeKey(prefix, true);
+      this.blocks.markDeleted(first, endOfPrefix(first), deletedAt);
+    }
+    const span = this.blocks.next(from, end, revision);
+    if (span === null) return { states: [], end };
+    const states = readRows(this.#sql, span.from, span.end, revision, NO_LIMIT).map(stateOf);
+    this.blocks.check(span.from, span.end);
+    return { states, end: span.end };
+  }
+
+  /**
+   * The rows of all present keys, page by page. They may change in between. Deleted keys are read too: a page that had to find
+   * the next present key among a million deleted ones would hold the event loop.
+   */
+  *presentRows(): Generator<readonly KeyRow[], void> {
+    let last: KeyRow | null = null;
+    for (const rows of readPages(this.#sql, new Uint8Array(0), AFTER_ALL_KEYS, ALL)) {
+      for (const row of rows) {
+        verifyNext(row, last);
+        last = row;
+      }
+      yield rows.filter(({ version }) => version > 0);
+    }
+  }
+
+  /** The last change of the keys that begin with `prefix`, deletions included; 0: there is none. */
+  lastChangeUnder(prefix: Uint8Array): number {
+    return this.blocks.newest(prefix, endOfPrefix(prefix));
+  }
+
+  /** Notes that entry `revision` has deleted all keys under a prefix, although their rows do not show it yet. */
+  markDeleted(prefix: string, revision: number): void {
+    this.#unmarked.push([prefix, revision]);
+  }
+
+  /**
+   * Removes the rows of keys that were deleted up to entry `upTo`, among a few hundred rows from `from` on, in the caller's
+   * transaction. `from`: an empty key, or the `end` of the call before.
+   */
+  removeDeleted(from: Uint8Array, upTo: number): RemovedRows {
+    if (from.length === 0) {
+      this.#nextFilter = new KeyFilter(this.blocks.rows);
+      this.deletedRows = 0;
+    }
+    // There always is a next span, because every row has changed after ALL.
+    const span = this.blocks.next(from, AFTER_ALL_KEYS, ALL)!;
+    const rows = readRows(this.#sql, span.from, span.end, ALL, NO_LIMIT);
+    const isRemoved = ({ version, revision }: KeyRow) => version === 0 && revision <= upTo;
+    this.blocks.rebuild(span, rows, isRemoved);
+    const removed = rows.filter(isRemoved);
+    this.deletedRows += rows.filter(({ version }) => version === 0).length - removed.length;
+    if (removed.length > 0) this.#sql.exec(REMOVE_DELETED, span.from, span.end, upTo);
+    if (this.#nextFilter !== null) {
+      for (const row of rows) if (!isRemoved(row)) this.#nextFilter.add(row);
+      if (compareBytes(span.end, AFTER_ALL_KEYS) === 0) {
+        this.#filter = this.#nextFilter;
+        this.#nextFilter = null;
+      }
+    }
+    return { rows, removed, end: span.end };
+  }
+
+  /** Writes the states of the records from `from` to before `end`, in the caller's transaction. */
+  write(records: readonly KeyRecord[], from: number, end: number): void {
+    for (let first = from; first < end; first += KEYS_PER_INSERT) {
+      const bindings: SqlBinding[] = [];
+      const next = Math.min(first + KEYS_PER_INSERT, end);
+      for (let at = first; at < next; at++) {
+        const record = records[at]!;
+        const { keyBytes, revision, valueOffset, valueLength, createRevision, version, flags } = record;
+        const checksum = keyChecksum(record);
+        bindings.push(
+          keyBytes,
+          revision,
+          valueOffset,
+          valueLength,
+          createRevision,
+          version,
+          flags,
+          checksum,
+          record.extra,
+        );
+        const sum = rowSum(checksum, revision, version);
+        if (record.rowSum === NO_ROW) {
+          this.#filter.add(record);
+          this.#nextFilter?.add(record);
+        }
+        this.blocks.replace(record, record.rowSum, sum);
+        record.rowSum = sum;
+        if (version === 0) this.deletedRows++;
+      }
+      this.#sql.exec(PUT_KEYS[next - first]!, ...bindings);
+    }
+    this.blocks.split();
+  }
+}

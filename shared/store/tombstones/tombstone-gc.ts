@@ -1,0 +1,62 @@
+import { AFTER_ALL_KEYS, compareBytes } from "../keys.ts";
+import type { KeyCache } from "../memory/key-cache.ts";
+import type { OpenScans } from "../memory/open-scans.ts";
+import type { ChangeLog } from "../tables/change-log.ts";
+import { NO_ROW } from "../tables/key-row.ts";
+import type { KeyTables } from "../tables/key-tables.ts";
+
+/** The rows in a part for each change that was just written. With fewer the table could grow faster than it is gone through. */
+const ROWS_PER_CHANGE = 4;
+/** Reading and removing so many rows takes about a millisecond. */
+const LEAST_ROWS = 512;
+const MOST_ROWS = 2048;
+/** For a smaller share of deleted rows it does not pay to read the whole table. */
+const LEAST_SHARE = 1 / 64;
+
+/**
+ * Removes the rows of deleted keys, so that the table follows the keys that are there, and not all that ever were.
+ *
+ * Such a row only tells when its key was deleted, for clients that wait for a change after some index. Each node removes rows
+ * by itself, so each has an `upTo` of its own. A client may still ask one node after the other. Below a node's `upTo`
+ * it is answered at once, with that index at least, and from there on that
+ * node knows every deletion.
+ */
+export class ForgottenDeletions {
+  /** Deletions up to this entry may be forgotten; 0: none is. It is never above the last written change. */
+  upTo: number;
+  readonly #tables: KeyTables;
+  readonly #log: ChangeLog;
+  readonly #cache: KeyCache;
+  readonly #scans: OpenScans;
+  /** Where the next part begins. */
+  #from: Uint8Array = new Uint8Array(0);
+
+  constructor(tables: KeyTables, log: ChangeLog, cache: KeyCache, scans: OpenScans, upTo: number) {
+    this.#tables = tables;
+    this.#log = log;
+    this.#cache = cache;
+    this.#scans = scans;
+    this.upTo = upTo;
+  }
+
+  /**
+   * Removes a part of the rows of keys that were deleted up to entry `upTo`, in the caller's transaction, which must save
+   * `this.upTo` as well. Returns whether it has reached the end of the table. `changes`: how many were just written.
+   */
+  removeSome(upTo: number, changes: number): boolean {
+    const { deletedRows, blocks } = this.#tables;
+    if (this.#from.length === 0 && deletedRows < LEAST_SHARE * blocks.rows) return true;
+    // A list shows keys that were deleted after it began, and finds them by their rows. Later lists begin after `upTo`.
+    this.upTo = Math.max(this.upTo, Math.min(upTo, this.#log.lastWritten, this.#scans.oldest));
+    for (let left = Math.min(MOST_ROWS, Math.max(LEAST_ROWS, ROWS_PER_CHANGE * changes)); left > 0; ) {
+      const { rows, removed, end } = this.#tables.removeDeleted(this.#from, this.upTo);
+      for (const row of removed) this.#cache.noteRow(row, NO_ROW);
+      left -= rows.length;
+      this.#from = end;
+      if (compareBytes(end, AFTER_ALL_KEYS) < 0) continue;
+      this.#from = new Uint8Array(0);
+      return true;
+    }
+    return false;
+  }
+}

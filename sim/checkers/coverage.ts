@@ -1,0 +1,122 @@
+import { Faults } from "../faults/faults.ts";
+import { mustOccurWithQuota } from "../space/simulate-space.ts";
+import { mustOccurWithLocks } from "../workloads/locks/coverage.ts";
+import type { HistoryFigures } from "../workloads/store/figures.ts";
+import { isEvidence } from "../workloads/store/figures.ts";
+
+/** A run of at least so many seeds must have all events of `mustOccur`. */
+const seedsForCoverage = 100;
+
+/** And so many of its histories must count as evidence. */
+const shareOfEvidence = 0.6;
+
+/**
+ * Events that must happen in a long run. Otherwise it proves nothing about them.
+ *
+ * @internal
+ */
+export const mustOccur: readonly string[] = [
+  ...Object.keys(Faults.kinds).map((name) => `fault: ${name}`),
+  "clusters of 1",
+  "clusters of 3",
+  "clusters of 5",
+  "late first starts",
+  "never started",
+  "lost disks, while founding",
+  "lost disks, later",
+  "full disks",
+  ...mustOccurWithQuota,
+  "steps of shortening a log",
+  "snapshots taken in",
+  "snapshots taken in by learners",
+  "fault: during a change of members",
+  "members: joined as a voter",
+  "members: joined as a learner",
+  "members: replaced the leader",
+  "members: replaced a follower",
+  "members: replaced a dead node",
+  "members: replaced a lost disk",
+  "members: replaced a lost disk, at its address",
+  "members: reused an id, at its address",
+  "members: reused an id, at a new address",
+  "members: reused an id, for a voter",
+  "members: corrected the address of another node",
+  "members: corrected the address of no node",
+  "members: moved",
+  "members: got a vote far away",
+  "members: removed the leader",
+  "members: removed a voter",
+  "members: removed a learner",
+  "members: told of their removal",
+  "lost requests",
+  "lost replies",
+  "duplicates",
+  "repeated after a break",
+  "crashes after a request",
+  "reordered",
+  "peers lost",
+  "late wakes",
+  "machines of low priority",
+  "clusters that may fall silent",
+  "clusters that gather commands",
+  "lulls",
+  "silences",
+  "silent clusters",
+  "evictions",
+  "quiet nodes cut off",
+  "crashes with unsynced writes",
+  "failed nodes",
+  "elections",
+  "leaders",
+  "transfers",
+  "truncations",
+  "stepped down: higher-term",
+  "stepped down: no-quorum",
+  "stepped down: storage-stalled",
+  "commands ok",
+  "commands none",
+  "commands unknown",
+  "reads ok",
+  "reads none",
+  "reads unknown",
+  "text command",
+  "text command of unknown outcome",
+  "atomic batch done",
+  "atomic batch rolled back",
+  "independent batch done",
+  "independent batch done in part",
+  "batch of unknown outcome",
+  "put by index done",
+  "put by index refused",
+  "delete by index done",
+  "delete by index refused",
+  "recursive delete",
+  "read of a key",
+  "recurse read",
+  "stale read of a key, behind",
+  "stale recurse read, behind",
+  "blocking read of a key, changed",
+  "blocking read of a key, unchanged",
+  "blocking recurse read, changed",
+  "blocking recurse read, unchanged",
+  ...mustOccurWithLocks,
+];
+
+/** Judges whether a run met all that it is to test. `histories` has one element for each seed. */
+export function checkCoverage(
+  counts: ReadonlyMap<string, number>,
+  histories: readonly HistoryFigures[],
+): { readonly failed: boolean; readonly text: string } {
+  if (histories.length < seedsForCoverage) {
+    const text = `coverage: not checked, it needs ${seedsForCoverage} seeds and this run had ${histories.length}`;
+    return { failed: false, text };
+  }
+  const absent = mustOccur.filter((what) => (counts.get(what) ?? 0) === 0);
+  const gaps = absent.length > 0 ? [`never occurred: ${absent.join("; ")}`] : [];
+  if (histories.filter(isEvidence).length < shareOfEvidence * histories.length) {
+    gaps.push(`fewer than ${shareOfEvidence * 100}% of the histories count`);
+  }
+  if (gaps.length > 0)
+    return { failed: true, text: gaps.map((gap) => `coverage: FAILED, ${gap}`).join("\n") };
+  return { failed: false, text: `coverage: passed, all ${mustOccur.length} required events occurred` };
+}

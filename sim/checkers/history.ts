@@ -1,0 +1,123 @@
+import type { NodeApi, RequestOptions } from "../../shared/node/api.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { Counts } from "../counts.ts";
+import type { CommittedLog } from "../invariants/committed-log.ts";
+import type { Report } from "../invariants/violation.ts";
+import type { Random } from "../random.ts";
+
+/** What a client asks for. `name`: for messages. */
+export type Operation<Machine extends StateMachine> =
+  | {
+      readonly type: "command";
+      readonly name: string;
+      readonly schema: number;
+      readonly bytes: Uint8Array;
+    }
+  | {
+      readonly type: "read";
+      readonly name: string;
+      /** Called when the node has applied everything that was committed before the read began. */
+      readonly read: (machine: Machine) => unknown;
+      /**
+       * What a read of another kind does at the node before `read` is called. Left out: `node.read(options)`, which makes the
+       * read linearizable.
+       */
+      readonly settle?: (node: ReadingNode, machine: Machine, options: RequestOptions) => Promise<unknown>;
+      /** `settle` may take so many virtual milliseconds longer than the timeout in `options`. */
+      readonly waitMs?: number;
+    };
+
+/** What a read may ask of a node. */
+export type ReadingNode = Pick<NodeApi, "read" | "wait" | "undecided" | "renew">;
+
+export type Outcome =
+  /** `index`: of a command's entry in the log; null for reads. */
+  | { readonly type: "ok"; readonly result: unknown; readonly index: number | null }
+  /** It was certainly not carried out, and never will be. `code`: of the node's refusal, if there was one. */
+  | { readonly type: "none"; readonly code?: string }
+  /** It may have been carried out, or may yet be. */
+  | { readonly type: "unknown" };
+
+/** One operation, as its client saw it. Positions are in one order of all invocations and endings. */
+export interface HistoryRecord<Op> {
+  readonly client: number;
+  readonly node: string;
+  readonly operation: Op;
+  readonly invokedAt: number;
+  /** Position of its answer, or of the moment when the client gave up; Infinity before. */
+  endedAt: number;
+  outcome: Outcome;
+  /** The run of the node that took it, from 1; 0: none did. */
+  run: number;
+  /** Of an answered read, in virtual time: since when the node knew that it was current, and when it answered. */
+  held: { readonly fromMs: number; readonly toMs: number } | null;
+  /** The highest commit index of all nodes when the operation began, and when it ended. */
+  readonly committedBefore: number;
+  committedAfter: number;
+}
+
+/** All operations of all clients, in one order. */
+export class History<Op> {
+  readonly records: HistoryRecord<Op>[] = [];
+  #position = 0;
+  /** How many operations were carried out and answered. */
+  answered = 0;
+
+  invoke(client: number, node: string, operation: Op, committedBefore: number): HistoryRecord<Op> {
+    const record: HistoryRecord<Op> = {
+      client,
+      node,
+      operation,
+      invokedAt: this.#position++,
+      endedAt: Number.POSITIVE_INFINITY,
+      outcome: { type: "unknown" },
+      run: 0,
+      held: null,
+      committedBefore,
+      committedAfter: Number.POSITIVE_INFINITY,
+    };
+    this.records.push(record);
+    return record;
+  }
+
+  end(record: HistoryRecord<Op>, outcome: Outcome, committedAfter: number): void {
+    record.outcome = outcome;
+    record.endedAt = this.#position++;
+    record.committedAfter = committedAfter;
+    if (outcome.type === "ok") this.answered++;
+  }
+}
+
+/** What clients need to check promises about time while a simulation runs. */
+export interface Stage {
+  readonly log: CommittedLog;
+  readonly counts: Counts;
+  readonly report: Report;
+  /** Virtual milliseconds. */
+  readonly now: () => number;
+  /** The virtual time in which the fastest machine's clock advances by `localMs`. */
+  readonly shortestMs: (localMs: number) => number;
+  /** Pauses a node behind a partition, if it leads and faults are allowed now. Returns whether it did. */
+  readonly pauseLeader: (node: string, forMs: number) => boolean;
+}
+
+/** The clients of a simulation, and the judge of their history. */
+export interface Clients<Machine extends StateMachine, Op extends Operation<Machine>> {
+  readonly count: number;
+  /** Called once, before the first operation. */
+  begin?(stage: Stage): void;
+  /** The next operation of `client`. Commands should differ from each other, or the judge can find little. */
+  next(client: number, random: Random): Op;
+  /** Called with every ended operation, in order: later operations may depend on it. */
+  answered?(record: HistoryRecord<Op>): void;
+  /** For how many virtual milliseconds `client` stands still before its next operation, beyond the usual. */
+  pauseMs?(client: number, random: Random): number;
+  /** What the cluster has yet to end by itself. After the faults and the last request it must end all of that. */
+  unfinished?(): readonly string[];
+  /** Why the operations could not have happened one at a time; null when they could. */
+  judge(history: readonly HistoryRecord<Op>[]): string | null;
+  /** Why an answer does not fit the committed log, which clients do not see; null when all do. */
+  compare?(history: readonly HistoryRecord<Op>[], log: CommittedLog): string | null;
+  /** The whole state, as text. Replicas are compared by it. */
+  dump(machine: Machine): string;
+}

@@ -1,0 +1,150 @@
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { getOrAdd } from "../../shared/get-or-add.ts";
+import type { NodeRecorder } from "../../shared/node/observe/recorder.ts";
+import type { Clock } from "../../shared/node/ports.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { RecordingFile } from "../../shared/recording/read-recording.ts";
+import type { Position } from "../../shared/recording/record-line.ts";
+import { LineWriter, placeOf } from "../../shared/recording/record-line.ts";
+import { Recorder } from "../../shared/recording/recorder.ts";
+import { relayRecorder } from "../../shared/recording/relay-recorder.ts";
+import { segmentFileName, shortStore } from "../../shared/recording/segment-name.ts";
+import { Random } from "../random.ts";
+
+/** Small, so that even a short run fills several. */
+const segmentCharacters = 20_000;
+/** Virtual milliseconds for which progress is gathered, as on a real node. */
+const gatherMs = 100;
+/** Chance of each write to fail. The disk then takes no records for a while. */
+const failureChance = 0.002;
+const longestFailureMs = 3000;
+/** Chance that a process which ends leaves its last write incomplete. */
+const cutChance = 0.3;
+
+const utf8 = new TextEncoder();
+
+/**
+ * The recordings of a simulation's nodes, as real nodes write them: crashes lose parts of them, files fill up, and at times
+ * nothing can be written. They have their own random numbers, so a run is the same without them.
+ */
+export class Recordings {
+  readonly #random: Random;
+  readonly #disks = new Map<NodeId, RecordingDisk>();
+
+  constructor(seed: number) {
+    this.#random = new Random(seed, "recordings");
+  }
+
+  /** For one run of a node. */
+  recorder(id: NodeId, clock: Clock): NodeRecorder {
+    return getOrAdd(this.#disks, id, () => new RecordingDisk(this.#random.fork(id))).start(clock);
+  }
+
+  ended(id: NodeId): void {
+    this.#disks.get(id)?.end();
+  }
+
+  files(): RecordingFile[] {
+    return [...this.#disks.values()].flatMap((disk) => disk.files());
+  }
+
+  /** Writes the files for `raft-lite verify`: a directory for each node below `directory`. */
+  async write(directory: string): Promise<void> {
+    for (const [id, disk] of this.#disks) {
+      mkdirSync(join(directory, id), { recursive: true });
+      for (const file of disk.files()) {
+        for await (const bytes of file.read()) writeFileSync(join(directory, file.path), bytes);
+      }
+    }
+  }
+}
+
+class RecordingDisk {
+  readonly #random: Random;
+  readonly #segments: string[] = [];
+  #recorder: Recorder | null = null;
+  /** Ends the present run. */
+  end: () => void = () => {};
+
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  /** Records one run of a node, until `end`. */
+  start(clock: Clock): NodeRecorder {
+    const random = this.#random;
+    let lines: LineWriter | null = null;
+    let isAlive = true;
+    let gatheredSince: number | null = null;
+    let failsUntil = 0;
+    let lastWrite = 0;
+    const recorder = new Recorder({
+      clock,
+      release: "simulated",
+      onRecord: (urgent) => {
+        const now = clock.now();
+        gatheredSince ??= now;
+        if ((urgent || now - gatheredSince >= gatherMs) && now >= failsUntil) write(now);
+      },
+    });
+    const write = (now: number): void => {
+      if (recorder.isPaused) {
+        recorder.resume();
+        lines = null;
+      }
+      gatheredSince = null;
+      lines ??= new LineWriter(this.#position());
+      const records = recorder.take();
+      if (records[0] === undefined) return;
+      if (random.chance(failureChance)) {
+        recorder.pause(records.length);
+        failsUntil = now + random.between(1, longestFailureMs);
+        return;
+      }
+      // Not before: a process may end before its node has opened its data.
+      this.#recorder = recorder;
+      const text = lines.write(records);
+      lastWrite = text.length;
+      const isFirst = "format" in records[0];
+      const segment = isFirst ? text : this.#segments.pop() + text;
+      this.#segments.push(segment);
+      if (segment.length >= segmentCharacters) recorder.rotate();
+      if (recorder.hasNextFile) write(now);
+    };
+    this.end = () => {
+      isAlive = false;
+      this.end = () => {};
+      if (!random.chance(cutChance)) return;
+      const lost = random.int(0, lastWrite);
+      const segment = this.#segments.pop();
+      if (segment !== undefined) this.#segments.push(segment.slice(0, segment.length - lost));
+    };
+    // An ended process records nothing more, though parts of it may still run.
+    return relayRecorder(recorder, (call) => isAlive && call());
+  }
+
+  /** After the last whole line. */
+  #position(): Position {
+    const segment = this.#segments.length;
+    for (const text of this.#segments.toReversed()) {
+      const line = text.split("\n").slice(0, -1).at(-1);
+      const place = line === undefined ? null : placeOf(utf8.encode(line));
+      if (place !== null) return { segment, seq: place.seq + 1, crc: place.crc };
+    }
+    return { segment, seq: 0, crc: null };
+  }
+
+  files(): RecordingFile[] {
+    const { id: node, storeId } = this.#recorder?.identity ?? { id: "", storeId: "" };
+    return this.#segments.map((text, at) => ({
+      node,
+      store: shortStore(storeId),
+      segment: at + 1,
+      path: join(node, segmentFileName(node, storeId, at + 1)),
+      async *read() {
+        yield utf8.encode(text);
+      },
+    }));
+  }
+}

@@ -1,0 +1,268 @@
+import { getOrAdd } from "../../shared/get-or-add.ts";
+import type { NodeStatus } from "../../shared/node/api.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import { nodeIdOf } from "../cluster/machine-names.ts";
+import { isUpToDate } from "../invariants/logs.ts";
+import { hasMajority, roleIn } from "../invariants/members.ts";
+import type { InvariantName } from "../invariants/violation.ts";
+import { Violation } from "../invariants/violation.ts";
+import type { HistoryRecord } from "./history.ts";
+
+/** Liveness: after the faults have ended, the cluster must recover and serve. */
+
+export interface Recovery {
+  readonly cluster: Pick<Cluster, "machines" | "monitor" | "scheduler">;
+  /** Lets virtual time go on until `isDone`. Resolves with false when that takes longer than `withinMs`. */
+  readonly runUntil: (isDone: () => boolean, withinMs: number) => Promise<boolean>;
+  /** Sends one more request to this machine, with a long timeout. */
+  readonly ask: (
+    machine: SimulatedMachine,
+    heard: (record: HistoryRecord<{ readonly name: string }>) => void,
+  ) => void;
+}
+
+/** Virtual milliseconds until all nodes follow one leader. */
+const recoveryMs = 10_000;
+/** Until all nodes have caught up under load. */
+const catchUpMs = 30_000;
+/**
+ * From the last request until all logs are equal and applied. The wait is repeated as long as the node that is furthest
+ * behind makes progress: with messages of one entry each over slow links, hundreds of entries take a while.
+ */
+const agreementMs = 5000;
+const mostAgreements = 10;
+/** Two of the longest TTLs and a lock-delay on a slow clock, and the same again for a new leader. */
+const timersMs = 22_000;
+const answerMs = 6000;
+const stopMs = 4000;
+/** One after the other: reads and commands. */
+const requestsPerNode = 4;
+
+/** The lag of a learner that keeps pace varies by up to so many entries. */
+const steadyEntries = 10;
+const mostCatchUps = 6;
+/** A leader stores another address after a few calls to the stored one have failed. */
+const addressesMs = 15_000;
+
+/**
+ * Changes of members that have begun come to their end, under load. The wait is repeated while the lag of a learner shrinks. Only
+ * a learner whose lag grows rightly gets no vote (thesis 4.2.1), until `stopClients`. Resolves with false as `awaitLeader` does.
+ */
+export async function awaitMembers(
+  recovery: Recovery,
+  unfinished: () => readonly NodeId[],
+  stopClients: () => void,
+): Promise<boolean> {
+  const { machines, monitor, scheduler } = recovery.cluster;
+  const { logs } = monitor;
+  const since = scheduler.now;
+  for (let round = 0; round < mostCatchUps; round++) {
+    const committed = logs.committedIndex;
+    const matched = new Map(machines.map(({ id }) => [id, logs.of(id).matched]));
+    if (await recovery.runUntil(() => unfinished().length === 0, catchUpMs)) return true;
+    const taken = (id: NodeId) => logs.of(id).matched - matched.get(id)!;
+    const growth = (id: NodeId) => logs.committedIndex - committed - taken(id);
+    const isOutrun = (id: NodeId) => taken(id) > 0 && growth(id) > steadyEntries;
+    if (unfinished().every(isOutrun)) stopClients();
+    else if (!unfinished().some((id) => growth(id) < -steadyEntries)) break;
+  }
+  if (lacksMajority(recovery)) return false;
+  const waitedMs = Math.round(scheduler.now - since);
+  throw stuck(recovery, "liveness", `the change of ${unfinished()} has not ended after ${waitedMs} ms`);
+}
+
+/** Every address in the committed configuration comes to lead to its member. */
+export async function awaitAddresses(recovery: Recovery, outdated: () => readonly string[]): Promise<void> {
+  if (await recovery.runUntil(() => outdated().length === 0, addressesMs)) return;
+  throw stuck(recovery, "liveness", `the stored address of ${outdated()} is wrong after ${addressesMs} ms`);
+}
+
+/**
+ * All nodes find one leader. Resolves with false when lost disks left no majority of members, so that the cluster has to
+ * stand still.
+ */
+export async function awaitLeader(recovery: Recovery): Promise<boolean> {
+  if (await recovery.runUntil(() => hasLeader(recovery), recoveryMs)) return true;
+  if (lacksMajority(recovery)) return false;
+  throw stuck(recovery, "liveness", `no leader of all after ${recoveryMs} ms`);
+}
+
+/** All nodes catch up with what is committed now, while clients go on writing. */
+export async function catchUp(recovery: Recovery): Promise<void> {
+  const { committedIndex } = recovery.cluster.monitor.logs;
+  const isThere = (status: NodeStatus | null) => (status?.raft.appliedIndex ?? 0) >= committedIndex;
+  if (await recovery.runUntil(() => statuses(recovery).every(isThere), catchUpMs)) return;
+  const what = `not all nodes reach entry ${committedIndex} within ${catchUpMs} ms while clients write`;
+  throw stuck(recovery, "liveness", what);
+}
+
+/** What the clients have left behind ends by itself. */
+export async function awaitTimers(recovery: Recovery, unfinished: () => readonly string[]): Promise<void> {
+  if (await recovery.runUntil(() => unfinished().length === 0, timersMs)) return;
+  throw stuck(recovery, "timers-end", `${unfinished()} not ended after ${timersMs} ms`);
+}
+
+/**
+ * The clients have stopped: the nodes agree, serve once more each, agree again, hold the same data, and stop. `isAtFirstLevel`:
+ * commands of later levels may be refused as such.
+ */
+export async function finish(recovery: Recovery, isAtFirstLevel = false): Promise<void> {
+  await agree(recovery);
+  for (const machine of members(recovery)) {
+    for (let request = 0; request < requestsPerNode; request++) {
+      if (machine.process !== null) await serve(recovery, machine, isAtFirstLevel);
+    }
+  }
+  await agree(recovery);
+  compare(recovery);
+  await stop(recovery);
+  compareStored(recovery);
+}
+
+async function agree(recovery: Recovery): Promise<void> {
+  for (let round = 0, behind = -1; round < mostAgreements; round++) {
+    if (await recovery.runUntil(() => isSettled(recovery), agreementMs)) return;
+    // -1 while a node is starting.
+    const last = Math.min(...statuses(recovery).map((status) => status?.raft.appliedIndex ?? -1));
+    if (last <= behind) break;
+    behind = last;
+  }
+  const what = `the nodes differ, and the one furthest behind stood still for ${agreementMs} ms`;
+  throw stuck(recovery, "liveness", what);
+}
+
+async function serve(recovery: Recovery, machine: SimulatedMachine, isAtFirstLevel: boolean): Promise<void> {
+  let heard = "no answer";
+  recovery.ask(machine, ({ operation, outcome }) => {
+    const isTooNew = outcome.type === "none" && outcome.code === "older-members";
+    const isServed = outcome.type === "ok" || (isAtFirstLevel && isTooNew);
+    heard = isServed ? "" : `outcome ${outcome.type} of ${operation.name}`;
+  });
+  await recovery.runUntil(() => heard !== "no answer", answerMs);
+  if (heard !== "") throw fail(recovery, "liveness", `${machine.id} does not serve: ${heard}`);
+}
+
+function compare(recovery: Recovery): void {
+  const { monitor } = recovery.cluster;
+  let first: { id: string; log: string; state: string } | undefined;
+  for (const { id, process, options } of members(recovery)) {
+    if (process === null) continue;
+    if (monitor.logs.of(id).matched < monitor.logs.committedIndex) {
+      throw fail(recovery, "replicas-agree", `${id} does not hold all that was committed`);
+    }
+    const log = JSON.stringify(process.disk.written.log, ["term", "time", "checksum"]);
+    const state = options.dump(process.stateMachine);
+    first ??= { id, log, state };
+    if (log !== first.log) throw fail(recovery, "replicas-agree", `the logs of ${first.id} and ${id} differ`);
+    if (state !== first.state) {
+      throw fail(recovery, "replicas-agree", `${first.id} holds ${first.state}, ${id} ${state}`);
+    }
+  }
+}
+
+async function stop(recovery: Recovery): Promise<void> {
+  const running = members(recovery).filter(({ process }) => process !== null);
+  for (const machine of running) {
+    machine.onExit = () => {};
+    machine.stop();
+  }
+  if (await recovery.runUntil(() => running.every(({ process }) => process === null), stopMs)) return;
+  throw fail(recovery, "liveness", `not all nodes stopped within ${stopMs} ms`);
+}
+
+/** Nodes that have applied the same log have stored the same data, in every table that depends on the log alone. */
+function compareStored(recovery: Recovery): void {
+  const byApplied = new Map<number, { readonly id: string; readonly tables: string }>();
+  for (const machine of members(recovery).filter(({ hasLostDisk }) => !hasLostDisk)) {
+    const { applied, tables } = machine.stored();
+    const other = getOrAdd(byApplied, applied, () => ({ id: machine.id, tables }));
+    if (other.tables === tables) continue;
+    const both = `${other.id} has stored ${other.tables}, ${machine.id} ${tables}`;
+    throw fail(recovery, "replicas-agree", `after entry ${applied}: ${both}`);
+  }
+}
+
+/**
+ * Whether lost disks left too few members to elect a leader. The members are those of the newest log among the remaining
+ * machines, as only its node could win. A listed machine that was never taken in is not a member.
+ */
+function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
+  if (!machines.some(({ hasLostDisk }) => hasLostDisk)) return false;
+  const remaining = machines.filter(({ process }) => process !== null);
+  const ids = new Set(remaining.map(({ id }) => id));
+  const voters = remaining.filter(({ id }) => monitor.logs.electorateAt(id).voters.includes(id));
+  if (voters.length === 0) return true;
+  const logOf = ({ process }: SimulatedMachine) => process!.disk.written.log;
+  const newest = voters.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
+  return !hasMajority(monitor.logs.electorateAt(newest.id), (id) => ids.has(id));
+}
+
+/** All machines but those that were removed, and founders whose open slot was dropped before they came. */
+function members({ cluster: { machines, monitor } }: Recovery): SimulatedMachine[] {
+  const configuration = monitor.logs.committedConfiguration;
+  const hasOpenSlot = configuration?.slots.some(({ id }) => id === null) ?? true;
+  return machines.filter(({ id, joins }) => {
+    const role = roleIn(configuration, id);
+    return role === null ? hasOpenSlot || joins !== null : role !== "removed";
+  });
+}
+
+/** Of each running process; null while it starts. */
+function statuses(recovery: Recovery): (NodeStatus | null)[] {
+  return members(recovery).flatMap(({ process, node }) =>
+    process === null ? [] : [node?.status(0) ?? null],
+  );
+}
+
+function hasLeader(recovery: Recovery): boolean {
+  const all = statuses(recovery);
+  // With a directory that must be refused, the other nodes report a problem.
+  const mayHaveProblem = recovery.cluster.monitor.outcast !== null;
+  const leader = all.find((status) => status?.state === "Leader");
+  const isFollower = (status: NodeStatus | null) =>
+    status?.leader === leader?.node &&
+    status?.term === leader?.term &&
+    (status?.raft.problem === null || mayHaveProblem || namesGivenUp(recovery, status?.raft.problem ?? ""));
+  // A clean stop that began before the faults ended is still to be followed by a start.
+  const isAnyStopping = members(recovery).some(({ process }) => process?.stopping);
+  return leader != null && !isAnyStopping && all.every(isFollower);
+}
+
+/** A join at a lost voter's address was given up. That voter stays, and the other id is the last that is known of its address. */
+function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: string): boolean {
+  const roleOf = (id: NodeId) => roleIn(monitor.logs.committedConfiguration, id);
+  const lost = machines.filter(({ hasLostDisk }) => hasLostDisk);
+  return lost.some(
+    ({ id, address }) =>
+      roleOf(id) === null &&
+      problem.endsWith(`answers as node ${nodeIdOf(id)}`) &&
+      lost.some((old) => roleOf(old.id) === "voter" && old.address === address),
+  );
+}
+
+function isSettled(recovery: Recovery): boolean {
+  const all = statuses(recovery);
+  const last = all[0]?.raft.lastIndex;
+  const isLevel = (status: NodeStatus | null) =>
+    status?.raft.lastIndex === last &&
+    status?.raft.commitIndex === last &&
+    status?.raft.appliedIndex === last &&
+    status?.raft.durableIndex === last;
+  return all.every(isLevel) && hasLeader(recovery);
+}
+
+/** A violation that tells the state of every node. */
+function stuck(recovery: Recovery, invariant: InvariantName, what: string): Violation {
+  const texts = statuses(recovery).map((status) => {
+    if (status === null) return "one is starting";
+    const { node, state, term, leader, raft } = status;
+    const indexes = `${raft.lastIndex}/${raft.durableIndex}/${raft.commitIndex}/${raft.appliedIndex}`;
+    return `${node} ${state} term ${term} leader ${leader} log ${indexes}${raft.problem ? ` (${raft.problem})` : ""}`;
+  });
+  return fail(recovery, invariant, `${what}: ${texts.join("; ")}`);
+}
+
+function fail({ cluster }: Recovery, invariant: InvariantName, detail: string): Violation {
+  return new Violation(invariant, detail, cluster.scheduler.now);
+}

@@ -1,0 +1,230 @@
+import type { DatabaseSync } from "node:sqlite";
+import { RaftLiteError } from "../../shared/errors.ts";
+import { getOrAdd } from "../../shared/get-or-add.ts";
+import type { SqliteBinding } from "../../shared/storage/sqlite.ts";
+import { SqliteStorage } from "../../shared/storage/sqlite.ts";
+
+export interface CrashingStorageOptions {
+  /** Calls `done` when the disk has finished a sync, after a virtual time. Left out: in a microtask. */
+  readonly delay?: (done: () => void) => void;
+  /**
+   * How a database is copied: as its bytes, or, where Node cannot do that (before 24.16), by running all statements that
+   * ever wrote to it again.
+   */
+  readonly copies?: "bytes" | "statements";
+}
+
+/** What a crash leaves of the transactions that were not synced: a random prefix, none, or all. */
+type Survival = "random" | "none" | "all";
+
+interface Statement {
+  readonly query: string;
+  readonly bindings: readonly SqliteBinding[];
+}
+
+/** So many durable transactions are kept at most. Then they are moved into the image, to limit memory and time. */
+const MAX_JOURNAL = 2000;
+
+/**
+ * A simulated disk: SQL on a database in memory. A crash leaves the transactions that were synced and a prefix of the others.
+ * The same calls give the same state.
+ *
+ * `crash` returns the storage of the restarted machine. In this one every call then throws `storage-crashed`, and syncs
+ * never resolve, for code of the crashed node that still runs.
+ */
+export class CrashingStorage extends SqliteStorage {
+  readonly #options: CrashingStorageOptions;
+  readonly #live: DatabaseSync;
+  /** The database before the first transaction of the journal. */
+  readonly #image: DatabaseSync;
+  /** The later transactions, oldest first. The first `#durable` of them are durable. */
+  readonly #journal: Statement[][];
+  #durable: number;
+  readonly #copies: "bytes" | "statements";
+  /** Transactions that were moved from the journal into the image. */
+  #moved = 0;
+  #open: Statement[] = [];
+  #failure: RaftLiteError | null = null;
+  #usedBytes = 0;
+  #failsNextWrite = false;
+  #failsNextSync = false;
+  #stalled: (() => void)[] | null = null;
+
+  /** `content`, `journal`: what another storage left: the bytes of its database, and the transactions after that. */
+  constructor(
+    options: CrashingStorageOptions = {},
+    content: Uint8Array | null = null,
+    journal: readonly Statement[][] = [],
+  ) {
+    const live = databaseOf(content);
+    if (journal.length > 0) replay(live, journal);
+    super(live);
+    this.#options = options;
+    this.#copies = options.copies ?? ("serialize" in live ? "bytes" : "statements");
+    this.#live = live;
+    this.#image = databaseOf(content);
+    this.#journal = [...journal];
+    this.#durable = journal.length;
+  }
+
+  /** How many transactions are written and not durable. */
+  get unsynced(): number {
+    return this.#journal.length - this.#durable;
+  }
+
+  /** As `sql.databaseSize`, also after a failure. */
+  get usedBytes(): number {
+    if (this.#failure === null) this.#usedBytes = this.sql.databaseSize;
+    return this.#usedBytes;
+  }
+
+  sync(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.beforeUse();
+      if (this.unsynced === 0) {
+        resolve();
+        return;
+      }
+      const target = this.#moved + this.#journal.length;
+      const fails = this.#failsNextSync;
+      this.#failsNextSync = false;
+      const finish = (): void => {
+        if (this.#failure?.code === "storage-crashed") return;
+        if (this.#stalled !== null) {
+          this.#stalled.push(finish);
+          return;
+        }
+        if (fails) this.#failure ??= new RaftLiteError("storage-failed", "The simulated disk failed a sync.");
+        if (this.#failure !== null) {
+          reject(this.#failure);
+          return;
+        }
+        this.#durable = Math.max(this.#durable, target - this.#moved);
+        if (this.#durable > MAX_JOURNAL && this.#copies === "bytes") this.#moveIntoImage();
+        resolve();
+      };
+      if (this.#options.delay === undefined) queueMicrotask(finish);
+      else this.#options.delay(finish);
+    });
+  }
+
+  /**
+   * Loses power. Returns what the restarted machine finds: everything that was durable, and the oldest of the other
+   * transactions, each whole. For "random", `random` gives their share (uniform in 0 … 1). All of it is durable then, as a
+   * real storage ensures when it is opened. Pending syncs never resolve.
+   */
+  crash(random: () => number, survival: Survival = "random"): CrashingStorage {
+    if (this.#failure?.code === "storage-crashed") throw this.#failure;
+    this.#failure = new RaftLiteError("storage-crashed", "This machine has crashed.");
+    const share = survival === "random" ? random() : survival === "all" ? 1 : 0;
+    const kept = Math.min(this.unsynced, Math.floor(share * (this.unsynced + 1)));
+    const left = this.#journal.slice(0, this.#durable + kept);
+    const restarted =
+      this.#copies === "bytes"
+        ? new CrashingStorage(this.#options, this.#bytesAfter(left))
+        : new CrashingStorage(this.#options, null, left);
+    this.#live.close();
+    this.#image.close();
+    return restarted;
+  }
+
+  /** Another disk with the same content. */
+  copy(options: CrashingStorageOptions = this.#options): CrashingStorage {
+    return this.#copies === "bytes"
+      ? new CrashingStorage(options, this.#live.serialize())
+      : new CrashingStorage(options, null, this.#journal);
+  }
+
+  /** When no transaction is lost, the live database remains as it is. */
+  #bytesAfter(left: readonly Statement[][]): Uint8Array {
+    if (left.length === this.#journal.length) return this.#live.serialize();
+    replay(this.#image, left);
+    return this.#image.serialize();
+  }
+
+  /** The next transaction or single write fails, and all later calls. */
+  failNextWrite(): void {
+    this.#failsNextWrite = true;
+  }
+
+  /** The next sync rejects, and all later calls fail. */
+  failNextSync(): void {
+    this.#failsNextSync = true;
+  }
+
+  /** Until `resume`, no sync resolves. Writes go on. */
+  stall(): void {
+    this.#stalled ??= [];
+  }
+
+  /** Ends a stall: the waiting syncs resolve in order. */
+  resume(): void {
+    const held = this.#stalled ?? [];
+    this.#stalled = null;
+    for (const finish of held) finish();
+  }
+
+  protected override beforeUse(): void {
+    if (this.#failure !== null) throw this.#failure;
+  }
+
+  protected override beforeWrite(): void {
+    if (!this.#failsNextWrite) return;
+    this.#failsNextWrite = false;
+    this.#failure = new RaftLiteError("storage-failed", "The simulated disk failed a write.");
+    throw this.#failure;
+  }
+
+  protected override afterStatement(query: string, bindings: readonly SqliteBinding[]): void {
+    const copies = bindings.map((value) => (value instanceof Uint8Array ? value.slice() : value));
+    this.#open.push({ query, bindings: copies });
+  }
+
+  protected override afterCommit(): void {
+    this.#journal.push(this.#open);
+    this.#open = [];
+  }
+
+  protected override afterRollback(): void {
+    this.#open = [];
+  }
+
+  protected override explain(error: unknown): unknown {
+    return error;
+  }
+
+  #moveIntoImage(): void {
+    replay(this.#image, this.#journal.splice(0, this.#durable));
+    this.#moved += this.#durable;
+    this.#durable = 0;
+  }
+}
+
+function databaseOf(content: Uint8Array | null): DatabaseSync {
+  const sqlite = process.getBuiltinModule("node:sqlite");
+  // Not imported, because Node 22.12 has it behind a flag only.
+  if ((sqlite as unknown) === undefined) {
+    throw new RaftLiteError(
+      "sqlite-missing",
+      `this Node (${process.version}) has no SQLite: use 22.13 or newer, or start 22.12 with --experimental-sqlite`,
+    );
+  }
+  const database = new sqlite.DatabaseSync(":memory:");
+  // A database without a write has no pages.
+  if (content !== null && content.length > 0) database.deserialize(content);
+  return database;
+}
+
+function replay(database: DatabaseSync, transactions: readonly (readonly Statement[])[]): void {
+  const prepared = new Map<string, ReturnType<DatabaseSync["prepare"]>>();
+  database.exec("BEGIN");
+  for (const { query, bindings } of transactions.flat()) {
+    if (bindings.length === 0) {
+      // It may hold several statements.
+      database.exec(query);
+      continue;
+    }
+    getOrAdd(prepared, query, () => database.prepare(query)).all(...bindings);
+  }
+  database.exec("COMMIT");
+}

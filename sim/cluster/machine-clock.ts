@@ -1,0 +1,43 @@
+import type { Clock } from "../../shared/node/ports.ts";
+import type { Scheduler } from "./scheduler.ts";
+
+/** 1 January 2026. */
+const EPOCH_MS = 1_767_225_600_000;
+
+interface ClockFault {
+  /** Local milliseconds per true millisecond: above 1 the clock is fast. */
+  readonly rate: number;
+  /** How far the time of day is off. */
+  readonly offsetMs: number;
+}
+
+/** A machine's clock: it may be fast or slow, and its time of day may jump. */
+export class MachineClock {
+  readonly #scheduler: Scheduler;
+  readonly #rate: number;
+  #offsetMs: number;
+
+  constructor(scheduler: Scheduler, { rate, offsetMs }: ClockFault) {
+    this.#scheduler = scheduler;
+    this.#rate = rate;
+    this.#offsetMs = offsetMs;
+  }
+
+  /** Sets the time of day forward or back, as an NTP daemon does when it is too far off. */
+  stepWallTime(byMs: number): void {
+    this.#offsetMs += byMs;
+  }
+
+  trueMs(localMs: number): number {
+    return localMs / this.#rate;
+  }
+
+  /** The clock of a process that starts now. Like `performance.now()`, its `now()` begins at 0. */
+  ofProcess(): Clock {
+    const startedAt = this.#scheduler.now;
+    return {
+      now: () => (this.#scheduler.now - startedAt) * this.#rate,
+      wallTime: () => Math.floor(EPOCH_MS + this.#offsetMs + this.#scheduler.now * this.#rate),
+    };
+  }
+}

@@ -1,0 +1,49 @@
+import type { Configuration, NodeId } from "../../shared/raft/types.ts";
+import type { Origin } from "../../shared/storage/entry.ts";
+
+/**
+ * The invariants count machines, not ids. A machine that takes over the id B is named B2, the next one B3. So a vote, an
+ * acknowledgement or a command that the nodes count for the wrong one of them is found.
+ */
+
+export const BOOTS_PER_GENERATION = 2 ** 32;
+
+/** The id of the node that runs on this machine. */
+export function nodeIdOf(name: string): NodeId {
+  return name.length === 1 ? name : name.replace(/\d+$/, "");
+}
+
+/** Translates what the nodes say by id and data directory into names of machines. */
+export class MachineNames {
+  readonly #byStoreId = new Map<string, string>();
+
+  record(name: string, storeId: string): void {
+    if (name !== nodeIdOf(name)) this.#byStoreId.set(storeId, name);
+  }
+
+  configuration(configuration: Configuration): Configuration {
+    if (this.#byStoreId.size === 0) return configuration;
+    const named = <One extends { readonly id: NodeId; readonly storeId: string }>(one: One): One => ({
+      ...one,
+      id: this.#byStoreId.get(one.storeId) ?? one.id,
+    });
+    const { slots, learners, removed } = configuration;
+    return {
+      ...configuration,
+      slots: slots.map((slot) => (slot.id === null ? slot : named(slot))),
+      ...(learners && { learners: learners.map(named) }),
+      ...(removed && { removed: removed.map(named) }),
+    };
+  }
+}
+
+/** The machine that took a command, and its own count of starts. `committed`: with names of machines. */
+export function machineOrigin(origin: Origin, committed: Configuration | undefined): Origin {
+  if (origin.boot < BOOTS_PER_GENERATION || committed === undefined) return origin;
+  const { removed = [], slots, learners = [] } = committed;
+  const namesakes = [...removed, ...slots, ...learners].filter(
+    ({ id }) => id && nodeIdOf(id) === origin.node,
+  );
+  const node = namesakes[Math.floor(origin.boot / BOOTS_PER_GENERATION)]?.id;
+  return node ? { ...origin, node, boot: origin.boot % BOOTS_PER_GENERATION } : origin;
+}

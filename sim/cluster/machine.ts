@@ -1,0 +1,400 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { CompactionLimits, Timings } from "../../shared/node/defaults.ts";
+import { RaftNode } from "../../shared/node/node.ts";
+import type { ListedPeer } from "../../shared/node/peers/discovery/peer-list.ts";
+import { REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { JoinWish } from "../../shared/node/wire/messages.ts";
+import type { ElectionPriority, RaftLimits } from "../../shared/raft/core.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { Witness } from "../invariants/monitor.ts";
+import type { Random } from "../random.ts";
+import { keyWithoutValue, STORE_TABLES, storedState } from "../workloads/store/stored-state.ts";
+import { CrashingStorage } from "./crashing-storage.ts";
+import type { MachineClock } from "./machine-clock.ts";
+import { nodeIdOf } from "./machine-names.ts";
+import type { Endpoint } from "./network.ts";
+import { ObservedDisk } from "./observed-disk.ts";
+import { observeStateMachine } from "./observed-state-machine.ts";
+import { createSimulatedHost } from "./simulated-host.ts";
+import { SimulatedProcess } from "./simulated-process.ts";
+import type { World } from "./world.ts";
+
+export interface MachineOptions<Machine extends StateMachine = StateMachine> {
+  /** The machine's name (machine-names.ts). */
+  readonly id: string;
+  /** Its first address. */
+  readonly address: string;
+  readonly peers: readonly ListedPeer[];
+  readonly advertise: string | null;
+  /** It tells its peers its address, as members that come and go need to. */
+  readonly announces?: boolean;
+  readonly timings: Timings;
+  readonly limits: Partial<RaftLimits>;
+  readonly electionPriority: ElectionPriority;
+  readonly busyCommands?: number | undefined;
+  /** Left out: one of three small sets of limits, by the id. */
+  readonly compaction?: Partial<CompactionLimits>;
+  readonly clock: MachineClock;
+  readonly longestSyncMs: number;
+  createStateMachine(): Machine;
+  /** The whole state, as text. */
+  dump(machine: Machine): string;
+  readonly random: Random;
+}
+
+/** The machines of a simulation, and what they share. */
+export interface Cluster<Machine extends StateMachine = StateMachine> extends World {
+  /** Machines that join are added; none is taken out. */
+  readonly machines: SimulatedMachine<Machine>[];
+}
+
+/** No run comes near it. */
+export const LARGE_QUOTA = 10e9;
+
+/** A host ends a process whose clean stop takes longer than this. */
+const stopWithinMs = 1800;
+
+/** Some machines shorten their logs whenever they can, others now and then, or hardly ever in so short a run. */
+const COMPACTION = [
+  { leastEntries: 1, leastBytes: 1e9, keptEntries: 1, keptBytes: 1e9, followerPatienceMs: 1000 },
+  { leastEntries: 30, leastBytes: 1e9, keptEntries: 20, keptBytes: 1e9, followerBytes: 1000 },
+  { leastEntries: 1e9, leastBytes: 2000, keptEntries: 50, keptBytes: 1000, followerPatienceMs: 5000 },
+];
+
+/** Tables in which replicas may differ: their identity, and entries that are not committed. */
+const ownTables = [
+  ...["meta", "hard_state", "entries", "raft_runs", "raft_peers", "host_alarm"],
+  // Each node stores the state of a volatile state machine when it is due there.
+  ...["raft_state", "raft_state_chunks"],
+];
+
+/** One simulated computer: a clock, a disk that outlives its processes, and at most one process. */
+export class SimulatedMachine<Machine extends StateMachine = StateMachine> implements Endpoint {
+  readonly options: MachineOptions<Machine>;
+  process: SimulatedProcess<Machine> | null = null;
+  /** How many times slower than usual the disk is. */
+  diskSlowdown = 1;
+  isStalled = false;
+  /** The bytes that its database may take. */
+  quota = LARGE_QUOTA;
+  /** The disk is going to fail, and has not yet. */
+  failureIsDue = false;
+  /** The machine stays away for good. */
+  hasLostDisk = false;
+  /** Its node was told that it is removed, and has ended. */
+  isRetired = false;
+  /** As `--join`, for the next starts; null: it is one of the founders. */
+  joins: { readonly via: string; readonly wish: JoinWish } | null = null;
+  /** Where it is now. */
+  address: string;
+  /** What its next starts announce in place of `address`. */
+  wrongAddress: string | null = null;
+  /** Called when a process has ended by itself. */
+  onExit: () => void = () => {};
+  /** Called during the next sync: entries are written then, and not durable. */
+  crashAtSync: (() => void) | null = null;
+  readonly #world: World;
+  readonly #witness: Witness;
+  readonly #random: Random;
+  #storage: CrashingStorage;
+  #power = true;
+
+  /** `copied`: what its disk holds at first. */
+  constructor(
+    options: MachineOptions<Machine>,
+    world: World,
+    witness: Witness = world.monitor,
+    copied: CrashingStorage | null = null,
+  ) {
+    this.options = options;
+    this.address = options.address;
+    this.#world = world;
+    this.#witness = witness;
+    this.#random = options.random;
+    const delay = (done: () => void) =>
+      this.process?.later(this.#random.between(0.1, options.longestSyncMs) * this.diskSlowdown, done);
+    this.#storage = copied?.copy({ delay }) ?? new CrashingStorage({ delay });
+  }
+
+  get id(): NodeId {
+    return this.options.id;
+  }
+
+  get port(): "open" | "closed" | "silent" {
+    if (!this.#power) return "silent";
+    return this.process === null ? "closed" : "open";
+  }
+
+  /** The node, while it runs and has not given up. */
+  get node(): RaftNode | null {
+    return this.process === null || this.process.givenUp ? null : this.process.node;
+  }
+
+  /** The size of its database, without free pages. */
+  get usedBytes(): number {
+    return this.#storage.usedBytes;
+  }
+
+  get isLeader(): boolean {
+    return this.node?.status(0).state === "Leader";
+  }
+
+  // ---- for faults ----
+
+  /** `quiet`: the node was quiet when it lost its memory. */
+  start(quiet = false): void {
+    if (this.process !== null || this.hasLostDisk || this.isRetired) return;
+    this.#power = true;
+    const { id, clock, createStateMachine } = this.options;
+    const { scheduler, counts } = this.#world;
+    const witness = this.#witness;
+    const disk = new ObservedDisk(this.#storage, {
+      committed: (count) => this.#world.monitor.logs.committedLog.slice(0, count),
+      named: (configuration) => this.#world.monitor.names.configuration(configuration),
+      written: (content, from) => witness.written(id, content, from),
+      synced: (content) => witness.synced(id, content),
+      syncing: () => this.#onSync(),
+      failed: () => this.#onStorageFailed(process),
+    });
+    const parts = { clock: clock.ofProcess(), stateMachine: createStateMachine(), disk };
+    const process = new SimulatedProcess<Machine>(parts, scheduler, this.#random);
+    this.process = process;
+    counts.add("starts");
+    // What a restarted machine finds was on the disk.
+    witness.started(id, disk.written);
+    this.#checkValues();
+    // To read and check the stored data takes a while. The port is open in the meantime, and says that the node starts.
+    process.later(this.#random.between(1, 30), () => this.#open(process, quiet));
+  }
+
+  #open(process: SimulatedProcess<Machine>, quiet: boolean): void {
+    const { options } = this;
+    const { id } = options;
+    const witness = this.#witness;
+    const { stateMachine } = process;
+    const dump = () => options.dump(stateMachine);
+    const address = this.wrongAddress ?? this.address;
+    RaftNode.open({
+      // Peers, timings, limits and priority have the same names there.
+      ...options,
+      id: nodeIdOf(id),
+      advertise: options.advertise && address,
+      ...(this.joins && {
+        peers: [{ address: this.joins.via, id: null }],
+        joins: this.joins.wish,
+        neverFounds: true,
+      }),
+      announcedAddress: () => (options.announces ? address : undefined),
+      quiet,
+      fallbackAddress: () => address,
+      // Some machines write what they applied at once, others hardly ever in so short a run.
+      flushEntries: 4 ** (id.charCodeAt(0) % 4),
+      compaction: options.compaction ?? COMPACTION[id.charCodeAt(0) % COMPACTION.length],
+      snapshotAfterBytes: 500 * 4 ** (id.charCodeAt(0) % 4),
+      storage: process.disk,
+      stateMachine: observeStateMachine(id, stateMachine, dump, witness),
+      host: {
+        ...createSimulatedHost(this, options.clock, process, { ...this.#world, witness }, this.#random),
+        diskSpace: () => ({ used: this.usedBytes, quota: this.quota, free: LARGE_QUOTA }),
+      },
+      onEvent: (event) => witness.traced(id, event),
+      recorder: this.#world.recordings?.recorder(id, process.clock),
+      onFatal: (error) => this.#onFatal(process, error),
+    }).then(
+      (node) => {
+        if (!process.isAlive) return;
+        process.node = node;
+        node.start();
+      },
+      (error: unknown) => this.#onFatal(process, error),
+    );
+  }
+
+  #checkValues(): void {
+    const { sql } = this.#storage;
+    const tables = sql.exec("SELECT 1 AS found FROM sqlite_schema WHERE name = 'change_segments'").toArray();
+    const key = tables.length === 0 ? null : keyWithoutValue(sql);
+    if (key !== null)
+      this.#witness.report("values-are-kept", `the log of ${this.id} lacks the value of ${key}`);
+  }
+
+  /** Ends the process at once. `power`: the whole machine, so that its connections do not close. */
+  crash(power: boolean): void {
+    this.#end();
+    this.#power = !power;
+    if (!power) this.#world.network.processEnded(this);
+  }
+
+  restart(quiet = false): void {
+    this.crash(false);
+    this.start(quiet);
+  }
+
+  copyDisk(): CrashingStorage {
+    return this.#storage.copy({});
+  }
+
+  /** The machine and its disk are gone for good. */
+  loseDisk(): void {
+    this.crash(this.#random.chance(0.5));
+    this.hasLostDisk = true;
+  }
+
+  /** Takes the memory of a quiet node, which starts again quiet. Returns false when it is not quiet. */
+  evict(): boolean {
+    if (this.node?.isQuiet !== true || this.process?.isPaused === true) return false;
+    this.restart(true);
+    return true;
+  }
+
+  /** SIGTERM: the node may hand over and finish, as long as a host allows. Returns false when it cannot stop cleanly. */
+  stop(): boolean {
+    const process = this.process;
+    if (process === null || process.node === null || process.stopping || process.isPaused) return false;
+    process.stopping = true;
+    const exit = () => this.#exit(process);
+    process.node.stop().then(exit, (error: unknown) => this.#onFatal(process, error));
+    process.later(this.options.clock.trueMs(stopWithinMs), exit);
+    return true;
+  }
+
+  /** No sync finishes until `unstallDisk`. */
+  stallDisk(): void {
+    this.isStalled = true;
+    this.#storage.stall();
+  }
+
+  unstallDisk(): void {
+    if (!this.isStalled) return;
+    this.isStalled = false;
+    const storage = this.#storage;
+    this.process?.deliver(() => storage.resume());
+  }
+
+  failDisk(what: "write" | "sync"): void {
+    this.failureIsDue = true;
+    if (what === "write") this.#storage.failNextWrite();
+    else this.#storage.failNextSync();
+  }
+
+  /** For a node that has ended: its applied index, and the rows of all tables that depend on the log alone. */
+  stored(): { readonly applied: number; readonly tables: string } {
+    const { sql } = this.#storage;
+    const schema = "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name";
+    const names = [...sql.exec<{ name: string }>(schema)].map(({ name }) => name);
+    const tables: unknown[] = names
+      .filter((name) => !ownTables.includes(name) && !STORE_TABLES.includes(name))
+      // A snapshot is on its way, or what one has replaced is being removed.
+      .filter((name) => !name.startsWith("raft_scratch_"))
+      .map((name) => [name, sql.exec(`SELECT * FROM ${name}`).toArray()]);
+    if (names.includes("change_segments")) tables.push(storedState(sql));
+    const applied = names.includes("meta")
+      ? sql.exec<{ value: number }>("SELECT value FROM meta WHERE key = 'applied'").one().value
+      : 0;
+    return { applied, tables: JSON.stringify(tables, blobAsText) };
+  }
+
+  // ---- for the network ----
+
+  receive(body: ExchangeBody, reply: (reply: TransportReply) => void, from: string): void {
+    const process = this.process;
+    process?.deliver(() => {
+      if (process.node === null) {
+        const body = JSON.stringify({ code: "starting", detail: "this node is starting" });
+        reply({ status: 503, body });
+        return;
+      }
+      process.node.exchange(body).then(
+        (answer) => {
+          if (!process.isAlive) return;
+          if (answer.peer !== null) this.#witness.leaves(this.id, from, answer.body);
+          reply(answer);
+        },
+        (error: unknown) => this.#onFatal(process, error),
+      );
+    });
+  }
+
+  /** As a host does: only the present leader counts as lost, and only when a redial is refused. */
+  connectionClosed(peer: NodeId): void {
+    const process = this.process;
+    process?.deliver(() => {
+      const before = this.node?.status(0);
+      if (before?.leader !== nodeIdOf(peer)) return;
+      this.#world.network.probe(this, peer, () =>
+        process.deliver(() => {
+          const after = this.node?.status(0);
+          if (after?.leader !== before.leader || after.term !== before.term) return;
+          this.#world.counts.add("peers lost");
+          process.node?.peerLost(nodeIdOf(peer));
+        }),
+      );
+    });
+  }
+
+  // ---- events of the process ----
+
+  #onSync(): void {
+    const crash = this.crashAtSync;
+    if (crash === null) return;
+    this.crashAtSync = null;
+    this.#world.scheduler.after(this.#random.between(0, 0.1), crash);
+  }
+
+  #onStorageFailed(process: SimulatedProcess<Machine>): void {
+    process.storageFailed = true;
+    process.later(1, () => {
+      if (process.givenUp) return;
+      this.#witness.report("failed-storage-stops-node", `${this.id} goes on without its storage`);
+    });
+  }
+
+  #onFatal(process: SimulatedProcess<Machine>, error: unknown): void {
+    if (!process.isAlive || process.givenUp) return;
+    process.givenUp = true;
+    this.isRetired = error instanceof RaftLiteError && error.code === REMOVED;
+    if (this.isRetired) this.#world.monitor.retired(this.id);
+    else {
+      if (!process.storageFailed) this.#witness.failed(this.id, error);
+      this.#world.counts.add("failed nodes");
+    }
+    // The host ends the process: exit 1.
+    this.#world.scheduler.after(0, () => this.#exit(process));
+  }
+
+  #exit(process: SimulatedProcess<Machine>): void {
+    if (!process.isAlive) return;
+    this.crash(false);
+    this.onExit();
+  }
+
+  #end(): void {
+    const process = this.process;
+    if (process === null) return;
+    this.process = null;
+    this.crashAtSync = null;
+    this.isStalled = false;
+    this.failureIsDue = false;
+    if (this.#storage.unsynced > 0) this.#world.counts.add("crashes with unsynced writes");
+    this.#storage = this.#storage.crash(() => this.#random.float());
+    this.#witness.ended(this.id);
+    this.#world.recordings?.ended(this.id);
+    process.end();
+  }
+}
+
+/** The leader with the chance `ofLeader`, and otherwise any of them. */
+export function pickMachine(
+  machines: SimulatedMachine[],
+  random: Random,
+  ofLeader: number,
+): SimulatedMachine {
+  const leader = machines.find(({ isLeader }) => isLeader);
+  return leader !== undefined && random.chance(ofLeader) ? leader : random.pick(machines);
+}
+
+function blobAsText(_key: string, value: unknown): unknown {
+  return value instanceof ArrayBuffer ? Buffer.from(value).toString("latin1") : value;
+}

@@ -1,0 +1,250 @@
+import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { Counts } from "../counts.ts";
+import type { Random } from "../random.ts";
+import type { Scheduler } from "./scheduler.ts";
+
+/** A machine as the network sees it. */
+export interface Endpoint {
+  readonly id: NodeId;
+  /** `closed`: the machine refuses connections. `silent`: it does not answer at all. */
+  readonly port: "open" | "closed" | "silent";
+  /** A request arrives. `reply` may be called late, or never. */
+  receive(body: ExchangeBody, reply: (reply: TransportReply) => void, from: string): void;
+  /** The connections with the process of `peer` have closed. */
+  connectionClosed(peer: NodeId): void;
+}
+
+/** How a call ends. At most one of these is called; none when no answer comes. */
+interface CallEnd {
+  replied(reply: TransportReply): void;
+  /** `refused`: the call did not arrive, and never will. */
+  failed(failure: "refused" | "broken"): void;
+}
+
+/** Rates are probabilities per message, delays are in milliseconds. */
+export interface NetworkProfile {
+  readonly minDelayMs: number;
+  readonly maxDelayMs: number;
+  readonly lossRate: number;
+  readonly duplicateRate: number;
+  /** Rate of messages that take up to `longDelayMs` instead, so that later ones overtake them. */
+  readonly longDelayRate: number;
+  readonly longDelayMs: number;
+}
+
+/** Whether messages between two machines are dropped. */
+export type Cut = (from: NodeId, to: NodeId) => boolean;
+
+/** Mean times after which a proxy repeats a request: soon after the original, or much later. */
+const meanRetryMs = [10, 200];
+/** For so long a proxy repeats a request whose connection breaks. */
+const longestRetryMs = 1000;
+
+interface Call {
+  readonly from: Endpoint;
+  readonly to: Endpoint;
+  readonly body: ExchangeBody;
+  readonly sentAt: number;
+  readonly end: CallEnd;
+  /** It was sent twice: if one copy is refused, the other may still arrive. */
+  readonly duplicated: boolean;
+  arrived: boolean;
+  /** How often its connection broke, and it was repeated. */
+  breaks: number;
+}
+
+/** Carries requests and replies between machines. Each may be delayed, lost or repeated. */
+export class Network {
+  readonly #scheduler: Scheduler;
+  readonly #random: Random;
+  readonly #counts: Counts;
+  readonly #endpoints = new Map<string, Endpoint>();
+  /** Addresses without a machine. */
+  readonly #vacant = new Map<string, "closed" | "silent">();
+  /** Those that have not ended. */
+  readonly #calls = new Set<Call>();
+  /** By sender and receiver: when the newest message that has arrived was sent. */
+  readonly #newest = new Map<string, number>();
+  profile: NetworkProfile;
+  readonly cuts = new Set<Cut>();
+  /** Machines that are far away, with the milliseconds that each message from or to them takes longer. */
+  readonly distances = new Map<string, number>();
+  /** A proxy repeats requests whose connection breaks, and does not tell the caller. */
+  repeatsBroken = false;
+  /** Called with the machine that a request has reached. */
+  onRequest: ((to: NodeId) => void) | null = null;
+
+  constructor(scheduler: Scheduler, random: Random, counts: Counts, profile: NetworkProfile) {
+    this.#scheduler = scheduler;
+    this.#random = random;
+    this.#counts = counts;
+    this.profile = profile;
+  }
+
+  /** `addresses`: all URLs of the machine. */
+  add(endpoint: Endpoint, addresses: readonly string[]): void {
+    for (const address of addresses) this.#endpoints.set(address, endpoint);
+  }
+
+  /** `by` takes over the addresses of `endpoint`. */
+  replace(endpoint: Endpoint, by: Endpoint): void {
+    for (const [address, at] of this.#endpoints) if (at === endpoint) this.#endpoints.set(address, by);
+  }
+
+  /** Calls to this address are refused, or get no answer. */
+  vacate(address: string, port: "closed" | "silent"): void {
+    this.#endpoints.delete(address);
+    this.#vacant.set(address, port);
+  }
+
+  /** `endpoint` loses all its addresses, and gets this one. */
+  move(endpoint: Endpoint, to: string, port: "closed" | "silent"): void {
+    for (const [address, at] of this.#endpoints) if (at === endpoint) this.vacate(address, port);
+    this.add(endpoint, [to]);
+  }
+
+  at(address: string): Endpoint | undefined {
+    return this.#endpoints.get(address);
+  }
+
+  isCut(from: NodeId, to: NodeId): boolean {
+    if (from === to) return false;
+    for (const cut of this.cuts) if (cut(from, to)) return true;
+    return false;
+  }
+
+  post(from: Endpoint, address: string, body: ExchangeBody, end: CallEnd): void {
+    const to = this.#endpoints.get(address);
+    if (to === undefined) {
+      const port = this.#vacant.get(address);
+      if (port === undefined) throw new Error(`${from.id} calls ${address}, which is no machine's address`);
+      if (port === "closed") this.#scheduler.after(2 * this.#delay(from, from), () => end.failed("refused"));
+      return;
+    }
+    const duplicated = this.#draws(from, to, this.profile.duplicateRate);
+    const call: Call = {
+      from,
+      to,
+      body,
+      sentAt: this.#scheduler.now,
+      end,
+      duplicated,
+      arrived: false,
+      breaks: 0,
+    };
+    this.#calls.add(call);
+    if (duplicated) {
+      this.#counts.add("duplicates");
+      this.#repeat(call);
+    }
+    this.#request(call);
+  }
+
+  #repeat(call: Call): void {
+    const afterMs = this.#random.exponential(this.#random.pick(meanRetryMs));
+    this.#scheduler.after(afterMs, () => this.#request(call));
+  }
+
+  /** A process has ended: its machine closes the connections. */
+  processEnded(endpoint: Endpoint): void {
+    for (const call of [...this.#calls]) {
+      if (call.to === endpoint && call.arrived) this.#break(call);
+      if (call.from === endpoint) this.#calls.delete(call);
+    }
+    for (const other of new Set(this.#endpoints.values())) {
+      if (other === endpoint || this.isCut(endpoint.id, other.id)) continue;
+      this.#scheduler.after(this.#delay(endpoint, other), () => other.connectionClosed(endpoint.id));
+    }
+  }
+
+  /** The receiver ended before its reply arrived. */
+  #break(call: Call): void {
+    if (!this.repeatsBroken || this.#scheduler.now > call.sentAt + longestRetryMs) {
+      this.#fail(call, "broken");
+      return;
+    }
+    this.#counts.add("repeated after a break");
+    call.breaks++;
+    this.#repeat(call);
+  }
+
+  /** Dials a machine once, after its connection has closed. */
+  probe(from: Endpoint, to: NodeId, refused: () => void): void {
+    const target = [...this.#endpoints.values()].find(({ id }) => id === to);
+    if (target === undefined || this.isCut(from.id, to)) return;
+    this.#scheduler.after(this.#delay(from, target), () => {
+      if (target.port !== "closed" || this.isCut(to, from.id)) return;
+      this.#scheduler.after(this.#delay(target, from), refused);
+    });
+  }
+
+  #request(call: Call): void {
+    const { from, to } = call;
+    if (this.#loses(call, from, to, "requests")) return;
+    this.#scheduler.after(this.#delay(from, to), () => {
+      if (this.isCut(from.id, to.id) || to.port === "silent") return;
+      if (to.port === "closed") {
+        if (call.arrived) this.#break(call);
+        else this.#fail(call, call.duplicated ? "broken" : "refused");
+        return;
+      }
+      this.#noteArrival(call);
+      call.arrived = true;
+      this.onRequest?.(to.id);
+      const { breaks } = call;
+      to.receive(
+        call.body,
+        (reply) => {
+          if (call.breaks === breaks) this.#reply(call, reply);
+        },
+        from.id,
+      );
+    });
+  }
+
+  #reply(call: Call, reply: TransportReply): void {
+    const { from, to, breaks } = call;
+    if (!this.#calls.has(call)) return;
+    if (this.#loses(call, to, from, "replies")) return;
+    this.#scheduler.after(this.#delay(to, from), () => {
+      // A reply that is under way when its connection breaks is lost.
+      if (this.isCut(to.id, from.id) || call.breaks > breaks) return;
+      if (this.#calls.delete(call)) call.end.replied(reply);
+    });
+  }
+
+  #fail(call: Call, failure: "refused" | "broken"): void {
+    const { from, to } = call;
+    if (this.isCut(to.id, from.id)) return;
+    this.#scheduler.after(this.#delay(to, from), () => {
+      if (this.#calls.delete(call)) call.end.failed(failure);
+    });
+  }
+
+  #noteArrival({ from, to, sentAt }: Call): void {
+    const way = `${from.id} ${to.id}`;
+    const newest = this.#newest.get(way) ?? 0;
+    if (sentAt < newest) this.#counts.add("reordered");
+    this.#newest.set(way, Math.max(newest, sentAt));
+  }
+
+  #loses(call: Call, from: Endpoint, to: Endpoint, what: "requests" | "replies"): boolean {
+    if (!this.isCut(from.id, to.id) && !this.#draws(from, to, this.profile.lossRate)) return false;
+    this.#counts.add(`lost ${what}`);
+    if (this.#random.chance(0.2)) this.#fail(call, "broken");
+    return true;
+  }
+
+  #draws(from: Endpoint, to: Endpoint, rate: number): boolean {
+    return from !== to && rate > 0 && this.#random.chance(rate);
+  }
+
+  #delay(from: Endpoint, to: Endpoint): number {
+    const { minDelayMs, maxDelayMs, longDelayRate, longDelayMs } = this.profile;
+    if (this.#draws(from, to, longDelayRate)) return this.#random.between(maxDelayMs, longDelayMs);
+    const { distances } = this;
+    const farMs = from === to ? 0 : Math.max(distances.get(from.id) ?? 0, distances.get(to.id) ?? 0);
+    return farMs + this.#random.between(minDelayMs, maxDelayMs);
+  }
+}

@@ -1,0 +1,183 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { Configuration, LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
+import type { DurableStorage, SqlStorage } from "../../shared/storage/port.ts";
+import type { CrashingStorage } from "./crashing-storage.ts";
+
+/** An entry, as the invariants compare it: the checksum covers its content. */
+export interface StoredEntry {
+  readonly term: Term;
+  readonly time: number;
+  readonly checksum: number;
+  /** The one in force in a log that ends with this entry. */
+  readonly configuration?: Configuration | undefined;
+}
+
+/** What a node has on its disk. */
+export interface DiskContent {
+  /** The entry at `index` is `log[index - 1]`. Of a log that was shortened, the committed entries stand in for the removed. */
+  readonly log: readonly StoredEntry[];
+  /** Up to this entry the log was shortened. */
+  readonly start: LogIndex;
+  readonly term: Term;
+  readonly votedFor: NodeId | null;
+  readonly storeId: string;
+  readonly boot: number;
+  readonly applied: LogIndex;
+  readonly clusterId: string | null;
+}
+
+interface DiskObserver {
+  /** The first `count` committed entries. */
+  committed(count: number): readonly StoredEntry[];
+  /** The configuration with names of machines for its ids. */
+  named(configuration: Configuration): Configuration;
+  /** A transaction was written, not synced. The log has changed from index `from` on. */
+  written(content: DiskContent, from: LogIndex): void;
+  /** A sync has finished: a crash leaves at least this. */
+  synced(content: DiskContent): void;
+  /** A sync begins, with something to write. */
+  syncing(): void;
+  /** A transaction or a sync has failed, and all later ones will. */
+  failed(): void;
+}
+
+type EntryRow = Record<"idx" | "term" | "time" | "checksum", number> & { configuration: string | null };
+
+const ENTRIES_FROM = `SELECT idx, term, time, checksum, CASE kind WHEN 2 THEN CAST(body AS TEXT) END AS configuration
+  FROM entries WHERE idx >= ? ORDER BY idx`;
+
+/** One row, because it is read after every transaction. */
+const STATE = `SELECT term, voted_for AS votedFor, ${["storeId", "boot", "applied", "clusterId", "logStart"]
+  .map((key) => `(SELECT value FROM meta WHERE key = '${key}') AS ${key}`)
+  .join(", ")} FROM hard_state`;
+
+type StateRow = Omit<DiskContent, "log" | "start"> & { logStart: string | null };
+
+export const noContent: DiskContent = {
+  log: [],
+  start: 0,
+  term: 0,
+  votedFor: null,
+  storeId: "",
+  boot: 0,
+  applied: 0,
+  clusterId: null,
+};
+
+/**
+ * The storage of a node, which reports to an observer what is written and what is durable. It reads that from the tables,
+ * not from the code under test.
+ */
+export class ObservedDisk implements DurableStorage {
+  readonly sql: SqlStorage;
+  readonly #storage: CrashingStorage;
+  readonly #observer: DiskObserver;
+  #syncsBegun = 0;
+  #newestSynced = 0;
+  written: DiskContent = noContent;
+
+  constructor(storage: CrashingStorage, observer: DiskObserver) {
+    this.sql = storage.sql;
+    this.#storage = storage;
+    this.#observer = observer;
+    this.written = this.#read();
+  }
+
+  transactionSync<Result>(work: () => Result): Result {
+    let result: Result;
+    try {
+      result = this.#storage.transactionSync(work);
+    } catch (error) {
+      this.#noteFailure(error);
+      throw error;
+    }
+    const before = this.written.log;
+    this.written = this.#read();
+    const { log } = this.written;
+    // Mostly entries were only added: then the last entry of the shorter log is in both.
+    const end = Math.min(before.length, log.length);
+    const from = isEqual(before[end - 1], log[end - 1]) ? end + 1 : firstDifference(before, log);
+    this.#observer.written(this.written, from);
+    return result;
+  }
+
+  sync(): Promise<void> {
+    const content = this.written;
+    const number = ++this.#syncsBegun;
+    if (this.#storage.unsynced > 0) this.#observer.syncing();
+    return this.#storage.sync().then(
+      () => {
+        // A later sync has overtaken this one, and more is durable already.
+        if (number < this.#newestSynced) return;
+        this.#newestSynced = number;
+        this.#observer.synced(content);
+      },
+      (error: unknown) => {
+        this.#noteFailure(error);
+        throw error;
+      },
+    );
+  }
+
+  /** Only failures of the storage, not errors of the caller's work. */
+  #noteFailure(error: unknown): void {
+    if (error instanceof RaftLiteError && error.code === "storage-failed") this.#observer.failed();
+  }
+
+  setAlarm(scheduledTime: number): Promise<void> {
+    return this.#storage.setAlarm(scheduledTime);
+  }
+
+  getAlarm(): Promise<number | null> {
+    return this.#storage.getAlarm();
+  }
+
+  deleteAlarm(): Promise<void> {
+    return this.#storage.deleteAlarm();
+  }
+
+  #read(): DiskContent {
+    const findTable = "SELECT 1 AS found FROM sqlite_schema WHERE name = 'entries'";
+    if (this.written === noContent && this.sql.exec(findTable).toArray().length === 0) return noContent;
+    const { logStart, ...state } = this.sql.exec<StateRow>(STATE).one();
+    const start = logStart === null ? 0 : (JSON.parse(logStart) as { index: LogIndex }).index;
+    return { log: this.#readLog(start), start, ...state };
+  }
+
+  /** Reads from the end back to the first known entry. Up to `start` the log has been shortened. */
+  #readLog(start: LogIndex): readonly StoredEntry[] {
+    const known = this.written.log;
+    for (let back = 1; ; back *= 4) {
+      const from = Math.max(start + 1, known.length + 1 - back);
+      const rows = this.sql.exec<EntryRow>(ENTRIES_FROM, from).toArray();
+      const first = rows[0];
+      const isKnown = first !== undefined && first.idx === from && isEqual(known[from - 1], first);
+      if (isKnown && rows.length === 1 && from === known.length) return known;
+      if (isKnown) return this.#extended(known.slice(0, from - 1), rows);
+      if (from === start + 1) return this.#extended([...this.#observer.committed(start)], rows);
+    }
+  }
+
+  #extended(log: StoredEntry[], rows: readonly EntryRow[]): StoredEntry[] {
+    for (const { term, time, checksum, configuration: text } of rows) {
+      const configuration =
+        text === null ? log.at(-1)?.configuration : this.#observer.named(JSON.parse(text));
+      log.push({ term, time, checksum, configuration });
+    }
+    return log;
+  }
+}
+
+export function isEqual(
+  a: StoredEntry | undefined,
+  b: Pick<StoredEntry, "term" | "checksum"> | undefined,
+): boolean {
+  return a !== undefined && b !== undefined && a.term === b.term && a.checksum === b.checksum;
+}
+
+/** The first index at which two logs differ; the one after their end when they do not. */
+export function firstDifference(a: readonly StoredEntry[], b: readonly StoredEntry[]): LogIndex {
+  let index = 1;
+  while (isEqual(a[index - 1], b[index - 1])) index++;
+  return index;
+}

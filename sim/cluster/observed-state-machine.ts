@@ -1,0 +1,51 @@
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { Witness } from "../invariants/monitor.ts";
+
+/** So often the whole state is compared with the other replicas': a difference is found near the entry that caused it. */
+const entriesPerDump = 16;
+
+/** The state machine `inner`, which reports what is applied, with which result, and its whole state from time to time. */
+export function observeStateMachine(
+  id: NodeId,
+  inner: StateMachine,
+  dump: () => string,
+  witness: Witness,
+): StateMachine {
+  const { volatile = false, version = 1, since, snapshot, restore } = inner;
+  const { neededEntries, forgetSome, copy, close, stateTables } = inner;
+  return {
+    volatile,
+    version,
+    ...(stateTables && { stateTables }),
+    ...(since && { since: (schema, bytes) => since.call(inner, schema, bytes) }),
+    open(storage, applied, fail) {
+      witness.opened(id, applied);
+      inner.open(storage, applied, fail);
+    },
+    levelOf: (schema, bytes) => inner.levelOf?.(schema, bytes) ?? 1,
+    followLevel: (level) => inner.followLevel?.(level),
+    get leaderTimers() {
+      return inner.leaderTimers;
+    },
+    get reclaimer() {
+      return inner.reclaimer;
+    },
+    prepare: (entry) => inner.prepare?.(entry) ?? true,
+    apply(entry) {
+      const result = inner.apply(entry);
+      witness.applied(id, entry, result);
+      if (entry.index % entriesPerDump === 0) witness.dumped(id, entry.index, dump());
+      return result;
+    },
+    flush: () => inner.flush(),
+    ...(snapshot && { snapshot: () => snapshot.call(inner) }),
+    ...(neededEntries && { neededEntries: (upTo) => neededEntries.call(inner, upTo) }),
+    ...(forgetSome && { forgetSome: (upTo) => forgetSome.call(inner, upTo) }),
+    ...(copy && { copy: () => copy.call(inner) }),
+    ...(close && { close: () => close.call(inner) }),
+    ...(restore && { restore: (parts) => restore.call(inner, parts) }),
+    deletes: (schema, bytes) => inner.deletes?.(schema, bytes) ?? false,
+    describe: (schema, bytes) => inner.describe(schema, bytes),
+  };
+}

@@ -1,0 +1,75 @@
+import type { RaftNode } from "../../shared/node/node.ts";
+import type { Clock } from "../../shared/node/ports.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { Random } from "../random.ts";
+import type { ObservedDisk } from "./observed-disk.ts";
+import type { Scheduler } from "./scheduler.ts";
+
+/** One run of a node on a machine, from its start to its end. */
+export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk = ObservedDisk> {
+  readonly clock: Clock;
+  readonly stateMachine: Machine;
+  readonly disk: Disk;
+  /** null while its data is opened. */
+  node: RaftNode | null = null;
+  stopping = false;
+  storageFailed = false;
+  /** The node has told its host that it cannot go on. */
+  givenUp = false;
+  /** Called once, when it ends in any way. */
+  readonly onEnd = new Set<() => void>();
+  readonly #scheduler: Scheduler;
+  readonly #random: Random;
+  isAlive = true;
+  /** What is delivered to a paused process; null while it runs. */
+  #backlog: (() => void)[] | null = null;
+
+  constructor(
+    parts: { readonly clock: Clock; readonly stateMachine: Machine; readonly disk: Disk },
+    scheduler: Scheduler,
+    random: Random,
+  ) {
+    this.clock = parts.clock;
+    this.stateMachine = parts.stateMachine;
+    this.disk = parts.disk;
+    this.#scheduler = scheduler;
+    this.#random = random;
+  }
+
+  get isPaused(): boolean {
+    return this.#backlog !== null;
+  }
+
+  /** Runs something in the process: now, when a paused process goes on, or never when the process has ended. */
+  deliver(run: () => void): void {
+    if (!this.isAlive) return;
+    if (this.#backlog !== null) this.#backlog.push(() => this.deliver(run));
+    else run();
+  }
+
+  later(delay: number, run: () => void): void {
+    this.#scheduler.after(delay, () => this.deliver(run));
+  }
+
+  /** SIGSTOP. */
+  pause(): void {
+    this.#backlog ??= [];
+  }
+
+  /**
+   * SIGCONT: everything that was delivered meanwhile happens, in that order or in another. The order in which a process
+   * finds its timer, its disk and its connections ready is not defined.
+   */
+  resume(): void {
+    const waiting = this.#backlog ?? [];
+    this.#backlog = null;
+    const backlog = this.#random.chance(0.5) ? waiting : this.#random.shuffle(waiting);
+    for (const [place, run] of backlog.entries()) this.#scheduler.after(0.01 * place, run);
+  }
+
+  end(): void {
+    this.isAlive = false;
+    this.#backlog = null;
+    for (const each of this.onEnd) each();
+  }
+}

@@ -1,0 +1,29 @@
+import type { ExchangeBody } from "../../shared/node/ports.ts";
+import { KnownHeads, unpackRequest } from "../../shared/node/wire/wire-packed.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+
+/** The fields of messages that the invariants look at. */
+export interface WireMessage {
+  readonly type: string;
+  readonly term: number;
+  readonly voteGranted?: boolean;
+  readonly preVote?: boolean;
+  readonly requestTerm?: number;
+  readonly success?: boolean;
+  readonly matchIndex?: number;
+  readonly leaderId?: string;
+  readonly boot?: number;
+}
+
+interface WireExchange {
+  readonly clusterId?: string | null;
+  readonly toStoreId?: string;
+  readonly messages?: readonly WireMessage[];
+}
+
+const knownHeads = new KnownHeads();
+
+/** The body of an exchange to the node `to`. */
+export function readExchange(body: ExchangeBody, to: NodeId): WireExchange {
+  return (typeof body === "string" ? JSON.parse(body) : unpackRequest(body, to, knownHeads)) as WireExchange;
+}

@@ -1,0 +1,107 @@
+import { nodesOf } from "../../shared/raft/configuration.ts";
+import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import { Random } from "../random.ts";
+
+const wrongChance = 0.2;
+const correctedAfterMs = { low: 200, high: 4000 };
+const farChance = 0.2;
+/** Round trips of a far machine, as shares of the shortest election timeout. */
+const farRoundTrip = { low: 0.25, high: 0.6 };
+
+/**
+ * Where machines are: a new one may announce a wrong address at first, or be far away, and a member may move. The lists of peers
+ * stay as they are.
+ *
+ * What is promised: a join ends all the same, and at last every stored address leads to its member.
+ */
+export class AddressChanges {
+  readonly #cluster: Cluster;
+  readonly #random: Random;
+  #used = 0;
+  #hasMoved = false;
+
+  constructor(seed: number, cluster: Cluster) {
+    this.#cluster = cluster;
+    this.#random = new Random(seed, "address changes");
+  }
+
+  unused(): string {
+    return `http://10.0.2.${++this.#used}:8000`;
+  }
+
+  /** Before the first start of a machine that joins. Returns the names under which it is counted once it has arrived. */
+  complicate(machine: SimulatedMachine): string[] {
+    const kinds = this.#random.chance(wrongChance) ? [this.#announceWrongly(machine)] : [];
+    // With small messages the clients outrun a far machine.
+    if (machine.options.limits.maxMessageEntries !== undefined || !this.#random.chance(farChance))
+      return kinds;
+    const { machines, network, monitor } = this.#cluster;
+    const timeoutMs = Math.min(
+      ...[machine, ...machines].map(({ options }) =>
+        options.clock.trueMs(options.timings.electionTimeoutMinMs),
+      ),
+    );
+    const roundTripMs = timeoutMs * this.#random.between(farRoundTrip.low, farRoundTrip.high);
+    network.distances.set(machine.id, Math.max(0, roundTripMs / 2 - network.profile.maxDelayMs));
+    monitor.does(machine.id, "is far away", { roundTripMs });
+    return machine.joins?.wish.stays ? kinds : [...kinds, "got a vote far away"];
+  }
+
+  #announceWrongly(machine: SimulatedMachine): string {
+    const { machines, network, monitor, scheduler } = this.#cluster;
+    const random = this.#random;
+    const others = machines.filter(({ address }) => address !== machine.address);
+    const isTaken = others.length > 0 && random.chance(0.5);
+    const wrong = isTaken ? random.pick(others).address : this.unused();
+    if (!isTaken) network.vacate(wrong, random.pick(["closed", "silent"] as const));
+    machine.wrongAddress = wrong;
+    monitor.does(machine.id, "announces", wrong);
+    scheduler.after(random.between(correctedAfterMs.low, correctedAfterMs.high), () => {
+      machine.wrongAddress = null;
+      monitor.does(machine.id, "announces", machine.address);
+      if (machine.process !== null) machine.restart();
+    });
+    return `corrected the address of ${isTaken ? "another node" : "no node"}`;
+  }
+
+  /** Once in a run: two members that move at one time may not find each other. */
+  move(machine: SimulatedMachine): void {
+    const { network, monitor, counts } = this.#cluster;
+    if (this.#hasMoved || machine.process === null || !this.#knowsAll(machine)) return;
+    if (this.#cluster.machines.some((one) => this.#hasOnlyItsList(one))) return;
+    this.#hasMoved = true;
+    machine.crash(false);
+    machine.address = this.unused();
+    network.move(machine, machine.address, this.#random.pick(["closed", "silent"] as const));
+    monitor.does(machine.id, "moves", machine.address);
+    counts.add("members: moved");
+    machine.start();
+  }
+
+  /** A founder without entries hears only the addresses of its list. After a move the operator must correct that list. */
+  #hasOnlyItsList({ id, joins, hasLostDisk }: SimulatedMachine): boolean {
+    return joins === null && !hasLostDisk && this.#cluster.monitor.logs.of(id).durable.log.length === 0;
+  }
+
+  /** The others learn the new address from its calls, so it has to know where they are. */
+  #knowsAll({ id }: SimulatedMachine): boolean {
+    const { logs } = this.#cluster.monitor;
+    const known = logs.of(id).durable.log.at(-1)?.configuration;
+    return JSON.stringify(known) === JSON.stringify(logs.committedConfiguration);
+  }
+
+  /**
+   * The living members whose stored address does not lead to them. None at the first level, which stores no other address, and
+   * none for a node that is alone: its address is corrected when another joins.
+   */
+  outdated(): string[] {
+    const { machines, monitor, network } = this.#cluster;
+    const configuration = monitor.logs.committedConfiguration;
+    if (configuration?.level === undefined) return [];
+    const living = nodesOf(configuration).filter(({ id }) =>
+      machines.some((one) => one.id === id && !one.hasLostDisk),
+    );
+    if (living.length < 2) return [];
+    return living.filter(({ id, address }) => network.at(address)?.id !== id).map(({ id }) => id);
+  }
+}

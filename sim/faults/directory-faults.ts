@@ -1,0 +1,62 @@
+import type { Cluster } from "../cluster/machine.ts";
+import { pickMachine } from "../cluster/machine.ts";
+import { Random } from "../random.ts";
+import type { Faults } from "./faults.ts";
+import { refuseDirectory, refusedKinds } from "./refused-directory.ts";
+
+/** Shares of the runs. */
+const lostShare = 0.12;
+const refusedShare = 0.06;
+
+/**
+ * Faults of whole data directories: lost disks, or one kind of refused directory. A run has one of these at most: two
+ * together could take so many directories that committed data may be lost.
+ *
+ * Returns what tells whether members may change now: not before a refused directory is told, for which its peers must stay.
+ */
+export function startDirectoryFaults(seed: number, cluster: Cluster, faults: Faults): () => boolean {
+  const lost = new Random(seed, "directory faults");
+  const refused = new Random(seed, "copied directories");
+  if (cluster.machines.length < 3) return () => true;
+  if (lost.chance(lostShare)) {
+    loseDisks(lost, cluster);
+    return () => true;
+  }
+  const kind = refusedKinds[Math.floor(refused.float() / refusedShare)];
+  return kind === undefined ? () => true : refuseDirectory(kind, refused, cluster, faults);
+}
+
+const latestLossMs = 12_000;
+const meanAfterFoundingMs = [0.5, 5, 40, 300];
+
+/**
+ * A machine loses its disk and stays away for good; in clusters of five sometimes two do. Half of the losses follow the
+ * first entry that any node writes, so that they fall into the founding; the others come at any time.
+ *
+ * What is promised: as long as a majority of the listed machines keep their disks, no acknowledged write is lost, and the
+ * remaining machines do not found a second cluster. They serve if they are a majority of the members in their newest log. A
+ * listed machine that was not taken in before the loss has no vote yet. Then there may be no majority, and the cluster
+ * stands still.
+ *
+ * A machine that stays away can break no promise, so the invariants still count what its disk held.
+ */
+function loseDisks(random: Random, cluster: Cluster): void {
+  const { machines, scheduler, monitor, counts } = cluster;
+  const losses = random.int(1, Math.floor((machines.length - 1) / 2));
+  for (let loss = 0; loss < losses; loss++) {
+    if (random.chance(0.5)) scheduler.at(random.between(0, latestLossMs), () => lose("later"));
+    else {
+      const afterMs = random.exponential(random.pick(meanAfterFoundingMs));
+      monitor.onFounding.push(() => scheduler.after(afterMs, () => lose("while founding")));
+    }
+  }
+
+  function lose(when: string): void {
+    const candidates = machines.filter(({ process }) => process !== null);
+    if (cluster.faultsHaveEnded || candidates.length === 0) return;
+    const machine = pickMachine(candidates, random, 0.4);
+    monitor.does(machine.id, "loses its disk");
+    counts.add(`lost disks, ${when}`);
+    machine.loseDisk();
+  }
+}

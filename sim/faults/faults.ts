@@ -1,0 +1,239 @@
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import { pickMachine } from "../cluster/machine.ts";
+import type { Cut, NetworkProfile } from "../cluster/network.ts";
+import { duringFaults } from "../cluster/world.ts";
+import type { Random } from "../random.ts";
+import { bridged, isolated, oneWay, split } from "./partitions.ts";
+
+/** Causes a fault at `machine`, or at others with it. Returns false when it was not possible. */
+type Cause = (faults: Faults, machine: SimulatedMachine, random: Random) => unknown;
+
+/** Causes faults of machines, disks and the network, several at a time, until `end`. */
+export class Faults {
+  /** The kinds of faults, by the names under which they are counted. */
+  static readonly kinds: Readonly<Record<string, Cause>> = {
+    crash: (faults, machine) => faults.#crash(machine, false),
+    "power loss": (faults, machine) => faults.#crash(machine, true),
+    "crash at sync": (faults, machine, random) => {
+      machine.crashAtSync = () => faults.#crash(machine, random.chance(0.5));
+    },
+    "crash of new leaders": (faults, _, random) => faults.#crashNext("onLeader", random.int(1, 4)),
+    "crash of voters": (faults, _, random) => faults.#crashNext("onVote", random.int(1, 5)),
+    "crash of all": (faults) => {
+      for (const machine of faults.#cluster.machines) faults.#crash(machine, false);
+    },
+    pause: (faults, machine, random) => faults.#pause(machine, random.between(300, 4000)),
+    "pause behind a partition": (faults, machine, random) => {
+      return faults.#pauseCutOff(machine, random.between(600, 2500));
+    },
+    hiccup: (faults, machine, random) => faults.#pause(machine, random.between(10, 250)),
+    partition: (faults, { id }, random) => faults.#cut(split(faults.#ids, id, random)),
+    "one-way partition": (faults, { id }, random) => faults.#cut(oneWay(faults.#ids, id, random)),
+    "bridge partition": (faults, { id }, random) => faults.#cut(bridged(faults.#ids, id, random)),
+    "network storm": (faults) => faults.#storm(),
+    "slow disk": (faults, machine) => faults.#slowDisks(machine),
+    "stalled disk": (faults, machine) => faults.#stallDisk(machine),
+    "failing write": (_, machine) => machine.failDisk("write"),
+    "failing sync": (_, machine) => machine.failDisk("sync"),
+    "clean stop": (_, machine) => machine.stop(),
+    "clock step": (_, { options }, random) => options.clock.stepWallTime(random.between(-5000, 5000)),
+  };
+
+  readonly #cluster: Cluster;
+  readonly #random: Random;
+  readonly #enabled: readonly string[];
+  /** Mean time between two faults. */
+  readonly #gapMs: number;
+  /** Each ends a present fault. */
+  readonly #remedies = new Set<() => void>();
+  readonly #calm: NetworkProfile;
+  #held = false;
+
+  /** `rate`: see `SimulationOptions.faultRate`. */
+  constructor(cluster: Cluster, random: Random, rate = 1) {
+    this.#cluster = cluster;
+    this.#random = random;
+    this.#calm = cluster.network.profile;
+    const possible = Object.keys(Faults.kinds).filter(
+      (name) => cluster.machines.length > 1 || !/partition|storm/.test(name),
+    );
+    // Some kinds in each run: a kind that is always there can hide what happens without it.
+    const enabled = possible.filter(() => random.chance(0.55));
+    this.#enabled = enabled.length > 0 ? enabled : [random.pick(possible)];
+    this.#gapMs = random.between(120, 900) / rate;
+    for (const machine of cluster.machines) this.supervise(machine);
+  }
+
+  get #ids(): NodeId[] {
+    return this.#cluster.machines.filter(({ isRetired }) => !isRetired).map(({ id }) => id);
+  }
+
+  /** The machine's process is started again when it has ended by itself. */
+  supervise(machine: SimulatedMachine): void {
+    machine.onExit = () => this.#restartLater(machine);
+  }
+
+  keepDown(machine: SimulatedMachine, forMs: number): void {
+    this.#crash(machine, this.#random.chance(0.5), forMs);
+  }
+
+  /** Crashes a leader that has just changed the configuration, or cuts it off with the newest machine. */
+  strike(id: NodeId): void {
+    const { machines, monitor, counts, faultsHaveEnded } = this.#cluster;
+    if (faultsHaveEnded || this.#held) return;
+    monitor.does(id, "fault: during a change of members");
+    counts.add("fault: during a change of members");
+    const part = [id, machines.at(-1)?.id];
+    if (this.#random.chance(0.5)) this.#cut((from, to) => part.includes(from) !== part.includes(to));
+    else this.#crash(machines.find((one) => one.id === id)!, this.#random.chance(0.5));
+  }
+
+  /** See `Stage.pauseLeader`. */
+  pauseLeader(id: NodeId, forMs: number): boolean {
+    const { machines, monitor, faultsHaveEnded } = this.#cluster;
+    const leader = machines.find((one) => one.id === id && one.isLeader);
+    if (faultsHaveEnded || this.#held || leader === undefined) return false;
+    if (!this.#pauseCutOff(leader, forMs)) return false;
+    monitor.does(id, "fault: pause behind a partition");
+    return true;
+  }
+
+  start(): void {
+    duringFaults(this.#cluster, this.#random, this.#gapMs, () => {
+      if (!this.#held) this.#cause(this.#random.pick(this.#enabled));
+    });
+  }
+
+  /** Ends all present faults, and causes none until `release`. */
+  hold(): void {
+    this.#held = true;
+    for (const remedy of [...this.#remedies]) remedy();
+  }
+
+  release(): void {
+    this.#held = false;
+  }
+
+  /** Ends all present faults, and causes no more. */
+  end(): void {
+    const { machines, monitor, network } = this.#cluster;
+    this.#cluster.faultsHaveEnded = true;
+    monitor.onLeader = null;
+    monitor.onVote = null;
+    // At once: recovery.ts does not wait for a machine that is down.
+    for (const remedy of [...this.#remedies]) remedy();
+    for (const machine of machines.filter(({ failureIsDue }) => failureIsDue)) machine.restart();
+    network.profile = { ...this.#calm, lossRate: 0, duplicateRate: 0, longDelayRate: 0 };
+    network.repeatsBroken = false;
+    network.onRequest = null;
+  }
+
+  #cause(name: string): void {
+    const running = this.#cluster.machines.filter(({ process }) => process !== null);
+    if (running.length === 0) return;
+    // The leader as often as not, where faults do most harm.
+    const target = pickMachine(running, this.#random, 0.5);
+    this.#cluster.monitor.does(target.id, `fault: ${name}`);
+    if (Faults.kinds[name]?.(this, target, this.#random) !== false)
+      this.#cluster.counts.add(`fault: ${name}`);
+  }
+
+  #crash(machine: SimulatedMachine, power: boolean, downMs?: number): void {
+    if (machine.process === null || this.#cluster.faultsHaveEnded || this.#held) return;
+    machine.crash(power);
+    this.#restartLater(machine, downMs);
+  }
+
+  /**
+   * Crashes the next nodes that become leader or grant a vote, soon after that. Leaders that crash then leave logs that differ
+   * (paper, Figure 8). A voter starts again while the election is still open: if it lost its vote, it could vote again.
+   */
+  #crashNext(when: "onLeader" | "onVote", times: number): void {
+    const random = this.#random;
+    const { machines, monitor, scheduler } = this.#cluster;
+    const afterMs = random.exponential(random.pick(when === "onLeader" ? [2, 8, 40] : [0.5, 3]));
+    monitor[when] = (id) => {
+      const downMs = when === "onVote" ? random.between(1, 20) : undefined;
+      const machine = machines.find((each) => each.id === id);
+      if (machine !== undefined) {
+        const power = random.chance(0.5);
+        scheduler.after(afterMs, () => this.#crash(machine, power, downMs));
+      }
+      if (times > 1) this.#crashNext(when, times - 1);
+    };
+  }
+
+  #restartLater(machine: SimulatedMachine, downMs = this.#drawDownMs()): void {
+    if (this.#cluster.faultsHaveEnded) machine.start();
+    else this.#untilLater(downMs, () => machine.start());
+  }
+
+  #drawDownMs(): number {
+    return this.#random.chance(0.3) ? this.#random.between(1, 60) : this.#random.between(60, 3000);
+  }
+
+  #pause(machine: SimulatedMachine, forMs: number): boolean {
+    const { process } = machine;
+    if (process === null || process.isPaused) return false;
+    process.pause();
+    this.#untilLater(forMs, () => process.resume());
+    return true;
+  }
+
+  #stallDisk(machine: SimulatedMachine): boolean {
+    if (machine.isStalled) return false;
+    machine.stallDisk();
+    this.#untilLater(this.#random.between(200, 3000), () => machine.unstallDisk());
+    return true;
+  }
+
+  /** One disk or several. With several, one log may be far ahead of what a majority has on disk. */
+  #slowDisks(first: SimulatedMachine): void {
+    const random = this.#random;
+    const others = random.shuffle(this.#cluster.machines.filter((machine) => machine !== first));
+    const slowed = [first, ...others.slice(0, random.chance(0.5) ? 0 : random.int(0, others.length))];
+    for (const machine of slowed) {
+      machine.diskSlowdown = random.between(20, 200);
+      this.#untilLater(random.between(300, 3000), () => {
+        machine.diskSlowdown = 1;
+      });
+    }
+  }
+
+  /** Paused, and cut off for longer than that: the node goes on, and does not hear for a while what happened. */
+  #pauseCutOff(machine: SimulatedMachine, forMs: number): boolean {
+    if (!this.#pause(machine, forMs)) return false;
+    this.#cut(isolated(machine.id), forMs + this.#random.between(100, 1500));
+    return true;
+  }
+
+  #cut(cut: Cut, forMs = this.#random.between(100, 4000)): void {
+    const { network } = this.#cluster;
+    network.cuts.add(cut);
+    this.#untilLater(forMs, () => network.cuts.delete(cut));
+  }
+
+  #storm(): void {
+    const { network } = this.#cluster;
+    const random = this.#random;
+    network.profile = {
+      ...this.#calm,
+      lossRate: random.between(0, 0.4),
+      duplicateRate: random.between(0, 0.2),
+      longDelayRate: random.between(0, 0.3),
+      longDelayMs: random.between(50, 1500),
+    };
+    this.#untilLater(random.between(200, 3000), () => {
+      network.profile = this.#calm;
+    });
+  }
+
+  #untilLater(afterMs: number, remedy: () => void): void {
+    const once = () => {
+      if (this.#remedies.delete(once)) remedy();
+    };
+    this.#remedies.add(once);
+    this.#cluster.scheduler.after(afterMs, once);
+  }
+}

@@ -1,0 +1,40 @@
+import type { Cluster } from "../cluster/machine.ts";
+import { LARGE_QUOTA } from "../cluster/machine.ts";
+import { duringFaults } from "../cluster/world.ts";
+import { Random } from "../random.ts";
+
+/** Less than the empty tables take. Runs in which the data itself fills the quota are in space/. */
+const FULL_QUOTA = 16 << 10;
+
+/** Milliseconds. */
+const meanGapMs = 2500;
+const fullForMs = { low: 100, high: 2500 };
+/** A node looks at its disk ten times a second, and its peers hear of it with the next message. */
+const noticedWithinMs = 500;
+
+/**
+ * In a quarter of the runs quotas are too small for a while: one of them, some or all. The returned function ends that, and returns the
+ * time until which nodes may still refuse values.
+ */
+export function fillDisks(seed: number, cluster: Cluster): () => number {
+  const random = new Random(seed, "full disks");
+  const { machines, scheduler, counts } = cluster;
+  let fullUntil = Number.NEGATIVE_INFINITY;
+  if (random.chance(0.25)) duringFaults(cluster, random, meanGapMs, fill);
+  return () => {
+    for (const machine of machines) machine.quota = LARGE_QUOTA;
+    return Math.min(fullUntil, scheduler.now) + noticedWithinMs;
+  };
+
+  function fill(): void {
+    counts.add("full disks");
+    for (const machine of random.shuffle(machines).slice(0, random.int(1, machines.length))) {
+      machine.quota = FULL_QUOTA;
+      const forMs = random.between(fullForMs.low, fullForMs.high);
+      fullUntil = Math.max(fullUntil, scheduler.now + forMs);
+      scheduler.after(forMs, () => {
+        machine.quota = LARGE_QUOTA;
+      });
+    }
+  }
+}

@@ -1,0 +1,99 @@
+import type { RaftLimits } from "../../shared/raft/core.ts";
+import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import type { Cut } from "../cluster/network.ts";
+import { duringFaults } from "../cluster/world.ts";
+import { Random } from "../random.ts";
+import { isolated } from "./partitions.ts";
+
+const lullChance = 0.5;
+/** Milliseconds. How often there is a lull, and how long it lasts. */
+const meanGapMs = 2500;
+const lengthMs = { low: 200, high: 4000 };
+/** How often a quiet node is evicted or cut off during a lull, and for how long it is cut off after it. */
+const mishapGapMs = 400;
+const cutOffMs = { low: 300, high: 4000 };
+
+/** @internal */
+export function hasLulls(seed: number): boolean {
+  return new Random(seed, "lulls").chance(lullChance);
+}
+
+/**
+ * Half of the clusters may become quiet (shared/raft/quiescence.ts). In these there are lulls, in which no client sends a
+ * request; faults go on. Quiet nodes lose their memory, as Durable Objects do when they are evicted, or are cut off, so that
+ * they do not hear what the others do when they wake.
+ */
+export class Lulls {
+  readonly #random: Random;
+  readonly #cluster: Cluster;
+  readonly #mayBeQuiet: boolean;
+  readonly #afterMs: number;
+  readonly #awayAfterMs: number;
+  readonly #cuts = new Set<Cut>();
+  #until = 0;
+
+  constructor(seed: number, cluster: Cluster) {
+    this.#random = new Random(seed, "lulls");
+    this.#cluster = cluster;
+    this.#mayBeQuiet = this.#random.chance(lullChance);
+    this.#afterMs = this.#random.between(20, 600);
+    this.#awayAfterMs = this.#random.between(300, 5000);
+    if (this.#mayBeQuiet) cluster.counts.add("clusters that may fall silent");
+  }
+
+  /** Limits of the next machine. Some machines of a cluster do not become quiet as leaders. */
+  drawLimits(): Partial<RaftLimits> {
+    if (!this.#mayBeQuiet) return {};
+    const quiesceAfterMs = this.#random.chance(0.8) ? this.#afterMs : 0;
+    return { quiesceAfterMs, awayAfterMs: this.#awayAfterMs };
+  }
+
+  /** For so long clients send no requests; 0 when there is no lull. */
+  get remainingMs(): number {
+    return Math.max(0, this.#until - this.#cluster.scheduler.now);
+  }
+
+  start(): void {
+    if (!this.#mayBeQuiet) return;
+    const { scheduler, counts } = this.#cluster;
+    duringFaults(this.#cluster, this.#random, meanGapMs, () => {
+      counts.add("lulls");
+      this.#until = scheduler.now + this.#random.between(lengthMs.low, lengthMs.high);
+      this.#mishapLater();
+    });
+  }
+
+  #mishapLater(): void {
+    this.#cluster.scheduler.after(this.#random.exponential(mishapGapMs), () => {
+      if (this.remainingMs === 0) return;
+      const machine = this.#random.pick(this.#cluster.machines);
+      if (this.#random.chance(0.5)) this.#evict(machine);
+      else this.#cutOff(machine);
+      this.#mishapLater();
+    });
+  }
+
+  #evict(machine: SimulatedMachine): void {
+    const { counts, monitor } = this.#cluster;
+    if (!machine.evict()) return;
+    monitor.does(machine.id, "is evicted");
+    counts.add("evictions");
+  }
+
+  #cutOff({ id, node }: SimulatedMachine): void {
+    const { counts, monitor, network, scheduler } = this.#cluster;
+    if (node?.isQuiet !== true) return;
+    monitor.does(id, "is cut off");
+    counts.add("quiet nodes cut off");
+    const cut = isolated(id);
+    network.cuts.add(cut);
+    this.#cuts.add(cut);
+    const forMs = this.remainingMs + this.#random.between(cutOffMs.low, cutOffMs.high);
+    scheduler.after(forMs, () => network.cuts.delete(cut));
+  }
+
+  end(): void {
+    this.#until = 0;
+    for (const cut of this.#cuts) this.#cluster.network.cuts.delete(cut);
+  }
+}

@@ -1,0 +1,342 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { JoinWish } from "../../shared/node/wire/messages.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { Cluster } from "../cluster/machine.ts";
+import { pickMachine, SimulatedMachine } from "../cluster/machine.ts";
+import { MachineClock } from "../cluster/machine-clock.ts";
+import { nodeIdOf } from "../cluster/machine-names.ts";
+import { duringFaults } from "../cluster/world.ts";
+import { roleIn } from "../invariants/members.ts";
+import { Random } from "../random.ts";
+import { AddressChanges } from "./address-changes.ts";
+import type { Faults } from "./faults.ts";
+
+const newNames: readonly NodeId[] = ["F", "G", "H", "I", "J", "K"];
+/** No node is added to so many, unless it replaces one. */
+const mostNodes = 6;
+const meanGapsMs = [500, 2000, 4000];
+const longestRemovalMs = 2000;
+const leaderChance = 0.3;
+const lookEveryMs = 500;
+/** A fault may follow a leader's change of the configuration so soon that the entry is not committed yet. */
+const meanUntilFaultMs = [0.2, 3, 30];
+
+interface Place {
+  readonly id?: string;
+  readonly old?: SimulatedMachine;
+  readonly inPlace?: boolean;
+}
+
+/**
+ * An operator who adds, replaces and removes members while the other faults go on, and does not wait for one change to end
+ * before the next.
+ *
+ * What is promised: all invariants hold, and after the faults every join and replacement comes to its end by itself. The
+ * operator only starts a node again whose command line names a member that has gone meanwhile. Removed nodes keep
+ * running until they are told.
+ */
+export class MemberChanges {
+  readonly addresses: AddressChanges;
+  readonly #cluster: Cluster;
+  readonly #faults: Faults;
+  readonly #random: Random;
+  readonly #added: SimulatedMachine[] = [];
+  /** Members whose removal was asked for, and may still begin. */
+  readonly #leaving: NodeId[] = [];
+  /** The names under which each new node is counted, once its change has ended. */
+  readonly #kinds = new Map<NodeId, readonly string[]>();
+  /** The machine that each new one was started to replace. */
+  readonly #replaced = new Map<NodeId, SimulatedMachine>();
+  /** The machines that a request or a replacement may have meant. No other is ever removed. */
+  readonly #mayGo = new Set<NodeId>();
+
+  constructor(seed: number, cluster: Cluster, faults: Faults) {
+    this.#cluster = cluster;
+    this.#faults = faults;
+    this.#random = new Random(seed, "member changes");
+    this.addresses = new AddressChanges(seed, cluster);
+  }
+
+  /** No change is asked for while `mayChange` says false. */
+  start(mayChange: () => boolean): void {
+    const { counts, monitor, scheduler } = this.#cluster;
+    const random = this.#random;
+    counts.add("clusters whose members change");
+    monitor.onChange = (leader) => {
+      if (!random.chance(0.25)) return;
+      scheduler.after(random.exponential(random.pick(meanUntilFaultMs)), () => this.#faults.strike(leader));
+    };
+    duringFaults(this.#cluster, random, random.pick(meanGapsMs), () => {
+      if (mayChange() && this.#livingVoters().length > 0) this.#change();
+    });
+    this.#lookLater();
+  }
+
+  /** The nodes whose change has not ended. */
+  get unfinished(): NodeId[] {
+    return [...this.#arriving(), ...this.#leaving];
+  }
+
+  #arriving(): NodeId[] {
+    return this.#added
+      .filter((one) => !one.hasLostDisk && this.#roleOf(one.id) !== "removed" && !this.#hasArrived(one))
+      .map(({ id }) => id);
+  }
+
+  #hasArrived({ id, joins }: SimulatedMachine): boolean {
+    const { stays, replaces = nodeIdOf(id) } = joins?.wish ?? {};
+    if (this.#roleOf(id) !== (stays ? "learner" : "voter")) return false;
+    if (replaces === nodeIdOf(id)) return true;
+    // A later machine with that id may be the one that has to go.
+    const slots = this.#cluster.monitor.logs.committedConfiguration!.slots;
+    const isPending = slots.some((slot) => slot.id === id && "replaces" in slot);
+    return !isPending && this.#roleOf(this.#replaced.get(id)!.id) === "removed";
+  }
+
+  #roleOf(id: NodeId): ReturnType<typeof roleIn> {
+    return roleIn(this.#cluster.monitor.logs.committedConfiguration, id);
+  }
+
+  #those(...roles: ReturnType<typeof roleIn>[]): SimulatedMachine[] {
+    return this.#cluster.machines.filter(({ id }) => roles.includes(this.#roleOf(id)));
+  }
+
+  #livingVoters(): SimulatedMachine[] {
+    return this.#those("voter").filter(({ hasLostDisk }) => !hasLostDisk);
+  }
+
+  #change(): void {
+    const random = this.#random;
+    const nodes = new Set([...this.#those("voter", "learner").map(({ id }) => id), ...this.#arriving()]).size;
+    if (random.chance(nodes > 3 ? 0.4 : 0.1)) this.#remove();
+    else if (random.chance(0.1)) this.addresses.move(pickMachine(this.#livingVoters(), random, leaderChance));
+    else if (this.#added.length === newNames.length) return;
+    else if (random.chance(0.3)) this.#return();
+    else if (nodes >= mostNodes || random.chance(0.6)) this.#replace();
+    else if (random.chance(0.55)) this.#add(["joined as a voter"], {});
+    else this.#add(["joined as a learner"], { stays: true });
+  }
+
+  #remove(): void {
+    const { monitor, counts, scheduler } = this.#cluster;
+    const members = this.#those("voter", "learner");
+    const { id, isLeader } = pickMachine(members, this.#random, leaderChance);
+    const kind = isLeader ? "the leader" : `a ${this.#roleOf(id)}`;
+    const asked = this.#random.pick(members);
+    asked.process?.deliver(() => {
+      if (this.#cluster.faultsHaveEnded) return;
+      monitor.does(asked.id, "is asked to remove", id);
+      this.#leaving.push(id);
+      this.#allowRemoval(nodeIdOf(id));
+      scheduler.after(2 * longestRemovalMs, () => this.#leaving.shift());
+      asked.node?.members(nodeIdOf(id), this.#random.int(200, longestRemovalMs)).then(
+        () => {
+          counts.add(`members: removed ${kind}`);
+          if (this.#roleOf(id) === "removed") return;
+          monitor.report(
+            "acknowledged-took-effect",
+            `${asked.id} calls ${id} removed, which is not committed`,
+          );
+        },
+        (error: unknown) => {
+          if (!(error instanceof RaftLiteError)) monitor.failed(asked.id, error);
+          else if (error.status < 500) counts.add("members: removals refused");
+        },
+      );
+    });
+  }
+
+  #replace(): void {
+    const { monitor, network } = this.#cluster;
+    const random = this.#random;
+    const voters = this.#those("voter");
+    const old = voters.find(({ hasLostDisk }) => hasLostDisk) ?? pickMachine(voters, random, leaderChance);
+    const wish = { replaces: nodeIdOf(old.id) };
+    const canBeSpared = !old.hasLostDisk && voters.length >= 3;
+    if (canBeSpared && random.chance(0.25)) {
+      monitor.does(old.id, "loses its disk");
+      old.loseDisk();
+    }
+    if (old.hasLostDisk) {
+      const inPlace = network.at(old.address) === old && random.chance(0.5);
+      this.#add([`replaced a lost disk${inPlace ? ", at its address" : ""}`], wish, { old, inPlace });
+    } else if (canBeSpared && random.chance(0.3)) {
+      this.#faults.keepDown(old, random.between(2000, 12_000));
+      this.#add(["replaced a dead node"], wish, { old });
+    } else this.#add([old.isLeader ? "replaced the leader" : "replaced a follower"], wish, { old });
+  }
+
+  /** A machine comes under the id of a member, of a removed one, or of one that has not got that far. */
+  #return(): void {
+    const { machines, monitor, network } = this.#cluster;
+    const random = this.#random;
+    const newest = machines.filter(
+      ({ id }) => !monitor.superseded.has(id) && (this.#roleOf(id) !== null || id !== nodeIdOf(id)),
+    );
+    const voters = this.#those("voter");
+    const lost = voters.find((one) => one.hasLostDisk && newest.includes(one));
+    const again = random.chance(0.3) ? newest.findLast(({ id }) => id !== nodeIdOf(id)) : undefined;
+    const old = lost ?? again ?? pickMachine(newest, random, leaderChance);
+    const role = this.#roleOf(old.id);
+    const others = this.#livingVoters().filter((one) => one !== old);
+    if (others.length < (role === "voter" ? Math.max(2, voters.length - 1) : 1) && old !== lost) return;
+    if (others.length === 0) return;
+    const what = old.isLeader
+      ? "the leader"
+      : role === "removed"
+        ? "a removed one"
+        : `a ${role ?? "newcomer"}`;
+    // The operator starts no two new machines under one id.
+    if (!old.hasLostDisk && (role === null || random.chance(0.75))) {
+      monitor.does(old.id, "loses its disk");
+      old.loseDisk();
+    }
+    const inPlace = old.hasLostDisk && network.at(old.address) === old && random.chance(0.6);
+    const how = inPlace ? "at its address" : old.hasLostDisk ? "at a new address" : "beside the living one";
+    const nodeId = nodeIdOf(old.id);
+    const wish = { replaces: nodeId, ...(old.joins?.wish.stays && { stays: true as const }) };
+    const id = `${nodeId}${1 + this.#namesakes(nodeId).length}`;
+    monitor.superseded.add(old.id);
+    const kinds = [how, `for ${what}`, ...(old.id === nodeId ? [] : ["once more"])];
+    this.#add(
+      kinds.map((kind) => `reused an id, ${kind}`),
+      wish,
+      { id, old, inPlace },
+    );
+    if (random.chance(0.25)) this.#faults.keepDown(random.pick(others), random.between(1000, 6000));
+  }
+
+  #namesakes(nodeId: NodeId | undefined): SimulatedMachine[] {
+    return this.#cluster.machines.filter(({ id }) => nodeIdOf(id) === nodeId);
+  }
+
+  /** `old`: the machine that the new one replaces; with `inPlace` it gets the addresses of that one. */
+  #add(
+    kinds: string[],
+    wish: JoinWish,
+    { id = newNames[this.#added.length]!, old, inPlace }: Place = {},
+  ): void {
+    const { machines, monitor, network, scheduler } = this.#cluster;
+    const random = this.#random;
+    const address = old && inPlace ? old.address : this.addresses.unused();
+    const drift = { rate: random.between(0.98, 1.02), offsetMs: random.between(-10_000, 10_000) };
+    const options = {
+      ...random.pick(machines).options,
+      ...(old && { peers: old.options.peers }),
+      id,
+      address,
+      advertise: random.chance(0.3) ? address : null,
+      clock: new MachineClock(scheduler, drift),
+      random: random.fork(id),
+    };
+    const machine = new SimulatedMachine(options, this.#cluster);
+    machine.joins = { via: random.pick(this.#livingVoters()).address, wish };
+    monitor.logs.add(id);
+    monitor.does(id, "joins", { via: machine.joins.via, address, ...wish });
+    if (old && inPlace) {
+      network.replace(old, machine);
+      monitor.hasReusedAddress = true;
+    } else network.add(machine, [address]);
+    this.#allowRemoval(wish.replaces);
+    if (this.#isAskedToGo(nodeIdOf(id))) this.#mayGo.add(id);
+    machines.push(machine);
+    this.#added.push(machine);
+    if (old) this.#replaced.set(id, old);
+    this.#kinds.set(id, [...kinds, ...this.addresses.complicate(machine)]);
+    this.#faults.supervise(machine);
+    machine.start();
+  }
+
+  #allowRemoval(nodeId: NodeId | undefined): void {
+    for (const { id } of this.#namesakes(nodeId)) this.#mayGo.add(id);
+  }
+
+  /** Whether a request that the cluster has not taken up yet names this id. */
+  #isAskedToGo(nodeId: NodeId): boolean {
+    const waits = ({ id, joins }: SimulatedMachine) =>
+      joins?.wish.replaces === nodeId && this.#roleOf(id) === null;
+    return this.#added.some(waits) || this.#leaving.some((id) => nodeIdOf(id) === nodeId);
+  }
+
+  #lookLater(): void {
+    const { scheduler, monitor } = this.#cluster;
+    scheduler.after(lookEveryMs, () => {
+      for (const machine of this.#added) {
+        if (this.#kinds.has(machine.id) && this.#hasArrived(machine)) this.#welcome(machine);
+        const obstacle = this.#cluster.faultsHaveEnded ? this.#obstacleOf(machine) : null;
+        if (obstacle !== null) this.#giveUp(machine, obstacle);
+        else this.#correct(machine);
+      }
+      const unasked = this.#those("removed").find(({ id }) => !this.#mayGo.has(id));
+      if (unasked) monitor.report("removal-was-asked", `${unasked.id} is removed, and no request named it`);
+      this.#redirectFounders();
+      this.#lookLater();
+    });
+  }
+
+  /** A machine in a founder's place may get the founder's command line back. */
+  #welcome(machine: SimulatedMachine): void {
+    const { counts, monitor, network } = this.#cluster;
+    const { id } = machine;
+    for (const kind of this.#kinds.get(id)!) counts.add(`members: ${kind}`);
+    this.#kinds.delete(id);
+    const [first] = this.#namesakes(nodeIdOf(id));
+    const isInPlace = first!.joins === null && network.at(first!.options.address) === machine;
+    const knowsIt = roleIn(monitor.logs.of(id).durable.log.at(-1)?.configuration, id) === "voter";
+    if (isInPlace && knowsIt && this.#random.chance(0.5)) machine.joins = null;
+  }
+
+  /** A founder that has got no entry before all others went knows no address of its cluster. It is started with `--join`. */
+  #redirectFounders(): void {
+    const voters = this.#livingVoters();
+    const founders = voters.filter((one) => !this.#added.includes(one));
+    if (founders.some(({ id }) => this.#cluster.monitor.logs.of(id).durable.log.length > 0)) return;
+    const via = voters.find((one) => !founders.includes(one))?.address;
+    for (const machine of founders) {
+      if (via === undefined || machine.node === null || machine.joins?.via === via) continue;
+      machine.joins = { via, wish: {} };
+      machine.restart();
+    }
+  }
+
+  /** A leader waits ten minutes for a lost voter before it raises the level (docs/upgrading.md). No run is so long. */
+  waitsForLevel(): boolean {
+    const level = this.#cluster.monitor.logs.committedConfiguration?.level;
+    return level === undefined && this.#those("voter").some(({ hasLostDisk }) => hasLostDisk);
+  }
+
+  /** Why this machine rightly cannot join. */
+  #obstacleOf({ id }: SimulatedMachine): string | null {
+    if (this.waitsForLevel()) return "at the first level";
+    const voters = this.#those("voter");
+    const others = voters.filter((one) => nodeIdOf(one.id) !== nodeIdOf(id));
+    const living = others.filter(({ hasLostDisk }) => !hasLostDisk);
+    const isNeeded = others.length < voters.length && living.length <= others.length / 2;
+    return isNeeded && this.#roleOf(id) === null ? "for the id of a voter that is needed" : null;
+  }
+
+  #giveUp(machine: SimulatedMachine, obstacle: string): void {
+    if (machine.hasLostDisk) return;
+    this.#cluster.counts.add(`members: joins given up ${obstacle}`);
+    machine.loseDisk();
+  }
+
+  /** Starts a new node with another command line, if it still needs a member named there that has gone. */
+  #correct(machine: SimulatedMachine): void {
+    const { monitor } = this.#cluster;
+    const { id, joins } = machine;
+    const voters = this.#livingVoters();
+    const role = this.#roleOf(id);
+    if (joins === null || machine.node === null || voters.length === 0 || role === "removed") return;
+    if (role !== null && monitor.logs.of(id).durable.clusterId !== null) return;
+    const { via, wish } = joins;
+    const replacesAnother = wish.replaces !== undefined && wish.replaces !== nodeIdOf(id);
+    const isTooLate =
+      role === null && replacesAnother && this.#roleOf(this.#replaced.get(id)!.id) === "removed";
+    if (!isTooLate && voters.some(({ address }) => address === via)) return;
+    if (isTooLate) this.#kinds.set(id, ["joined as a voter"]);
+    machine.joins = { via: this.#random.pick(voters).address, wish: isTooLate ? {} : wish };
+    monitor.does(id, "joins", { via: machine.joins.via, ...machine.joins.wish });
+    machine.restart();
+  }
+}

@@ -1,0 +1,175 @@
+import { CrashingStorage } from "../cluster/crashing-storage.ts";
+import type { Cluster } from "../cluster/machine.ts";
+import { SimulatedMachine } from "../cluster/machine.ts";
+import { duringFaults } from "../cluster/world.ts";
+import { RefusedWitness } from "../invariants/refused-witness.ts";
+import type { Random } from "../random.ts";
+import type { Faults } from "./faults.ts";
+import { isolated } from "./partitions.ts";
+
+export const refusedKinds = ["wiped disk", "restored copy", "clone"] as const;
+type RefusedKind = (typeof refusedKinds)[number];
+
+const copiedAtMs = { low: 300, high: 5000 };
+const keptMs = { low: 300, high: 5000 };
+const meanAfterFoundingMs = [0.5, 5, 40];
+const pollMs = 10;
+const joinedPollMs = 0.5;
+/** Within this time a directory must be told that it is refused, while all others can be reached. */
+const toldWithinMs = 10_000;
+/** Within this time of calm every member has recorded the start of every other. */
+const recordedWithinMs = 3000;
+const meanLifeMs = 2000;
+const meanReadGapMs = 300;
+
+/**
+ * A data directory that the others must refuse appears under the id of a member:
+ *
+ * - wiped disk: a machine comes back with an empty disk;
+ * - restored copy: it comes back with a copy that was made before its last start;
+ * - clone: such a copy runs at another address, beside the original.
+ *
+ * What is promised: if a living member knows the original's last run, the other directory is told that it is refused, and
+ * it never votes, leads, acknowledges or serves. The cluster goes on. What no living member saw cannot be known. So the
+ * directory first appears while all others can be reached, or a restored copy after a power failure, while the followers can.
+ * Later faults must not bring it back in.
+ *
+ * Returns what tells whether the directory was told.
+ */
+export function refuseDirectory(
+  kind: RefusedKind,
+  random: Random,
+  cluster: Cluster,
+  faults: Faults,
+): () => boolean {
+  const { machines, scheduler, network, monitor, counts } = cluster;
+  const original = random.pick(machines);
+  let isTold = false;
+  const begin = kind === "wiped disk" ? () => replaceWhenCalm(0, () => new CrashingStorage()) : copy;
+  if (kind === "wiped disk" && random.chance(0.5)) {
+    faults.hold();
+    const afterMs = random.exponential(random.pick(meanAfterFoundingMs));
+    const wipe = () => replace(new CrashingStorage(), "while founding");
+    monitor.onFounding.push(() => when(hasJoined, joinedPollMs, () => scheduler.after(afterMs, wipe)));
+  } else scheduler.at(random.between(copiedAtMs.low, copiedAtMs.high), begin);
+  return () => isTold;
+
+  function copy(): void {
+    original.crash(false);
+    const copied = original.copyDisk();
+    const lastIndex = monitor.logs.of(original.id).durable.log.length;
+    scheduler.after(random.between(1, 300), () => original.start());
+    scheduler.after(random.between(keptMs.low, keptMs.high), () => replaceWhenCalm(lastIndex, () => copied));
+  }
+
+  function replaceWhenCalm(index: number, disk: () => CrashingStorage): void {
+    const now = () => replace(disk(), "later");
+    const later = () =>
+      when(
+        () => isCalm(index),
+        pollMs,
+        () => replaceWithoutLeader(disk()),
+      );
+    const hasPowerFailure = kind === "restored copy" && random.chance(0.5);
+    when(() => isCalm(index), pollMs, hasPowerFailure ? () => scheduler.after(recordedWithinMs, later) : now);
+  }
+
+  /** The followers alone must know the copy, by what is on their disks. */
+  function replaceWithoutLeader(disk: CrashingStorage): void {
+    const leader = machines.find(({ isLeader }) => isLeader)!;
+    const followers = machines.filter((one) => one.process !== null && one !== leader && one !== original);
+    if (followers.length > 0) {
+      const cut = isolated(leader.id);
+      const heal = () => {
+        if (isTold || cluster.faultsHaveEnded) network.cuts.delete(cut);
+        else scheduler.after(pollMs, heal);
+      };
+      if (leader !== original) network.cuts.add(cut);
+      heal();
+      for (const follower of followers) follower.restart();
+    }
+    replace(disk, "after a power failure");
+  }
+
+  /** Calls `then` as soon as `holds`, unless the faults end before. */
+  function when(holds: () => boolean, everyMs: number, then: () => void): void {
+    if (cluster.faultsHaveEnded) return;
+    if (holds()) then();
+    else scheduler.after(everyMs, () => when(holds, everyMs, then));
+  }
+
+  /**
+   * Whether a majority of machines, without the original, has it on disk as a member. Before that, a new directory may
+   * lawfully take its place.
+   */
+  function hasJoined(): boolean {
+    const knowing = machines.filter((machine) => {
+      const raft = machine === original ? undefined : machine.node?.status(0).raft;
+      if (raft === undefined || raft.lastIndex === 0 || raft.durableIndex < raft.lastIndex) return false;
+      return raft.peers.some(({ id }) => id === original.id);
+    });
+    return original.node !== null && knowing.length > machines.length / 2;
+  }
+
+  /** Holds the faults back. Whether all follow one leader, and the original has acknowledged an entry after `index`. */
+  function isCalm(index: number): boolean {
+    faults.hold();
+    const all = machines.filter(({ process }) => process !== null).map(({ node }) => node?.status(0));
+    const leader = all.find((status) => status?.state === "Leader");
+    return (
+      leader !== undefined &&
+      hasJoined() &&
+      all.every((status) => status?.leader === leader.node && status.term === leader.term) &&
+      (original.node?.status(0).raft.commitIndex ?? 0) > index
+    );
+  }
+
+  function replace(disk: CrashingStorage, moment: string): void {
+    const witness = new RefusedWitness(monitor);
+    const isClone = kind === "clone";
+    const address = isClone ? "http://10.0.1.1:8000" : original.options.address;
+    const options = {
+      ...original.options,
+      address,
+      advertise: original.options.advertise === null ? null : address,
+      random: random.fork("machine"),
+    };
+    const machine = new SimulatedMachine(options, { ...cluster, recordings: null }, witness, disk);
+    monitor.does(original.id, `fault: ${kind}`);
+    counts.add(`fault: ${kind}, ${moment}`);
+    monitor.outcast = original.id;
+    if (isClone) network.add(machine, [address]);
+    else {
+      original.loseDisk();
+      network.replace(original, machine);
+    }
+    machine.onExit = () => scheduler.after(random.between(10, 1000), () => machine.start());
+    const startsAfterMs = random.between(1, random.pick([30, 1500]));
+    scheduler.after(startsAfterMs, () => machine.start());
+    awaitTold(machine, witness, scheduler.now + startsAfterMs + toldWithinMs);
+    readLater(machine);
+  }
+
+  function awaitTold(machine: SimulatedMachine, witness: RefusedWitness, until: number): void {
+    if (witness.isTold) {
+      isTold = true;
+      faults.release();
+      duringFaults(cluster, random, meanLifeMs, () => {
+        if (machine.process !== null) machine.crash(random.chance(0.5));
+        else machine.start();
+      });
+    } else if (scheduler.now > until) {
+      monitor.report("refused-directory-stays-out", `${machine.id} was not told that it is refused`);
+    } else scheduler.after(pollMs, () => awaitTold(machine, witness, until));
+  }
+
+  function readLater(machine: SimulatedMachine): void {
+    scheduler.after(random.exponential(meanReadGapMs), () => {
+      machine.node?.read({ timeoutMs: 500, forward: true }).then(
+        () => monitor.report("refused-directory-stays-out", `${machine.id} serves from a refused directory`),
+        () => {},
+      );
+      readLater(machine);
+    });
+  }
+}

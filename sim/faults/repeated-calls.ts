@@ -1,0 +1,47 @@
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { Cluster } from "../cluster/machine.ts";
+import { duringFaults } from "../cluster/world.ts";
+import { Random } from "../random.ts";
+
+/** Share of the runs. */
+const share = 0.15;
+const meanGapMs = 1000;
+const meanUntilCrashMs = 2;
+const downMs = { low: 1, high: 40 };
+
+/**
+ * Whether the run of this seed has such a proxy.
+ *
+ * @internal
+ */
+export function repeatsCalls(seed: number): boolean {
+  return new Random(seed, "repeated calls").chance(share);
+}
+
+/**
+ * In some runs the machines call each other through a proxy that repeats a request when its connection breaks, without
+ * telling the caller. There, leaders crash just after a request has reached them, and soon start again. The answer to the
+ * second copy must not count as the answer to the first.
+ */
+export function repeatCalls(seed: number, cluster: Cluster): void {
+  const { machines, network, scheduler, monitor, counts } = cluster;
+  const random = new Random(seed, "repeated calls");
+  if (machines.length === 1 || !random.chance(share)) return;
+  network.repeatsBroken = true;
+  duringFaults(cluster, random, meanGapMs, () => {
+    network.onRequest = crashLeader;
+  });
+
+  function crashLeader(id: NodeId): void {
+    const machine = machines.find((one) => one.id === id);
+    if (!machine?.isLeader) return;
+    network.onRequest = null;
+    scheduler.after(random.exponential(meanUntilCrashMs), () => {
+      if (cluster.faultsHaveEnded || machine.process === null) return;
+      monitor.does(id, "crashes after a request");
+      counts.add("crashes after a request");
+      machine.crash(false);
+      scheduler.after(random.between(downMs.low, downMs.high), () => machine.start());
+    });
+  }
+}

@@ -1,0 +1,60 @@
+import { getOrAdd } from "../../shared/get-or-add.ts";
+import { KNOWN_LEVEL } from "../../shared/raft/level.ts";
+import type { LogIndex, NodeId } from "../../shared/raft/types.ts";
+import type { LogEntry } from "../../shared/storage/entry.ts";
+
+/** A command that took effect. */
+export interface CommittedCommand {
+  readonly index: LogIndex;
+  /** The cluster's level at this entry. */
+  readonly level: number;
+  readonly schema: number;
+  readonly bytes: Uint8Array;
+  readonly result: unknown;
+}
+
+interface Run {
+  /** Applied when it started. */
+  readonly since: LogIndex;
+  /** The newest committed entry in its log when it started. */
+  readonly held: LogIndex;
+  /** When it applied each later entry. */
+  readonly appliedMs: Map<LogIndex, number>;
+}
+
+/** The commands that took effect, in the order of the log, and when each run of each node applied them. */
+export class CommittedLog {
+  readonly commands: CommittedCommand[] = [];
+  /** Called with each command when the first node applies it. */
+  onCommand: ((command: CommittedCommand) => void) | null = null;
+  readonly #runs = new Map<NodeId, Run[]>();
+
+  started(id: NodeId, applied: LogIndex, held: LogIndex): void {
+    getOrAdd(this.#runs, id, () => []).push({ since: applied, held, appliedMs: new Map() });
+  }
+
+  /** The number of a node's newest run, from 1; 0 before the first. */
+  runOf(id: NodeId): number {
+    return this.#runs.get(id)?.length ?? 0;
+  }
+
+  applied(id: NodeId, { index, data }: LogEntry, result: unknown, nowMs: number, level = KNOWN_LEVEL): void {
+    this.#runs.get(id)?.at(-1)?.appliedMs.set(index, nowMs);
+    if (index <= (this.commands.at(-1)?.index ?? 0)) return;
+    const command = { index, level, schema: data.schema, bytes: data.bytes, result };
+    this.commands.push(command);
+    this.onCommand?.(command);
+  }
+
+  /** The newest committed entry in a node's log when this run started. */
+  heldAtStart(id: NodeId, run: number): LogIndex {
+    return this.#runs.get(id)?.[run - 1]?.held ?? 0;
+  }
+
+  /** Virtual time at which a run applied an entry; 0: before it started, Infinity: never. */
+  appliedMs(id: NodeId, run: number, index: LogIndex): number {
+    const known = this.#runs.get(id)?.[run - 1];
+    if (known === undefined) return Number.POSITIVE_INFINITY;
+    return index <= known.since ? 0 : (known.appliedMs.get(index) ?? Number.POSITIVE_INFINITY);
+  }
+}

@@ -1,0 +1,327 @@
+import { InvariantViolation } from "../../shared/errors.ts";
+import type { NodeStatus } from "../../shared/node/api.ts";
+import type { NodeEvent } from "../../shared/node/observe/events.ts";
+import type { ExchangeBody } from "../../shared/node/ports.ts";
+import { FIRST_LEVEL } from "../../shared/raft/level.ts";
+import type { LogIndex, NodeId } from "../../shared/raft/types.ts";
+import type { LogEntry } from "../../shared/storage/entry.ts";
+import { BOOTS_PER_GENERATION, MachineNames, machineOrigin, nodeIdOf } from "../cluster/machine-names.ts";
+import type { DiskContent } from "../cluster/observed-disk.ts";
+import type { WireMessage } from "../cluster/wire-exchange.ts";
+import { readExchange } from "../cluster/wire-exchange.ts";
+import type { Counts } from "../counts.ts";
+import { CommittedLog } from "./committed-log.ts";
+import { EffectInvariants } from "./effects.ts";
+import { ElectionInvariants } from "./elections.ts";
+import { LogInvariants } from "./logs.ts";
+import { roleIn } from "./members.ts";
+import { statusCheck } from "./status.ts";
+import type { InvariantName, Report } from "./violation.ts";
+import { Violation } from "./violation.ts";
+
+/** Refusals that are right while members come and go. A node that is refused wrongly is missed by recovery.ts. */
+const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
+const refusalsAtReusedAddress = ["wrong-id", "two-ids-at-one-address"];
+const refusalsOfNamesakes = ["wrong-store", "duplicate-id"];
+
+/** The names under which events are counted. */
+const countedAs: Partial<Record<NodeEvent["trace"]["type"], string>> = {
+  candidate: "elections",
+  leader: "leaders",
+  truncated: "truncations",
+  "snapshot-taken": "snapshots taken in",
+  "transfer-started": "transfers",
+  "late-wake": "late wakes",
+};
+
+interface MonitorOptions {
+  readonly now: () => number;
+  readonly counts: Counts;
+  /** Takes everything that happens, for a line each. */
+  readonly trace: ((id: NodeId, what: string, details: unknown) => void) | null;
+  /** Only these invariants are reported; null: all. */
+  readonly watched: readonly InvariantName[] | null;
+}
+
+/** What a machine reports of its node, its disk and its state machine. */
+export type Witness = Pick<
+  Monitor,
+  | "started"
+  | "opened"
+  | "ended"
+  | "failed"
+  | "written"
+  | "synced"
+  | "applied"
+  | "dumped"
+  | "traced"
+  | "leaves"
+  | "report"
+>;
+
+/**
+ * Checks everything that the nodes write, send, apply and report against the invariants. It is called from within the
+ * nodes, so it never throws: it keeps the first violation, and the simulation looks for it after each step.
+ */
+export class Monitor {
+  readonly logs: LogInvariants;
+  readonly elections: ElectionInvariants;
+  readonly effects: EffectInvariants;
+  readonly log = new CommittedLog();
+  readonly names = new MachineNames();
+  readonly #checkStatus: ReturnType<typeof statusCheck>;
+  readonly #options: MonitorOptions;
+  readonly #counts: Counts;
+  /** Where each state machine started last. */
+  readonly #opened = new Map<NodeId, LogIndex>();
+  #clusterId: string | null = null;
+  /** A client was answered. */
+  hasServed = false;
+  violation: Violation | null = null;
+  /** How many leaders there were after a client was first answered. */
+  leaderChanges = 0;
+  /** The id of a directory that must be refused; null before there is one. */
+  outcast: NodeId | null = null;
+  /** Called once, with the next node that becomes leader. */
+  onLeader: ((id: NodeId) => void) | null = null;
+  /** Called once, with the next node that grants a vote. */
+  onVote: ((id: NodeId) => void) | null = null;
+  /** Called with each leader that changes the configuration; null in runs in which no members come and go. */
+  onChange: ((id: NodeId) => void) | null = null;
+  /** A new node stands at the address of an earlier one, where peers may still look for that one. */
+  hasReusedAddress = false;
+  /** Machines whose id another one is to take over. */
+  readonly superseded = new Set<string>();
+  /** Called once, when the first entry of all is written. */
+  readonly onFounding: (() => void)[] = [];
+
+  constructor(ids: readonly NodeId[], options: MonitorOptions) {
+    this.#options = options;
+    this.#counts = options.counts;
+    this.logs = new LogInvariants(ids, this.report);
+    this.elections = new ElectionInvariants(this.logs, this.report);
+    this.effects = new EffectInvariants(this.report);
+    this.#checkStatus = statusCheck(this.report);
+  }
+
+  readonly report: Report = (invariant, detail, cause) => {
+    const { watched, now } = this.#options;
+    if (watched?.includes(invariant) === false) return;
+    this.violation ??= new Violation(invariant, detail, now(), cause === undefined ? undefined : { cause });
+  };
+
+  shown(status: NodeStatus, id = status.node): void {
+    const { durable, commit } = this.logs.of(id);
+    this.#checkStatus(status, durable, commit);
+  }
+
+  started(id: NodeId, content: DiskContent): void {
+    const { term, log, applied, start } = content;
+    this.does(id, "starts", { term, lastIndex: log.length, applied, start });
+    this.logs.started(id, content);
+    this.elections.started(id, content);
+    this.effects.started(id, applied);
+    this.log.started(id, applied, this.#committedOn(content));
+  }
+
+  /** The newest entry on a disk that is committed. */
+  #committedOn({ log }: DiskContent): LogIndex {
+    let index = Math.min(log.length, this.logs.committedIndex);
+    while (index > 0 && log[index - 1]?.term !== this.logs.committedTerm(index)) index--;
+    return index;
+  }
+
+  /** The state machine of `id` starts at `applied`: less than the stored index where it stores nothing. */
+  opened(id: NodeId, applied: LogIndex): void {
+    this.#opened.set(id, applied);
+    this.effects.started(id, applied);
+  }
+
+  ended(id: NodeId): void {
+    this.does(id, "ends");
+    this.logs.leadsNoMore(id);
+  }
+
+  /** A node ends because it was told that it is removed. */
+  retired(id: NodeId): void {
+    this.#counts.add("members: told of their removal");
+    if (roleIn(this.logs.committedConfiguration, id) === "removed") return;
+    this.report("nobody-is-refused", `${id} ends as a removed node, and its removal is not committed`);
+  }
+
+  /** A node gave up, though its storage did not fail. */
+  failed(id: NodeId, error: unknown): void {
+    const isAssertion = error instanceof InvariantViolation;
+    const what = isAssertion ? `assertion ${error.message}` : ((error as Error)?.stack ?? error);
+    this.report("node-does-not-fail", `${id}: ${what}`, error);
+  }
+
+  written(id: NodeId, content: DiskContent, from: LogIndex): void {
+    const { start, applied } = content;
+    this.names.record(id, content.storeId);
+    if (start > this.logs.of(id).written.start) this.#counts.add("steps of shortening a log");
+    if (start > applied) {
+      const problem = `${id} has removed entries up to ${start}, and has stored what was applied up to ${applied}`;
+      this.report("removed-was-applied", problem);
+    }
+    if (content.clusterId !== null) this.#noteCluster(id, content.clusterId);
+    this.logs.written(id, content, from);
+    if (content.log.length > 0) for (const call of this.onFounding.splice(0)) call();
+  }
+
+  synced(id: NodeId, content: DiskContent): void {
+    const { term, applied } = this.logs.of(id).durable;
+    if (content.applied < applied) {
+      this.report("monotonic-applied", `${id} stores ${content.applied} as applied after ${applied}`);
+    }
+    if (content.term < term) {
+      this.report("monotonic-term", `${id} stores term ${content.term} after ${term}`);
+    }
+    this.logs.synced(id, content);
+  }
+
+  applied(id: NodeId, entry: LogEntry, result: unknown): void {
+    const { commit } = this.logs.of(id);
+    const origin = entry.data.origin && machineOrigin(entry.data.origin, this.logs.committedConfiguration);
+    const named = origin === entry.data.origin ? entry : { ...entry, data: { ...entry.data, origin } };
+    this.effects.applied(id, named, result, commit, this.logs.committedTerm(entry.index));
+    const level = this.logs.committedLog[entry.index - 1]?.configuration?.level ?? FIRST_LEVEL;
+    this.log.applied(id, entry, result, this.#options.now(), level);
+  }
+
+  dumped(id: NodeId, index: LogIndex, dump: string): void {
+    this.effects.dumped(id, index, dump);
+  }
+
+  traced(id: NodeId, { trace: event }: NodeEvent): void {
+    this.does(id, event.type, event);
+    const counted = countedAs[event.type];
+    if (counted !== undefined) this.#counts.add(counted);
+    switch (event.type) {
+      case "term":
+        this.elections.reaches(id, event.term);
+        this.logs.leadsNoMore(id);
+        break;
+      case "leader":
+        if (this.hasServed) this.leaderChanges++;
+        this.elections.leads(id, event.term);
+        this.logs.leads(id, event.term);
+        callOnce(this, "onLeader", id);
+        break;
+      case "follows":
+      case "stepped-down":
+        if (event.type === "stepped-down") this.#counts.add(`stepped down: ${event.cause}`);
+        this.logs.leadsNoMore(id);
+        break;
+      case "vote-granted":
+        if (!event.preVote) callOnce(this, "onVote", id);
+        break;
+      case "configuration":
+        if (this.logs.of(id).leads === null) break;
+        this.logs.proposes(id, event.index, this.names.configuration(event.configuration));
+        if (event.index > 1) this.onChange?.(id);
+        break;
+      case "truncated":
+        this.logs.truncated(id, event.from);
+        break;
+      case "snapshot-taken":
+        if (roleIn(this.logs.committedConfiguration, id) === "learner")
+          this.#counts.add("snapshots taken in by learners");
+        // The node has started again from its storage.
+        this.started(id, this.logs.of(id).durable);
+        this.effects.started(id, this.#opened.get(id) ?? 0);
+        break;
+      case "committed":
+        this.logs.committed(id, event.index, event.previous);
+        break;
+      case "refused":
+        if (this.outcast === null || (event.peer !== null && event.peer !== this.outcast)) {
+          this.#noteRefusal(id, event.code, event.message);
+        }
+        break;
+      case "quiet":
+        this.#counts.add(event.leader === nodeIdOf(id) ? "silent clusters" : "silences");
+        this.elections.becomesQuiet(id, event.term, event.leader);
+        break;
+      default:
+        break;
+    }
+  }
+
+  /** The body of an exchange leaves `id`, as a call or as a reply. */
+  leaves(id: NodeId, to: NodeId, body: ExchangeBody): void {
+    const { durable } = this.logs.of(id);
+    const { clusterId, messages, toStoreId } = readExchange(body, nodeIdOf(to));
+    // It is meant for another node that had this address, or has this id.
+    const mayBeForAnother = this.hasReusedAddress || this.superseded.size > 0;
+    if (mayBeForAnother && toStoreId && toStoreId !== this.logs.of(to).durable.storeId) return;
+    if (clusterId) this.#noteCluster(id, clusterId);
+    for (const message of messages ?? []) {
+      this.does(id, `→ ${to}`, message);
+      this.#check(id, to, message, durable);
+    }
+  }
+
+  #check(id: NodeId, to: NodeId, message: WireMessage, durable: DiskContent): void {
+    switch (message.type) {
+      case "RequestVoteResponse":
+        if (message.voteGranted && !message.preVote) {
+          this.elections.votes(id, to, message.requestTerm ?? message.term, durable);
+        }
+        break;
+      case "AppendEntries":
+        if (message.leaderId !== nodeIdOf(id)) {
+          this.report("election-safety", `${id} sends entries in the name of ${message.leaderId}`);
+        }
+        this.elections.leads(id, message.term);
+        break;
+      case "AppendEntriesResponse":
+        if (message.success) this.logs.acknowledges(id, to, message.term, message.matchIndex ?? 0);
+        break;
+      case "Forward":
+        if ((message.boot ?? 0) % BOOTS_PER_GENERATION !== durable.boot) {
+          const problem = `${id} speaks in start ${message.boot}, its disk says ${durable.boot}`;
+          this.report("boot-is-fresh", problem);
+        }
+        break;
+    }
+  }
+
+  /** For the trace: what a node does, or what is done to it. */
+  does(id: NodeId, what: string, details: unknown = {}): void {
+    this.#options.trace?.(id, what, details);
+  }
+
+  /**
+   * A node that is in its own list, and was stopped while it asked its peers for their ids, may count itself twice until it
+   * gets its own answer. This must end: recovery.ts checks that no problem remains.
+   */
+  #noteRefusal(id: NodeId, code: string, message: string): void {
+    if (this.onChange !== null && refusalsOfChanges.includes(code)) return;
+    if (this.hasReusedAddress && refusalsAtReusedAddress.includes(code)) return;
+    if (refusalsOfNamesakes.includes(code) && this.#mayBeOfSuperseded(id, message)) return;
+    if (code === "peer-lists-differ") this.#counts.add("lists that seemed to differ");
+    else this.report("nobody-is-refused", `${id}: ${code}: ${message}`);
+  }
+
+  /** The earlier machine with an id may be refused. The machine that takes over the id is never told so. */
+  #mayBeOfSuperseded(id: NodeId, message: string): boolean {
+    const words = message.split(/\W+/);
+    const isAboutItself = message.endsWith(`--replace ${nodeIdOf(id)}`);
+    if (isAboutItself) return this.superseded.has(id);
+    return [...this.superseded].some((name) => words.includes(nodeIdOf(name)));
+  }
+
+  #noteCluster(id: NodeId, clusterId: string): void {
+    this.#clusterId ??= clusterId;
+    if (clusterId !== this.#clusterId) {
+      this.report("one-cluster", `${id} belongs to cluster ${clusterId}, others to ${this.#clusterId}`);
+    }
+  }
+}
+
+function callOnce(monitor: Monitor, listener: "onLeader" | "onVote", id: NodeId): void {
+  const call = monitor[listener];
+  monitor[listener] = null;
+  call?.(id);
+}

@@ -1,0 +1,92 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { RequestOptions } from "../../shared/node/api.ts";
+import type { RaftNode } from "../../shared/node/node.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { HistoryRecord, Operation, Outcome, ReadingNode } from "../checkers/history.ts";
+import type { SimulatedMachine } from "../cluster/machine.ts";
+import type { World } from "../cluster/world.ts";
+import type { OriginName } from "../invariants/effects.ts";
+import type { Monitor } from "../invariants/monitor.ts";
+
+type ReadOperation<Machine extends StateMachine> = Operation<Machine> & { readonly type: "read" };
+type CommandOperation = Operation<never> & { readonly type: "command" };
+
+/**
+ * Runs one operation on a machine, as the HTTP routes do. `answer` is called with the outcome: never when the machine does
+ * not answer, and more than once when a process ends after it has answered. The node's answers to commands are checked
+ * against their effects.
+ */
+export function callMachine<Machine extends StateMachine>(
+  { monitor, scheduler }: World,
+  machine: SimulatedMachine<Machine>,
+  record: HistoryRecord<Operation<Machine>>,
+  options: RequestOptions,
+  answer: (outcome: Outcome) => void,
+): void {
+  const { process } = machine;
+  const { operation } = record;
+  if (machine.port === "closed") answer({ type: "none" });
+  if (process === null) return;
+  record.run = monitor.log.runOf(machine.id);
+  process.onEnd.add(() => answer({ type: "unknown" }));
+  process.deliver(() => {
+    const { node, stateMachine } = process;
+    if (node === null) {
+      answer({ type: "none" });
+      return;
+    }
+    let origin: OriginName | null = null;
+    carryOut(node, operation).then(answer, (error: unknown) =>
+      answer(outcomeOf(error, monitor, machine.id, origin)),
+    );
+
+    async function carryOut(node: RaftNode, operation: Operation<Machine>): Promise<Outcome> {
+      if (operation.type === "command") return await execute(node, operation);
+      await settle(node, operation);
+      return { type: "ok", result: operation.read(stateMachine), index: null };
+    }
+
+    async function settle(node: RaftNode, operation: ReadOperation<Machine>): Promise<void> {
+      let fromMs = scheduler.now;
+      const reading: ReadingNode = {
+        async read(readOptions) {
+          const point = await node.read(readOptions);
+          fromMs = scheduler.now;
+          return point;
+        },
+        wait: (subscribe, waitOptions) => node.wait(subscribe, waitOptions),
+        undecided: () => node.undecided(),
+        renew: (timer, renewOptions) => node.renew(timer, renewOptions),
+      };
+      await (operation.settle?.(reading, stateMachine, options) ?? reading.read(options));
+      record.held = { fromMs, toMs: scheduler.now };
+    }
+
+    async function execute(node: RaftNode, operation: CommandOperation): Promise<Outcome> {
+      const before = commandsTaken(node).sequence;
+      const outcome = node.execute(operation.schema, operation.bytes, options);
+      const taken = commandsTaken(node);
+      // The number of commands that a node has taken is the sequence of the newest.
+      if (taken.sequence > before) origin = { node: machine.id, ...taken };
+      const { index, result } = await outcome;
+      if (origin !== null) monitor.effects.answered(origin, index, result);
+      return { type: "ok", result, index };
+    }
+  });
+}
+
+/** As HTTP clients conclude it: after a 4xx, or outcome "none", the operation was certainly not carried out. */
+function outcomeOf(error: unknown, monitor: Monitor, id: string, origin: OriginName | null): Outcome {
+  if (!(error instanceof RaftLiteError)) {
+    monitor.failed(id, error);
+    return { type: "unknown" };
+  }
+  const isNone = error.status < 500 || error.details.outcome === "none";
+  if (isNone && origin !== null) monitor.effects.refused(origin);
+  return isNone ? { type: "none", code: error.code } : { type: "unknown" };
+}
+
+function commandsTaken(node: RaftNode): { readonly boot: number; readonly sequence: number } {
+  const metrics = new Map(node.metrics().map(({ name, value }) => [name, value]));
+  return { boot: metrics.get("boot") ?? 0, sequence: metrics.get("commands_total") ?? 0 };
+}

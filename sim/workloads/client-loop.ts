@@ -1,0 +1,115 @@
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import type { Clients, History, HistoryRecord, Operation, Outcome } from "../checkers/history.ts";
+import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import type { Lulls } from "../faults/lulls.ts";
+import type { Random } from "../random.ts";
+import { callMachine } from "./client-call.ts";
+
+/** Milliseconds. Longer after a failure, or most operations in the history would be refused ones. */
+const longestThinkMs = 40;
+const longestPauseMs = 400;
+/** A client waits so much longer than the timeout that it gave the node. */
+const patienceMs = 300;
+
+/** What all clients of a simulation share. */
+export interface ClientGround<Machine extends StateMachine, Op extends Operation<Machine>> {
+  readonly clients: Clients<Machine, Op>;
+  readonly cluster: Cluster<Machine>;
+  readonly history: History<Op>;
+  readonly lulls: Lulls;
+}
+
+/**
+ * A client in a closed loop: it sends a request, waits for the answer, pauses, and sends the next one. It stays with a node
+ * that answers. It may repeat an operation that was certainly not carried out, and no other.
+ */
+export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machine>> {
+  readonly #number: number;
+  readonly #ground: ClientGround<Machine, Op>;
+  readonly #random: Random;
+  #machine: SimulatedMachine<Machine>;
+  #again: Op | null = null;
+  #stopped = false;
+  isWaiting = false;
+
+  constructor(number: number, ground: ClientGround<Machine, Op>, random: Random) {
+    this.#number = number;
+    this.#ground = ground;
+    this.#random = random;
+    this.#machine = random.pick(ground.cluster.machines);
+  }
+
+  start(): void {
+    this.#think(longestThinkMs);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+  }
+
+  /** Sends one request to `machine`, with a long timeout, also after `stop`. */
+  askOnce(machine: SimulatedMachine<Machine>, heard: (record: HistoryRecord<Op>) => void): void {
+    const operation = this.#ground.clients.next(this.#number, this.#random);
+    this.#ask(machine, operation, { timeoutMs: 5000, forward: true }, heard);
+  }
+
+  #think(atMostMs: number): void {
+    const { clients, cluster, lulls } = this.#ground;
+    const pauseMs = clients.pauseMs?.(this.#number, this.#random) ?? 0;
+    cluster.scheduler.after(pauseMs + this.#random.between(0, atMostMs), () => {
+      const { remainingMs } = lulls;
+      if (this.#stopped) return;
+      if (remainingMs === 0) this.#askNext();
+      else cluster.scheduler.after(remainingMs, () => this.#think(longestPauseMs));
+    });
+  }
+
+  #askNext(): void {
+    const random = this.#random;
+    const operation = this.#again ?? this.#ground.clients.next(this.#number, random);
+    this.#again = null;
+    this.isWaiting = true;
+    const timeoutMs = Math.ceil(random.chance(0.2) ? random.between(20, 200) : random.between(500, 3000));
+    this.#ask(this.#machine, operation, { timeoutMs, forward: !random.chance(0.1) }, ({ outcome }) => {
+      this.isWaiting = false;
+      if (outcome.type !== "ok" || random.chance(0.05)) {
+        if (random.chance(0.7))
+          this.#machine = random.pick(this.#ground.cluster.machines.filter(({ isRetired }) => !isRetired));
+        if (outcome.type === "none" && random.chance(0.5)) this.#again = operation;
+      }
+      this.#think(outcome.type === "ok" ? longestThinkMs : longestPauseMs);
+    });
+  }
+
+  #ask(
+    machine: SimulatedMachine<Machine>,
+    operation: Op,
+    options: { readonly timeoutMs: number; readonly forward: boolean },
+    heard: (record: HistoryRecord<Op>) => void,
+  ): void {
+    const { cluster, history, clients } = this.#ground;
+    const { scheduler, monitor, counts } = cluster;
+    const record = history.invoke(this.#number, machine.id, operation, monitor.logs.committedIndex);
+    monitor.does(machine.id, `client ${this.#number} asks`, operation.name);
+    let open = true;
+    const end = (outcome: Outcome) => {
+      if (!open) return;
+      open = false;
+      history.end(record, outcome, monitor.logs.committedIndex);
+      monitor.hasServed ||= outcome.type === "ok";
+      monitor.does(machine.id, `client ${this.#number} hears`, { name: operation.name, ...outcome });
+      counts.add(`${operation.type}s ${outcome.type}`);
+      clients.answered?.(record);
+      heard(record);
+    };
+    const answerIsLost = !this.#stopped && this.#random.chance(0.01);
+    const answer = (outcome: Outcome) => {
+      if (!answerIsLost) scheduler.after(this.#random.between(0.1, 2), () => end(outcome));
+    };
+    const heldMs = operation.type === "read" ? (operation.waitMs ?? 0) : 0;
+    scheduler.after(options.timeoutMs + heldMs + patienceMs, () => end({ type: "unknown" }));
+    scheduler.after(this.#random.between(0.1, 2), () => {
+      callMachine(cluster, machine, record, options, answer);
+    });
+  }
+}

@@ -1,0 +1,87 @@
+import type { HistoryRecord } from "../../checkers/history.ts";
+import type { CommittedCommand, CommittedLog } from "../../invariants/committed-log.ts";
+import type { LockOperation } from "./operation.ts";
+import { readCommand, toLockOperation } from "./operation.ts";
+import { ReferenceLocks } from "./reference.ts";
+
+type Record = HistoryRecord<LockOperation>;
+
+/** The state after a command. It lasts until the next command. */
+interface Version {
+  readonly index: number;
+  readonly state: ReferenceLocks;
+}
+
+const decoder = new TextDecoder();
+/** All fields of answers but the words of errors. */
+const COMPARED = [
+  ...["rows", "errors", "token", "position", "code", "sessions", "taken"],
+  ...[
+    "key",
+    "value",
+    "flags",
+    "exactFlags",
+    "createRevision",
+    "modifyRevision",
+    "version",
+    "session",
+    "lockIndex",
+  ],
+];
+
+/**
+ * Why a history of sessions and transactions is not linearizable in the order of the log; null when it is. Each command must
+ * give the reference's result, and be committed between its request and its answer. Each read must show a state that was the
+ * newest committed one at some moment between its own.
+ */
+export function compareWithReference(history: readonly Record[], { commands }: CommittedLog): string | null {
+  const versions: Version[] = [{ index: 0, state: new ReferenceLocks() }];
+  for (const command of commands) {
+    const { index, level, result } = command;
+    const request = readCommand(command);
+    const state = versions.at(-1)!.state.copy();
+    const wrong = differs(result, [state.carryOut(request, index, level)]);
+    if (wrong !== null) return `entry ${index}, ${toLockOperation(request).name}, ${wrong}`;
+    versions.push({ index, state });
+  }
+  for (const record of history) {
+    const { operation, client, node } = record;
+    const wrong = misanswered(record, commands, versions);
+    if (wrong !== null) return `${operation.name} of client ${client} at ${node} ${wrong}`;
+  }
+  return null;
+}
+
+function misanswered(
+  { operation, outcome, committedBefore, committedAfter }: Record,
+  commands: readonly CommittedCommand[],
+  versions: readonly Version[],
+): string | null {
+  if (outcome.type !== "ok") return null;
+  const isMeanwhile = ({ index }: { index: number }) => index > committedBefore && index <= committedAfter;
+  if (operation.type === "read") {
+    const possible = [
+      versions.findLast(({ index }) => index <= committedBefore)!,
+      ...versions.filter(isMeanwhile),
+    ];
+    return differs(
+      outcome.result,
+      possible.map(({ state }) => state.carryOut(operation.request)),
+    );
+  }
+  const command = commands.find(({ index }) => index === outcome.index);
+  if (command === undefined || !isMeanwhile(command) || Buffer.compare(command.bytes, operation.bytes) !== 0)
+    return `was not committed as entry ${outcome.index} while its client waited`;
+  return differs(outcome.result, [command.result]);
+}
+
+function differs(told: unknown, possible: readonly unknown[]): string | null {
+  const texts = new Set(possible.map(asText));
+  return texts.has(asText(told)) ? null : `gave ${asText(told)}, the reference ${[...texts].join(" or ")}`;
+}
+
+function asText(answer: unknown): string {
+  const { rows } = answer as { rows?: readonly { value: Uint8Array }[] };
+  const readable = rows?.map((row) => ({ ...row, value: decoder.decode(row.value) }));
+  return JSON.stringify(readable ? { ...(answer as object), rows: readable } : answer, COMPARED);
+}

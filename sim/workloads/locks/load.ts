@@ -1,0 +1,96 @@
+import { parseFlags } from "../../../shared/store/flags.ts";
+import type { SessionTerms } from "../../../shared/store/locks/session-command.ts";
+import type { Step, TransactionResult } from "../../../shared/store/locks/transaction.ts";
+import { isRead, VERBS } from "../../../shared/store/locks/transaction.ts";
+import type { StoredKey } from "../../../shared/store/stored-key.ts";
+import type { Random } from "../../random.ts";
+import type { LockRequest } from "./operation.ts";
+import { step, transaction } from "./operation.ts";
+
+const DATA = ["data/1", "data/2", "data/3"];
+const LOCKS = ["lock/1", "lock/2"];
+/** Seldom used, so that the log is shortened beyond the values of keys whose sessions have ended. */
+const RARE_LOCKS = ["rare/1", "rare/2", "rare/3", "rare/4"];
+const READS = VERBS.filter((verb) => isRead(step(verb, "")));
+const FLAGS = ["7", "18446744073709551614", "18446744073709551615"].map((text) => parseFlags(text)!);
+
+/** Draws sessions, and the requests of clients that hold no lock: transactions of all verbs, also on locked keys. */
+export class LockLoad {
+  readonly #longestTtlMs: number;
+  /** High in some runs, because only a cluster without TTLs becomes quiet and has its nodes evicted. */
+  readonly #shareWithoutTtl: number;
+  #sessions = 0;
+  #values = 0;
+  /** So that some conditions are true. */
+  readonly #seen = new Map<string, StoredKey>();
+
+  /** TTLs are far shorter than HTTP allows, so that faults and lulls outlast them. */
+  constructor(random: Random) {
+    this.#longestTtlMs = random.pick([300, 1200, 2500]);
+    this.#shareWithoutTtl = random.chance(0.3) ? 0.8 : 0.1;
+  }
+
+  session(random: Random): SessionTerms {
+    const ttlMs = random.chance(this.#shareWithoutTtl) ? 0 : random.int(100, this.#longestTtlMs);
+    return {
+      id: sessionId(++this.#sessions),
+      name: "",
+      node: "",
+      owner: "",
+      ttl: `${ttlMs}ms`,
+      ttlMs,
+      lockDelayMs: random.chance(0.4) ? 0 : random.int(1, this.#longestTtlMs),
+      behavior: random.chance(0.3) ? "delete" : "release",
+    };
+  }
+
+  lockKey(random: Random): string {
+    return random.pick(random.chance(0.05) ? RARE_LOCKS : LOCKS);
+  }
+
+  /** Some values are written again and again, because a put of what is there must change nothing. */
+  value(random: Random): string {
+    return random.chance(0.4) ? "same" : `v${++this.#values}`;
+  }
+
+  next(random: Random): LockRequest {
+    const luck = random.float();
+    if (luck < 0.04) return { type: luck < 0.01 ? "destroy" : "renew", id: this.#recentSession(random) };
+    if (luck < 0.1) return { type: "list" };
+    if (luck < 0.2) return { type: "set", key: this.#key(random), value: this.value(random) };
+    const verbs = luck < 0.45 ? READS : VERBS;
+    return transaction(
+      ...Array.from({ length: random.int(1, 4) }, () => this.#step(random.pick(verbs), random)),
+    );
+  }
+
+  heard({ rows }: TransactionResult): void {
+    for (const row of rows) this.#seen.set(row.key, row);
+  }
+
+  #recentSession(random: Random): string {
+    return sessionId(Math.max(0, this.#sessions - random.int(0, 3)));
+  }
+
+  #key(random: Random): string {
+    return random.pick(random.chance(0.15) ? LOCKS : DATA);
+  }
+
+  #step(verb: Step["verb"], random: Random): Step {
+    const key = this.#key(random);
+    const prefix = key.slice(0, -1);
+    if (verb === "get-tree") return step(verb, random.pick(["", prefix]));
+    if (verb === "delete-tree") return step(verb, prefix);
+    const seen = random.chance(0.8) ? this.#seen.get(key) : undefined;
+    return step(verb, key, {
+      value: this.value(random),
+      ...(/cas|index/.test(verb) && { index: seen?.modifyRevision ?? 0 }),
+      ...(/lock|session/.test(verb) && { session: seen?.session ?? this.#recentSession(random) }),
+      ...(random.chance(0.2) && random.pick(FLAGS)),
+    });
+  }
+}
+
+function sessionId(number: number): string {
+  return `00000000-0000-0000-0000-${String(number).padStart(12, "0")}`;
+}

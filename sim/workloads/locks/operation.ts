@@ -1,0 +1,114 @@
+import { TEXT_SCHEMA, UNLISTED_SCHEMA } from "../../../shared/storage/entry.ts";
+import { acceptCommand } from "../../../shared/store/commands/text-commands.ts";
+import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
+import type { SessionCommand } from "../../../shared/store/locks/session-command.ts";
+import { decodeSessionCommand, encodeSessionCommand } from "../../../shared/store/locks/session-command.ts";
+import type { Step, Verb } from "../../../shared/store/locks/transaction.ts";
+import {
+  decodeTransaction,
+  encodeTransaction,
+  isPut,
+  isRead,
+  TRANSACTION_SCHEMA,
+} from "../../../shared/store/locks/transaction.ts";
+import type { Operation } from "../../checkers/history.ts";
+import type { CommittedCommand } from "../../invariants/committed-log.ts";
+
+/** What is in the log. `set` is the text command, which changes keys by other code than a transaction does. */
+export type LockCommand =
+  | SessionCommand
+  | { readonly type: "transaction"; readonly steps: readonly Step[] }
+  | { readonly type: "set"; readonly key: string; readonly value: string };
+
+/** A renewal is answered with whether the session is there, a list with `LockList`. */
+export type LockRequest =
+  | LockCommand
+  | { readonly type: "renew"; readonly id: string }
+  | { readonly type: "list" };
+
+export type LockOperation = Operation<KeyValueStore> & { readonly request: LockRequest };
+
+/** Sorted. */
+export interface LockList {
+  readonly sessions: readonly string[];
+  readonly taken: readonly (readonly [key: string, session: string, isDelayed: boolean])[];
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+export function step(
+  verb: Verb,
+  key: string,
+  {
+    value = "",
+    ...more
+  }: Partial<Pick<Step, "session" | "index" | "flags" | "exactFlags"> & { value: string }> = {},
+): Step {
+  return { verb, key, value: encoder.encode(value), index: 0, session: "", flags: 0, ...more };
+}
+
+export function transaction(...steps: readonly Step[]): LockCommand {
+  return { type: "transaction", steps };
+}
+
+/** The request as a node carries it out, as the HTTP routes do. */
+export function toLockOperation(request: LockRequest): LockOperation {
+  return { ...bare(request), request };
+}
+
+function bare(request: LockRequest): Operation<KeyValueStore> {
+  switch (request.type) {
+    case "list":
+      return { type: "read", name: "LIST", read: listLocks };
+    case "renew":
+      return {
+        type: "read",
+        name: `RENEW ${request.id}`,
+        read: (store) => store.sessions.has(request.id),
+        async settle(node, store, options) {
+          if (!store.hasLocks) await node.read(options);
+          if (store.hasLocks) await node.renew?.(request.id, options);
+        },
+      };
+    case "set": {
+      const name = `SET ${request.key}=${request.value}`;
+      return { type: "command", name, schema: TEXT_SCHEMA, bytes: acceptCommand(name).bytes };
+    }
+    case "transaction": {
+      const { steps } = request;
+      const name = `TXN [${steps.map(describeStep).join(", ")}]`;
+      if (steps.every(isRead))
+        return { type: "read", name, read: (store) => [...store.readTransaction(steps)].at(-1) };
+      return { type: "command", name, schema: TRANSACTION_SCHEMA, bytes: encodeTransaction(steps) };
+    }
+    default:
+      return {
+        type: "command",
+        name: JSON.stringify(request),
+        schema: UNLISTED_SCHEMA,
+        bytes: encodeSessionCommand(request),
+      };
+  }
+}
+
+function describeStep(one: Step): string {
+  const { verb, key, value, index, session } = one;
+  const target = isPut(one) ? `${key}=${decoder.decode(value)}` : key;
+  return [verb, target, index > 0 && `@${index}`, session].filter(Boolean).join(" ");
+}
+
+export function readCommand({ schema, bytes }: CommittedCommand): LockCommand {
+  if (schema === UNLISTED_SCHEMA) return decodeSessionCommand(bytes);
+  if (schema === TRANSACTION_SCHEMA) return transaction(...decodeTransaction(bytes));
+  const [, key = "", value = ""] = decoder.decode(bytes).split(/[ =]/);
+  return { type: "set", key, value };
+}
+
+export function listLocks(store: KeyValueStore): LockList {
+  const taken = [...store.takenKeys()].filter((one) => one !== null);
+  return {
+    sessions: [...store.sessions.keys()].sort(),
+    taken: taken.map(({ key, session, isDelayed }) => [key, session.id, isDelayed] as const).sort(),
+  };
+}

@@ -1,0 +1,57 @@
+import type { Refutation } from "../../checkers/linearizability.ts";
+import { refute } from "../../checkers/linearizability.ts";
+import { refuteAnswers } from "./answers.ts";
+import { Directory } from "./directory.ts";
+import { objectsOf } from "./objects.ts";
+import type { StoreAnswer, StoreCall } from "./operation.ts";
+import { describeCall, isAnsweredRead } from "./operation.ts";
+import { refuteOrder } from "./order.ts";
+import type { PreparedInput } from "./prepared.ts";
+import { prepareObject } from "./prepared.ts";
+import { Revisions } from "./revisions.ts";
+
+/**
+ * Why a history of the key-value store is not linearizable; null when it is. Keys that are connected by an operation are judged
+ * as one object, because a list shows the state at one moment; other keys are judged apart. Indexes must fit too: one for
+ * each change, in the order of changes and reads.
+ */
+export function judgeStore(calls: readonly StoreCall[]): string | null {
+  const bare = refuteAnswers(calls);
+  if (bare !== null) return bare;
+  const revisions = new Revisions(calls);
+  return revisions.refutation ?? refuteOrder(calls, revisions) ?? refuteObjects(calls, revisions);
+}
+
+function refuteObjects(calls: readonly StoreCall[], revisions: Revisions): string | null {
+  for (const object of objectsOf(calls)) {
+    const judged = object.calls.filter(
+      ({ operation, answer }) => answer !== null || operation.type === "write",
+    );
+    const prepared = prepareObject({ ...object, calls: judged }, revisions);
+    const directory = new Directory(prepared, revisions);
+    const refutation = refute(directory, prepared.calls);
+    if (refutation === null) continue;
+    const { states, isExhaustive } = refutation;
+    const call = judged[prepared.calls.indexOf(refutation.call)] as StoreCall;
+    const held = states.map((state) => directory.describe(state)).join(" or ");
+    const witness = isAnsweredRead(call) ? undefined : witnessAgainst(call, refutation, judged, directory);
+    const but = witness === undefined ? "" : `; but ${describeCall(witness)}`;
+    const doubt = isExhaustive ? "" : " (of too many possible orders not all were tried)";
+    return `${describeCall(call)} when there was ${held}${but}${doubt}`;
+  }
+  return null;
+}
+
+/** A later answer that is possible only without this call, or only before it. */
+function witnessAgainst(
+  call: StoreCall,
+  { call: { after = [] }, states }: Refutation<PreparedInput, StoreAnswer>,
+  calls: readonly StoreCall[],
+  directory: Directory,
+): StoreCall | undefined {
+  const isAgainst = (other: StoreCall, at: number) => {
+    if (other.invokedAt > call.endedAt && directory.findsAgain(states, other)) return true;
+    return after.includes(at) && other.endedAt > call.endedAt;
+  };
+  return calls.find(isAgainst);
+}

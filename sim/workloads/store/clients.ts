@@ -1,0 +1,40 @@
+import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
+import type { Clients, HistoryRecord } from "../../checkers/history.ts";
+import { judgeStore } from "./checker.ts";
+import { compareWithLog } from "./compare.ts";
+import type { StoreShape } from "./load.ts";
+import { StoreLoad } from "./load.ts";
+import type { KeyValueOperation } from "./node-operation.ts";
+import { readResult, toNodeOperation } from "./node-operation.ts";
+import type { StoreCall } from "./operation.ts";
+
+/** Clients of the key-value store, and the judge of their history. */
+export function keyValueClients(count: number, shape: StoreShape): Clients<KeyValueStore, KeyValueOperation> {
+  const load = new StoreLoad(shape);
+  return {
+    count,
+    next: (client, random) => toNodeOperation(load.next(client, random)),
+    answered({ client, operation: { on }, outcome }) {
+      if (outcome.type === "ok") load.heard(client, on, readResult(on, outcome));
+    },
+    judge: (history) => judgeStore(callsOf(history)),
+    compare: compareWithLog,
+    dump: dumpKeys,
+  };
+}
+
+const decoder = new TextDecoder();
+
+export function dumpKeys(store: KeyValueStore): string {
+  const rows = [...store.dump()].map(({ value, ...rest }) => ({ ...rest, value: decoder.decode(value) }));
+  return JSON.stringify(rows);
+}
+
+/** Without the operations that were certainly not carried out. */
+export function callsOf(history: readonly HistoryRecord<KeyValueOperation>[]): StoreCall[] {
+  return history.flatMap(({ client, node, run, operation: { on }, outcome, invokedAt, endedAt }) => {
+    if (outcome.type === "none") return [];
+    const answer = outcome.type === "ok" ? readResult(on, outcome) : null;
+    return [{ client, node, run, operation: on, answer, invokedAt, endedAt }];
+  });
+}

@@ -1,0 +1,190 @@
+import { getOrAdd } from "../../../shared/get-or-add.ts";
+import type { Call } from "../../checkers/linearizability.ts";
+import type { StoreObject } from "./objects.ts";
+import type { ReadAnswer, Step, StoreAnswer, StoreCall, Target, WriteCall } from "./operation.ts";
+import { isAnsweredRead, isLocal, isUnder, isWrite } from "./operation.ts";
+import type { Revisions } from "./revisions.ts";
+import { nameOf } from "./revisions.ts";
+
+/** A call, prepared for the search: a key is its place in the state, a value is a number. */
+export type PreparedInput = PreparedWrite | PreparedRead;
+
+export type PreparedCall = Call<PreparedInput, StoreAnswer>;
+
+export interface PreparedWrite {
+  readonly type: "write";
+  readonly atomic: boolean;
+  readonly steps: readonly PreparedStep[];
+  /** Its position among the changes with known revisions, from 0; null: its revision is not known, or it changed nothing. */
+  readonly rank: number | null;
+}
+
+export type PreparedStep =
+  | { readonly type: "put"; readonly place: number; readonly value: number; readonly on: PreparedCondition }
+  | { readonly type: "delete"; readonly place: number; readonly on: PreparedCondition }
+  | { readonly type: "delete-under"; readonly places: readonly number[] };
+
+export type PreparedCondition = null | { readonly value: number } | { readonly index: number };
+
+interface PreparedRead {
+  readonly type: "read";
+  /** The value at each place, as the answer shows it. */
+  readonly seen: readonly { readonly place: number; readonly value: number }[];
+  /** How many changes with known revisions the read has seen; null: not in the answer. */
+  readonly upTo: number | null;
+}
+
+interface PreparedValue {
+  readonly text: string;
+  readonly revision: number | null;
+  /** Position at which the last call begins that finds the value. 0 where several writes have written it. */
+  neededUntil: number;
+  /** How many changes with known revisions there are when it is last found. */
+  neededAt: number;
+}
+
+export const ABSENT = 0;
+/** All values that no answer shows are the same to the search. */
+const UNSEEN = 1;
+
+/** The calls of one object, prepared. */
+export interface PreparedObject {
+  readonly keys: readonly string[];
+  /** In the order of the object's own calls. */
+  readonly calls: readonly PreparedCall[];
+  readonly values: readonly PreparedValue[];
+}
+
+/** Prepares the calls of one object. The indexes in the answers become rules for the order of the calls. */
+export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions): PreparedObject {
+  const own = new Set(calls);
+  /** The changes with known revisions, in order. */
+  const known = revisions.known().filter(([, call]) => own.has(call));
+  const ranks = new Map(known.map(([, call], rank) => [call, rank]));
+  const seenAnywhere = seenValues(calls);
+  const values: PreparedValue[] = [];
+  const numbers = new Map<string, number>();
+  addValue("nothing", null);
+  addValue("a value that no answer shows", null);
+  /** For each known change, by its rank, the calls that cannot have taken effect after it. */
+  const ofRank = Map.groupBy(calls.keys(), (at) => mustPrecede(calls[at]!));
+  const prepared = calls.map(prepare);
+  for (const call of calls) noteNeeds(call);
+  return { keys, calls: prepared, values };
+
+  function prepare(call: StoreCall): PreparedCall {
+    const { operation, answer, invokedAt, endedAt } = call;
+    const output = answer ?? undefined;
+    const returnedAt = answer === null ? Number.POSITIVE_INFINITY : endedAt;
+    if (isWrite(call)) {
+      const { atomic, steps } = call.operation;
+      const rank = ranks.get(call) ?? null;
+      const isHidden = answer === null && rank === null;
+      const preparedSteps = steps.map((step) => prepareStep(step, isHidden));
+      const input = { type: "write", atomic, steps: preparedSteps, rank } as const;
+      const after = rank === null ? [] : (ofRank.get(rank) ?? []);
+      return { input, output, invokedAt, returnedAt, after };
+    }
+    if (operation.type !== "read") throw new Error("a call is a write or a read");
+    const { index, items } = (answer ?? { index: null, items: [] }) as ReadAnswer;
+    const upTo = index === null ? null : knownUpTo(index);
+    const shown = new Map(items.map(({ key, value }) => [key, value]));
+    const seen = placesUnder(operation.target).map((place) => {
+      const key = keys[place] as string;
+      const value = shown.get(key);
+      return { place, value: value === undefined ? ABSENT : numberOf(key, value) };
+    });
+    // A read of a node's own state may show an old one, but not one from before the newest change that it shows.
+    const newest = known[(upTo ?? 0) - 1]?.[1].invokedAt ?? -1;
+    const since = isLocal(call) ? Math.min(invokedAt, newest) : invokedAt;
+    return { input: { type: "read", seen, upTo }, output, invokedAt: since, returnedAt };
+  }
+
+  function prepareStep(step: Step, isHidden: boolean): PreparedStep {
+    if (step.type === "delete-under") return { type: step.type, places: placesUnder(step) };
+    const { type, key } = step;
+    const place = keys.indexOf(key);
+    const on = step.on === null || "index" in step.on ? step.on : { value: numberOf(key, step.on.value) };
+    if (type === "delete") return { type, place, on };
+    const isUnseen = isHidden && !seenAnywhere.has(nameOf(key, step.value));
+    return { type, place, value: isUnseen ? UNSEEN : numberOf(key, step.value), on };
+  }
+
+  function placesUnder(target: Target): number[] {
+    return keys.flatMap((key, place) => (isUnder(target, key) ? [place] : []));
+  }
+
+  function numberOf(key: string, value: string): number {
+    return getOrAdd(numbers, nameOf(key, value), () => addValue(value, revisions.ofValue(key, value)));
+  }
+
+  function addValue(text: string, revision: number | null): number {
+    // A state is a string with a character for each value.
+    if (values.length > 0xffff) throw new Error("more values than a state can tell apart");
+    return values.push({ text, revision, neededUntil: 0, neededAt: 0 }) - 1;
+  }
+
+  function noteNeeds(call: StoreCall): void {
+    const index = call.answer?.type === "read" ? call.answer.index : null;
+    for (const { key, value } of foundBy(call)) {
+      const held = values[numberOf(key, value)];
+      if (held === undefined || revisions.writerOfValue(key, value) === null) continue;
+      if (!isLocal(call)) held.neededUntil = Math.max(held.neededUntil, call.invokedAt);
+      if (index !== null) held.neededAt = Math.max(held.neededAt, knownUpTo(index));
+    }
+  }
+
+  // ---- order of the calls, from indexes ----
+
+  function knownUpTo(index: number): number {
+    return known.findLastIndex(([revision]) => revision <= index) + 1;
+  }
+
+  function mustPrecede(call: StoreCall): number | null {
+    const { answer } = call;
+    if (isAnsweredRead(call)) return call.answer.index === null ? null : knownUpTo(call.answer.index);
+    if (!isWrite(call) || answer?.type !== "write" || ranks.has(call)) return null;
+    // A refusal shows the index of its key: it took effect before the key's next change.
+    const changes = call.operation.steps.flatMap((step, at) => {
+      const { ok = true, index = null } = answer.results[at] ?? {};
+      if (ok || index === null || index === 0 || step.type === "delete-under") return [];
+      return nextChangeOf(step.key, knownUpTo(index));
+    });
+    return changes.length === 0 ? null : Math.min(...changes);
+  }
+
+  /** The rank of the first change from `rank` on that certainly changed a key; [] when there is none. */
+  function nextChangeOf(key: string, rank: number): number[] {
+    const changes = ({ operation, answer }: WriteCall) =>
+      operation.steps.some((step, at) => {
+        return step.type !== "delete-under" && step.key === key && answer?.results[at]?.changed;
+      });
+    const next = known.findIndex(([, call], at) => at >= rank && changes(call));
+    return next < 0 ? [] : [next];
+  }
+}
+
+/** The keys and values that were there while the call was under way, as its answer proves. */
+export function foundBy(call: StoreCall): readonly { readonly key: string; readonly value: string }[] {
+  if (isAnsweredRead(call)) return call.answer.items;
+  if (!isWrite(call)) return [];
+  return call.operation.steps.flatMap((step, at) => {
+    if (step.type === "delete-under" || step.on === null || !("value" in step.on)) return [];
+    return call.answer?.results[at]?.ok ? [{ key: step.key, value: step.on.value }] : [];
+  });
+}
+
+/** The values that an answer shows, or that a condition names. */
+function seenValues(calls: readonly StoreCall[]): Set<string> {
+  const seen = new Set<string>();
+  for (const call of calls) {
+    if (isAnsweredRead(call)) for (const { key, value } of call.answer.items) seen.add(nameOf(key, value));
+    if (!isWrite(call)) continue;
+    for (const step of call.operation.steps) {
+      if (step.type !== "delete-under" && step.on !== null && "value" in step.on) {
+        seen.add(nameOf(step.key, step.on.value));
+      }
+    }
+  }
+  return seen;
+}

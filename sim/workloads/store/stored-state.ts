@@ -1,0 +1,51 @@
+import type { SqlStorage } from "../../../shared/storage/port.ts";
+import { partOf } from "../../../shared/storage/trimmed-entry.ts";
+import { readSegment } from "../../../shared/store/tables/change-segment.ts";
+import { valueEntry } from "../../../shared/store/tables/key-extra.ts";
+
+/** The store's tables. Their rows may differ between nodes that hold the same data. */
+export const STORE_TABLES = ["change_segments", "keys", "keys_written", "prefix_deletions"];
+
+type KeyRow = Record<
+  "revision" | "valueOffset" | "valueLength" | "createRevision" | "version" | "flags",
+  number
+> & { key: string; extra: string | null };
+
+const KEYS = `SELECT *, CAST(key AS TEXT) AS key, value_offset AS valueOffset, value_length AS valueLength,
+  create_revision AS createRevision FROM keys`;
+
+/** A prefix, and the entry that deleted all keys that begin with it. */
+type Deletion = readonly [prefix: string, revision: number];
+
+/** The first key whose value is in none of the log's entries; null: all values are there. */
+export function keyWithoutValue(sql: SqlStorage): string | null {
+  const rows = sql.exec<{ idx: number; schema: number; body: ArrayBuffer }>(
+    "SELECT idx, schema, body FROM entries",
+  );
+  const bodies = new Map(
+    [...rows].map(({ idx, schema, body }) => [idx, { schema, bytes: new Uint8Array(body) }]),
+  );
+  const row = storedState(sql).find((one) => {
+    const body = bodies.get(valueEntry(one));
+    return body === undefined || partOf(body, one.valueOffset, one.valueLength) === null;
+  });
+  return row === undefined ? null : `${row.key}, put by entry ${valueEntry(row)}`;
+}
+
+/** The data in these tables: the newest state of every key. Deleted keys are left out, as each node forgets them by itself. */
+export function storedState(sql: SqlStorage): KeyRow[] {
+  const [written] = sql.exec<{ segment: number }>("SELECT segment FROM keys_written").toArray();
+  const newest = new Map<string, KeyRow>();
+  const note = ({ key, revision, valueOffset, valueLength, createRevision, version, flags, extra }: KeyRow) =>
+    newest.set(key, { key, revision, valueOffset, valueLength, createRevision, version, flags, extra });
+  for (const row of sql.exec<KeyRow>(KEYS)) note(row);
+  const segments = "SELECT id, changes FROM change_segments ORDER BY id";
+  for (const { id, changes } of sql.exec<{ id: number; changes: ArrayBuffer }>(segments)) {
+    for (const change of readSegment(new Uint8Array(changes))) if (id > (written?.segment ?? 0)) note(change);
+  }
+  const rows = sql.exec<{ deletions: string }>("SELECT deletions FROM prefix_deletions");
+  const deletions = [...rows].flatMap((row) => JSON.parse(row.deletions) as Deletion[]);
+  const isPresent = ({ key, revision, version }: KeyRow) =>
+    version > 0 && !deletions.some(([prefix, deletedAt]) => deletedAt > revision && key.startsWith(prefix));
+  return [...newest.values()].filter(isPresent).sort((a, b) => (a.key < b.key ? -1 : 1));
+}

@@ -1,0 +1,115 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { readBackupFile } from "../../../cli/backup/backup-file.ts";
+import { fetchBackup } from "../../../cli/backup/fetch-backup.ts";
+import { restoreDirectory } from "../../../cli/backup/restore-directory.ts";
+import { backUpDirectory } from "../../../cli/backup/stopped-node.ts";
+import { writeBackup } from "../../../cli/backup/write-backup.ts";
+import { openNodeStorage } from "../../../ec2-node/disk/storage.ts";
+import { startNode } from "../../../ec2-node/start-node.ts";
+import { Orders, placeOrder } from "../../../examples/orders.ts";
+import { FrameWriter } from "../../../shared/node/snapshots/frames.ts";
+import type { StateMachine } from "../../../shared/node/state-machine/state-machine.ts";
+import type { DurableStorage } from "../../../shared/storage/port.ts";
+import { dumpTables, MANY_KINDS, Statements } from "../../support/own-tables.ts";
+
+function paths() {
+  const root = mkdtempSync(join(tmpdir(), "own-tables-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  return { old: join(root, "old"), file: join(root, "backup"), restored: join(root, "new") };
+}
+
+async function start<Machine extends StateMachine>(dataDir: string, stateMachine: Machine) {
+  const node = await startNode({ id: "A", port: 0, dataDir, stateMachine, trace: false });
+  onTestFinished(() => node.stop());
+  return node;
+}
+
+const restore = (file: string, directory: string) =>
+  restoreDirectory(file, { directory, id: "A", address: "http://127.0.0.1:9001" });
+
+/** A backup of the example, in which Ada has spent 4. */
+async function backUpOrders(directory: string, file: string): Promise<void> {
+  const node = await start(directory, new Orders());
+  for (const price of [1.5, 2.5]) await node.execute(placeOrder({ customer: "ada", price }));
+  await writeBackup(file, () => fetchBackup(node.url, null), { replace: false });
+  await node.stop();
+}
+
+test("the example is backed up and restored, and goes on", async () => {
+  const { old, file, restored } = paths();
+  await backUpOrders(old, file);
+  await restore(file, restored);
+  const node = await start(restored, new Orders());
+  await node.execute(placeOrder({ customer: "ada", price: 6 }));
+  await node.stop();
+  const again = await start(restored, new Orders());
+  expect(await again.read((orders) => orders.spentBy("ada"))).toBe(10);
+});
+
+test("a backup without definitions, as earlier releases made them, is completed by the program", async () => {
+  const { old, file, restored } = paths();
+  await backUpOrders(old, file);
+  const writer = new FrameWriter();
+  const parts: Uint8Array[] = [];
+  for await (const frame of readBackupFile(file)) {
+    if (frame.kind === "end") Reflect.deleteProperty(frame.end, "schema");
+    parts.push(writer.write(frame));
+  }
+  writeFileSync(file, Buffer.concat(parts));
+  await restore(file, restored);
+  await expect(start(restored, new Statements())).rejects.toThrow("no definition of table customers");
+  const begun: number[] = [];
+  const node = await start(
+    restored,
+    Object.assign(new Orders(), { beginAnew: (at: number) => begun.push(at) }),
+  );
+  expect(await node.read((orders) => orders.spentBy("ada"))).toBe(4);
+  expect(begun).toHaveLength(1);
+});
+
+test("a stopped node's tables of all kinds are restored", async () => {
+  const { old, file, restored } = paths();
+  const node = await start(old, new Statements());
+  const execute = (text: string) => node.execute({ schema: 2, bytes: new TextEncoder().encode(text) });
+  for (const statement of MANY_KINDS) await execute(statement);
+  await node.stop();
+  await backUpDirectory(file, old, { replace: false });
+  expect(await restore(file, restored)).toMatchObject({ keys: null });
+  const dumps = [];
+  for (const directory of [old, restored]) {
+    const storage = openNodeStorage(directory);
+    dumps.push(dumpTables(storage.sql));
+    await storage.close();
+  }
+  expect(dumps[1]).toEqual(dumps[0]);
+});
+
+test("a stopped node's backup leaves out the tables that the program does not name", async () => {
+  const { old, file, restored } = paths();
+  class SearchedOrders extends Orders {
+    override open(storage: DurableStorage): void {
+      super.open(storage);
+      storage.sql.exec("CREATE VIRTUAL TABLE IF NOT EXISTS words USING fts5(a)");
+    }
+  }
+  const node = await start(old, new SearchedOrders());
+  await node.execute(placeOrder({ customer: "ada", price: 3 }));
+  await node.stop();
+  await backUpDirectory(file, old, { replace: false });
+  await restore(file, restored);
+  const next = await start(restored, new SearchedOrders());
+  expect(await next.read((orders) => orders.spentBy("ada"))).toBe(3);
+});
+
+test("commands that were not flushed are applied by the program after a restore", async () => {
+  const { old, file, restored } = paths();
+  const node = await start(old, new Orders());
+  await node.execute(placeOrder({ customer: "ada", price: 3 }));
+  writeFileSync(file, await (await fetch(`${node.url}/v1/backup?stale`)).bytes());
+  await restore(file, restored);
+  const next = await start(restored, new Orders());
+  expect(await next.read((orders) => orders.spentBy("ada"))).toBe(3);
+});

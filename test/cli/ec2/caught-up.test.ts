@@ -1,0 +1,15 @@
+import { expect, test } from "vitest";
+import type { NodeHealth } from "../../../cli/ec2/health.ts";
+import { othersBehind } from "../../../cli/ec2/health.ts";
+import { judgeCluster } from "../../../cli/support/cluster-view.ts";
+import { readStatus } from "../../../cli/support/node-report.ts";
+
+function node(id: string, raft: object): NodeHealth {
+  const status = readStatus({ node: id, state: "Follower", term: 1, commitIndex: 0, log: [], raft });
+  return { id, url: null, status, reason: "", lag: 60 };
+}
+
+test("a node that lacks few entries, but has lacked them for long, has not caught up", () => {
+  const nodes = [node("A", {}), node("B", {}), node("C", { lacksEntries: true })];
+  expect(othersBehind({ nodes, view: judgeCluster([]), isBlind: false }, "A")).toEqual(["C is behind"]);
+});

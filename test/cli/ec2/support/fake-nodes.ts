@@ -1,0 +1,380 @@
+import { createHash, X509Certificate } from "node:crypto";
+import { KEEP_ID_FILE } from "../../../../cli/ec2/names.ts";
+import type { NodeReport, ReportedStatus } from "../../../../cli/support/node-report.ts";
+import { RaftLiteError } from "../../../../shared/errors.ts";
+import type { MemberStatus } from "../../../../shared/node/api.ts";
+import { wipedRefusal } from "../../../../shared/node/peers/identity/peer-refusals.ts";
+import { KNOWN_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../../shared/raft/level.ts";
+import type { Instance } from "./ec2-instance.ts";
+import type { FakeCloud } from "./fake-cloud.ts";
+import type { CommandOutcome } from "./ssm-commands.ts";
+
+/** From "running" until a node answers, its bundle fetched and its volume mounted. */
+const BOOT_MS = 20_000;
+/** A node that gets another bundle is away that long. */
+const RESTART_MS = 4_000;
+
+/** What one instance was told by its user data. */
+interface Told {
+  readonly id: string;
+  readonly port: string;
+  readonly clientPort: string;
+  readonly peers: readonly string[];
+  /** It joins the cluster of these peers, and founds none. */
+  readonly joins: boolean;
+  readonly replaces: string | null;
+  /** It replaces the member of its own id, once. */
+  readonly keepsId: boolean;
+  readonly advertise: string;
+  readonly volumeId: string;
+  readonly secretParameter: string;
+  readonly certificateParameter: string;
+  readonly scheme: "http" | "https";
+  readonly bundle: { readonly bucket: string; readonly key: string; readonly sha256: string };
+}
+
+/** The members of a cluster, each with the volume that holds its data; null: its place is still open. */
+type Members = Map<string, string | null>;
+
+interface Node {
+  readonly instance: Instance;
+  readonly told: Told;
+  readonly problem: string | null;
+}
+
+/**
+ * What the instances of a fake cloud would do, by what their user data says: a node comes up where everything is there
+ * that it was told of, and a leader where a majority of those that were told of one another can reach each other.
+ */
+export class FakeNodes {
+  /** Where the operator sits: an address of TEST-NET-2. */
+  operator = "198.51.100.7";
+  /** Ids of nodes that never come up, even with all their resources. */
+  readonly broken = new Set<string>();
+  /** Ids of nodes that never lead. */
+  readonly followers = new Set<string>();
+  /** Ids of nodes that answer, and that the leader does not take in yet. */
+  readonly waiting = new Set<string>();
+  /** Ids of nodes that only their peers reach. */
+  readonly hidden = new Set<string>();
+  level = KNOWN_LEVEL;
+  /** A bundle that does not run: its hash. */
+  brokenBundle: string | null = null;
+  /** Which node a volume was first used by: its directory is that node's for ever. */
+  readonly disks = new Map<string, string>();
+  /** What each instance runs, and since when it runs that. */
+  readonly installed = new Map<string, { sha256: string; since: number }>();
+  /** Nodes in the order in which they were given other bundles. */
+  readonly installs: string[] = [];
+  /** By instance: the certificate that it has fetched, and the CA's that came with it. */
+  readonly #fetched = new Map<string, { own: X509Certificate; ca: string }>();
+
+  readonly #cloud: FakeCloud;
+  /** By the names of the clusters' secrets. */
+  readonly #members = new Map<string, Members>();
+  readonly #removed = new Set<string>();
+  /** Instances whose node has replaced its earlier self. */
+  readonly #rejoined = new Set<string>();
+
+  constructor(cloud: FakeCloud) {
+    this.#cloud = cloud;
+    cloud.ssm.commands.execute = (instance, lines) => this.#execute(instance, lines);
+  }
+
+  /** The node's volume stays, and no longer holds the member's data. */
+  wipe(id: string): void {
+    for (const members of this.#members.values()) if (members.has(id)) members.set(id, "wiped");
+  }
+
+  /** As the node at `url` answers the operator. */
+  report(url: string, trustedCa: string | null): Promise<NodeReport> {
+    const asked = new URL(url);
+    const nodes = this.nodes();
+    const node = nodes.find(({ instance }) => this.#addressesOf(instance).includes(asked.hostname));
+    const silent = (reason: string): Promise<NodeReport> => Promise.resolve({ url, status: null, reason });
+    if (node === undefined || node.told.clientPort !== asked.port) return silent("nobody listens there");
+    const isOutside = !this.operator.startsWith("172.31.");
+    if (isOutside && asked.hostname === this.#privateOf(node.instance)) return silent("does not answer");
+    if (!this.#lets(node.instance, this.operator, node.told.clientPort)) return silent("does not answer");
+    if (this.hidden.has(node.told.id)) return silent("does not answer");
+    if (node.problem !== null) return silent(node.problem);
+    if (asked.protocol !== `${node.told.scheme}:`) return silent("speaks another protocol");
+    const fetched = this.#fetched.get(node.instance.id);
+    if (fetched && (fetched.ca !== trustedCa || !fetched.own.checkIP(asked.hostname)))
+      return silent("its certificate is refused");
+    const { status, healthy } = this.#statusOf(node, nodes);
+    return Promise.resolve({ url, status, healthy });
+  }
+
+  /** As the node at `url` tells the members to the operator. */
+  async members(url: string, trustedCa: string | null): Promise<readonly MemberStatus[]> {
+    const report = await this.report(url, trustedCa);
+    if (report.status === null) throw new RaftLiteError("unreachable", report.reason);
+    return this.#membersAt(this.nodes().find(({ told }) => told.id === report.status.node)!);
+  }
+
+  #membersAt(node: Node): MemberStatus[] {
+    const nodes = this.nodes();
+    const { leader, members } = this.#clusterOf(node, nodes);
+    if (leader === undefined || !members.has(node.told.id)) throw new RaftLiteError("no-leader", "No leader");
+    return [...members].flatMap(([id, volume]): MemberStatus[] => {
+      const state = id === leader.told.id ? "Leader" : "Follower";
+      const contactMs = nodes.some(({ told, problem }) => told.volumeId === volume && problem === null)
+        ? 0
+        : 60_000;
+      return volume === null ? [] : [{ id, role: "voter", state, address: "", lag: 0, contactMs }];
+    });
+  }
+
+  #statusOf(node: Node, nodes: readonly Node[]): { status: ReportedStatus; healthy: boolean } {
+    const { leader, members } = this.#clusterOf(node, nodes);
+    const { id } = node.told;
+    const isMember = members.get(id) === node.told.volumeId;
+    const isWiped = !isMember && members.get(id) != null && !this.#keepsId(node);
+    const others = isMember
+      ? [...members.keys()].filter((other) => other !== id)
+      : node.told.peers.map((address) => address.split("=")[0]!);
+    const status: ReportedStatus = {
+      node: id,
+      state: leader === node ? "Leader" : "Follower",
+      term: 1 + this.installs.length,
+      leader: (isMember && leader?.told.id) || null,
+      logLength: 1,
+      commitIndex: 0,
+      lastIndex: 3,
+      clusterSize: others.length + 1,
+      peers: others.map((other) => ({ id: other, address: "", lag: 0 })),
+      quiet: false,
+      problem: isWiped ? wipedRefusal(id, others[0]!).message : null,
+      ...(isMember && { clusterId: "fake", level: this.level }),
+    };
+    return { status, healthy: isMember && leader !== undefined };
+  }
+
+  #keepsId({ told, instance }: Node): boolean {
+    return told.keepsId && !this.#rejoined.has(instance.id);
+  }
+
+  /** What curl prints when it asks the node on the node's own instance. */
+  #answers(instance: Instance, line: string): CommandOutcome {
+    const nodes = this.nodes();
+    const node = nodes.find((one) => one.instance === instance);
+    if (node === undefined || node.problem !== null || !line.includes(` ${node.told.scheme}://`))
+      return { exitCode: 0, stdout: "\n000", stderr: "" };
+    if (line.endsWith("/v1/members")) {
+      return { exitCode: 0, stdout: JSON.stringify(this.#membersAt(node)), stderr: "" };
+    }
+    const { status, healthy } = this.#statusOf(node, nodes);
+    const { logLength, lastIndex, clusterSize, peers, quiet, problem, clusterId, level, ...shown } = status;
+    const raft = { lastIndex, clusterSize, peers, quiet, problem, clusterId, level };
+    const body = JSON.stringify({ ...shown, log: [], logStart: logLength, raft });
+    return { exitCode: 0, stdout: `${body}\n${healthy ? 200 : 503}`, stderr: "" };
+  }
+
+  /** Everything that lives, with what keeps it from being of use. */
+  nodes(): Node[] {
+    this.#cloud.world.settle();
+    return [...this.#cloud.ec2.instances.all.values()]
+      .filter(({ state }) => state === "running")
+      .map((instance) => {
+        const told = readUserData(instance.userData);
+        return { instance, told, problem: this.#problemOf(instance, told) };
+      });
+  }
+
+  #problemOf(instance: Instance, told: Told): string | null {
+    const { now } = this.#cloud.world;
+    if (this.broken.has(told.id) || now < instance.runningAt + BOOT_MS) return "nobody listens there";
+    const volume = this.#cloud.ec2.volumes.all.get(told.volumeId);
+    if (volume?.attachment?.instanceId !== instance.id || volume.attachment.state !== "attached") {
+      return `has no volume ${told.volumeId}`;
+    }
+    const owner = this.disks.get(volume.id) ?? told.id;
+    if (owner !== told.id) return `the volume is ${owner}'s`;
+    const secret = this.#cloud.ssm.parameters.get(told.secretParameter);
+    if (secret?.type !== "SecureString" || !this.#mayRead(instance, told.secretParameter))
+      return "has no secret";
+    if (told.scheme === "https" && !this.#fetched.has(instance.id) && !this.#fetchCertificate(instance, told))
+      return "has no certificate";
+    const running = this.installed.get(instance.id) ?? this.#install(instance, told.bundle);
+    if (running === null) return "has no bundle";
+    if (running.sha256 === this.brokenBundle) return "crashes";
+    if (now < running.since + RESTART_MS) return "starts again";
+    this.disks.set(volume.id, told.id);
+    return null;
+  }
+
+  #fetchCertificate(instance: Instance, { certificateParameter: name }: Told): boolean {
+    const parameter = this.#cloud.ssm.parameters.get(name);
+    if (parameter?.type !== "SecureString" || !this.#mayRead(instance, name)) return false;
+    const own = new X509Certificate(parameter.value);
+    if (!own.checkIP(this.#privateOf(instance))) return false;
+    this.#fetched.set(instance.id, {
+      own,
+      ca: parameter.value.slice(parameter.value.lastIndexOf("-----BEGIN")),
+    });
+    return true;
+  }
+
+  #install(
+    instance: Instance,
+    bundle: Told["bundle"],
+    delayMs = 0,
+  ): { sha256: string; since: number } | null {
+    const stored = this.#cloud.s3.buckets.get(bundle.bucket)?.objects.get(bundle.key);
+    const policies = instance.profile === null ? [] : this.#cloud.iam.policiesOf(instance.profile);
+    if (
+      stored === undefined ||
+      !policies.some((text) => /s3:GetObject/.test(text) && text.includes(bundle.bucket))
+    ) {
+      return null;
+    }
+    if (createHash("sha256").update(stored.body).digest("hex") !== bundle.sha256) return null;
+    const running = { sha256: bundle.sha256, since: this.#cloud.world.now - RESTART_MS + delayMs };
+    this.installed.set(instance.id, running);
+    return running;
+  }
+
+  #mayRead(instance: Instance, parameter: string): boolean {
+    if (instance.profile === null) return false;
+    return this.#cloud.iam
+      .policiesOf(instance.profile)
+      .some((text) => text.includes("ssm:GetParameter") && text.includes(`parameter${parameter}`));
+  }
+
+  /** The cluster that the node belongs to or looks for, after those that can have founded or joined it. */
+  #clusterOf({ told }: Node, nodes: readonly Node[]): { leader: Node | undefined; members: Members } {
+    const well = nodes.filter(
+      (one) => one.problem === null && one.told.secretParameter === told.secretParameter,
+    );
+    let members: Members = this.#members.get(told.secretParameter) ?? new Map();
+    const { all: volumes } = this.#cloud.ec2.volumes;
+    if (![...members.values()].some((volume) => volume !== null && volumes.has(volume))) members = new Map();
+    const leader = this.#leader(well, members);
+    if (leader === undefined) return { leader, members };
+    if (members.size === 0) {
+      for (const peer of [leader.told.id, ...leader.told.peers]) members.set(peer.split("=")[0]!, null);
+      this.#members.set(told.secretParameter, members);
+    }
+    for (const node of well) {
+      const { id, joins, replaces, volumeId } = node.told;
+      if (!joins && members.get(id) === null) members.set(id, volumeId);
+      const isComplete = ![...members.values()].includes(null);
+      const isReached =
+        node.told.advertise === `${node.told.scheme}://${this.#privateOf(node.instance)}:${node.told.port}`;
+      if (this.waiting.has(id)) continue;
+      if (joins && this.#keepsId(node) && this.level >= LEVEL_WITH_REUSED_IDS) {
+        members.set(id, volumeId);
+        this.#rejoined.add(node.instance.id);
+      }
+      if (!joins || members.has(id) || this.#removed.has(id) || !isComplete || !isReached) continue;
+      if (replaces !== null && !members.delete(replaces)) continue;
+      if (replaces !== null) this.#removed.add(replaces);
+      members.set(id, volumeId);
+    }
+    return { leader, members };
+  }
+
+  /** Without members yet: one that can found the cluster. */
+  #leader(well: readonly Node[], members: Members): Node | undefined {
+    const isIn = ({ told }: Node): boolean =>
+      members.size === 0 ? !told.joins : (members.get(told.id) ?? told.volumeId) === told.volumeId;
+    return well.filter(isIn).find((candidate) => {
+      const { id, peers } = candidate.told;
+      if (this.followers.has(id) || (members.size > 0 && !members.has(id))) return false;
+      const size = members.size || peers.length + 1;
+      const reached = well.filter(
+        (other) =>
+          other !== candidate &&
+          isIn(other) &&
+          (members.size === 0 || members.has(other.told.id)) &&
+          this.#isKnownTo(candidate, other) &&
+          this.#letsNodes(other.instance, candidate.instance, other.told.port),
+      );
+      return (reached.length + 1) * 2 > size;
+    });
+  }
+
+  /** By its list, or because the other one has joined and said where it is. */
+  #isKnownTo({ told }: Node, other: Node): boolean {
+    const url = `${other.told.scheme}://${this.#privateOf(other.instance)}:${other.told.port}`;
+    return told.peers.includes(`${other.told.id}=${url}`) || other.told.advertise === url;
+  }
+
+  #privateOf(instance: Instance): string {
+    return this.#cloud.ec2.interfaces.all.get(instance.interfaceId)?.privateAddress ?? "";
+  }
+
+  #addressesOf(instance: Instance): string[] {
+    const publicOne = this.#cloud.ec2.interfaces.publicOf(instance.interfaceId)?.address;
+    return [this.#privateOf(instance), ...(publicOne === undefined ? [] : [publicOne])];
+  }
+
+  #rulesOf(instance: Instance, port: string) {
+    const groups = this.#cloud.ec2.interfaces.all.get(instance.interfaceId)?.groups ?? [];
+    return groups
+      .flatMap((id) => this.#cloud.ec2.network.groups.get(id)?.rules ?? [])
+      .filter(({ fromPort, toPort }) => fromPort <= Number(port) && Number(port) <= toPort);
+  }
+
+  #letsNodes(to: Instance, from: Instance, port: string): boolean {
+    const groups = this.#cloud.ec2.interfaces.all.get(from.interfaceId)?.groups ?? [];
+    return this.#rulesOf(to, port).some(({ source }) => groups.includes(source));
+  }
+
+  #lets(instance: Instance, address: string, port: string): boolean {
+    return this.#rulesOf(instance, port).some(
+      ({ source }) => source.includes("/") && within(address, source),
+    );
+  }
+
+  #execute(instance: Instance, lines: readonly string[]): CommandOutcome {
+    const [line = ""] = lines;
+    const [program, bucket = "", key = "", sha256 = ""] = line.split(" ");
+    if (program === "journalctl") {
+      const isLater = line.includes("--after-cursor='s=1;i=2'");
+      const said = isLater ? "a later line" : "a line";
+      return { exitCode: 0, stdout: `${said} of ${instance.id}\n-- cursor: s=1;i=2\n`, stderr: "" };
+    }
+    if (line.endsWith("/fetch-secret")) {
+      const isFetched = this.#fetchCertificate(instance, readUserData(instance.userData));
+      return { exitCode: isFetched ? 0 : 1, stdout: "", stderr: "" };
+    }
+    if (program === "curl") return this.#answers(instance, line);
+    if (program !== "/opt/raft-lite/fetch")
+      return { exitCode: 127, stdout: "", stderr: `${program}: not found` };
+    const running = this.#install(instance, { bucket, key, sha256 }, RESTART_MS);
+    if (running === null) return { exitCode: 1, stdout: "", stderr: "the bundle could not be fetched" };
+    this.installs.push(readUserData(instance.userData).id);
+    return { exitCode: 0, stdout: "", stderr: "" };
+  }
+}
+
+function readUserData(text: string): Told {
+  const variable = (name: string): string => new RegExp(`^ *${name}=(.*)$`, "m").exec(text)?.[1] ?? "";
+  const boot = JSON.parse(/^runcmd:\n- (\[.*\])$/m.exec(text)?.[1] ?? "[]") as string[];
+  const [, bucket = "", key = "", sha256 = ""] = boot;
+  return {
+    id: variable("RAFT_ID"),
+    port: variable("RAFT_PORT"),
+    clientPort: variable("RAFT_CLIENT_PORT"),
+    peers: variable("RAFT_PEERS").split(","),
+    joins: variable("RAFT_PEERS_FLAG") === "--join",
+    replaces: /^--replace=(.+)$/.exec(variable("RAFT_REPLACE_FLAG"))?.[1] ?? null,
+    keepsId: text.includes(`- path: ${KEEP_ID_FILE}\n`),
+    advertise: variable("RAFT_ADVERTISE"),
+    volumeId: variable("RAFT_VOLUME"),
+    secretParameter: variable("RAFT_SECRET_PARAMETER"),
+    certificateParameter: variable("RAFT_CERTIFICATE_PARAMETER"),
+    scheme: variable("RAFT_TLS_FLAGS") === "" ? "http" : "https",
+    bundle: { bucket, key, sha256 },
+  };
+}
+
+function within(address: string, cidr: string): boolean {
+  const [network = "", length = "32"] = cidr.split("/");
+  const value = (text: string): number =>
+    text.split(".").reduce((sum, octet) => sum * 256 + Number(octet), 0);
+  const size = 2 ** (32 - Number(length));
+  return Math.floor(value(address) / size) === Math.floor(value(network) / size);
+}

@@ -1,0 +1,18 @@
+import type { Issued, Issuer } from "../../../../cli/certs/issue.ts";
+import { createCa, issueCertificate } from "../../../../cli/certs/issue.ts";
+import { getOrAdd } from "../../../../shared/get-or-add.ts";
+import type { VirtualClock } from "./virtual-clock.ts";
+
+const made = new Map<string, Promise<Issued>>();
+
+/** Real certificates in no virtual time. Clouds share them: making one takes as long as the rest of a run. */
+export function sharedIssuer(clock: VirtualClock): Issuer {
+  let count = 0;
+  const once = (key: unknown, make: () => Promise<Issued>) =>
+    clock.holdFor(getOrAdd(made, JSON.stringify(key), make));
+  return {
+    createCa: () => once(count++, createCa),
+    issueCertificate: (...wish) =>
+      once([wish, new Date(Date.now()).getFullYear()], () => issueCertificate(...wish)),
+  };
+}

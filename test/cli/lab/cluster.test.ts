@@ -1,0 +1,87 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
+import { expect, onTestFinished, test } from "vitest";
+import { LabCluster } from "../../../cli/lab/cluster.ts";
+import { powerFailure } from "../../../cli/lab/crash-scenarios.ts";
+import type { Stage } from "../../../cli/lab/harness/harness.ts";
+import { IDS } from "../../../cli/lab/harness/harness.ts";
+import { Observer } from "../../../cli/lab/observer.ts";
+
+interface Nodes {
+  leader: string;
+  term: number;
+  readonly logs: Record<string, string[]>;
+}
+
+/** Three nodes behind one server, which replicate at once. `faults` says what the lab's actions do to them. */
+async function scripted(faults: (nodes: Nodes) => Partial<Stage>): Promise<LabCluster> {
+  const nodes: Nodes = { leader: "A", term: 1, logs: { A: [], B: [], C: [] } };
+  const server = createServer(async (request, reply) => {
+    const id = request.url!.charAt(1);
+    if (request.method === "POST") {
+      const { cmd } = (await json(request)) as { cmd: string };
+      for (const log of Object.values(nodes.logs)) log.push(cmd);
+    }
+    const state = id === nodes.leader ? "Leader" : "Follower";
+    reply.end(JSON.stringify({ state, term: nodes.term, log: nodes.logs[id] }));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const urlOf = (id: string) => `http://127.0.0.1:${(server.address() as AddressInfo).port}/${id}`;
+  const done = () => Promise.resolve();
+  const stage = { urlOf, start: done, crash: done, isolate: done, close: done, ...faults(nodes) };
+  const cluster = new LabCluster(stage, new Observer(10_000));
+  onTestFinished(() => {
+    for (const id of IDS) cluster.observer.forget(id);
+    server.close();
+  });
+  await cluster.start(IDS);
+  return cluster;
+}
+
+test.each([
+  ["A", "taken as the leader"],
+  ["B", "received as a follower"],
+])("the restart finds that %s does not save what it has %s", async (forgetful, how) => {
+  const cluster = await scripted(({ logs }) => ({
+    async crash(id) {
+      if (id === forgetful) logs[id]!.pop();
+    },
+  }));
+  const run = powerFailure.run(cluster, { isOwn: false, isInMemory: false });
+  await run.next();
+  await expect(run.next()).rejects.toThrow(`without SET last=4, which it had ${how}`);
+});
+
+test("when the leader is deposed as it is cut off, the next one is cut off", async () => {
+  const cuts: (readonly string[])[] = [];
+  const cluster = await scripted((nodes) => ({
+    async isolate(ids) {
+      cuts.push(ids);
+      Object.assign(nodes, { leader: "B", term: 2 });
+    },
+  }));
+  expect((await cluster.isolateLeader()).leader.id).toBe("B");
+  expect(cuts).toEqual([["A"], [], ["B"]]);
+});
+
+test("a slow election raises the patience, and a quick one does not lower it", async () => {
+  const cluster = await scripted(() => ({}));
+  cluster.electionTook(5000);
+  cluster.electionTook(100);
+  expect(cluster.observer.patienceMs).toBe(30_000);
+});
+
+test.each([
+  [1, "one-leader"],
+  [12, "elects-leader"],
+])("all stay followers, and two have printed that they won the terms 1 and %i: %s", async (term, rule) => {
+  const cluster = await scripted((nodes) => {
+    nodes.leader = "none";
+    return {};
+  });
+  cluster.observer.printed("A", "[Node A] Became Leader (term 1)");
+  cluster.observer.printed("B", `[Node B] Became Leader (term ${term})`);
+  await expect(cluster.leader(0)).rejects.toMatchObject({ rule });
+});

@@ -1,0 +1,75 @@
+import { chmodSync, symlinkSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { expect, vi } from "vitest";
+import { serviceCommand } from "../../../cli/commands/service-command.ts";
+import { test as anywhere } from "../../support/process/sandbox-test.ts";
+import { has, runTool } from "../ec2/support/tool.ts";
+
+/** The units are made from the paths, users and tools of a Linux machine. */
+const test = process.platform === "linux" ? anywhere : anywhere.skip;
+
+function service(...flags: string[]): { readonly unit: string; readonly said: string } {
+  const spies = [process.stdout, process.stderr].map((stream) =>
+    vi.spyOn(stream, "write").mockReturnValue(true),
+  );
+  try {
+    serviceCommand()
+      .exitOverride()
+      .parse(["--id", "A", "--user", "nobody", ...flags], { from: "user" });
+    const [unit = "", said = ""] = spies.map(({ mock }) => mock.calls.join(""));
+    return { unit, said };
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+  }
+}
+
+test("the flags that were given are passed on, with an absolute data directory", () => {
+  const { unit } = service("--peers", "b:8000", "--peers", "c:8000", "--verbose", "--trace", "off");
+  expect(unit.replaceAll('"', "")).toContain(
+    ` node --id A --peers b:8000 --peers c:8000 --data-dir ${resolve(".raft-lite/A")} --trace off --verbose\n`,
+  );
+  expect(unit).not.toMatch(/RemoveIPC|\/opt\/raft-lite\/current|EnvironmentFile/);
+});
+
+anywhere.skipIf(!has("systemd-analyze"))("the unit exposes little", ({ lab }) => {
+  const file = join(lab.directory, "a.service");
+  writeFileSync(file, service("--user", "raft-lite", "--data-dir", "/home/ann/data").unit);
+  expect(runTool("systemd-analyze", ["security", "--offline=1", "--threshold=15", file]).status).toBe(0);
+});
+
+test("it says what the user cannot reach, also behind a link, and prints no secret", ({ lab }) => {
+  const [live, archive, data] = [lab.folder("live"), lab.folder("archive"), lab.folder("data")];
+  writeFileSync(join(archive, "secret"), "swordfish", { mode: 0o600 });
+  symlinkSync(join(archive, "secret"), join(live, "secret"));
+  chmodSync(archive, 0o700);
+  const { unit, said } = service("--secret-file", join(live, "secret"), "--data-dir", data);
+  expect(said).toContain(`may not enter ${archive}:`);
+  expect(said).toContain(`may not write to ${data}:`);
+  expect(said).toContain(`chmod g+r ${live}/secret`);
+  expect(unit + said).not.toContain("swordfish");
+});
+
+test("it warns of data in a temporary directory", () => {
+  expect(service("--data-dir", "/var/tmp/raft-a").said).toContain(
+    "/var/tmp/raft-a is in a temporary directory",
+  );
+});
+
+test.for([
+  ["--client-port", "443", "no privileges"],
+  ["--data-dir", "/dev/shm/a", "on a disk"],
+  ["--data-dir", "a\nb", "control characters"],
+  ["--user", "a b", "not the name of a user"],
+  ["--replace", "B", "needs --join"],
+] as const)("%s %j is refused", ([flag, value, reason]) => {
+  expect(() => service(flag, value)).toThrow(reason);
+});
+
+test("RAFT_SECRET is refused, because the node would run without it", () => {
+  vi.stubEnv("RAFT_SECRET", "swordfish");
+  expect(() => service()).toThrow("give --secret-file");
+});
+
+test("--replace with the node's own id is refused, because the unit would repeat it unasked", () => {
+  expect(() => service("--join", "10.0.0.2:8000", "--replace", "A")).toThrow("run that line once");
+});

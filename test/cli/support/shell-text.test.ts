@@ -1,0 +1,65 @@
+import { writeFileSync } from "node:fs";
+import { delimiter, join } from "node:path";
+import { expect, vi } from "vitest";
+import { certsCommand } from "../../../cli/commands/certs-command.ts";
+import { firstWriteLines, quoted, quotedForWindows, removalLine } from "../../../cli/support/shell-text.ts";
+import { batchLine } from "../../../cli/support/windows-processes.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+test.for([
+  ["a,b", '"a,b"'],
+  ["@a", '"@a"'],
+  ["50%", '"50%"'],
+  ["a %PATH% b", '"a "%"PATH"%" b"'],
+  ['a"b&c', '"a""b&c"'],
+  ["", '""'],
+] as const)("%j is %s for cmd.exe", ([word, text]) => {
+  expect(quotedForWindows(word)).toBe(text);
+});
+
+test.for([
+  ["linux", ".raft-lite", "rm -r .raft-lite"],
+  ["linux", "my project/state", "rm -r 'my project/state'"],
+  ["linux", "-f", "rm -r ./-f"],
+  ["darwin", "=ls", "rm -r '=ls'"],
+  ["win32", "a/b", "cmd /c rmdir /s /q a\\b"],
+  ["win32", "C:\\my project", 'cmd /c rmdir /s /q "C:\\my project"'],
+  // Through PowerShell these would remove a.
+  ["win32", "a,b", 'rmdir /s /q "a,b"'],
+  ["win32", "a$b", 'rmdir /s /q "a$b"'],
+] as const)("on %s, %s is removed by %s", ([platform, directory, line]) => {
+  expect(removalLine(directory, platform)).toBe(line);
+});
+
+test("a first write has a line for each shell", () => {
+  const options = { caFile: "my ca.pem", raftLite: "npx raft-lite" };
+  expect(firstWriteLines("https://[::1]:8000", options, "darwin")).toEqual([
+    `curl -X POST 'https://[::1]:8000/command' -d '{"cmd":"SET x=5"}' --cacert 'my ca.pem'`,
+  ]);
+  expect(firstWriteLines("https://a:8000", options, "win32")).toEqual([
+    'curl -X POST https://a:8000/command -d "{\\"cmd\\":\\"SET x=5\\"}" --cacert "my ca.pem"',
+    'or in PowerShell: npx raft-lite command "SET x=5" --url https://a:8000 --ca "my ca.pem"',
+  ]);
+});
+
+test("certs quotes the paths in the flags that it prints", async ({ lab }) => {
+  const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  const directory = lab.folder("my certs");
+  await certsCommand().parseAsync([directory, "--hosts", "a"], { from: "user" });
+  const [cert, key, ca] = ["node", "node-key", "ca"].map((name) => quoted(join(directory, `${name}.pem`)));
+  expect(write.mock.calls.join("")).toContain(
+    `--tls-cert ${cert} --tls-key ${key} --tls-ca ${ca}\nClients: --ca ${ca}, or curl --cacert ${ca}\n`,
+  );
+});
+
+test("a batch file is found as cmd.exe finds it, and gets a line of its own", ({ lab }) => {
+  const [first, second] = [lab.folder("first"), lab.folder("second")];
+  for (const name of ["npm", "npm.cmd", "both.exe"]) writeFileSync(join(first, name), "");
+  writeFileSync(join(second, "both.cmd"), "");
+  const env = { PATH: [first, second].join(delimiter) };
+  const line = `${quotedForWindows(join(first, "npm.cmd"))} run "a&b"`;
+  for (const program of ["npm", "npm.cmd", join(first, "npm")])
+    expect(batchLine(program, ["run", "a&b"], env)).toBe(line);
+  for (const program of ["both", "nothing"]) expect(batchLine(program, [], env)).toBeNull();
+  expect(() => batchLine("npm", ["a\nb"], env)).toThrow("no line break");
+});

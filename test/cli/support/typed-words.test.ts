@@ -1,0 +1,32 @@
+import { expect, test } from "vitest";
+import { quotedForWindows } from "../../../cli/support/shell-text.ts";
+import { withHyphens, withoutQuotes } from "../../../cli/support/typed-words.ts";
+
+/** Command lines as PDFs, text documents and cmd.exe hand them over. */
+
+test.each([
+  ["node –id A —port 8000", "node --id A --port 8000"],
+  ["node –-data-dir=x —peers=h:1", "node --data-dir=x --peers=h:1"],
+  ["verify –h", "verify -h"],
+  ["node --id A -- –x", "node --id A -- –x"],
+  ["command SET x=a–b –", "command SET x=a–b –"],
+])("%s", (typed, meant) => {
+  expect(withHyphens(typed.split(" ")).join(" ")).toBe(meant);
+});
+
+test.each([
+  ["“SET x=5”", "SET x=5"],
+  ["'SET x=5'", "SET x=5"],
+  ["SET x='5'", "SET x='5'"],
+  ["'a' 'b'", "'a' 'b'"],
+])("the command %s", (typed, meant) => {
+  expect(withoutQuotes(typed)).toBe(meant);
+});
+
+test.each([
+  ["C:\\data\\A", "C:\\data\\A"],
+  ["C:\\my data\\", '"C:\\my data\\\\"'],
+  ['{"cmd":"SET x=5"}', '"{\\"cmd\\":\\"SET x=5\\"}"'],
+])("%s for cmd.exe", (word, text) => {
+  expect(quotedForWindows(word)).toBe(text);
+});

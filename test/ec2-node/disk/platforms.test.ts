@@ -1,0 +1,43 @@
+import fs from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { DatabaseSync } from "node:sqlite";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { diskSpace } from "../../../ec2-node/disk/disk-space.ts";
+import type { NodeStorage } from "../../../ec2-node/disk/storage.ts";
+import { openNodeStorage } from "../../../ec2-node/disk/storage.ts";
+import { withDirectory } from "../../shared/storage/support.ts";
+
+function withStorage(check: (storage: NodeStorage) => void): Promise<void> {
+  return withDirectory(async (directory) => {
+    const storage = openNodeStorage(directory);
+    try {
+      check(storage);
+    } finally {
+      await storage.close();
+    }
+  });
+}
+
+test("SQLite's own syncs reach the medium on macOS", () => {
+  const exec = vi.spyOn(DatabaseSync.prototype, "exec");
+  return withStorage(() => {
+    const database = exec.mock.contexts[0] as DatabaseSync;
+    expect(database.prepare("PRAGMA fullfsync").get()).toEqual({ fullfsync: 1 });
+  });
+});
+
+test.each([
+  ["frsize, as on Docker Desktop's mounts", { bsize: 1 << 20, frsize: 4096 }],
+  ["bsize, where Node gives no frsize", { bsize: 4096 }],
+])("free space is counted in %s", (_, sizes) =>
+  withStorage((storage) => {
+    const stats = { blocks: 1000, bavail: 10, ...sizes };
+    const statfs = vi.spyOn(fs, "statfsSync").mockReturnValue(stats as fs.StatsFs);
+    syncBuiltinESMExports();
+    onTestFinished(() => {
+      statfs.mockRestore();
+      syncBuiltinESMExports();
+    });
+    expect(diskSpace(storage, null).quota).toBe(4_096_000);
+  }),
+);

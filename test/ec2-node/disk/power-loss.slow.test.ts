@@ -1,0 +1,343 @@
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { describe, expect, it } from "vitest";
+import type { NodeStorage } from "../../../ec2-node/disk/storage.ts";
+import { openNodeStorage } from "../../../ec2-node/disk/storage.ts";
+import type { FileSyncs, SyncedFile } from "../../../ec2-node/disk/write-ahead-log.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import type { LogEntry, UncountedEntry } from "../../../shared/storage/entry.ts";
+import { LogStore } from "../../../shared/storage/log-store.ts";
+import { command, noop } from "../../shared/storage/entries.ts";
+import { randomFrom } from "../../support/random.ts";
+import { seeds } from "../../support/seed.ts";
+import { PowerLossDisk } from "./power-loss.ts";
+
+const A = { id: "A", mintStoreId: () => "store-1" };
+/** About eight pages: a checkpoint every few transactions. */
+const WAL_LIMIT_BYTES = 32 * 1024;
+const STEPS = 140;
+/** More of them: RAFT_POWER_LOSS_SEEDS=500 npx vitest run test/ec2-node/disk/power-loss */
+const SEEDS = Number(process.env.RAFT_POWER_LOSS_SEEDS ?? 10);
+/** Within how many seeds a mutant must be caught. */
+const MUTANT_SEEDS = 60;
+
+interface Broken {
+  /** Which syncs are left out; made anew for each run. */
+  readonly lies?: () => (file: SyncedFile, now: boolean) => boolean;
+  readonly patch?: (storage: NodeStorage) => void;
+  /** Files that a start does not write anew. */
+  readonly trusts?: (file: SyncedFile) => boolean;
+}
+
+interface Coverage {
+  images: number;
+  /** Images taken while a checkpoint waited for the database, or for its void header. */
+  inCopy: number;
+  inVoid: number;
+  /** Transactions written then. */
+  hasty: number;
+  /** Transactions that made the database smaller. */
+  shrunk: number;
+  kills: number;
+  /** Syncs that failed, and starts whose first one did. */
+  failures: number;
+  failedStarts: number;
+}
+
+const nothingYet = (): Coverage => ({
+  images: 0,
+  inCopy: 0,
+  inVoid: 0,
+  hasty: 0,
+  shrunk: 0,
+  kills: 0,
+  failures: 0,
+  failedStarts: 0,
+});
+
+/** No sync of these tests need reach a disk. */
+const IN_MEMORY = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
+
+const DISK_FAILED = /^The disk of data directory \S+ failed/;
+const isDatabase = (file: SyncedFile): boolean => file.path.endsWith("sqlite");
+/** The image is judged, not made durable. */
+const noSyncs: FileSyncs = { fdatasync: async () => {}, fdatasyncNow: () => {}, rewrite: () => {} };
+const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+
+/**
+ * One machine under a random load, in an order drawn from the seed: transactions, syncs, syncs that finish, kills, and
+ * after any of these a look at what a power failure would leave. Throws at the first image that is not right.
+ */
+class Machine {
+  readonly coverage = nothingYet();
+  readonly #root = mkdtempSync(join(IN_MEMORY, "raft-lite-power-"));
+  readonly #random: () => number;
+  readonly #broken: Broken;
+  readonly #held: { file: SyncedFile; release: () => void }[] = [];
+  readonly #abandoned: { release: () => void }[] = [];
+  readonly #opened: NodeStorage[] = [];
+  #holds = true;
+  #fails = false;
+  #directories = 0;
+  #disk: PowerLossDisk;
+  #storage: NodeStorage;
+  #log: LogStore;
+  #synced: SyncedFile | null = null;
+  /** The log after transaction n; the term is n, so that every state names itself. */
+  readonly #states: (readonly LogEntry[])[] = [[]];
+  /** Every sync of this transaction, or a later one, has resolved. */
+  #acknowledged = 0;
+
+  constructor(seed: number, broken: Broken = {}) {
+    this.#random = randomFrom(seed);
+    this.#broken = broken;
+    const lies = broken.lies?.() ?? (() => false);
+    this.#disk = new PowerLossDisk({
+      lies,
+      fails: () => this.#fails,
+      trusts: broken.trusts,
+      hold: async (file) => {
+        if (this.#holds) await new Promise<void>((resolve) => this.#held.push({ file, release: resolve }));
+        this.#synced = file;
+      },
+    });
+    this.#storage = this.#random() < 0.5 ? this.#open(this.#nextDirectory()) : this.#openAtSecondAttempt();
+    this.#log = LogStore.open(this.#storage, A);
+  }
+
+  async run(): Promise<void> {
+    for (let step = 0; step < STEPS; step++) {
+      const chance = this.#random();
+      if (chance < 0.35) this.#write();
+      else if (chance < 0.55) this.#sync();
+      else if (chance < 0.97) await this.#release();
+      else if (chance < 0.985) await this.#kill();
+      else await this.#fail();
+      if (this.#random() < 0.4) await this.#look();
+    }
+  }
+
+  async dispose(): Promise<void> {
+    this.#holds = false;
+    for (const { release } of [...this.#held, ...this.#abandoned]) release();
+    // One that has failed says so again.
+    for (const storage of this.#opened) await storage.close().catch(() => {});
+    await rm(this.#root, { recursive: true, force: true });
+  }
+
+  #open(directory: string): NodeStorage {
+    const options = { files: this.#disk, walLimitBytes: WAL_LIMIT_BYTES, keptFreeBytes: 0 };
+    const storage = openNodeStorage(directory, options);
+    this.#broken.patch?.(storage);
+    this.#opened.push(storage);
+    return storage;
+  }
+
+  #openAtSecondAttempt(): NodeStorage {
+    this.#fails = true;
+    expect(() => this.#open(this.#nextDirectory())).toThrow(DISK_FAILED);
+    this.#fails = false;
+    return this.#restart();
+  }
+
+  /** Where a checkpoint waits, if it does. */
+  get #waiting(): "database" | "void header" | null {
+    const [held] = this.#held;
+    if (held === undefined) return null;
+    if (isDatabase(held.file)) return "database";
+    return this.#synced !== null && isDatabase(this.#synced) ? "void header" : null;
+  }
+
+  #write(): void {
+    if (this.#waiting !== null) this.coverage.hasty++;
+    if (this.#random() < 0.1) this.#storage.transactionSync(() => "nothing");
+    const before = this.#states.at(-1)!;
+    const term = this.#states.length;
+    const back = this.#random() < 0.2 ? Math.floor(this.#random() * 4) : 0;
+    // Now and then most of the file becomes free, and is given back in the next transactions.
+    const kept = before.slice(0, this.#random() < 0.05 ? 3 : Math.max(0, before.length - back));
+    const entries = Array.from(
+      { length: 1 + Math.floor(this.#random() * 5) },
+      (_, offset): UncountedEntry => {
+        const index = kept.length + 1 + offset;
+        const bytes = new Uint8Array(Math.floor(this.#random() * 2500)).fill(term);
+        return offset === 0 ? noop(index, term) : command(index, term, bytes);
+      },
+    );
+    const written = this.#storage.transactionSync(() => {
+      this.#log.saveHardState({ term, votedFor: `node-${term}` });
+      const pages = this.#pages;
+      this.#storage.shrinkSome();
+      if (this.#pages < pages) this.coverage.shrunk++;
+      return this.#log.append(entries);
+    });
+    this.#states.push([...kept, ...written]);
+  }
+
+  get #pages(): number {
+    const count = "SELECT page_count AS pages FROM pragma_page_count";
+    return this.#storage.sql.exec<{ pages: number }>(count).one().pages;
+  }
+
+  #sync(): void {
+    const target = this.#states.length - 1;
+    // A held sync may never finish; a failed one shows in the next call.
+    this.#storage.sync().then(
+      () => {
+        this.#acknowledged = Math.max(this.#acknowledged, target);
+      },
+      () => {},
+    );
+  }
+
+  async #release(): Promise<void> {
+    this.#held.shift()?.release();
+    await settled();
+  }
+
+  /** The disk fails from now on, which ends the process. It is well again when the next one starts, or the one after. */
+  async #fail(): Promise<void> {
+    this.coverage.failures++;
+    this.#fails = true;
+    try {
+      this.#write();
+    } catch (error) {
+      // It had to finish a checkpoint first.
+      expect(error).toMatchObject({ code: "storage-failed" });
+    }
+    const failed = expect(this.#storage.sync()).rejects.toThrow(DISK_FAILED);
+    while (this.#held.length > 0) await this.#release();
+    await failed;
+    if (this.#random() < 0.5) {
+      this.coverage.failedStarts++;
+      expect(() => this.#restart()).toThrow(DISK_FAILED);
+    }
+    this.#fails = false;
+    await this.#kill();
+  }
+
+  #restart(): NodeStorage {
+    const directory = this.#nextDirectory();
+    // Operations that the dead process still had under way never report their result.
+    this.#abandoned.push(...this.#held.splice(0));
+    this.#synced = null;
+    this.#disk = this.#disk.killInto(directory);
+    return this.#open(directory);
+  }
+
+  async #kill(): Promise<void> {
+    this.coverage.kills++;
+    this.#storage = this.#restart();
+    this.#log = LogStore.open(this.#storage, A);
+    // Opening makes everything durable that it read, and that is everything.
+    this.#acknowledged = this.#states.length - 1;
+    expect(this.#log.hardState.term).toBe(this.#acknowledged);
+  }
+
+  /** Cuts the power in a copy of this world. */
+  async #look(): Promise<void> {
+    this.coverage.images++;
+    if (this.#waiting === "database") this.coverage.inCopy++;
+    if (this.#waiting === "void header") this.coverage.inVoid++;
+    const directory = this.#nextDirectory();
+    this.#disk.crashInto(directory, this.#random, this.#random() < 0.5 ? 4096 : 512);
+    const storage = openNodeStorage(directory, { files: noSyncs });
+    const log = LogStore.open(storage, A);
+    const found = log.hardState.term;
+    expect(found).toBeGreaterThanOrEqual(this.#acknowledged);
+    expect(found).toBeLessThan(this.#states.length);
+    const expected = this.#states[found]!;
+    expect(log.lastIndex).toBe(expected.length);
+    if (found > 0) expect(log.hardState.votedFor).toBe(`node-${found}`);
+    if (expected.length > 0) expect(log.read(1, expected.length, Number.POSITIVE_INFINITY)).toEqual(expected);
+    await storage.close();
+    const database = new DatabaseSync(join(directory, "raft.sqlite"));
+    expect(database.prepare("PRAGMA integrity_check").all()).toEqual([{ integrity_check: "ok" }]);
+    database.close();
+    rmSync(directory, { recursive: true });
+  }
+
+  #nextDirectory(): string {
+    this.#directories++;
+    return join(this.#root, `${this.#directories}`);
+  }
+}
+
+async function runSeed(seed: number, broken?: Broken): Promise<Coverage> {
+  const machine = new Machine(seed, broken);
+  try {
+    await machine.run();
+    return machine.coverage;
+  } finally {
+    await machine.dispose();
+  }
+}
+
+describe("a power failure at any moment", () => {
+  it("leaves every acknowledged transaction, and the others whole and in order", async () => {
+    const total = nothingYet();
+    for (const seed of seeds(SEEDS)) {
+      const coverage = await runSeed(seed);
+      for (const name of Object.keys(total) as (keyof Coverage)[]) total[name] += coverage[name];
+    }
+    for (const [name, count] of Object.entries(total)) expect(count, name).toBeGreaterThan(5);
+  }, 600_000);
+
+  const mutants: readonly [title: string, broken: Broken][] = [
+    ["trusts the log that it reads after a failed sync", { trusts: (file) => !isDatabase(file) }],
+    ["trusts the database that a start made whose sync failed", { trusts: isDatabase }],
+    ["acknowledges before the log is durable", { lies: () => (file, now) => !now && !isDatabase(file) }],
+    ["voids the header before the database is durable", { lies: () => (file) => isDatabase(file) }],
+    [
+      "writes before the void header is durable",
+      {
+        lies: () => {
+          let previous: SyncedFile | null = null;
+          return (file) => {
+            const lies = !isDatabase(file) && previous !== null && isDatabase(previous);
+            previous = file;
+            return lies;
+          };
+        },
+      },
+    ],
+    [
+      "writes in the middle of a checkpoint",
+      { patch: (storage) => Object.assign(storage, { beforeWrite: () => {} }) },
+    ],
+    [
+      "does not sync what a killed process had written",
+      {
+        lies: () => {
+          let calls = 0;
+          return (_file, now) => {
+            if (!now) calls = 0;
+            else calls++;
+            return now && calls <= 2;
+          };
+        },
+      },
+    ],
+  ];
+  it.each(mutants)("is not survived by an adapter that %s", async (_title, broken) => {
+    const caught = async (): Promise<unknown> => {
+      for (let seed = 1; seed <= MUTANT_SEEDS; seed++) {
+        try {
+          await runSeed(seed, broken);
+        } catch (error) {
+          return error;
+        }
+      }
+      return null;
+    };
+    // By what was lost, or was found torn: not by a mishap of the test.
+    expect(await caught()).toSatisfy((error: unknown) =>
+      error instanceof RaftLiteError
+        ? error.code === "storage-damaged"
+        : (error as Error)?.name === "AssertionError",
+    );
+  });
+});

@@ -1,0 +1,205 @@
+import { fstatSync, mkdirSync, readSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import type { FileSyncs, SyncedFile } from "../../../ec2-node/disk/write-ahead-log.ts";
+
+interface Version {
+  readonly number: number;
+  readonly content: Uint8Array;
+}
+
+/** The kernel writes, and remembers as written or not, whole pages. */
+const PAGE_BYTES = 4096;
+
+/** A page that a failed sync did not write: the kernel takes it for written, and writes it when it is changed again. */
+interface LostPage {
+  readonly shown: Uint8Array;
+  readonly stored: Uint8Array;
+}
+
+interface RecordedFile {
+  /** null until the process that has the file open now has shown it. */
+  readonly file: SyncedFile | null;
+  /** The content that a read returns. The versions below are what the disk has, or is given with the next sync. */
+  shown: Uint8Array;
+  /** By number. */
+  readonly lost: Map<number, LostPage>;
+  /** What the last finished sync of this file made certain. */
+  durable: Version;
+  /** What the file held since then, oldest first, as far as it was looked at. */
+  later: Version[];
+}
+
+export interface PowerLossOptions {
+  /** When a sync that was called may finish: decided by the test's own order of events, never by time. */
+  readonly hold?: (file: SyncedFile) => Promise<void>;
+  /** Names the syncs that are said to be done and are not: the mutants of a sync left out. `now`: one that blocks. */
+  readonly lies?: (file: SyncedFile, now: boolean) => boolean;
+  /** Names the syncs that fail: nothing has been written since the last one that did not. */
+  readonly fails?: () => boolean;
+  /** Names the files that are not written anew, though it is asked for: mutants, too. */
+  readonly trusts?: ((file: SyncedFile) => boolean) | undefined;
+}
+
+/**
+ * Stands for the disk below a NodeStorage: it knows what every finished sync made certain and what was written since,
+ * and makes the files a power failure could leave. Nothing is really synced.
+ */
+export class PowerLossDisk implements FileSyncs {
+  /** By file name. */
+  readonly #files = new Map<string, RecordedFile>();
+  readonly #options: PowerLossOptions;
+  #versions = 0;
+
+  constructor(options: PowerLossOptions = {}) {
+    this.#options = options;
+  }
+
+  async fdatasync(file: SyncedFile): Promise<void> {
+    const recorded = this.#look(file);
+    // Only what the file held when the sync began is certain when it ends.
+    const began = newestOf(recorded);
+    const lies = this.#options.lies?.(file, false) ?? false;
+    await this.#options.hold?.(file);
+    this.#failIfDue();
+    if (!lies) finish(recorded, began);
+  }
+
+  fdatasyncNow(file: SyncedFile): void {
+    const recorded = this.#look(file);
+    this.#failIfDue();
+    if (!(this.#options.lies?.(file, true) ?? false)) finish(recorded, newestOf(recorded));
+  }
+
+  rewrite(file: SyncedFile, length: number): void {
+    const { lost } = this.#look(file);
+    if (this.#options.trusts?.(file) === true) return;
+    for (const page of lost.keys()) if (page * PAGE_BYTES < length) lost.delete(page);
+    this.#look(file);
+  }
+
+  /** Remembers what the files hold now: a crash may leave blocks of every content that was looked at. */
+  observe(): void {
+    for (const { file } of this.#files.values()) if (file !== null) this.#look(file);
+  }
+
+  /**
+   * Writes into `directory` what a power failure now could leave: of every file some size it had since its last sync,
+   * and in every block of `blockBytes` what one of its contents since then had there.
+   */
+  crashInto(directory: string, random: () => number, blockBytes: 4096 | 512): void {
+    this.observe();
+    mkdirSync(directory, { recursive: true });
+    // From "everything arrived" to "nothing did", and everything between.
+    const newest = [0, 0.1, 0.5, 0.9, 0.99, 1][Math.floor(random() * 6)]!;
+    for (const [name, { durable, later }] of this.#files) {
+      const versions = [durable, ...later];
+      const choose = (): Uint8Array => {
+        const index = random() < newest ? versions.length - 1 : Math.floor(random() * versions.length);
+        return versions[index]!.content;
+      };
+      const image = new Uint8Array(choose().length);
+      for (let at = 0; at < image.length; at += blockBytes) {
+        const block = choose().subarray(at, at + blockBytes);
+        image.set(block.subarray(0, image.length - at), at);
+      }
+      writeFileSync(join(directory, name), image);
+    }
+  }
+
+  /**
+   * Kills the process but not the machine: `directory` gets the files as they stand in the page cache, and the disk that
+   * is returned still knows which of it is certain.
+   *
+   * Pages of the database that were lost and are in the log are never read, and here hold nothing of use: so it shows
+   * when they are written again, also with the same content. The first one is read by itself.
+   */
+  killInto(directory: string): PowerLossDisk {
+    this.observe();
+    mkdirSync(directory, { recursive: true });
+    const disk = new PowerLossDisk(this.#options);
+    disk.#versions = this.#versions;
+    for (const [name, recorded] of this.#files) {
+      const shown = Uint8Array.from(recorded.shown);
+      const lost = new Map(recorded.lost);
+      for (const [page, { stored }] of name.endsWith("-wal") ? [] : lost) {
+        if (page > 0) lost.set(page, { shown: pageOf(shown, page).fill(0xaa).slice(), stored });
+      }
+      writeFileSync(join(directory, name), shown);
+      disk.#files.set(name, { ...recorded, file: null, shown, lost, later: [...recorded.later] });
+    }
+    return disk;
+  }
+
+  #look(file: SyncedFile): RecordedFile {
+    // Through the open descriptor: closing another one of the database would drop the process's lock on it.
+    const content = new Uint8Array(fstatSync(file.fd).size);
+    readSync(file.fd, content, 0, content.length, 0);
+    const name = basename(file.path);
+    const known = this.#files.get(name);
+    // An unknown file was made and synced by SQLite itself; on a failing disk none of its content is there.
+    const isThere = this.#options.fails?.() !== true;
+    const durable = known?.durable ?? { number: 0, content: isThere ? content : new Uint8Array(0) };
+    const recorded: RecordedFile =
+      known?.file === file
+        ? known
+        : { file, shown: content, lost: known?.lost ?? new Map(), durable, later: known?.later ?? [] };
+    this.#files.set(name, recorded);
+    recorded.shown = content;
+    this.#note(recorded, givenToDisk(recorded));
+    return recorded;
+  }
+
+  #note(recorded: RecordedFile, content: Uint8Array): void {
+    if (Buffer.compare(newestOf(recorded).content, content) === 0) return;
+    this.#versions++;
+    recorded.later.push({ number: this.#versions, content });
+  }
+
+  #failIfDue(): void {
+    if (this.#options.fails?.() !== true) return;
+    this.observe();
+    for (const recorded of this.#files.values()) this.#lose(recorded);
+    throw Object.assign(new Error("EIO: i/o error, fdatasync"), { code: "EIO" });
+  }
+
+  #lose(recorded: RecordedFile): void {
+    const { shown, durable, lost } = recorded;
+    for (let page = 0; page * PAGE_BYTES < shown.length; page++) {
+      const stored = pageOf(durable.content, page);
+      if (Buffer.compare(stored, pageOf(shown, page)) !== 0)
+        lost.set(page, { shown: pageOf(shown, page), stored });
+    }
+    recorded.later = [];
+    this.#note(recorded, givenToDisk(recorded));
+  }
+}
+
+function pageOf(content: Uint8Array, page: number): Uint8Array {
+  return content.subarray(page * PAGE_BYTES, (page + 1) * PAGE_BYTES);
+}
+
+/** What a file shows, but for the pages that the kernel takes for written. It ends where the last page does that is there. */
+function givenToDisk({ shown, lost }: RecordedFile): Uint8Array {
+  const content = Uint8Array.from(shown);
+  let end = shown.length;
+  for (const [page, { shown: then, stored }] of [...lost].sort(([a], [b]) => b - a)) {
+    const first = page * PAGE_BYTES;
+    if (Buffer.compare(pageOf(shown, page), then) !== 0) {
+      lost.delete(page);
+      continue;
+    }
+    pageOf(content, page).fill(0).set(stored);
+    if (end <= first + PAGE_BYTES) end = first + stored.length;
+  }
+  return content.subarray(0, end);
+}
+
+function newestOf({ durable, later }: Pick<RecordedFile, "durable" | "later">): Version {
+  return later.at(-1) ?? durable;
+}
+
+function finish(recorded: RecordedFile, certain: Version): void {
+  if (certain.number <= recorded.durable.number) return;
+  recorded.durable = certain;
+  recorded.later = recorded.later.filter((version) => version.number > certain.number);
+}

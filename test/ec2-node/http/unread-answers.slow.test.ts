@@ -1,0 +1,107 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterEach, describe, expect, test } from "vitest";
+import { nodeHttpHost } from "../../../ec2-node/http/http-host.ts";
+import type { HttpServer } from "../../../ec2-node/http/server.ts";
+import { listen } from "../../../ec2-node/http/server.ts";
+import { UnreadAnswers } from "../../../ec2-node/http/unread-answers.ts";
+import { RawClient } from "./raw-client.ts";
+
+/** More than the kernel keeps for a connection that its client does not read. */
+const LARGE = new Uint8Array(16_000_000).fill(0x20);
+let piecesMade = 0;
+const FORMS = {
+  "/v1/kv/whole": () => LARGE.slice(),
+  "/v1/kv/same": () => LARGE,
+  "/v1/kv/small": () => "small",
+  "/v1/kv/pieces": () =>
+    new ReadableStream({
+      pull(controller) {
+        piecesMade++;
+        controller.enqueue(LARGE.slice());
+      },
+    }),
+};
+
+const eventually = <Value>(value: () => Value) => expect.poll(value, { timeout: 20_000, interval: 100 });
+
+let server: HttpServer;
+const clients: RawClient[] = [];
+afterEach(async () => {
+  for (const { socket } of clients.splice(0)) socket.destroy();
+  await server.close(0);
+});
+
+async function serve(hasFastLane: boolean, shortPatienceMs: number): Promise<void> {
+  const unread = new UnreadAnswers({ mostBytes: 20_000_000, shortPatienceMs });
+  const handler = async (request: { readonly url: string }) => {
+    const path = new URL(request.url).pathname as keyof typeof FORMS;
+    return nodeHttpHost.respond(FORMS[path](), { status: 200, headers: {} });
+  };
+  server = await listen({ host: "127.0.0.1", port: 0, handler, hasFastLane, unread });
+}
+
+/** Ask, and read nothing. */
+function askAndLeave(path: string, count: number): void {
+  for (let asked = 0; asked < count; asked++) {
+    const client = new RawClient(server.port);
+    clients.push(client);
+    client.socket.pause();
+    client.send(`GET ${path} HTTP/1.1\r\nhost: x\r\n\r\n`);
+  }
+}
+
+async function statusOf(path: string): Promise<number> {
+  const reply = await fetch(server.url + path);
+  await reply.arrayBuffer();
+  return reply.status;
+}
+
+/** Resolves when large answers are refused. */
+const areRefused = () => eventually(() => statusOf("/v1/kv/same")).toBe(429);
+
+test("long answers that clients do not read are not continued, and no other is begun", async () => {
+  await serve(false, 60_000);
+  piecesMade = 0;
+  askAndLeave("/v1/kv/pieces", 8);
+  const madeSoon = async () => {
+    const before = piecesMade;
+    await sleep(200);
+    return piecesMade - before;
+  };
+  await eventually(() => piecesMade).toBeGreaterThan(0);
+  await eventually(madeSoon).toBe(0);
+  const { status } = await fetch(`${server.url}/v1/kv/pieces`);
+  expect(status).toBe(429);
+});
+
+describe.each([
+  ["the fast lane", true],
+  ["node:http", false],
+])("answers that clients do not read, by %s", (_name, hasFastLane) => {
+  test("large ones are refused then, small ones given", async () => {
+    await serve(hasFastLane, 60_000);
+    askAndLeave("/v1/kv/whole", 4);
+    await areRefused();
+    const refusal = await fetch(`${server.url}/v1/kv/same`);
+    expect(await refusal.json()).toMatchObject({
+      code: "overloaded",
+      detail: expect.stringMatching(/^answers of \d+ MB wait for clients to read them: try again later$/),
+    });
+    expect(await statusOf("/v1/kv/small")).toBe(200);
+    for (const { socket } of clients) socket.destroy();
+    await eventually(() => statusOf("/v1/kv/whole")).toBe(200);
+  });
+
+  test("clients who read nothing are given up", async () => {
+    await serve(hasFastLane, 200);
+    askAndLeave("/v1/kv/whole", 4);
+    await areRefused();
+    await eventually(() => statusOf("/v1/kv/whole")).toBe(200);
+  });
+
+  test("the same bytes for many count once", async () => {
+    await serve(hasFastLane, 60_000);
+    askAndLeave("/v1/kv/same", 8);
+    for (let count = 0; count < 10; count++) expect(await statusOf("/v1/kv/same")).toBe(200);
+  });
+});

@@ -1,0 +1,127 @@
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { chmodSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { afterAll, afterEach, expect, test, vi } from "vitest";
+import { writeCertificates } from "../../../cli/certs/certificate-directory.ts";
+import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
+import { identityOf, readTlsFiles } from "../../../ec2-node/tls/identity.ts";
+import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
+import { httpsAddress } from "../../../shared/https-address.ts";
+import { IS_WINDOWS } from "../../support/machine.ts";
+import { Lab } from "../../support/process/sandbox.ts";
+import { writeSet } from "./support.ts";
+
+const lab = new Lab();
+afterAll(() => lab.dispose());
+afterEach(() => void vi.useRealTimers());
+const ca = await createCa();
+const { files, pem } = await writeSet(lab.directory, ca);
+const expired = await issueCertificate(ca, ["a"], -0.5);
+const encrypted = createPrivateKey(pem.key).export({
+  type: "pkcs8",
+  format: "pem",
+  cipher: "aes-128-cbc",
+  passphrase: "word",
+});
+
+function read(cert: string | Buffer, key: string | Buffer) {
+  writeFileSync(files.certFile, cert);
+  writeFileSync(files.keyFile, key);
+  return identityOf(readTlsFiles(files));
+}
+
+test.each([
+  ["is empty", "", pem.key],
+  ["is not PEM", new X509Certificate(pem.cert).raw, pem.key],
+  ["is cut off", pem.cert + ca.cert.slice(0, 200), pem.key],
+  ["is damaged", pem.cert.replace(/\n.*\n/, "\n"), pem.key],
+  ["holds no certificate, but: private key", pem.key, pem.cert],
+  ["holds no private key", pem.cert, pem.cert],
+  ["is in the wrong order", ca.cert + pem.cert, pem.key],
+  ["does not match", pem.cert, ca.key],
+  ["is encrypted", pem.cert, encrypted],
+  ["expired on", expired.cert, expired.key],
+])("a file that %s is refused in one line", (cause, cert, key) => {
+  expect(() => read(cert, key)).toThrow(new RegExp(`^--tls-\\w+ \\S+ ${cause}.*$`));
+});
+
+test("one file may hold all, with the marks of a Windows editor", () => {
+  const all = `\ufeffBag Attributes\n${pem.key}${pem.cert}${ca.cert}`.replaceAll("\n", "\r\n");
+  expect(read(all, all).flaw).toBeNull();
+});
+
+test("a renewal counts once its files fit together, and a near end is said once a day", async () => {
+  const directory = lab.folder("renewal");
+  const first = await writeSet(directory, ca);
+  vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "Date"] });
+  const lines: string[] = [];
+  const tls = new NodeTls(first.files, (trace) => "message" in trace && lines.push(trace.message));
+  const said = () => {
+    vi.advanceTimersByTime(5000);
+    return lines.splice(0);
+  };
+  const next = await issueCertificate(ca, ["a"], 15);
+  for (const [file, text, cause] of [
+    [first.files.certFile, next.cert.slice(0, 100), "is cut off"],
+    [first.files.certFile, next.cert, "does not match"],
+    [first.files.caFile, "", "is empty"],
+    [first.files.caFile, (await createCa()).cert, "does not match"],
+    [first.files.keyFile, next.key, "is not signed by"],
+  ] as const) {
+    writeFileSync(file, text);
+    expect(said()).toEqual([expect.stringContaining(cause)]);
+    expect(tls.identity.pem.cert).toBe(first.pem.cert);
+  }
+  writeFileSync(first.files.caFile, ca.cert);
+  expect(said()).toEqual([expect.stringContaining("Read the TLS files again")]);
+  expect(tls.identity.pem.cert).toBe(next.cert);
+  for (let day = 1; day <= 2; day++) {
+    vi.setSystemTime(Date.now() + 24 * 3_600_000);
+    expect(said()).toEqual([expect.stringContaining("expires on")]);
+  }
+  tls.close();
+});
+
+test("certs renews under the same CA, and never replaces one", async () => {
+  const directory = lab.folder("certs");
+  const set = await writeCertificates(directory, ["a.example", "::1"], 30);
+  const before = identityOf(readTlsFiles(set));
+  const after = identityOf(readTlsFiles(await writeCertificates(directory, [], 60)));
+  expect(after).toMatchObject({ flaw: null, pem: { ca: before.pem.ca } });
+  expect(after.endsAt).toBeGreaterThan(before.endsAt);
+  expect(new X509Certificate(after.pem.cert).checkIP("::1")).toBe("::1");
+  rmSync(set.caKeyFile);
+  await expect(writeCertificates(directory, [], 30)).rejects.toThrow("ca-key.pem cannot be read");
+  expect([readFileSync(set.caFile, "utf8")]).toEqual(before.pem.ca);
+});
+
+test.skipIf(IS_WINDOWS)("certs keeps keys private, and a renewal keeps their modes", async () => {
+  const directory = lab.folder("modes");
+  const set = await writeCertificates(directory, ["a"], 30);
+  await writeCertificates(directory, [], 30);
+  for (const key of [set.keyFile, set.caKeyFile]) expect(statSync(key).mode & 0o077).toBe(0);
+  chmodSync(set.keyFile, 0o640);
+  await writeCertificates(directory, [], 30);
+  expect(statSync(set.keyFile).mode & 0o777).toBe(0o640);
+});
+
+test("certs makes missing parent directories", async () => {
+  const set = await writeCertificates(`${lab.directory}/above/between/certs`, ["a"], 30);
+  expect(identityOf(readTlsFiles(set)).flaw).toBeNull();
+});
+
+test.runIf(process.platform === "linux")("certs fails where the file system takes no new name", async () => {
+  await expect(writeCertificates("/proc/raft-lite/x", ["a"], 30)).rejects.toThrow("cannot be written");
+});
+
+test("an address keeps its port over TLS", () => {
+  expect(["http://a", "http://a:443", "http://[::1]:1/B"].map(httpsAddress)).toEqual([
+    "https://a:80",
+    "https://a",
+    "https://[::1]:1/B",
+  ]);
+});
+
+test.each([824, 825])("a certificate for %i days is one that Apple accepts", async (days) => {
+  const { validFromDate, validToDate } = new X509Certificate((await issueCertificate(ca, ["a"], days)).cert);
+  expect(Number(validToDate) - Number(validFromDate)).toBe(825 * 86_400_000 - 1000);
+});

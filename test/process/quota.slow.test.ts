@@ -1,8 +1,0 @@
-import { fillAndEmpty, QUOTA } from "../support/quota-cycles.ts";
-import { test } from "./support/lab.ts";
-
-test("processes are filled to their quota and emptied five times, with a member away", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC", ["--quota", `${QUOTA}`]);
-  cluster.start();
-  await fillAndEmpty(cluster);
-});

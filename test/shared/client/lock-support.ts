@@ -1,0 +1,41 @@
+import { onTestFinished, vi } from "vitest";
+import { Client } from "../../../shared/client/client.ts";
+import type { Send } from "../../../shared/client/exchange.ts";
+import { realCluster } from "./real-cluster.ts";
+
+/** Real nodes in virtual time, and two clients. The requests of `client` go through `link.send`, which a test replaces. */
+export async function twoClients(ids: readonly string[] = ["A"]) {
+  const cluster = await realCluster(ids);
+  onTestFinished(() => {
+    vi.unstubAllGlobals();
+    vi.restoreAllMocks();
+  });
+  const { nodes, send, world } = cluster;
+  const wall = { aheadMs: Date.now() };
+  vi.spyOn(Date, "now").mockImplementation(() => Math.floor(world.now) + wall.aheadMs);
+  const link = { send };
+  return {
+    ...cluster,
+    link,
+    wall,
+    client: new Client({ nodes, fetch: (request) => link.send(request) }),
+    other: new Client({ nodes, fetch: send }),
+    sessions: (): string[] => [...world.leader.store.sessions.keys()],
+    /** `instead` gets the next request of `client` whose URL contains `path`. */
+    intercept(path: string, instead: Send): void {
+      link.send = (request) => {
+        if (!request.url.includes(path)) return send(request);
+        link.send = send;
+        return instead(request);
+      };
+    },
+  };
+}
+
+export function breakOff(): never {
+  throw new TypeError("fetch failed");
+}
+
+export function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}

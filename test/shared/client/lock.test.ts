@@ -1,0 +1,222 @@
+import { expect, test, vi } from "vitest";
+import type { Lock } from "../../../shared/client/held-lock.ts";
+import { lookAt } from "../../page/support.ts";
+import { Waiting } from "../node/support/waiting.ts";
+import { breakOff, pause, twoClients } from "./lock-support.ts";
+
+test("a lock outlasts its TTL and the leader; a waiter writes nothing, and follows a release at once", async () => {
+  const { client, other, get, world, sessions } = await twoClients(["A", "B", "C"]);
+  const lock = await get(client.lock("job", { holder: "me" }));
+  expect(await get(other.get("job"))).toMatchObject({ session: lock.session, lockIndex: 1 });
+  const waiter = new Waiting(other.lock("job"));
+  await world.run(500);
+  world.leader.crash();
+  await world.run(5_000);
+  const { lastIndex } = world.leader.raft;
+  await world.run(20_000);
+  expect([lock.lost.aborted, waiter.isPending, world.leader.raft.lastIndex]).toEqual([
+    false,
+    true,
+    lastIndex,
+  ]);
+  void lock[Symbol.asyncDispose]();
+  expect(lock.lost.reason).toMatchObject({ code: "lock-released" });
+  const next = await world.answer(waiter, 500);
+  expect(next.token).toBeGreaterThan(lock.token);
+  await get(next.release());
+  expect([await get(other.keys("")), sessions()]).toEqual([[], []]);
+});
+
+test("a try, a timeout and an abort leave no session", async () => {
+  const { client, other, get, sessions } = await twoClients();
+  const lock = await get(other.lock("job"));
+  expect(await get(client.tryLock("job"))).toBeNull();
+  await expect(get(client.lock("job", { timeoutMs: 300 }))).rejects.toMatchObject({ code: "lock-taken" });
+  const stop = new AbortController();
+  setTimeout(() => stop.abort("enough"), 300);
+  await expect(get(client.lock("job", { signal: stop.signal }))).rejects.toBe("enough");
+  expect(sessions()).toEqual([lock.session]);
+});
+
+test.each(["/session/create", "/txn"])(
+  "an abort before the answer to %s leaves the lock free",
+  async (path) => {
+    const { client, other, get, sessions, intercept, send } = await twoClients();
+    const stop = new AbortController();
+    intercept(path, async (request) => {
+      const reply = await send(request);
+      stop.abort("enough");
+      await pause(100);
+      return reply;
+    });
+    await expect(get(client.lock("job", { signal: stop.signal }))).rejects.toBe("enough");
+    expect(sessions()).toEqual([]);
+    expect(await get(other.tryLock("job"))).not.toBeNull();
+  },
+);
+
+test("an acquisition whose answer is lost is repeated; a cluster that never answers is an error", async () => {
+  const { client, get, intercept, send, link } = await twoClients();
+  intercept("/txn", (request) => send(request).then(breakOff));
+  expect((await get(client.tryLock("job")))?.token).toBe((await get(client.get("job")))!.createIndex);
+  link.send = breakOff;
+  await expect(get(client.lock("other"))).rejects.toMatchObject({ code: "unreachable", outcome: "none" });
+});
+
+test("an acquisition that is answered after a suspension is checked again", async () => {
+  const { client, get, intercept, send, wall } = await twoClients();
+  intercept("/txn", (request) => {
+    wall.aheadMs += 60_000;
+    return send(request);
+  });
+  expect((await get(client.lock("job"))).remainingMs).toBeGreaterThan(9_000);
+});
+
+test("the TTL counts from when the renewal was sent, also if the wall clock is set back", async () => {
+  const { client, get, world, intercept, send, link, wall } = await twoClients();
+  const { lost } = await get(client.lock("job"));
+  let sentAt = 0;
+  intercept("/renew", async (request) => {
+    sentAt = world.now;
+    link.send = breakOff;
+    wall.aheadMs -= 60_000;
+    await pause(1_500);
+    return await send(request);
+  });
+  await world.until(() => lost.aborted);
+  expect(world.now - sentAt).toBeCloseTo(10_000, -1);
+});
+
+test("after a suspension a lock is lost when it is looked at, or at the next tick", async () => {
+  const { client, get, world, wall } = await twoClients();
+  const [lock, { lost }] = await get(Promise.all([client.lock("a"), client.lock("b")]));
+  wall.aheadMs += 10_000;
+  expect(lock.lost.aborted).toBe(true);
+  await world.run(251);
+  expect(lost.reason).toMatchObject({ code: "lock-lost" });
+});
+
+test.each([
+  ["nothing", true],
+  ["key", true],
+  ["session", true],
+  ["key", false],
+  ["session", false],
+])(
+  "lost fires well before another holds the lock; removed: %s, holder cut off: %s",
+  async (removed, isCutOff) => {
+    const { client, other, get, world, link, send, nodes } = await twoClients();
+    const { lost, session } = await get(client.lock("job"));
+    if (isCutOff) link.send = breakOff;
+    await world.run(50);
+    if (removed === "key") await get(other.delete("job"));
+    if (removed === "session")
+      await get(send(new Request(`${nodes[0]}/v1/session/destroy/${session}`, { method: "PUT" })));
+    const waiter = new Waiting(other.lock("job"));
+    await world.until(() => lost.aborted, isCutOff ? 10_000 : 200);
+    await world.run(3_000);
+    expect(waiter.isPending).toBe(true);
+    await world.answer(waiter);
+  },
+);
+
+test("a waiter outlasts the end of its session, and a late release takes nothing from it", async () => {
+  const { client, get, world, link, send, sessions } = await twoClients();
+  const old = await get(client.lock("job", { lockDelayMs: 0 }));
+  const onRetry = vi.fn();
+  const waiter = new Waiting(client.lock("job", { onRetry }));
+  await world.run(100);
+  link.send = breakOff;
+  await world.until(() => sessions().length === 0);
+  link.send = send;
+  const { session } = await world.answer(waiter);
+  await get(old.release());
+  expect(await get(client.get("job"))).toMatchObject({ session });
+  expect(onRetry).toHaveBeenCalled();
+});
+
+test("without Symbol.asyncDispose a lock has the symbol that compilers use", async () => {
+  const { client, get } = await twoClients();
+  const names = Object.getOwnPropertyNames(Symbol).filter(
+    (name) => !["asyncDispose", "name", "length"].includes(name),
+  );
+  vi.stubGlobal(
+    "Symbol",
+    Object.assign(
+      Symbol.bind(null),
+      Object.fromEntries(names.map((name) => [name, Reflect.get(Symbol, name)])),
+    ),
+  );
+  const lock = await get(client.lock("job"));
+  expect(Reflect.get(lock, Symbol.for("Symbol.asyncDispose"))).toBe(lock.release);
+});
+
+test("elect leads again after a loss, resigns at its signal, and ends as its function does", async () => {
+  const { client, other, get, world, sessions } = await twoClients();
+  const stop = new AbortController();
+  const events: string[] = [];
+  const lead = async ({ lost }: Lock) => {
+    events.push("leads");
+    await new Promise((resolve) => lost.addEventListener("abort", resolve));
+    await pause(200);
+    events.push("ends");
+    lost.throwIfAborted();
+  };
+  const first = client.elect("boss", lead, { signal: stop.signal }).catch((reason: unknown) => reason);
+  await world.until(() => events.length === 1);
+  await get(other.delete("boss"));
+  await world.until(() => events.length === 3, 1_000);
+  const second = other.elect("boss", () => events.join());
+  stop.abort("enough");
+  expect(await get(Promise.all([first, second]))).toEqual(["enough", "leads,ends,leads,ends"]);
+  await expect(get(client.elect("boss", breakOff))).rejects.toThrow(TypeError);
+  expect(sessions()).toEqual([]);
+});
+
+test("a watch tells once that it is in touch again, although nothing has changed", async () => {
+  const { client, get, world, intercept } = await twoClients();
+  const told: string[] = [];
+  const watch = client.watch("x", {
+    waitMs: 100,
+    onRetry: () => told.push("away"),
+    onReconnect: () => told.push("back"),
+  });
+  await get(watch.next());
+  intercept("/kv", breakOff);
+  void watch.next();
+  await world.run(500);
+  expect(told).toEqual(["away", "back"]);
+  await watch.return();
+});
+
+test("the leader's look shows holders, lock-delays and their times, and only a few", async () => {
+  const { client, get, world, send, nodes } = await twoClients();
+  const { session } = await get(client.lock("job", { holder: "me" }));
+  const seen = async () => (await lookAt(world.leader)).locks;
+  const job = { key: "job", holder: "me", session };
+  expect((await seen())?.shown).toContainEqual({
+    ...job,
+    isDelayed: false,
+    leftMs: expect.closeTo(19_000, -3),
+  });
+  await get(
+    client.txn(Array.from({ length: 99 }, (_, n) => ({ verb: "lock", key: `k${n}`, value: "", session }))),
+  );
+  await get(send(new Request(`${nodes[0]}/v1/session/destroy/${session}`, { method: "PUT" })));
+  expect((await seen())?.shown).toContainEqual({
+    ...job,
+    isDelayed: true,
+    leftMs: expect.closeTo(13_000, -3),
+  });
+  expect(await seen()).toMatchObject({ hasMore: true, shown: { length: 40 } });
+});
+
+test("elect does not run a function again that has released the lock itself", async () => {
+  const { client, get, sessions } = await twoClients();
+  let runs = 0;
+  const lead = async (lock: Lock) => {
+    if (++runs === 1) await lock.release();
+    return runs;
+  };
+  expect([await get(client.elect("boss", lead)), sessions()]).toEqual([1, []]);
+});

@@ -1,0 +1,102 @@
+import { expect, test } from "vitest";
+import type { Entry } from "../../../shared/client/entry.ts";
+import { breakOff, twoClients } from "./lock-support.ts";
+
+const addOne = (entry: Entry | null): string => String(Number(entry?.text() ?? 0) + 1);
+
+test("update creates, changes, leaves and deletes a key, keeps its flags, and leaves nothing else", async () => {
+  const { client, get, sessions } = await twoClients();
+  expect(await get(client.update("n", addOne))).toEqual(await get(client.get("n")));
+  await get(client.put("n", "5", { flags: 2n ** 64n - 1n }));
+  const changed = await get(client.update("n", (entry) => entry?.value.fill(55)));
+  const stored = await get(client.get("n"));
+  expect([stored, stored?.text(), stored?.exactFlags]).toEqual([changed, "7", 2n ** 64n - 1n]);
+  for (const same of ["7", undefined]) expect(await get(client.update("n", () => same))).toEqual(stored);
+  await expect(get(client.update("n", breakOff))).rejects.toThrow(TypeError);
+  expect(await get(client.update("n", () => null))).toBeNull();
+  expect([await get(client.keys("")), sessions()]).toEqual([[], []]);
+});
+
+test.each([true, false])(
+  "no answer, and another client adds one too; the write had arrived: %s",
+  async (arrives) => {
+    const { client, other, get, send, intercept } = await twoClients();
+    intercept("/txn", async (request) => {
+      if (arrives) await send(request);
+      await other.update("n", addOne);
+      return breakOff();
+    });
+    expect((await get(client.update("n", addOne)))?.text()).toBe(arrives ? "1" : "2");
+    expect((await get(client.get("n")))?.text()).toBe("2");
+  },
+);
+
+test("a proxy's second copy does not create a key again that was deleted meanwhile", async () => {
+  const { client, other, get, send, intercept } = await twoClients();
+  intercept("/txn", async (request) => {
+    await send(request.clone());
+    await other.delete("n");
+    return await send(request);
+  });
+  expect((await get(client.update("n", addOne)))?.text()).toBe("1");
+  expect(await get(client.get("n"))).toBeNull();
+});
+
+test("a write that was given up is refused when it comes late, during the call and after it", async () => {
+  const { client, get, send, intercept } = await twoClients();
+  let late: Request | undefined;
+  intercept("/txn", (request) => {
+    late = request;
+    return breakOff();
+  });
+  const change = async (entry: Entry | null) => {
+    if (late) expect((await send(late.clone())).status).toBe(409);
+    return addOne(entry);
+  };
+  expect((await get(client.update("n", change)))?.text()).toBe("1");
+  await get(client.delete("n"));
+  expect((await get(send(late!))).status).toBe(409);
+});
+
+test.each(["timeout", "unsettled"])("an outcome that cannot be found out is unknown: %s", async (why) => {
+  const { client, other, get, send, intercept, link, nodes, sessions, world } = await twoClients();
+  intercept("/txn", async (request) => {
+    await send(request);
+    if (why === "timeout") link.send = breakOff;
+    else await send(new Request(`${nodes[0]}/v1/session/destroy/${sessions()[0]}`, { method: "PUT" }));
+    return breakOff();
+  });
+  await expect(get(client.update("n", addOne))).rejects.toMatchObject({ name: "UnknownOutcomeError" });
+  await world.until(() => sessions().length === 0);
+  expect((await get(other.list(""))).map((entry) => entry.text())).toEqual(["1"]);
+});
+
+test("concurrent updates count exactly while requests and answers are lost and the leader dies", async () => {
+  const { client, other, get, send, link, world } = await twoClients(["A", "B", "C"]);
+  let count = 0;
+  link.send = async (request) => {
+    const number = ++count;
+    if (number === 70) world.leader.crash();
+    if (number % 7 === 0) breakOff();
+    const reply = await send(request);
+    return number % 4 === 0 ? breakOff() : reply;
+  };
+  const all = await get(
+    Promise.all(Array.from({ length: 20 }, () => client.update("n", addOne, { timeoutMs: 50_000 }))),
+  );
+  expect(new Set(all.map((entry) => entry?.text())).size).toBe(20);
+  expect((await get(other.get("n")))?.text()).toBe("20");
+});
+
+test("the time limit and the signal end an update whose function hangs", async () => {
+  const { client, get, sessions } = await twoClients();
+  const hang = () => new Promise<string>(() => undefined);
+  await expect(get(client.update("n", hang, { timeoutMs: 300 }))).rejects.toMatchObject({
+    code: "timeout",
+    outcome: "none",
+  });
+  const stop = new AbortController();
+  setTimeout(() => stop.abort("enough"), 300);
+  await expect(get(client.update("n", hang, { signal: stop.signal }))).rejects.toBe("enough");
+  expect(sessions()).toEqual([]);
+});

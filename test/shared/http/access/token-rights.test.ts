@@ -1,0 +1,223 @@
+import { once } from "node:events";
+import { connect } from "node:net";
+import { expect, test, vi } from "vitest";
+import { LaneHeaders } from "../../../../ec2-node/http/lane-request.ts";
+import { startNode } from "../../../../ec2-node/start-node.ts";
+import { followed, parseSecrets, parseTokens } from "../../../../shared/http/access/credentials.ts";
+import { VERBS } from "../../../../shared/store/locks/transaction.ts";
+import { withDirectory } from "../../storage/support.ts";
+import { Caller } from "../consul/support.ts";
+
+const secretOf = (name: string) => name.repeat(20);
+const line = (name: string, rights: string) => `${name} ${secretOf(name)} ${rights}\n`;
+const TOKENS = line("admin", "all") + line("app", "write:app/ read:config/") + line("backup", "read:*");
+const PRIVATE = /private|cHJpdmF0Z/;
+
+async function open() {
+  const { world, machine } = await Caller.open();
+  const file = { text: TOKENS };
+  const logged: string[] = [];
+  const as = (name: string) =>
+    Object.assign(new Caller(world, machine), {
+      headers: { "x-consul-token": secretOf(name) },
+      options: {
+        token: () => file.text,
+        onForbidden: (_: string, message: string) => logged.push(message),
+        fetch: () => new Response("own"),
+      },
+    });
+  const admin = as("admin");
+  const foreign = await admin.session({ Name: "private" });
+  await admin.put(`kv/private?acquire=${foreign}`, "private");
+  await admin.call("POST", "../command", { cmd: "SET z=private" });
+  await admin.put("kv/config/a", "1");
+  return { world, admin, app: as("app"), backup: as("backup"), foreign, file, logged };
+}
+
+test("a token for app/ reads and writes nothing else, by any route", async () => {
+  const { world, app, foreign, logged } = await open();
+  const own = await app.session();
+  const { lastIndex } = world.leader.status.raft;
+  const writes = (key: string): Parameters<Caller["call"]>[] => [
+    ...["", "?cas=0", `?acquire=${own}`, `?release=${own}`].map((query): [string, string] => [
+      "PUT",
+      `kv/${key}${query}`,
+    ]),
+    ["DELETE", `kv/${key}`],
+    ["DELETE", `kv/${key}?recurse`],
+    [
+      "POST",
+      "kv",
+      {
+        ops: [
+          { put: "app/a", value: "" },
+          { put: key, value: "" },
+        ],
+      },
+    ],
+    ["POST", "kv", { ops: [{ delete: key, recurse: true }] }],
+    ["POST", "../command", { cmd: `SET ${key}=1` }],
+    ["POST", "../client", { cmd: `DEL ${key}` }],
+    ["POST", "../client_command", { cmd: `CAS ${key} 1 2` }],
+    ["PUT", "txn", [{ KV: { Verb: "set", Key: key } }]],
+  ];
+  const reads = [
+    "kv/private",
+    "kv/private?raw&stale",
+    "kv/private?index=9",
+    "kv/?recurse",
+    "kv/app?keys",
+    "backup",
+    "backup?stale",
+    "../own",
+  ];
+  const refused: Parameters<Caller["call"]>[] = [
+    ...[
+      "private",
+      "app",
+      "config/a",
+      ".raft-lite/locks/private",
+      `.raft-lite/receipts/${foreign}/0`,
+      `.raft-lite/receipts/${own}/0`,
+    ].flatMap(writes),
+    ...reads.map((path): [string, string] => ["GET", path]),
+    ...VERBS.map((Verb): [string, string, object] => [
+      "PUT",
+      "txn",
+      [{ KV: { Verb: "get", Key: "app/a" } }, { KV: { Verb, Key: "private", Session: own } }],
+    ]),
+    ["HEAD", "kv/private"],
+    ["POST", "../command", { cmd: "GET private" }],
+    ["PUT", `kv/app/a?acquire=${foreign}`],
+    ["PUT", `session/destroy/${foreign.toUpperCase()}`],
+    ["PUT", `session/renew/${foreign}`],
+    ["DELETE", "members/A"],
+  ];
+  for (const request of refused)
+    expect((await app.call(...request)).status, JSON.stringify(request)).toBe(403);
+  expect(world.leader.status.raft.lastIndex).toBe(lastIndex);
+  expect(logged).toHaveLength(refused.length);
+  expect(logged[0]).toBe('Permission denied: token app may not write "private"');
+  expect(logged.join()).not.toContain(secretOf("app"));
+});
+
+test("the status, the page and the list of sessions show it nothing of others", async () => {
+  const { world, admin, app, foreign } = await open();
+  for (const caller of [admin, app]) Object.assign(caller, { machine: world.leader });
+  const keys = ["", "pri", "IVA"].map((search) => `observe/keys?search=${search}`);
+  for (const path of ["../status?log=all", "observe", ...keys, "session/list", `session/info/${foreign}`]) {
+    expect((await admin.get(path)).text, path).toMatch(PRIVATE);
+    expect(await app.get(path), path).toMatchObject({
+      status: 200,
+      text: expect.not.stringMatching(PRIVATE),
+    });
+  }
+  for (const search of ["", "con", "config/a", "FIG"])
+    expect((await app.get(`observe/keys?search=${search}`)).body).toMatchObject([{ key: "config/a" }]);
+});
+
+test("it has all of its own", async () => {
+  const { app, backup } = await open();
+  const own = await app.session({ TTL: "10s" });
+  expect((await app.put(`kv/app/a?acquire=${own}`, "1")).text).toBe("true");
+  expect((await app.txn({ Verb: "get-tree", Key: "config/" }, { Verb: "set", Key: "app/b" })).status).toBe(
+    200,
+  );
+  expect((await app.get("kv/app/?keys")).body).toEqual(["app/a", "app/b"]);
+  expect((await app.get("session/list")).body).toMatchObject([{ ID: own }]);
+  expect((await app.put(`session/renew/${own}`)).status).toBe(200);
+  await app.put(`session/destroy/${own}`);
+  expect((await app.get("session/list")).body).toEqual([]);
+  expect((await backup.get("../status")).text).toMatch(PRIVATE);
+  expect((await backup.put("session/create")).status).toBe(403);
+});
+
+test("a watcher whose token was withdrawn does not get the change", async () => {
+  const { world, admin, app, file } = await open();
+  const waiting = await app.blocked(`kv/config/a?index=${(await app.get("kv/config/a")).index}`);
+  file.text = line("admin", "all");
+  await admin.put("kv/config/a", "private");
+  expect(await world.answer(waiting)).toMatchObject({ status: 401 });
+});
+
+test("a list of tokens may have comments, tabs, stars and any line ends", () => {
+  const text = `# who\r\n\r\n  app\t${secretOf("app")}  write:app/* read:a%20b # why\r`;
+  expect(parseTokens("file", text)).toMatchObject([{ name: "app", read: ["app/", "a b"], write: ["app/"] }]);
+  expect(parseTokens("file", "#one")).toMatchObject([{ secret: "#one", hasAll: true }]);
+  expect(parseSecrets("file", `old\r\n${secretOf("new")}\r\n`)).toEqual(["old", secretOf("new")]);
+});
+
+test.each([
+  [line("app", ""), "line 1 of the file must be a name, a secret and rights"],
+  [`${line("app", "all")}read:wrapped/`, "line 2"],
+  [`${secretOf("app")} app all`, "must begin with a name"],
+  ["app short all", "at least 25"],
+  [line("app", "write: app/"), "word 3 in line 1"],
+  [line("app", "all read:a"), "word 3"],
+  [line("app", "write:a/,b/"), "one prefix"],
+  [line("app", "write:%"), "percent-encoding"],
+  [line("app", "all").repeat(2), "the secret of an earlier line"],
+  [`${"Zg".repeat(32)}\nZg==`, "must be one line"],
+  ["# no token", "nothing but comments"],
+  [`#old\n${secretOf("app")}`, "no comment"],
+])("mistake %# is named, and no secret", (text, words) => {
+  expect(() => parseTokens("file", text)).toThrow(words);
+  expect(() => parseTokens("file", text)).not.toThrow(secretOf("app"));
+});
+
+test.each(["admin", "#tokens\n", secretOf("app"), `app\n${secretOf("app")}`])(
+  "what is left of a list, %j, does not become a token with all rights",
+  (rest) => {
+    let text = TOKENS;
+    const present = followed(
+      () => text,
+      (read) => parseTokens("file", read),
+    );
+    const before = present();
+    for (text of ["", rest]) expect(present()).toBe(before);
+    text = `${secretOf("new")}\n`;
+    expect(present()).toMatchObject([{ secret: secretOf("new") }]);
+  },
+);
+
+test("a comment gives no rights, whichever characters it has", () => {
+  expect(parseTokens("file", line("app", "read:a # not\u2028write:*"))).toMatchObject([{ write: [] }]);
+});
+
+test("on the fast lane each request of a connection has the rights of its own token", () =>
+  withDirectory(async (dataDir) => {
+    await using node = await startNode({
+      id: "A",
+      port: 0,
+      dataDir,
+      token: TOKENS,
+      secret: secretOf("nodes"),
+    });
+    await node.execute("SET private=1");
+    const onLane = vi.spyOn(LaneHeaders.prototype, "get");
+    const socket = connect(Number(new URL(node.url).port), "127.0.0.1");
+    const status = async (name: string, request: string, body = "") => {
+      onLane.mockClear();
+      const length = body && `content-length: ${body.length}\r\n`;
+      socket.write(
+        `${request} HTTP/1.1\r\nhost: localhost\r\nx-consul-token: ${secretOf(name)}\r\n${length}\r\n${body}`,
+      );
+      const reply = String(await once(socket, "data"));
+      expect(onLane).toHaveBeenCalled();
+      return Number(reply.split(" ")[1]);
+    };
+    for (const [request, body] of [
+      ["GET /v1/kv/private"],
+      ["PUT /v1/kv/private", "2"],
+      ["PUT /v1/kv/private?cas=1", "2"],
+      ["POST /v1/kv", '{"ops":[{"delete":"private"}]}'],
+      ["POST /command", '{"cmd":"GET private"}'],
+      ["DELETE /v1/kv/private"],
+    ] as [string, string?][]) {
+      for (const name of ["admin", "admin", "app"])
+        expect(await status(name, request, body), request).toBe(name === "app" ? 403 : 200);
+    }
+    expect(await status("app", "PUT /v1/kv/app%2F..%2Fprivate", "3")).toBe(200);
+    expect(await status("admin", "GET /v1/kv/private")).toBe(404);
+    socket.destroy();
+  }));

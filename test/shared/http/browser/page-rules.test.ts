@@ -1,0 +1,258 @@
+import { describe, expect, test } from "vitest";
+import { isFromBrowser } from "../../../../shared/http/browser/browser-request.ts";
+import type { PageRefusal, PageRules } from "../../../../shared/http/browser/page-rules.ts";
+import { admitPage } from "../../../../shared/http/browser/page-rules.ts";
+
+/** Which requests are browsers', and which of those may pass. Headers are those that browsers really send. */
+
+const MEMBERS = [
+  "http://127.0.0.1:8000",
+  "http://127.0.0.1:8001",
+  "http://b.lan:8001",
+  "https://edge.example/A",
+];
+const RULES: PageRules = {
+  members: () => MEMBERS,
+  allowOrigins: ["https://tools.example", "chrome-extension://abc"],
+  hostNames: ["raft.example"],
+};
+const EVIL = "https://evil.example";
+const LANGUAGE = { "accept-language": "en-US,en;q=0.9" };
+
+type Sent = Readonly<Record<string, string>>;
+
+function judge(sent: Sent, method = "GET", rules = RULES): string | null {
+  const headers = { host: "127.0.0.1:8000", ...sent };
+  try {
+    return admitPage(new Request("http://127.0.0.1:8000/v1/kv/x", { method, headers }), rules);
+  } catch (error) {
+    expect(error).toMatchObject({ code: "cross-site", status: 403 });
+    return "refused";
+  }
+}
+
+describe("a program's request passes under any name", () => {
+  test.each<[string, Sent]>([
+    ["curl's", { accept: "*/*", "user-agent": "curl/8.5.0" }],
+    ["a balancer's", { "x-forwarded-for": "10.0.0.9" }],
+    ["Consul's client for Go", { "accept-encoding": "gzip" }],
+    [
+      "Node's fetch",
+      { "accept-language": "*", "sec-fetch-mode": "cors", "accept-encoding": "gzip, deflate" },
+    ],
+    ["Deno's fetch", { accept: "*/*", "accept-language": "*", "accept-encoding": "gzip,br" }],
+    [
+      "one that calls itself Mozilla",
+      { "user-agent": "Mozilla/5.0 (Windows NT 10.0; en-US) PowerShell/7.4.0" },
+    ],
+  ])("%s", (_who, sent) => {
+    for (const host of ["127.0.0.1:8000", "anything.example", "h:99999"]) {
+      expect(isFromBrowser(new Headers({ host, ...sent }))).toBe(false);
+      for (const method of ["GET", "PUT", "POST", "DELETE", "OPTIONS"]) {
+        expect(judge({ host, ...sent }, method)).toBeNull();
+      }
+    }
+  });
+});
+
+const navigation = { "sec-fetch-mode": "navigate", "sec-fetch-dest": "document" };
+
+describe("a browser's request", () => {
+  test.each<[string, string, Sent, string | null]>([
+    ["a typed address", "GET", { "sec-fetch-site": "none", ...navigation }, null],
+    ["a followed link", "GET", { "sec-fetch-site": "cross-site", ...navigation }, null],
+    [
+      "a link within a frame",
+      "GET",
+      { "sec-fetch-site": "cross-site", ...navigation, "sec-fetch-dest": "iframe" },
+      "refused",
+    ],
+    ["a form sent here", "POST", { origin: EVIL, "sec-fetch-site": "cross-site", ...navigation }, "refused"],
+    [
+      "a form without an origin",
+      "POST",
+      { origin: "null", "sec-fetch-site": "cross-site", ...navigation },
+      "refused",
+    ],
+    [
+      "a form of a browser that says less",
+      "POST",
+      { "sec-fetch-site": "cross-site", ...navigation },
+      "refused",
+    ],
+    [
+      "an image",
+      "GET",
+      { "sec-fetch-site": "cross-site", "sec-fetch-mode": "no-cors", "sec-fetch-dest": "image" },
+      "refused",
+    ],
+    [
+      "a simple POST",
+      "POST",
+      { origin: EVIL, "sec-fetch-site": "cross-site", "sec-fetch-mode": "no-cors" },
+      "refused",
+    ],
+    ["a simple POST of an older browser", "POST", { origin: EVIL }, "refused"],
+    ["a preflight", "OPTIONS", { origin: EVIL, "access-control-request-method": "PUT" }, "refused"],
+    ["a file or a sandbox", "GET", { origin: "null", "sec-fetch-site": "cross-site" }, "refused"],
+    [
+      "the node's own page",
+      "PUT",
+      { origin: "http://127.0.0.1:8000", "sec-fetch-site": "same-origin" },
+      null,
+    ],
+    [
+      "its form, which keeps its origin to itself",
+      "POST",
+      { origin: "null", "sec-fetch-site": "same-origin" },
+      null,
+    ],
+    ["its own page in an older browser", "POST", { origin: "http://127.0.0.1:8000" }, null],
+    [
+      "its own page behind a proxy with TLS",
+      "POST",
+      { host: "raft.example", origin: "https://raft.example" },
+      null,
+    ],
+    [
+      "another port of this machine",
+      "POST",
+      { origin: "http://127.0.0.1:3000", "sec-fetch-site": "same-site" },
+      "refused",
+    ],
+    ["the same in an older browser", "POST", { origin: "http://127.0.0.1:3000" }, "refused"],
+    ["an image on it", "GET", { "sec-fetch-site": "same-site" }, "refused"],
+    [
+      "another scheme on the same port",
+      "POST",
+      { origin: "https://127.0.0.1:8000", "sec-fetch-site": "cross-site" },
+      "refused",
+    ],
+    ["a word that no browser knows yet", "GET", { "sec-fetch-site": "near" }, "refused"],
+    ["an extension", "POST", { origin: "chrome-extension://xyz", "sec-fetch-site": "none" }, "refused"],
+  ])("%s", (_what, method, sent, expected) => {
+    expect(judge(sent, method)).toBe(expected);
+  });
+
+  test.each([
+    "https://tools.example",
+    "chrome-extension://abc",
+    "http://127.0.0.1:8001",
+    "http://localhost:8001",
+    "http://[::1]:8001",
+    "http://b.lan:8001",
+    "https://edge.example",
+  ])("of a page at %s, which is named or a member's, is answered so that it can read", (origin) => {
+    for (const site of ["same-site", "cross-site"]) {
+      for (const method of ["GET", "PUT", "OPTIONS"]) {
+        expect(judge({ origin, "sec-fetch-site": site }, method)).toBe(origin);
+      }
+    }
+  });
+
+  test.each([
+    "http://tools.example",
+    "https://tools.example:8443",
+    "https://tools.example.evil.example",
+    "https://more.tools.example",
+    "http://b.lan",
+    "http://c.lan:8001",
+    "https://localhost:8001",
+    "nonsense",
+    "",
+  ])("of a page at %j, which only looks like one, is refused", (origin) => {
+    expect(judge({ origin, "sec-fetch-site": "cross-site" })).toBe("refused");
+  });
+
+  test("of a member's page is known by the name under which the machine was reached", () => {
+    const sent = { host: "192.168.1.5:8000", "sec-fetch-site": "same-site" };
+    expect(judge({ ...sent, origin: "http://192.168.1.5:8001" })).toBe("http://192.168.1.5:8001");
+    expect(judge({ ...sent, origin: "http://192.168.1.6:8001" })).toBe("refused");
+  });
+});
+
+describe("the name in Host", () => {
+  const sameOrigin = (host: string): Sent => ({ host, origin: `http://${host}`, ...LANGUAGE });
+
+  test.each([
+    "127.0.0.1",
+    "10.1.2.3:8000",
+    "[::1]:8000",
+    "[fd00::1]",
+    "localhost:8000",
+    "LOCALHOST",
+    "b.lan:9999",
+    "edge.example",
+    "raft.example:80",
+  ])("%s is the node's", (host) => {
+    expect(judge(sameOrigin(host), "POST")).toBeNull();
+    expect(judge({ host, ...LANGUAGE })).toBeNull();
+  });
+
+  test.each([
+    "evil.example:8000",
+    "127.0.0.1.nip.example",
+    "localhost.evil.example",
+    "more.raft.example",
+    "h:99999",
+  ])("%s is not", (host) => {
+    expect(judge(sameOrigin(host), "POST")).toBe("refused");
+    expect(judge({ host, "sec-fetch-site": "same-origin" })).toBe("refused");
+    expect(judge({ host, "sec-fetch-site": "none", ...navigation })).toBe("refused");
+    // After DNS rebinding a page reads so: no Origin, no Sec-Fetch, and what it can change is changed.
+    for (const sent of [
+      LANGUAGE,
+      { "accept-language": "" },
+      { "accept-language": "*", "accept-encoding": "identity" },
+    ]) {
+      expect(judge({ host, ...sent })).toBe("refused");
+    }
+  });
+});
+
+describe("a refusal says what to type", () => {
+  const refusalOf = (sent: Sent, rules: Partial<PageRules> = {}) => {
+    const refusals: PageRefusal[] = [];
+    judge(sent, "POST", { ...RULES, ...rules, onRefused: (refusal) => refusals.push(refusal) });
+    expect(refusals).toHaveLength(1);
+    return refusals[0]!;
+  };
+
+  test("for the page's origin", () => {
+    expect(refusalOf({ origin: "http://localhost:3000" })).toEqual({
+      site: "http://localhost:3000",
+      message:
+        "a page of http://localhost:3000 may not ask this node; --allow-origin http://localhost:3000 allows it",
+    });
+  });
+
+  test("for the origin that the referrer tells", () => {
+    const { site } = refusalOf({ "sec-fetch-site": "cross-site", referer: "http://a.example/path?secret" });
+    expect(site).toBe("http://a.example");
+  });
+
+  test("for a name", () => {
+    const { message } = refusalOf({ host: "raft.lan:8000", "sec-fetch-site": "none" });
+    expect(message).toBe(
+      "a browser asked for this node under raft.lan, which is none of its names; if it is one, --host-name raft.lan allows it",
+    );
+  });
+
+  test("in the words of another host", () => {
+    const settingText = (name: string, value: string) => `${name}=${value}`;
+    expect(refusalOf({ origin: EVIL }, { settingText }).message).toMatch(
+      /; allow-origin=https:\/\/evil.example allows/,
+    );
+  });
+
+  test.each(["http://$(reboot).evil.example", "http://a;reboot.example", "null"])(
+    "but repeats nothing like %s",
+    (origin) => {
+      const { site, message } = refusalOf({ origin });
+      expect(site).toBeNull();
+      expect(message).toBe(
+        "a page of another site may not ask this node; --allow-origin ORIGIN allows it, with the page's own origin",
+      );
+    },
+  );
+});

@@ -1,0 +1,16 @@
+import { expect, test } from "vitest";
+import { Caller } from "./support.ts";
+
+test("keys differ from Consul's as docs/consul.md says", async () => {
+  const api = await Caller.open("A");
+  await api.put("kv/a//b?ns=one", "1");
+  api.headers = { "x-consul-namespace": "two" };
+  expect((await api.get("kv/?keys&ns=two")).body).toEqual(["a//b"]);
+  expect(await api.get("kv/a/b?raw")).toMatchObject({ status: 404, body: { status: 404 } });
+
+  const { index } = await api.get("kv/a//b");
+  const answer = api.send("GET", `kv/a//b?raw&index=${index}&wait=0s`);
+  const before = api.world.now;
+  expect((await api.world.answer(answer)).text).toBe("1");
+  expect(api.world.now - before).toBeLessThan(1000);
+});

@@ -1,0 +1,99 @@
+import { expect } from "vitest";
+import { createHandler } from "../../../../shared/http/handler.ts";
+import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
+import type { Machine } from "../../node/support/machine.ts";
+import { Waiting } from "../../node/support/waiting.ts";
+import type { World } from "../../node/support/world.ts";
+import { cluster } from "../../node/support/world.ts";
+import type { Row } from "../kv/support.ts";
+
+export interface Answer {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  /** X-Consul-Index. */
+  readonly index: number;
+  readonly text: string;
+  /** undefined unless it is JSON. */
+  readonly body: unknown;
+}
+
+export const UNKNOWN_SESSION = "00000000-0000-4000-8000-000000000000";
+
+/** A client of one node in virtual time. Paths begin after /v1/. */
+export class Caller {
+  readonly world: World;
+  readonly machine: Machine;
+  headers: Record<string, string> = {};
+  options: HandlerOptions = {};
+
+  /** At a follower, if there is one. */
+  static async open(ids = "ABC"): Promise<Caller> {
+    const world = await cluster([...ids]);
+    await world.until(() => world.machines.every(({ store }) => store.hasLocks));
+    return new Caller(world, world.followers[0] ?? world.leader);
+  }
+
+  constructor(world: World, machine: Machine) {
+    this.world = world;
+    this.machine = machine;
+  }
+
+  /** An object is sent as JSON. */
+  send(method: string, path: string, content?: string | object): Waiting<Answer> {
+    const { node, store, address } = this.machine;
+    const body = typeof content === "object" ? JSON.stringify(content) : (content ?? null);
+    const request = new Request(`${address}/v1/${path}`, { method, body, headers: this.headers });
+    // A handler that has done much work pauses by a real timer, so each request has its own.
+    return new Waiting(createHandler(node, store, this.options)(request).then(toAnswer));
+  }
+
+  call(method: string, path: string, content?: string | object): Promise<Answer> {
+    return this.world.answer(this.send(method, path, content));
+  }
+
+  get(path: string): Promise<Answer> {
+    return this.call("GET", path);
+  }
+
+  put(path: string, content: string | object = ""): Promise<Answer> {
+    return this.call("PUT", path, content);
+  }
+
+  txn(...steps: object[]): Promise<Answer> {
+    return this.put(
+      "txn",
+      steps.map((KV) => ({ KV })),
+    );
+  }
+
+  async row(key: string): Promise<Row | undefined> {
+    const { status, body } = await this.get(`kv/${key}`);
+    expect(status).toBeOneOf([200, 404]);
+    return (body as Row[])[0];
+  }
+
+  async session(terms: string | object = ""): Promise<string> {
+    const { status, text, body } = await this.put("session/create", terms);
+    expect(status, text).toBe(200);
+    return (body as { ID: string }).ID;
+  }
+
+  /** A read that has begun to wait for a change. */
+  async blocked(path: string): Promise<Waiting<Answer>> {
+    const before = this.metric("waiting_for_change");
+    const answer = this.send("GET", path);
+    await this.world.until(() => this.metric("waiting_for_change") > before, 1000);
+    return answer;
+  }
+
+  metric(name: string): number {
+    return this.machine.node.metrics().find((one) => one.name === name)?.value ?? Number.NaN;
+  }
+}
+
+async function toAnswer(reply: Response): Promise<Answer> {
+  const headers = Object.fromEntries(reply.headers);
+  const text = await reply.text();
+  const body: unknown = headers["content-type"]?.includes("json") ? JSON.parse(text) : undefined;
+  return { status: reply.status, headers, index: Number(headers["x-consul-index"]), text, body };
+}

@@ -1,0 +1,29 @@
+import { expect, test } from "vitest";
+import { Caller } from "../consul/support.ts";
+
+test("a read with an empty ?index or ?wait is answered as one without", async () => {
+  const api = await Caller.open("A");
+  await api.put("kv/a", "1");
+  const id = await api.session();
+  const paths = ["kv/a?", "kv/b?", "kv/?recurse&", "session/list?", `session/info/${id}?`, "session/node/A?"];
+  for (const path of paths) {
+    const plain = await api.get(path);
+    for (const query of ["index=", "index", "wait=", "index=&wait=", "index=&wait=1m"])
+      expect(await api.get(path + query), path + query).toEqual(plain);
+  }
+});
+
+test("an index beside an empty ?wait waits for a change", async () => {
+  const api = await Caller.open("A");
+  await api.put("kv/a", "1");
+  const blocked = await api.blocked(`kv/a?raw&index=${(await api.get("kv/a")).index}&wait=`);
+  await api.put("kv/a", "2");
+  expect((await api.world.answer(blocked)).text).toBe("2");
+});
+
+test("a write takes them too, and an empty ?wait does not hide an index that was meant as a guard", async () => {
+  const api = await Caller.open("A");
+  for (const query of ["index=", "index=&wait="]) expect((await api.put(`kv/a?${query}`)).text).toBe("true");
+  for (const query of ["index=5&wait=", "index=&index=5", "cas="])
+    expect((await api.put(`kv/a?${query}`)).status, query).toBe(400);
+});

@@ -1,0 +1,64 @@
+import { expect, test } from "vitest";
+import { createHandler } from "../../../../shared/http/handler.ts";
+import { httpError } from "../../../../shared/http/http-error.ts";
+import { expositionText } from "../../../../shared/http/observe/metrics-route.ts";
+import { RefusalCounts } from "../../../../shared/node/observe/refusal-counts.ts";
+import { SyncTimes } from "../../../../shared/node/observe/sync-times.ts";
+import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
+import { fakeNode } from "../support.ts";
+
+test("a bucket counts the syncs up to its bound, in seconds", () => {
+  const times = new SyncTimes();
+  for (const ms of [1, 4, 19_995]) times.add(ms);
+  const text = expositionText([times.histogram()]);
+  for (const end of ['"0.0005"} 0', '"0.001"} 1', '"10"} 2', '"+Inf"} 3', "_sum 20", "_count 3"])
+    expect(text).toContain(`${end}\n`);
+});
+
+test("odd codes, and those beyond a hundred, count as other", () => {
+  const counts = new RefusalCounts();
+  counts.add("no such user: Ann");
+  for (let at = 0; at < 200; at++) counts.add(`code-${at}`);
+  const { samples } = counts.family();
+  expect(samples).toHaveLength(100);
+  expect(JSON.stringify(samples)).not.toContain("Ann");
+  expect(samples.reduce((sum, { value }) => sum + value, 0)).toBe(201);
+});
+
+test("labels are escaped", () => {
+  const samples = [{ labels: { a: '"\\\n' }, value: 1 }];
+  expect(expositionText([{ name: "m", help: "", type: "gauge", samples }])).toContain(
+    String.raw`m{a="\"\\\n"} 1`,
+  );
+});
+
+test("/metrics answers while the store is closed", async () => {
+  const reply = await createHandler(fakeNode(), new KeyValueStore())(new Request("http://h/metrics"));
+  expect(reply.status).toBe(200);
+});
+
+test.each([
+  [15, false],
+  [13, true],
+  [-1, true],
+])("/health with %i days of the certificate left names its end: %s", async (days, isNamed) => {
+  const end = new Date(Date.now() + days * 86_400_000);
+  const handler = createHandler(fakeNode(), null, { certificateEndsAt: () => end.getTime() });
+  expect(await (await handler(new Request("http://h/health"))).json()).toEqual({
+    ok: true,
+    node: "A",
+    ...(isNamed && { certificateExpires: end.toISOString() }),
+  });
+});
+
+test("checkPeer guards the nodes' routes alone", async () => {
+  const handler = createHandler(fakeNode(), null, {
+    checkPeer() {
+      throw httpError(403, "stranger", "not a peer");
+    },
+  });
+  for (const path of ["raft", "requestVote", "append_entries", "timeoutNow", "installSnapshot"]) {
+    expect((await handler(new Request(`http://h/${path}`, { method: "POST", body: "{}" }))).status).toBe(403);
+  }
+  expect((await handler(new Request("http://h/status"))).status).toBe(200);
+});

@@ -1,0 +1,239 @@
+import { expect, test } from "vitest";
+import type { DiskSpace } from "../../../shared/node/ports.ts";
+import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";
+import type { Machine } from "./support/machine.ts";
+import { Waiting } from "./support/waiting.ts";
+import type { World, WorldOptions } from "./support/world.ts";
+import { isCaughtUp, World as NewWorld } from "./support/world.ts";
+
+/** What a cluster does whose disks fill up. */
+
+const GB = 1e9;
+const roomy: DiskSpace = { used: 1 * GB, quota: 10 * GB, free: 50 * GB };
+const overQuota: DiskSpace = { ...roomy, used: 9.1 * GB };
+const fileSystemFull: DiskSpace = { ...roomy, free: 0.1 * GB };
+
+const refused = { code: "storage-full", status: 507, details: { outcome: "none" } };
+
+async function cluster(options: WorldOptions = {}): Promise<World> {
+  const world = new NewWorld(["A", "B", "C"], options);
+  for (const machine of world.machines) {
+    machine.disk = roomy;
+    await machine.start();
+  }
+  await world.until(() => world.machines.every((machine) => machine.knowsAll && isCaughtUp(world, machine)));
+  return world;
+}
+
+function setDisks(world: World, disk: DiskSpace): void {
+  for (const machine of world.machines) machine.disk = disk;
+}
+
+/** Long enough for each node to look at its disk, and to tell the others. */
+const noticed = (world: World) => world.run(500);
+
+async function outcomeOf(world: World, node: Machine, cmd: string): Promise<unknown> {
+  const waiting = node.execute(cmd);
+  await world.until(() => !waiting.isPending);
+  return waiting.isRefused ? waiting.error : waiting.value.result;
+}
+
+test.for([
+  ["above nine tenths of the quota", overQuota],
+  ["where the file system is nearly full", fileSystemFull],
+])("%s the leader refuses new values, at every node, and nothing of them is in a log", async ([, disk]) => {
+  const world = await cluster();
+  await world.answer(world.leader.execute("SET x=1"));
+  setDisks(world, disk as DiskSpace);
+  await noticed(world);
+  for (const node of world.machines) {
+    for (const cmd of ["SET y=2", "CAS x 1 2"])
+      expect(await outcomeOf(world, node, cmd)).toMatchObject(refused);
+    await world.answer(node.read());
+    expect(node.store.get("x")?.value).toEqual(new TextEncoder().encode("1"));
+  }
+  expect(await outcomeOf(world, world.followers[0]!, "DEL x")).toBe(1);
+  await noticed(world);
+  // Two commands in all. A full disk keeps the newest alone.
+  for (const node of world.machines) {
+    expect(node.status.commitIndex).toBe(1);
+    expect(node.log.at(-1)).toBe("DEL x");
+  }
+
+  setDisks(world, roomy);
+  await noticed(world);
+  expect(await outcomeOf(world, world.followers[0]!, "SET y=2")).toBe("OK");
+  expect(world.leader.eventsOf("disk").map(({ isFull }) => isFull)).toEqual([true, false]);
+});
+
+test("a leader with a full disk hands over where a majority has room, and only there", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  leader.disk = overQuota;
+  await world.until(() => world.leaders.some((one) => one !== leader));
+  await noticed(world);
+  expect(await outcomeOf(world, leader, "SET x=1")).toBe("OK");
+
+  setDisks(world, overQuota);
+  const next = world.leader;
+  await world.run(30_000);
+  expect(world.leader).toBe(next);
+  expect(next.eventsOf("transfer-started")).toEqual([]);
+});
+
+test("a batch is refused when one of its operations puts a value", async () => {
+  const world = await cluster();
+  setDisks(world, overQuota);
+  await noticed(world);
+  const execute = (...operations: Parameters<typeof encodeOperations>[0]["operations"]) => {
+    const bytes = encodeOperations({ atomic: false, operations });
+    return new Waiting(
+      world.leader.node.execute(OPERATIONS_SCHEMA, bytes, { timeoutMs: 5000, forward: true }),
+    );
+  };
+  const deletion = { type: "delete", key: "x", recurse: false, cas: null } as const;
+  const put = { type: "put", key: "y", value: "", flags: 0, cas: null } as const;
+  const mixed = execute(deletion, put);
+  await world.until(() => !mixed.isPending);
+  expect(mixed.error).toMatchObject(refused);
+  await world.answer(execute(deletion, deletion));
+});
+
+test("one follower with a full disk does not count; with a majority of them new values are refused", async () => {
+  const world = await cluster();
+  const [first, second] = world.followers as [Machine, Machine];
+  first.disk = overQuota;
+  await noticed(world);
+  expect(await outcomeOf(world, first, "SET x=1")).toBe("OK");
+  second.disk = fileSystemFull;
+  await noticed(world);
+  expect(await outcomeOf(world, first, "SET x=2")).toMatchObject(refused);
+  expect(await outcomeOf(world, world.leader, "DEL x")).toBe(1);
+});
+
+test("a follower with a full disk counts when the other one is away", async () => {
+  const world = await cluster();
+  const [full, away] = world.followers as [Machine, Machine];
+  full.disk = overQuota;
+  away.crash();
+  await noticed(world);
+  expect(await outcomeOf(world, world.leader, "SET x=1")).toMatchObject(refused);
+});
+
+test("disks that were full before the cluster went quiet do not count when it wakes", async () => {
+  const world = await cluster({ limits: { quiesceAfterMs: 1000 } });
+  for (const machine of world.followers) machine.disk = overQuota;
+  await noticed(world);
+  expect(await outcomeOf(world, world.leader, "SET x=1")).toMatchObject(refused);
+  await world.until(() => world.machines.every(({ raft }) => raft.quiet));
+  setDisks(world, roomy);
+  await world.run(5000);
+  expect(await outcomeOf(world, world.leader, "SET x=1")).toBe("OK");
+});
+
+test("what was deleted is removed from a full disk at once, and not after thousands of further entries", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const value = "v".repeat(1000);
+  for (let n = 0; n < 20; n++) await world.answer(leader.execute(`SET k${n}=${value}`));
+  for (let n = 0; n < 20; n++) await world.answer(leader.execute(`DEL k${n}`));
+  await world.run(5000);
+  const values = (machine: Machine) => machine.rows.filter((row) => row.includes(value)).length;
+  expect(world.machines.map(values)).toEqual([20, 20, 20]);
+  setDisks(world, overQuota);
+  await world.run(5000);
+  expect(world.machines.map(values)).toEqual([0, 0, 0]);
+});
+
+test("a group of commands does not go beyond the room that was there before it", async () => {
+  const world = await cluster();
+  world.leader.disk = { ...roomy, used: 9 * GB - 1_000_000 };
+  await noticed(world);
+  const value = "v".repeat(100_000);
+  const commands = Array.from({ length: 20 }, (_, n) => world.leader.execute(`SET k${n}=${value}`));
+  await world.until(() => commands.every((one) => !one.isPending));
+  expect(commands.filter((one) => !one.isRefused)).toHaveLength(9);
+});
+
+test("where a value does not fit, smaller ones are refused too, until there is room for more than that", async () => {
+  const world = await cluster();
+  setDisks(world, { ...roomy, used: 9 * GB - 50_000 });
+  await noticed(world);
+  expect(await outcomeOf(world, world.leader, `SET x=${"v".repeat(60_000)}`)).toMatchObject(refused);
+  await noticed(world);
+  expect(await outcomeOf(world, world.leader, "SET x=1")).toMatchObject(refused);
+  expect(world.leader.node.health()).toEqual({ healthy: true, diskFull: true });
+  setDisks(world, roomy);
+  await noticed(world);
+  expect(await outcomeOf(world, world.leader, "SET x=1")).toBe("OK");
+});
+
+test("deletions leave the last part of a disk to terms and votes", async () => {
+  const world = await cluster();
+  world.leader.disk = { ...roomy, free: 10_000_000 };
+  await noticed(world);
+  expect(await outcomeOf(world, world.leader, "DEL x")).toMatchObject(refused);
+  const old = world.leader;
+  old.crash();
+  await world.until(() => world.leaders.length === 1);
+  expect(await outcomeOf(world, world.leader, "SET x=1")).toBe("OK");
+});
+
+test("a command that may be in a log is never reported as refused", async () => {
+  const world = await cluster();
+  const [node] = world.followers as [Machine];
+  const { leader } = world;
+  // The first call arrives, and its answer is lost.
+  const command = node.execute("SET x=1");
+  await world.until(() => leader.log.length === 1);
+  world.part(node, leader);
+  leader.disk = overQuota;
+  await world.run(300);
+  world.heal();
+  expect((await world.answer(command)).result).toBe("OK");
+});
+
+test("a command that may still arrive is not reported as refused for certain", async () => {
+  const world = await cluster();
+  const [node] = world.followers as [Machine];
+  let isFirst = true;
+  // The first call is lost on its way, which its sender cannot know.
+  world.fate = (call) => {
+    if (!isFirst || !call.body.includes('"type":"Forward"')) return "arrives";
+    isFirst = false;
+    return "lost";
+  };
+  setDisks(world, overQuota);
+  await noticed(world);
+  expect(await outcomeOf(world, node, "SET x=1")).toMatchObject({
+    status: 503,
+    details: { outcome: "unknown" },
+  });
+  expect(await outcomeOf(world, node, "SET x=1")).toMatchObject(refused);
+});
+
+test("/health, /status and /metrics show a full disk", async () => {
+  const world = await cluster();
+  const { node } = world.leader;
+  expect(node.health()).toEqual({ healthy: true });
+  world.leader.disk = overQuota;
+  await noticed(world);
+  expect(node.health()).toEqual({ healthy: true, diskFull: true });
+  expect(node.status(0).raft.disk).toMatchObject({ used: 9.1 * GB, quota: 10 * GB, left: 0, full: true });
+  const metrics = Object.fromEntries(node.metrics().map(({ name, value }) => [name, value]));
+  expect(metrics).toMatchObject({ disk_used_bytes: 9.1 * GB, disk_quota_bytes: 10 * GB });
+});
+
+test("/metrics of a quiet node shows the room that is left now", async () => {
+  const world = await cluster({ limits: { quiesceAfterMs: 2000 } });
+  await world.run(10_000);
+  const { leader } = world;
+  const metrics = () => Object.fromEntries(leader.node.metrics().map(({ name, value }) => [name, value]));
+  expect(metrics()).toMatchObject({ quiet: 1, disk_left_bytes: 8 * GB, database_size_bytes: GB });
+  leader.disk = { ...roomy, free: GB, allocated: 2 * GB };
+  expect(metrics()).toMatchObject({
+    quiet: 1,
+    disk_left_bytes: GB - (128 << 20),
+    database_size_bytes: 2 * GB,
+  });
+});

@@ -1,0 +1,230 @@
+import { describe, expect, test } from "vitest";
+import { NO_CONTACT_MS } from "../../../../shared/node/defaults.ts";
+import { EmbeddedNode } from "../../../../shared/node/requests/embedded-node.ts";
+import type { Call, Machine } from "../support/machine.ts";
+import { compaction, write } from "../support/short-logs.ts";
+import { Waiting } from "../support/waiting.ts";
+import type { Fate } from "../support/world.ts";
+import { cluster, isCaughtUp, World } from "../support/world.ts";
+
+/** A node is healthy when it has applied what its leader had committed one election timeout ago. */
+
+/** One entry in a message, so that a slow link takes long for many. */
+const limits = { maxMessageEntries: 1, maxInflightMessages: 1 };
+
+const isHealthy = ({ node }: Machine): boolean => node.health().healthy;
+const hasEntries = ({ body }: Call): boolean => body.includes('"entries":[{');
+const asksForSnapshot = ({ body }: Call): boolean => body.includes("SnapshotRequest");
+const readStale = ({ node, store }: Machine): Promise<boolean> =>
+  new EmbeddedNode(node, store).readStale((one) => one.get("k0") !== null);
+
+/** Sets the network's rule. `isOld`: calls arrive as a leader of 6b8edf9 makes them. */
+function steer(world: World, isOld: boolean, fate: (call: Call, to: Machine | undefined) => Fate): void {
+  world.fate = fate;
+  if (!isOld) return;
+  world.post = (call, settle) =>
+    World.prototype.post.call(
+      world,
+      { ...call, body: call.body.replaceAll(/,"pastCommit":\d+/g, "") },
+      settle,
+    );
+}
+
+/** Runs until `node` is healthy, and returns what it had applied at that moment. */
+async function appliedWhenHealthy(world: World, node: Machine): Promise<number> {
+  await world.until(() => isHealthy(node));
+  return node.raft.appliedIndex;
+}
+
+describe.each([
+  ["today's leader", false],
+  ["a leader that sends no past commit index", true],
+])("under %s", (_name, isOld) => {
+  test("a restarted follower that gets entries slowly is not healthy at any moment before it has them", async () => {
+    const world = await cluster(["A", "B", "C"], { limits });
+    const [node] = world.followers as [Machine];
+    await write(world, 1);
+    await world.run(2000);
+    node.crash();
+    await write(world, 50);
+    await world.run(2000);
+    steer(world, isOld, (call, to) => (to === node && hasEntries(call) ? { afterMs: 200 } : "arrives"));
+    await node.start();
+    const healthy = appliedWhenHealthy(world, node);
+    expect(await healthy).toBe(world.leader.raft.commitIndex);
+    expect(node.node.leaderContactMs()).toBeLessThan(500);
+  });
+
+  test("a follower that falls behind says so, still answers stale reads, and tells their age", async () => {
+    const world = await cluster(["A", "B", "C"], { limits });
+    const [node] = world.followers as [Machine];
+    await write(world, 1);
+    steer(world, isOld, (call, to) => (to === node && hasEntries(call) ? { afterMs: 200 } : "arrives"));
+    await write(world, 50);
+    await world.run(4000);
+    expect(node.node.health()).toEqual({
+      healthy: false,
+      reason: expect.stringMatching(/catching up: \d+ /),
+    });
+    expect(await readStale(node)).toBe(true);
+    expect(node.node.leaderContactMs()).toBeGreaterThan(2000);
+    expect(await appliedWhenHealthy(world, node)).toBe(world.leader.raft.commitIndex);
+  });
+
+  test("all nodes stay healthy under load, also one that is 300 ms away", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    const [far] = world.followers as [Machine];
+    steer(world, isOld, ({ from }, to) => (to === far || from === far ? { afterMs: 300 } : "arrives"));
+    await world.run(2000);
+    for (let n = 0; n < 1000; n++) {
+      leader.execute(`SET k=${n}`);
+      await world.run(5);
+      for (const { node } of world.machines) expect(node.health()).toEqual({ healthy: true });
+    }
+    expect(leader.raft.commitIndex).toBeGreaterThan(990);
+  });
+
+  test("an idle cluster still becomes quiet", async () => {
+    const world = await cluster(["A", "B", "C"], { limits: { quiesceAfterMs: 2000 } });
+    steer(world, isOld, () => "arrives");
+    await write(world, 20);
+    await world.until(() => world.machines.every(({ node }) => node.isQuiet), 10_000);
+    for (const { node } of world.machines) expect(node.health()).toEqual({ healthy: true, quiet: true });
+  });
+});
+
+test("a follower whose applying lags is not healthy, although its log is complete", async () => {
+  const timing = { heartbeatMs: 10, electionTimeoutMinMs: 50, electionTimeoutMaxMs: 100 };
+  const world = await cluster(["A", "B", "C"], { timings: { A: timing, B: timing, C: timing } });
+  const [node] = world.followers as [Machine];
+  node.store.prepare = () => false;
+  const { index } = await world.answer(world.leader.execute("SET k=1"));
+  await world.until(() => node.raft.commitIndex === index);
+  expect(isHealthy(node)).toBe(true);
+  await world.until(() => !isHealthy(node), 2000);
+  expect(node.node.health()).toMatchObject({ reason: expect.stringContaining("not applied yet") });
+  expect(node.raft).not.toHaveProperty("lacksEntries");
+});
+
+describe("a node without data", () => {
+  async function expectNoData(node: Machine): Promise<void> {
+    expect(isHealthy(node)).toBe(false);
+    const noData = { code: "no-data", status: 503 };
+    await expect(readStale(node)).rejects.toMatchObject(noData);
+    await expect(node.node.backup({ stale: true, timeoutMs: 1000, forward: true })).rejects.toMatchObject(
+      noData,
+    );
+  }
+
+  async function join(world: World): Promise<Machine> {
+    const node = world.add("D", ["A"]);
+    node.joins = { stays: true };
+    await node.start();
+    return node;
+  }
+
+  test("is one that reads its first snapshot", async () => {
+    const world = await cluster(["A"], { compaction });
+    await write(world, 200);
+    await world.run(5000);
+    world.fate = (call) => (asksForSnapshot(call) ? "lost" : "arrives");
+    const node = await join(world);
+    await world.until(() => node.eventsOf("snapshot-begun").length > 0);
+    await world.run(3000);
+    expect(node.node.health()).toMatchObject({ reason: "it is reading a snapshot from leader A" });
+    await expectNoData(node);
+    world.heal();
+    await world.until(() => isHealthy(node));
+    expect(await readStale(node)).toBe(true);
+  });
+
+  test("is one that has only the beginning of the log, also after a restart", async () => {
+    const world = await cluster(["A"], { limits });
+    await write(world, 50);
+    world.fate = (call) => (hasEntries(call) ? { afterMs: 200 } : "arrives");
+    const node = await join(world);
+    await world.until(() => node.raft.appliedIndex > 20);
+    await expectNoData(node);
+    node.crash();
+    await node.start();
+    await world.until(() => node.raft.appliedIndex > 30);
+    await expectNoData(node);
+    await world.until(() => isHealthy(node));
+    expect(await readStale(node)).toBe(true);
+  });
+
+  test.each([
+    ["was down", true],
+    ["was cut off", false],
+  ])("is a founder that %s from before the first write, until it has caught up", async (_name, isDown) => {
+    const world = await cluster(["A", "B", "C"], { compaction });
+    const [node] = world.followers as [Machine];
+    await world.run(5000);
+    expect(await readStale(node)).toBe(false);
+    if (isDown) node.crash();
+    else world.isolate(node);
+    await write(world, 100);
+    await world.run(4000);
+    await write(world, 100);
+    world.heal();
+    world.fate = (call) => (asksForSnapshot(call) ? "lost" : "arrives");
+    if (isDown) await node.start();
+    await world.until(() => node.eventsOf("snapshot-begun").length > 0);
+    await expectNoData(node);
+    world.heal();
+    await world.until(() => isHealthy(node));
+    expect(await readStale(node)).toBe(true);
+  });
+
+  test("is one that has found no cluster yet", async () => {
+    const world = new World(["A", "B", "C"]);
+    await world.machine("A").start();
+    await world.run(2000);
+    await expectNoData(world.machine("A"));
+  });
+});
+
+test("a node that reads a later snapshot is not healthy, and answers stale reads as of unknown age", async () => {
+  const world = await cluster(["A", "B", "C"], { compaction });
+  const [node] = world.followers as [Machine];
+  await write(world, 5);
+  await world.run(2000);
+  node.crash();
+  await write(world, 100);
+  await world.run(4000);
+  await write(world, 100);
+  world.fate = (call) => (asksForSnapshot(call) ? "lost" : "arrives");
+  await node.start();
+  await world.until(() => node.eventsOf("snapshot-begun").length > 0);
+  expect(isHealthy(node)).toBe(false);
+  expect(await readStale(node)).toBe(true);
+  expect(node.node.leaderContactMs()).toBe(NO_CONTACT_MS);
+
+  // With the other follower gone, the leader is heard by a majority and can commit nothing.
+  const { leader } = world;
+  world.followers.find((one) => one !== node)!.crash();
+  await world.run(3000);
+  const reason = expect.stringMatching(
+    new RegExp(`^no majority takes the entries.*${node.id} at \\S+ lacks`),
+  );
+  expect(leader.node.health()).toEqual({ healthy: false, reason });
+  world.heal();
+  await world.until(() => isHealthy(node) && isHealthy(leader));
+});
+
+test("a learner that is cut off forgets its leader, lets its readers go, and answers stale reads", async () => {
+  const world = await cluster();
+  const node = world.add("D", ["A"]);
+  node.joins = { stays: true };
+  await node.start();
+  await write(world, 1);
+  await world.until(() => isCaughtUp(world, node) && isHealthy(node));
+  const wait = new Waiting(node.node.wait((wake) => node.store.onChange("x", wake), { waitMs: 300_000 }));
+  world.isolate(node);
+  expect(await world.answer(wait, 1500)).toBe("leader-change");
+  expect([node.status.leader, node.node.leaderContactMs(), isHealthy(node)]).toEqual([null, null, false]);
+  expect(await readStale(node)).toBe(true);
+  world.heal();
+  await world.until(() => isHealthy(node), 2000);
+});

@@ -1,0 +1,153 @@
+import { describe, expect, test } from "vitest";
+import { LogLines } from "../../../../shared/node/observe/log-lines.ts";
+import type { Machine } from "../support/machine.ts";
+import { cluster, World } from "../support/world.ts";
+
+/** What the log says of the causes: of a candidacy, and of there being no leader. */
+
+/** The lines that a machine has printed since its events were last cleared. */
+function linesOf({ id, events }: Machine, format: "text" | "json" = "text"): string[] {
+  const lines: string[] = [];
+  const log = new LogLines({
+    id,
+    format,
+    verbose: false,
+    wallTime: () => 0,
+    write: (line) => lines.push(line),
+  });
+  for (const trace of events) log.report({ now: 0, trace });
+  return lines;
+}
+
+/** The line before the one that says that the machine stands for election. */
+function causeOf(machine: Machine): string | undefined {
+  const lines = linesOf(machine);
+  return lines[lines.findIndex((line) => line.includes("Timeout → Candidate")) - 1];
+}
+
+const isWaiting = (line: string) => line.includes("Waiting for a majority");
+
+describe("a candidacy that no time-out caused has a line before it that says what did", () => {
+  test("the leader's port refuses connections", async () => {
+    const world = await cluster();
+    const { leader, followers } = world;
+    for (const machine of world.machines) machine.events = [];
+    leader.crash();
+    for (const follower of followers) follower.node.peerLost(leader.id);
+    await world.until(() => world.leaders.length > 0);
+    const next = world.leader;
+    expect(causeOf(next)).toBe(`[Node ${next.id}] Leader ${leader.id} is gone: its port refuses connections`);
+    const events = linesOf(next, "json").map((line) => JSON.parse(line));
+    expect(events).toContainEqual(
+      expect.objectContaining({ event: "candidacy-cause", cause: "peer-lost", leader: leader.id }),
+    );
+  });
+
+  test("the leader hands over", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    for (const machine of world.machines) machine.events = [];
+    void leader.node.stop();
+    await world.until(() => world.leaders.some((machine) => machine !== leader));
+    const next = world.leader;
+    expect(causeOf(next)).toBe(`[Node ${next.id}] Leader ${leader.id} hands over`);
+  });
+
+  test("a quiet cluster that lost its memory, and its leader with it, is needed again", async () => {
+    const world = await cluster(["A", "B", "C"], { limits: { quiesceAfterMs: 1_000 } });
+    await world.until(() => world.machines.every(({ node }) => node.isQuiet));
+    for (const machine of world.machines) {
+      machine.crash();
+      await machine.start({ quiet: true });
+      machine.events = [];
+    }
+    await world.answer(world.machine("A").execute("SET x=1"));
+    const { leader } = world;
+    expect(causeOf(leader)).toBe(`[Node ${leader.id}] No leader was found after the quiet time`);
+  });
+
+  test("a candidacy after a time-out has no such line", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    for (const machine of world.machines) machine.events = [];
+    leader.crash();
+    await world.until(() => world.leaders.length > 0);
+    expect(linesOf(world.leader)[0]).toMatch(/Timeout → Candidate/);
+  });
+});
+
+describe("a node without a majority", () => {
+  test("says every ten seconds whom it waits for, and what came of its calls", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    const [gone, silent] = world.followers as [Machine, Machine];
+    leader.events = [];
+    gone.crash();
+    world.isolate(silent);
+    await world.run(40_000);
+    const waiting = linesOf(leader).filter(isWaiting);
+    expect(waiting).toHaveLength(4);
+    for (const line of waiting) {
+      expect(line).toMatch(new RegExp(`^\\[Node ${leader.id}\\] Waiting for a majority: `));
+      expect(line).toContain(`${gone.id} at ${gone.address} refuses connections`);
+      expect(line).toContain(`${silent.id} at ${silent.address} does not answer`);
+    }
+    world.heal();
+    await world.until(() => world.leaders.length > 0);
+    leader.events = [];
+    await world.run(30_000);
+    expect(linesOf(leader).filter(isWaiting)).toEqual([]);
+  });
+
+  test("names by their addresses those that have never been there", async () => {
+    const world = new World(["A", "B", "C"]);
+    const A = world.machine("A");
+    await A.start();
+    await world.run(12_000);
+    expect(linesOf(A).filter(isWaiting)).toEqual([
+      "[Node A] Waiting for a majority: a peer at http://b.example refuses connections, " +
+        "a peer at http://c.example refuses connections",
+    ]);
+  });
+
+  test("gives clients the cause with their error", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    const [one, other] = world.followers as [Machine, Machine];
+    one.crash();
+    other.crash();
+    await world.run(3_000);
+    const cause = new RegExp(`${one.id} at ${one.address} refuses connections`);
+    const requests = [
+      leader.execute("SET x=1", { timeoutMs: 1_000 }),
+      leader.execute("SET x=1", { timeoutMs: 1_000, forward: false }),
+      leader.read({ timeoutMs: 1_000 }),
+    ];
+    await world.until(() => requests.every((request) => !request.isPending));
+    for (const { error } of requests)
+      expect(error).toMatchObject({ code: "no-leader", message: expect.stringMatching(cause) });
+  });
+});
+
+test("the no-leader error includes the problem that /status names", async () => {
+  const world = new World(["A", "B", "C"]);
+  const [A, B] = world.machines as [Machine, Machine];
+  B.peers = ["A"];
+  await A.start();
+  await B.start();
+  await world.until(() => A.raft.problem !== null);
+  const request = A.execute("SET x=1", { timeoutMs: 1_000 });
+  await world.until(() => !request.isPending);
+  expect(request.error).toMatchObject({
+    code: "no-leader",
+    message: expect.stringContaining(A.raft.problem ?? "a problem"),
+  });
+});
+
+test("a quiet cluster does not report that it waits for a peer", async () => {
+  const world = await cluster(["A", "B", "C"], { limits: { quiesceAfterMs: 1_000 } });
+  await world.until(() => world.machines.every(({ node }) => node.isQuiet));
+  for (const machine of world.machines) machine.events = [];
+  await world.run(60_000);
+  expect(world.machines.flatMap((machine) => machine.events)).toEqual([]);
+});

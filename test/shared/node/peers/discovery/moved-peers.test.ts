@@ -1,0 +1,167 @@
+import { describe, expect, test } from "vitest";
+import { exchangeAs } from "../../support/by-hand.ts";
+import { configurationOf, directoryOf, introduction, listOf } from "../../support/directory.ts";
+import type { Machine } from "../../support/machine.ts";
+import { addressOf } from "../../support/machine.ts";
+import { cluster, isCaughtUp } from "../../support/world.ts";
+
+/** Members that are reached elsewhere than the others were told. */
+
+const MOVED = "http://moved.example";
+
+describe("a member that comes back at another address", () => {
+  test("is taken back with its own data directory", async () => {
+    const world = await cluster();
+    const [moved, other] = world.followers as [Machine, Machine];
+    moved.crash();
+    await world.answer(world.leader.execute("SET x=1"));
+    moved.address = MOVED;
+    await moved.start();
+    await world.until(() => isCaughtUp(world, moved));
+    expect(world.leader.raft.peers.map(({ address }) => address).sort()).toEqual(
+      [other.address, MOVED].sort(),
+    );
+
+    // The cluster counts on it.
+    other.crash();
+    await world.answer(world.leader.execute("SET x=2"));
+  });
+
+  test("leads, when it is elected there, and is found by those who forward to it", async () => {
+    const world = await cluster();
+    const [moved, other] = world.followers as [Machine, Machine];
+    moved.crash();
+    moved.address = MOVED;
+    await moved.start();
+    await world.until(() => isCaughtUp(world, moved));
+    world.leader.crash();
+    await world.until(() => world.leaders.length > 0);
+    for (const node of [moved, other]) await world.answer(node.execute(`SET ${node.id}=1`));
+  });
+
+  test("may have swapped addresses with another member", async () => {
+    const world = await cluster();
+    const [one, two] = world.followers as [Machine, Machine];
+    const { leader } = world;
+    for (const machine of [one, two]) machine.crash();
+    [one.address, two.address] = [two.address, one.address];
+    one.peers = [leader.id, one.id];
+    two.peers = [leader.id, two.id];
+    await one.start();
+    await two.start();
+    await world.until(() => world.machines.every((machine) => isCaughtUp(world, machine)));
+    await world.answer(world.leader.execute("SET x=1"));
+  });
+});
+
+test("no message goes to an address that a caller announced until the member answers there", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [lost, other] = world.followers as [Machine, Machine];
+  const { storeId } = lost.raft;
+  lost.crash();
+  const heard: { readonly messages: readonly unknown[] }[] = [];
+  const stranger = {
+    version: 1,
+    clusterId: leader.raft.clusterId,
+    id: lost.id,
+    storeId: "another",
+    messages: [],
+  };
+  world.fate = ({ address, body }) => {
+    if (address !== MOVED) return "arrives";
+    heard.push(JSON.parse(body) as { messages: unknown[] });
+    return { reply: { status: 200, body: JSON.stringify(stranger) } };
+  };
+  exchangeAs(other, leader, [], { id: lost.id, storeId, address: MOVED });
+  await world.run(10_000);
+  expect(heard.length).toBeGreaterThan(0);
+  expect(heard.flatMap(({ messages }) => messages)).toEqual([]);
+  expect(leader.raft.peers.find(({ id }) => id === lost.id)?.address).toBe(lost.address);
+});
+
+describe("the address that a member announces", () => {
+  /** N, in a cluster with B, which it cannot reach where it is listed. */
+  function missing(usual = addressOf("B")) {
+    const directory = directoryOf([{ address: usual, id: "B" }], { clusterId: "cluster" });
+    directory.setConfiguration(configurationOf(["N", "B"]));
+    directory.recordSilence(usual);
+    const B = (address?: string) =>
+      introduction("B", { clusterId: "cluster", ...(address !== undefined && { address }) });
+    const asked = (address: string, from?: string) => {
+      directory.recordCall(B(address), "", from);
+      for (let call = 0; call < 3; call++) directory.moved.recordOutcome("B", false);
+      return directory.addressesToAsk().filter((one) => one !== usual);
+    };
+    return { directory, B, asked };
+  }
+
+  test.each([
+    [":8003", "10.0.0.7", "http://10.0.0.7:8003"],
+    [":8003", "::ffff:10.0.0.7", "http://10.0.0.7:8003"],
+    [":8003", "fd00::7", "http://[fd00::7]:8003"],
+    ["https://b.example/raft/", "10.0.0.7", "https://b.example/raft"],
+  ])("%s from %s is %s", (address, from, url) => {
+    expect(missing().asked(address, from)).toEqual([url]);
+  });
+
+  test.each([
+    [":8003", undefined],
+    [":nonsense", "10.0.0.7"],
+    ["ftp://b.example", "10.0.0.7"],
+    ["b.example:1", "10.0.0.7"],
+    ["http://", "10.0.0.7"],
+  ])("%s from %s is none", (address, from) => {
+    expect(missing().asked(address, from)).toEqual([]);
+  });
+
+  test("is not asked in the clear where the usual one has TLS, nor by port where a proxy is in between", () => {
+    expect(missing("https://b.example").asked("http://b.example:1")).toEqual([]);
+    expect(missing("https://b.example").asked(":1", "10.0.0.7")).toEqual([]);
+    expect(missing("https://b.example").asked("https://c.example")).toEqual(["https://c.example"]);
+    expect(missing("http://proxy.example/B").asked(":1", "10.0.0.7")).toEqual([]);
+  });
+
+  test("gives way to the listed one as soon as that leads to the member again", () => {
+    const { directory, B, asked } = missing();
+    expect(directory.addressOf("B")).toBe(addressOf("B"));
+    expect(asked(MOVED)).toEqual([MOVED]);
+    expect(directory.addressOf("B")).toBe(addressOf("B"));
+    expect(directory.recordAnswer(MOVED, B(MOVED))).toBe(null);
+    expect(directory.addressOf("B")).toBe(MOVED);
+    directory.recordStart(B(MOVED).storeId, true);
+    expect(directory.addressesToAsk()).toEqual([addressOf("B")]);
+    expect(directory.recordAnswer(addressOf("B"), B(MOVED))).toBe(null);
+    expect(directory.addressOf("B")).toBe(addressOf("B"));
+    expect(directory.addressesToAsk()).toEqual([]);
+  });
+
+  test("does not bypass a cut link: it counts only if it differs from the one announced at the last contact", () => {
+    const { directory, B, asked } = missing("http://10.0.0.7:9003");
+    directory.recordAnswer("http://10.0.0.7:9003", B(":8003"));
+    expect(asked(":8003", "10.0.0.7")).toEqual([]);
+    expect(asked(":8004", "10.0.0.7")).toEqual(["http://10.0.0.7:8004"]);
+    expect(asked(":8003", "10.0.0.8")).toEqual(["http://10.0.0.8:8003"]);
+  });
+
+  test("is known whether or not it is needed, from the member's calls and answers", () => {
+    const { directory, B } = missing();
+    expect(directory.moved.announced).toEqual([]);
+    directory.recordAnswer(addressOf("B"), B("http://clients.example"));
+    expect(directory.moved.announced).toEqual(["http://clients.example"]);
+    directory.recordCall(B(":8003"), "", "10.0.0.7");
+    expect(directory.moved.announced).toEqual(["http://10.0.0.7:8003"]);
+    expect(directory.addressOf("B")).toBe(addressOf("B"));
+  });
+
+  test("of a caller that is no member, or has another data directory, is not kept", () => {
+    const { directory } = missing();
+    const claims = [
+      introduction("X", { clusterId: "cluster", address: MOVED }),
+      introduction("B", { address: MOVED }),
+    ];
+    for (const claim of claims) directory.recordCall(claim, "");
+    for (let call = 0; call < 3; call++) directory.moved.recordOutcome("B", false);
+    expect(directory.addressesToAsk()).toEqual(listOf("B").map(({ address }) => address));
+  });
+});

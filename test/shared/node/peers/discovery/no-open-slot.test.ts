@@ -1,0 +1,89 @@
+import { describe, expect, test } from "vitest";
+import type { Machine } from "../../support/machine.ts";
+import { cluster, isCaughtUp } from "../../support/world.ts";
+
+/** A node that lists the members of a cluster which is complete without it. */
+
+const SAYS =
+  /^node D is no member and takes no part: the cluster of node [ABC] at .* is complete without it\. Start it with --join to add it$/;
+
+/** A, B and C, which are a cluster, and D, which lists `peers`. */
+async function withOneMore(peers = ["A", "B", "C"]) {
+  const world = await cluster();
+  const D = world.add("D", peers);
+  await D.start();
+  return { world, D };
+}
+
+const refusal = (outcome: string) =>
+  expect.objectContaining({ code: "not-a-member", status: 503, details: { outcome } });
+
+describe("a node that finds no place", () => {
+  test("tells its clients so at once", async () => {
+    const { world, D } = await withOneMore();
+    const command = D.execute("SET x=1");
+    const read = D.read();
+    const began = world.now;
+    await world.until(() => !command.isPending && !read.isPending);
+    expect(world.now - began).toBeLessThan(100);
+    for (const request of [command, read, D.execute("SET x=1")]) {
+      await world.until(() => !request.isPending);
+      expect(() => request.value).toThrow(refusal("none"));
+    }
+    expect(() => D.node.undecided()).toThrow(refusal("none"));
+    expect(D.raft.problem).toMatch(SAYS);
+    expect(D.node.health()).toMatchObject({ healthy: false });
+    expect(world.leader.raft.problem).toBe(null);
+  });
+
+  test("goes quiet, and no more calls pass between it and the members", async () => {
+    const { world, D } = await withOneMore();
+    await world.run(1_000);
+    expect(D.node.isQuiet).toBe(true);
+    const calls: string[] = [];
+    world.fate = ({ from }, to) => {
+      if (from === D || to === D) calls.push(`${from.id}>${to?.id}`);
+      return "arrives";
+    };
+    const { turns } = D;
+    await world.run(60_000);
+    expect(calls).toEqual([]);
+    expect(D.turns).toBe(turns);
+  });
+
+  test("does not found another cluster with a second such node", async () => {
+    const { world, D } = await withOneMore(["A", "E"]);
+    const E = world.add("E", ["A", "D"]);
+    await E.start();
+    await world.run(30_000);
+    for (const { raft } of [D, E]) expect(raft.clusterId).toBe(null);
+  });
+
+  test("looks again when a peer calls that has come up anew", async () => {
+    const { world, D } = await withOneMore(["A"]);
+    await world.until(() => D.node.isOutside);
+    const A = world.machine("A");
+    for (const id of ["A", "B", "C"]) world.machine(id).crash({ wipe: true });
+    A.peers = ["D"];
+    await A.start();
+    await world.until(() => D.knowsAll);
+    await world.answer(D.execute("SET x=1"));
+  });
+});
+
+test("a member that lists one node too many goes on, and asks it no more than once", async () => {
+  const { world, D } = await withOneMore();
+  const [follower] = world.followers as [Machine];
+  follower.crash();
+  follower.peers = ["A", "B", "C", "D"].filter((id) => id !== follower.id);
+  let calls = 0;
+  world.fate = ({ from }, to) => {
+    if (from === follower && to === D) calls++;
+    return "arrives";
+  };
+  await follower.start();
+  await world.until(() => isCaughtUp(world, follower));
+  await world.run(30_000);
+  expect(calls).toBe(1);
+  expect(follower.raft.problem).toBe(null);
+});

@@ -1,0 +1,351 @@
+import { describe, expect, test } from "vitest";
+import { bodyOf, exchangeAs } from "../../support/by-hand.ts";
+import { Machine } from "../../support/machine.ts";
+import { join, untilVoters } from "../../support/members.ts";
+import { Waiting } from "../../support/waiting.ts";
+import type { World } from "../../support/world.ts";
+import { cluster, isCaughtUp } from "../../support/world.ts";
+
+/** Data directories that went back in time, or run twice: they are told from those that were merely started again. */
+
+async function write(world: World, count = 1): Promise<void> {
+  for (let i = 0; i < count; i++) await world.answer(world.leader.execute(`SET x=${i}`));
+}
+
+async function restart(world: World, machine: Machine): Promise<void> {
+  machine.crash();
+  await machine.start();
+  await world.until(() => machine.status.leader !== null);
+}
+
+/** It takes no part and says why, and so do the others, who go on without it. */
+async function expectOut(
+  world: World,
+  copy: Machine,
+  others: readonly Machine[],
+  code: "older-copy" | "runs-twice",
+): Promise<void> {
+  const isRefused = (machine: Machine) =>
+    machine.eventsOf("refused").some((refusal) => refusal.code === code);
+  await world.until(() => isRefused(copy) && others.some(isRefused));
+  const { term } = copy.status;
+  copy.events = [];
+  await world.run(5000);
+  const reason = expect.stringContaining(code === "older-copy" ? "older copy" : "runs twice");
+  expect(copy.raft.problem).toEqual(reason);
+  expect(copy.node.health()).toEqual({ healthy: false, reason });
+  expect(copy.status).toMatchObject({ term, leader: null });
+  expect(copy.events.map(({ type }) => type)).not.toContain("vote-granted");
+  await write(world);
+}
+
+describe("a node that comes back with an older copy of its directory is out", () => {
+  test("when it has been started since the copy was made", async () => {
+    const world = await cluster();
+    const [node] = world.followers as [Machine];
+    node.crash();
+    const copy = node.storage.copy();
+    await node.start();
+    await world.until(() => node.status.leader !== null);
+    for (let i = 0; i < 2; i++) await restart(world, node);
+    node.crash();
+    node.storage = copy;
+    await node.start();
+    await expectOut(world, node, world.followers, "older-copy");
+    // For good: also when no peer is there that could tell it.
+    world.isolate(node);
+    node.crash();
+    await node.start();
+    expect(node.node.health()).toMatchObject({
+      healthy: false,
+      reason: expect.stringContaining("older copy"),
+    });
+  });
+
+  test.each(["follower", "leader"])("when the copy was made while it ran, as a %s", async (role) => {
+    const world = await cluster();
+    const node = role === "leader" ? world.leader : (world.followers[0] as Machine);
+    const others = world.machines.filter((one) => one !== node);
+    const copy = node.storage.copy();
+    await write(world, 5);
+    await world.run(1500);
+    node.crash();
+    await world.until(() => others.some((one) => one.leads));
+    node.storage = copy;
+    await node.start();
+    await expectOut(world, node, others, "older-copy");
+  });
+
+  test("when it acknowledged the entries that it lacks a moment ago", async () => {
+    const world = await cluster();
+    const [node] = world.followers as [Machine];
+    await world.run(1500);
+    const copy = node.storage.copy();
+    await write(world, 5);
+    node.crash();
+    node.storage = copy;
+    await node.start();
+    await expectOut(world, node, world.followers, "older-copy");
+  });
+
+  test("when all nodes are started anew", async () => {
+    const world = await cluster();
+    const [node] = world.followers as [Machine];
+    const copy = node.storage.copy();
+    await write(world, 5);
+    await world.run(1500);
+    for (const machine of world.machines) await world.answer(new Waiting(machine.node.stop()));
+    for (const machine of world.machines) machine.crash();
+    node.storage = copy;
+    for (const machine of world.machines) await machine.start();
+    const others = world.machines.filter((one) => one !== node);
+    await world.until(() => others.some((one) => one.leads));
+    await expectOut(world, node, others, "older-copy");
+  });
+});
+
+describe("after a power failure an older copy and the other follower elect no leader", () => {
+  /** The leader and `node` hold a write that `other` lacks. Then all lose power, and `node` comes back from `copy`. */
+  async function expectKept(
+    world: World,
+    node: Machine,
+    other: Machine,
+    copy: Machine["storage"],
+  ): Promise<void> {
+    const { leader } = world;
+    other.crash();
+    await world.answer(leader.execute("SET kept=1"));
+    for (const machine of [leader, node]) machine.crash();
+    node.storage = copy;
+    for (const machine of [node, other]) await machine.start();
+    await world.run(10_000);
+    expect(world.leaders).toEqual([]);
+    expect(node.raft.problem).toContain("older copy");
+    await leader.start();
+    await world.until(() => isCaughtUp(world, other));
+    expect(other.log).toContain("SET kept=1");
+  }
+
+  test.each([false, true])(
+    "when the follower ran at a later start of it (both have joined: %s)",
+    async (haveJoined) => {
+      const world = await cluster(haveJoined ? ["A"] : ["A", "B", "C"]);
+      if (haveJoined) for (const id of ["B", "C"]) await join(world, id, "A");
+      await untilVoters(world, "A", "B", "C");
+      const [node, other] = world.followers as [Machine, Machine];
+      await world.run(3000);
+      const copy = node.storage.copy();
+      await restart(world, node);
+      await world.run(100);
+      await expectKept(world, node, other, copy);
+    },
+  );
+
+  test("when the follower was started after it", async () => {
+    const world = await cluster(["A"]);
+    const [node, other] = [await join(world, "B", "A"), await join(world, "C", "A")];
+    await untilVoters(world, "A", "B", "C");
+    await world.run(3000);
+    const copy = node.storage.copy();
+    other.crash();
+    await restart(world, node);
+    await restart(world, other);
+    await world.run(100);
+    await expectKept(world, node, other, copy);
+  });
+
+  test("when the follower has heard from the leader of entries that the copy lacks", async () => {
+    const world = await cluster();
+    const [node, other] = world.followers as [Machine, Machine];
+    await world.run(3000);
+    const copy = node.storage.copy();
+    world.fate = ({ body }, to) => (to === other && body.includes('"entries":[{') ? "lost" : "arrives");
+    await write(world, 5);
+    await world.run(4000);
+    await world.answer(new Waiting(other.node.stop()));
+    world.heal();
+    await expectKept(world, node, other, copy);
+  });
+});
+
+describe("a follower that lost an entry which it had acknowledged", () => {
+  async function lostEntry(): Promise<{ world: World; leader: Machine; node: Machine }> {
+    const world = await cluster(["A", "B", "C", "D", "E"]);
+    const { leader } = world;
+    const [node] = world.followers as [Machine];
+    const copy = node.storage.copy();
+    world.fate = ({ body }, to) => (to !== node && body.includes('"entries":[{') ? "lost" : "arrives");
+    leader.execute("SET x=1");
+    const { lastIndex } = leader.raft;
+    await world.until(() => leader.raft.peers.some(({ matchIndex }) => matchIndex === lastIndex + 1));
+    node.crash();
+    node.storage = copy;
+    await node.start();
+    await world.until(() => leader.eventsOf("follower-lost-entries").length > 0);
+    expect(leader.raft.commitIndex).toBeLessThan(leader.raft.lastIndex);
+    return { world, leader, node };
+  }
+
+  test("is out as soon as the entry is committed", async () => {
+    const { world, leader, node } = await lostEntry();
+    world.heal();
+    await expectOut(world, node, [leader], "older-copy");
+  });
+
+  test("goes on where another entry took its place", async () => {
+    const { world, leader, node } = await lostEntry();
+    world.isolate(leader, node);
+    await world.until(() => world.leaders.some((one) => one !== leader));
+    world.heal();
+    await world.until(() => leader.status.leader !== null);
+    // It looks for its peers anew, and tells them what it remembers.
+    await restart(world, leader);
+    await world.run(2000);
+    expect(node.node.health()).toEqual({ healthy: true });
+  });
+});
+
+describe("the newest directory is taken back after an older copy was found out", () => {
+  async function putBack(world: World, node: Machine, newest: Machine["storage"]): Promise<void> {
+    await world.until(() => /older copy/.test(node.raft.problem ?? ""));
+    await world.run(2000);
+    node.crash();
+    node.storage = newest;
+    await node.start();
+    await write(world);
+    await world.until(() => world.machines.every((machine) => isCaughtUp(world, machine)));
+    for (const machine of world.machines) expect(machine.raft.problem).toBe(null);
+  }
+
+  test("by the entries that it had acknowledged", async () => {
+    const world = await cluster();
+    const [node] = world.followers as [Machine];
+    await world.run(1500);
+    const copy = node.storage.copy();
+    await write(world, 5);
+    node.crash();
+    const newest = node.storage;
+    node.storage = copy;
+    await node.start();
+    await putBack(world, node, newest);
+  });
+
+  test("by one of its peers, when the other had taken it for the newest", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    const [node, other] = world.followers as [Machine, Machine];
+    const copy = node.storage.copy();
+    other.crash();
+    await restart(world, node);
+    node.crash();
+    const newest = node.storage;
+    node.storage = copy;
+    world.part(leader, node);
+    await other.start();
+    await node.start();
+    await world.run(2000);
+    world.heal();
+    await putBack(world, node, newest);
+  });
+});
+
+describe("a copy that runs beside the original is out, and the original goes on", () => {
+  test.each([
+    ["before the original was started again", false, "older-copy"],
+    ["while the original ran", true, "runs-twice"],
+  ] as const)("when it was made %s", async (_when, isAlive, code) => {
+    const world = await cluster();
+    const [node] = world.followers as [Machine];
+    const others = world.machines.filter((one) => one !== node);
+    const twin = world.add(
+      node.id,
+      others.map(({ id }) => id),
+      "http://twin.example",
+    );
+    if (!isAlive) node.crash();
+    twin.copyDiskOf(node);
+    if (!isAlive) await node.start();
+    await world.until(() => node.status.leader !== null);
+    await twin.start();
+    await expectOut(world, twin, others, code);
+    expect(node.node.health()).toEqual({ healthy: true });
+    // The other follower is gone: the original's acknowledgement counts.
+    others.find((one) => !one.leads)?.crash();
+    await write(world);
+  });
+});
+
+test("a node whose earlier process still answers for a moment is taken back when that is gone", async () => {
+  const world = await cluster();
+  const [earlier, other] = world.followers as [Machine, Machine];
+  const node = new Machine(world, earlier.id, earlier.peers, earlier.timings);
+  node.copyDiskOf(earlier);
+  await node.start();
+  const { leader } = world;
+  await world.until(() => leader.eventsOf("refused").some(({ code }) => code === "runs-twice"));
+  earlier.crash();
+  world.machines.splice(world.machines.indexOf(earlier), 1, node);
+  await world.until(() => leader.raft.problem === null && node.raft.problem === null);
+  // Its acknowledgement counts.
+  other.crash();
+  await write(world);
+});
+
+test("a node that was merely started again is never refused, whichever peers were away meanwhile", async () => {
+  const world = await cluster();
+  const [node, other] = world.followers as [Machine, Machine];
+  other.crash();
+  for (let i = 0; i < 5; i++) {
+    await restart(world, node);
+    await write(world);
+  }
+  await other.start();
+  await restart(world, world.leader);
+  await world.until(() => world.machines.every(({ status }) => status.leader !== null));
+  await write(world, 2);
+  await world.run(2000);
+  for (const machine of world.machines) {
+    expect(machine.node.health()).toEqual({ healthy: true });
+    expect(machine.raft.problem).toBe(null);
+    expect(machine.eventsOf("refused")).toEqual([]);
+  }
+});
+
+test("a call that comes late, from an earlier start, is neither taken in nor reported", async () => {
+  const world = await cluster();
+  const [node, other] = world.followers as [Machine, Machine];
+  await restart(world, node);
+  const hello = exchangeAs(world.leader, node, []);
+  await world.answer(hello);
+  const { run } = bodyOf(hello);
+  for (let i = 0; i < 2; i++) await restart(world, node);
+  const term = other.status.term + 5;
+  const vote = { type: "RequestVote", term, candidateId: node.id, lastLogIndex: 99, lastLogTerm: term - 1 };
+  const reply = exchangeAs(node, other, [vote], { run });
+  expect((await world.answer(reply)).status).toBe(503);
+  expect(other.status.term).toBeLessThan(term);
+  expect([...node.eventsOf("refused"), ...other.eventsOf("refused")]).toEqual([]);
+});
+
+test("a node whose committed entries a majority has lost says so and keeps them", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [copied, other] = world.followers as [Machine, Machine];
+  const copy = copied.storage.copy();
+  other.crash();
+  // So much is written down as applied at once.
+  await world.answer(leader.execute(`SET big=${"x".repeat(300_000)}`));
+  await write(world, 2);
+  const { log } = leader;
+  leader.crash();
+  copied.crash();
+  copied.storage = copy;
+  for (const machine of [copied, other]) await machine.start();
+  await world.until(() => copied.leads || other.leads);
+  await write(world);
+  await leader.start();
+  await world.until(() => leader.raft.problem?.includes("contradicts") === true);
+  expect(leader.node.health()).toEqual({ healthy: false, reason: leader.raft.problem });
+  expect(leader.eventsOf("committed-contradicted")).toHaveLength(1);
+  expect(leader.log).toEqual(log);
+});

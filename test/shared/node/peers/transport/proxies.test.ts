@@ -1,0 +1,208 @@
+import { describe, expect, test } from "vitest";
+import { clusterTable, judgeCluster } from "../../../../../cli/support/cluster-view.ts";
+import type { NodeReport } from "../../../../../cli/support/node-report.ts";
+import { readStatus } from "../../../../../cli/support/node-report.ts";
+import { toBase64 } from "../../../../../shared/base64.ts";
+import { logText } from "../../../../../shared/node/observe/log-text.ts";
+import { PartReceiver } from "../../../../../shared/node/peers/transport/call-parts.ts";
+import type { Call, Machine } from "../../support/machine.ts";
+import type { Fate } from "../../support/world.ts";
+import { cluster, isCaughtUp, World } from "../../support/world.ts";
+
+/** Something between two nodes refuses some of their calls. */
+
+const MIB = 1 << 20;
+const answer = (status: number, body = "<html>No</html>"): Fate => ({ reply: { status, body } });
+const hasEntries = ({ body }: Call): boolean => body.includes('"entries":[{');
+
+function limitBodies(world: World, bytes: number, refusal: Fate = answer(413)): void {
+  world.fate = ({ body }) => (Buffer.byteLength(body) > bytes ? refusal : "arrives");
+}
+
+/** As at a release that knows no parts: it does not read the field. */
+function ignoreParts(world: World): void {
+  world.post = (call, settle) =>
+    World.prototype.post.call(world, { ...call, body: call.body.replace('"part":', '"tarp":') }, settle);
+}
+
+function said({ id, events }: Machine): string[] {
+  return events
+    .filter(({ type }) => /^(peer-(un)?reached|refused)$/.test(type))
+    .map((one) => logText(id, one));
+}
+
+function reportOf({ address, status, node }: Machine): NodeReport {
+  const health = node.health();
+  const healthNote = health.healthy ? health.warning : health.reason;
+  const read = readStatus(JSON.parse(JSON.stringify(status)))!;
+  return { url: address, status: read, healthy: health.healthy, ...(healthNote && { healthNote }) };
+}
+
+describe("large values", () => {
+  test.each<[string, number, Fate]>([
+    ["413 above 1 MiB", MIB, answer(413)],
+    ["413 above 64 KiB", 64 << 10, answer(413, "")],
+    ["502 above 1 MiB", MIB, answer(502)],
+    ["a page with status 200 above 1 MiB", MIB, answer(200)],
+    ["a reset above 1 MiB", MIB, { failure: "broken" }],
+  ])("pass %s, from the leader and through a follower", async (_name, bytes, refusal) => {
+    const world = await cluster();
+    limitBodies(world, bytes, refusal);
+    // In JSON these take two and six times their length.
+    const values = ["x".repeat(MIB), '"😀'.repeat(MIB / 5), `a${"\u0001".repeat(MIB / 4)}a`];
+    for (const [at, value] of values.entries()) {
+      await world.answer(world.machines[at]!.execute(`SET k${at}=${value}`));
+    }
+    await world.until(() => world.machines.every((one) => isCaughtUp(world, one)));
+    for (const machine of world.machines) {
+      const stored = values.map((_value, at) => Buffer.from(machine.store.get(`k${at}`)!.value).toString());
+      expect(stored.map((value, at) => value === values[at])).toEqual([true, true, true]);
+      expect(machine.node.health()).toEqual({ healthy: true });
+      expect(said(machine)).toEqual([]);
+    }
+    expect(world.leader.eventsOf("notice")).toHaveLength(2);
+  });
+
+  test("are not cut on a path without a limit, also after the peer was down", async () => {
+    const world = await cluster();
+    const [node] = world.followers as [Machine];
+    let parts = 0;
+    world.fate = ({ body }, to) => {
+      if (body.includes('"part":') && to!.isUp) parts++;
+      return to!.isUp ? "arrives" : answer(502);
+    };
+    node.crash();
+    await world.answer(world.leader.execute(`SET k=${"x".repeat(MIB)}`));
+    await world.run(1000);
+    await node.start();
+    await world.until(() => isCaughtUp(world, node));
+    expect(parts).toBe(0);
+  });
+
+  test("go whole again a minute after the limit was found", async () => {
+    const world = await cluster();
+    const write = () => world.answer(world.leader.execute(`SET k=${"x".repeat(MIB)}`));
+    limitBodies(world, MIB);
+    await write();
+    await world.run(61_000);
+    world.fate = ({ body }) => (body.includes('"part":') ? "lost" : "arrives");
+    await write();
+  });
+
+  test("in numbers pass to peers that know no parts", async () => {
+    const world = await cluster();
+    limitBodies(world, MIB);
+    ignoreParts(world);
+    const [node] = world.followers as [Machine];
+    const writes = Array.from({ length: 30 }, (_, n) => node.execute(`SET k${n}=${'"'.repeat(100_000)}`));
+    for (const write of writes) await world.answer(write);
+  });
+
+  test("that cannot pass to a peer that knows no parts are named with their size", async () => {
+    const world = await cluster();
+    const { leader } = world;
+    limitBodies(world, MIB);
+    ignoreParts(world);
+    leader.execute(`SET k=${"x".repeat(MIB)}`);
+    await world.run(3000);
+    expect(leader.node.health()).toMatchObject({
+      healthy: false,
+      reason: expect.stringContaining("answers with status 413 (a call of 1.05 MB)"),
+    });
+  });
+});
+
+describe.each<[string, Fate]>([
+  ...[301, 400, 401, 403, 404, 405, 413, 429, 500, 502].map((status): [string, Fate] => [
+    `answers with status ${status}`,
+    answer(status),
+  ]),
+  ["answers with status 200, but not as a node", answer(200)],
+  ["breaks off connections", { failure: "broken" }],
+  ["does not answer", "lost"],
+])("a proxy that lets heartbeats pass, and to entries %s", (words, refusal) => {
+  const cause = ({ address }: Machine) => `${address} ${words} (a call of `;
+
+  test("before both followers: the cause is logged once, and shown at every node until it is over", async () => {
+    const world = await cluster();
+    const { leader, followers, machines } = world;
+    world.fate = (call) => (hasEntries(call) ? refusal : "arrives");
+    leader.execute("SET x=1", { timeoutMs: 60_000 });
+    await world.run(70_000);
+    expect(said(leader).sort()).toEqual(
+      followers.map((one) => expect.stringContaining(`Cannot reach ${one.id}: ${cause(one)}`)),
+    );
+    const named = expect.stringContaining(`${followers[0]!.id} at ${cause(followers[0]!)}`);
+    expect(leader.node.health()).toEqual({ healthy: false, reason: named });
+    for (const asked of [machines, [leader], [followers[1]!]])
+      expect(judgeCluster(asked.map(reportOf))).toMatchObject({ quorum: false, summary: named });
+
+    world.heal();
+    await world.run(3000);
+    for (const { node } of machines) expect(node.health()).toEqual({ healthy: true });
+    expect(judgeCluster(machines.map(reportOf)).quorum).toBe(true);
+    expect(said(leader).slice(2)).toEqual(followers.map(() => expect.stringContaining("Reached")));
+  });
+
+  test("before one follower: that one is not healthy, and the leader warns", async () => {
+    const world = await cluster();
+    const { leader, machines } = world;
+    const [node] = world.followers as [Machine];
+    world.fate = (call, to) => (to === node && hasEntries(call) ? refusal : "arrives");
+    await world.answer(leader.execute("SET x=1"));
+    await world.run(10_000);
+    expect(leader.node.health()).toEqual({ healthy: true, warning: expect.stringContaining(cause(node)) });
+    expect(node.node.health()).toEqual({ healthy: false, reason: expect.stringContaining(words) });
+    expect(judgeCluster(machines.map(reportOf)).quorum).toBe(true);
+    expect(clusterTable(machines.map(reportOf)).join("\n")).toContain(
+      `${leader.id}: ${node.id} at ${cause(node)}`,
+    );
+  });
+});
+
+test("a follower whose forwarded commands are refused warns, and stops when they are given up", async () => {
+  const world = await cluster();
+  const [node] = world.followers as [Machine];
+  world.fate = ({ from }) => (from === node ? answer(403) : "arrives");
+  node.execute("SET x=1");
+  await world.run(3000);
+  expect(node.node.health()).toEqual({ healthy: true, warning: expect.stringContaining("status 403") });
+  await world.run(15_000);
+  expect(node.node.health()).toEqual({ healthy: true });
+  expect(said(node)).toHaveLength(1);
+});
+
+describe("the receiver of parts", () => {
+  const part = (call: string, offset: number, text: string, total = 4) => ({
+    call,
+    offset,
+    total,
+    data: toBase64(Buffer.from(text)),
+  });
+
+  test("joins them by caller and call, and ignores a repeated one", () => {
+    const receiver = new PartReceiver();
+    for (const [from, text] of [
+      ["A", "ab"],
+      ["B", "xy"],
+      ["A", "ab"],
+    ] as const)
+      expect(receiver.take(from, part("1", 0, text), 0)).toMatchObject({ status: 202 });
+    expect(receiver.take("A", part("1", 2, "cd"), 0)).toBe("abcd");
+    expect(receiver.take("A", part("1", 2, "cd"), 0)).toMatchObject({ status: 409 });
+  });
+
+  test("refuses a part that is damaged, or lies outside its call", () => {
+    const parts = [{ ...part("1", 0, ""), data: "?" }, part("1", 0, "abcde"), part("1", 0, "a", 17 * MIB)];
+    for (const one of parts) expect(new PartReceiver().take("A", one, 0)).toMatchObject({ status: 400 });
+  });
+
+  test("forgets calls that were given up, and the oldest of too many", () => {
+    const receiver = new PartReceiver();
+    for (let call = 0; call < 20; call++) receiver.take("A", part(`${call}`, 0, "ab"), 0);
+    expect(receiver.take("A", part("0", 2, "cd"), 0)).toMatchObject({ status: 409 });
+    expect(receiver.take("A", part("19", 2, "cd"), 0)).toBe("abcd");
+    receiver.expire(60_000);
+    expect(receiver.take("A", part("18", 2, "cd"), 60_000)).toMatchObject({ status: 409 });
+  });
+});

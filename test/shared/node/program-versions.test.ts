@@ -1,0 +1,178 @@
+import { expect, test } from "vitest";
+import type { MemoryStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import type { Machine } from "./support/machine.ts";
+import { Waiting } from "./support/waiting.ts";
+import type { World } from "./support/world.ts";
+import { isCaughtUp, World as NewWorld } from "./support/world.ts";
+
+/** A cluster whose members run different versions of one program. */
+
+type State = { count: number };
+const initial = (): State => ({ count: 0 });
+const add = (state: State, by: number) => (state.count += by);
+const double = (state: State) => (state.count *= 2);
+
+const first = defineStateMachine({ initial, commands: { add } });
+const second = defineStateMachine({ initial, commands: { add, double: { since: 2, handle: double } } });
+/** Its author forgot to say since when. */
+const careless = defineStateMachine({ initial, commands: { add, double } });
+type Program = typeof first | typeof second | typeof careless;
+
+const machines = new WeakMap<Machine, MemoryStateMachine<State>>();
+const countOf = (machine: Machine) => machines.get(machine)?.state.count;
+
+function give(machine: Machine, program: Program): void {
+  machine.program = () => {
+    const made: MemoryStateMachine<State> = program.create();
+    machines.set(machine, made);
+    return made;
+  };
+}
+
+async function restart(world: World, machine: Machine, program: Program): Promise<void> {
+  machine.crash();
+  give(machine, program);
+  await machine.start();
+  await world.until(() => world.leaders.length === 1 && isAgain(world, machine));
+}
+
+function isAgain(world: World, machine: Machine): boolean {
+  return (
+    machine.status.leader === world.leader.id && machine.raft.commitIndex === world.leader.raft.lastIndex
+  );
+}
+
+async function cluster(program: Program, ids = ["A", "B", "C"]): Promise<World> {
+  const world = new NewWorld(ids);
+  for (const machine of world.machines) {
+    give(machine, program);
+    await machine.start();
+  }
+  await world.until(() => world.machines.every((machine) => machine.knowsAll && isCaughtUp(world, machine)));
+  return world;
+}
+
+async function outcomeOf(world: World, node: Machine, cmd: string): Promise<unknown> {
+  const waiting = node.execute(cmd);
+  await world.until(() => !waiting.isPending);
+  return waiting.isRefused ? waiting.error : waiting.value.result;
+}
+
+const notYet = { code: "older-members", status: 409, details: { outcome: "none" } };
+const tooOld = expect.objectContaining({ code: "program-too-old", status: 503 });
+
+test("a new command is refused until all members run a program that knows it, and works from then on", async () => {
+  const world = await cluster(first);
+  expect(await outcomeOf(world, world.leader, "add 5")).toBe(5);
+  for (const [done, machine] of world.machines.entries()) {
+    await restart(world, machine, second);
+    for (const node of world.machines.slice(0, done + 1)) {
+      const outcome = await outcomeOf(world, node, "double");
+      if (done < 2) expect(outcome).toMatchObject(notYet);
+    }
+    expect(await outcomeOf(world, machine, "add 1")).toBeTypeOf("number");
+  }
+  // Three times at the end, once at each node.
+  await world.run(1000);
+  expect(world.machines.map(countOf)).toEqual([57, 57, 57]);
+  expect(world.machines.map(({ log }) => log)).toEqual(
+    Array(3).fill(["add 5", "add 1", "add 1", "double", "double", "double", "add 1"]),
+  );
+});
+
+test("a cluster that begins with a later version takes all commands at once", async () => {
+  const world = new NewWorld(["A"]);
+  const [machine] = world.machines as [Machine];
+  give(machine, second);
+  await machine.start();
+  const waiting = [machine.execute("add 2"), machine.execute("double")];
+  for (const one of waiting) await world.answer(one);
+  expect(countOf(machine)).toBe(4);
+});
+
+test("a member that has been dead for long does not keep new commands out", async () => {
+  const world = await cluster(first);
+  const [dead, ...alive] = world.machines as [Machine, Machine, Machine];
+  dead.crash();
+  await world.until(() => world.leaders.length === 1);
+  for (const machine of alive) await restart(world, machine, second);
+  expect(await outcomeOf(world, world.leader, "double")).toMatchObject(notYet);
+  for (let minute = 0; minute < 11; minute++) {
+    await world.run(60_000);
+    await outcomeOf(world, world.leader, "add 1");
+  }
+  expect(await outcomeOf(world, world.leader, "double")).toBe(22);
+
+  // It comes back, and its program is still the first one.
+  dead.events = [];
+  await dead.start();
+  await world.until(() => dead.eventsOf("program-too-old").length > 0);
+  await world.run(5000);
+  const message = "all members ran version 2 of the state machine, and it knows version 1";
+  expect(dead.eventsOf("program-too-old")).toEqual([{ type: "program-too-old", problem: message }]);
+  expect(dead.node.health()).toEqual({ healthy: false, reason: expect.stringContaining(message) });
+  expect(dead.raft.problem).toContain(message);
+  for (const asked of [dead.read(), dead.execute("add 1")]) {
+    await world.until(() => !asked.isPending);
+    expect(asked.error).toEqual(tooOld);
+  }
+  expect(() => dead.node.undecided()).toThrow(tooOld);
+  // It holds the log for the others all the same.
+  expect(dead.raft.commitIndex).toBe(world.leader.raft.lastIndex);
+
+  await restart(world, dead, second);
+  await world.until(() => countOf(dead) === 22);
+  await world.answer(dead.read());
+  expect(dead.node.health()).toEqual({ healthy: true });
+});
+
+test("the cluster serves while such a member leads", async () => {
+  const world = await cluster(second);
+  const old = world.leader;
+  expect(await outcomeOf(world, old, "double")).toBe(0);
+  await restart(world, old, first);
+  while (world.leader !== old) {
+    const { leader } = world;
+    await world.answer(new Waiting(leader.node.stop()));
+    leader.crash();
+    await world.until(() => world.leaders.length === 1);
+    await leader.start();
+    await world.until(() => isAgain(world, leader));
+  }
+  const [client] = world.followers as [Machine];
+  for (let at = 0; at < 5; at++) await world.answer(client.execute("add 1"));
+  expect(countOf(client)).toBe(5);
+  expect(old.node.health().healthy).toBe(false);
+});
+
+test("a new command without its version stops the members that do not know it, before it misleads them", async () => {
+  const world = await cluster(first);
+  await world.answer(world.leader.execute("add 5"));
+  const [old, other] = world.followers as [Machine, Machine];
+  await restart(world, other, careless);
+  expect(await outcomeOf(world, other, "double")).toBe(10);
+  await world.until(() => old.eventsOf("program-too-old").length > 0);
+  const index = other.raft.lastIndex;
+  const problem = `it does not know the command "double" at Raft index ${index}`;
+  expect(old.eventsOf("program-too-old")).toEqual([{ type: "program-too-old", problem }]);
+  const read = old.read();
+  await world.until(() => !read.isPending);
+  expect(read.error).toEqual(tooOld);
+  // Its entry is applied by the next program that knows it.
+  await restart(world, old, careless);
+  await world.answer(old.read());
+  expect(countOf(old)).toBe(10);
+});
+
+test("a command that no member knows never comes into the log", async () => {
+  const world = await cluster(first);
+  const { lastIndex } = world.leader.raft;
+  for (const node of world.machines) {
+    expect(await outcomeOf(world, node, "nonsense 1")).toMatchObject({
+      code: "unknown-command",
+      status: 400,
+    });
+  }
+  expect(world.leader.raft.lastIndex).toBe(lastIndex);
+});

@@ -1,0 +1,41 @@
+import { expect, test } from "vitest";
+import { CommandRouter } from "../../../../shared/node/requests/command-router.ts";
+
+type Parts = ConstructorParameters<typeof CommandRouter>;
+
+const ignored = () => undefined;
+
+/** A router of a node that has just become leader; returns the ranges of the log that it looks through. */
+function rangesOfNewLeader(
+  applied: number,
+  told: number,
+  lastIndex: number,
+): [first: number, last: number][] {
+  const ranges: [number, number][] = [];
+  const context = {
+    raft: { role: "Leader", term: 2, leader: "A" },
+    tail: {
+      lastIndex,
+      range: (first: number, last: number) => {
+        ranges.push([first, last]);
+        return [];
+      },
+    },
+    applier: { applied, passed: applied, told },
+  };
+  const clients = {
+    commands: { recordLeaderChange: ignored },
+    reads: { recordLeaderChange: ignored },
+    waits: { endAll: ignored },
+  };
+  new CommandRouter(...([context, {}, clients] as unknown as Parts)).noticeLeader();
+  return ranges;
+}
+
+test("a new leader looks for commands in what is not applied yet", () => {
+  expect(rangesOfNewLeader(90, 80, 100)).toEqual([[91, 100]]);
+});
+
+test("a new leader whose state machine is replaying the log does not search the replayed entries", () => {
+  expect(rangesOfNewLeader(10, 90, 100)).toEqual([[91, 100]]);
+});

@@ -1,0 +1,151 @@
+import { expect, test } from "vitest";
+import { TEXT_SCHEMA } from "../../../../shared/storage/entry.ts";
+import type { Machine } from "../support/machine.ts";
+import { cluster, World } from "../support/world.ts";
+
+/** In this world a turn takes 0.01 ms, a message 1 ms and a sync 0.5 ms: a group is committed after 2.5 ms. */
+
+function send(machine: Machine, count: number, value = "1") {
+  return Array.from({ length: count }, (_, at) => machine.execute(`SET key${at}=${value}`));
+}
+
+/** Returns the number of entries that the leader appends within a turn or two. */
+async function appendedAtOnce(world: World, count: number, value?: string): Promise<number> {
+  const { leader } = world;
+  const before = leader.raft.lastIndex;
+  send(leader, count, value);
+  await world.run(0.05);
+  return leader.raft.lastIndex - before;
+}
+
+/** Clients that send their next command when the one before is answered. Returns how many were, in 500 ms. */
+async function closedLoop(world: World, clients: number): Promise<{ answered: number; groups: number }> {
+  const { leader } = world;
+  const options = { timeoutMs: 5000, forward: true };
+  let answered = 0;
+  const next = () =>
+    leader.node.execute(TEXT_SCHEMA, Buffer.from("SET x=1"), options).then(() => {
+      answered++;
+      world.scheduler.after(0.005, next);
+    });
+  for (let client = 0; client < clients; client++) world.scheduler.after(client / 10, next);
+  leader.counted = [];
+  await world.run(500);
+  return { answered, groups: leader.counted.filter(({ step }) => step === "committed").length };
+}
+
+test("clients that are back before the leader is idle end up in one group, and each is answered in every round", async () => {
+  const { answered, groups } = await closedLoop(await cluster(), 40);
+  expect(answered / groups).toBeGreaterThan(38);
+  expect(answered).toBeGreaterThan((40 * 500) / 2.7);
+});
+
+test("after a small group no command waits", async () => {
+  const world = await cluster();
+  expect(await appendedAtOnce(world, 7)).toBe(7);
+  expect(await appendedAtOnce(world, 1)).toBe(1);
+});
+
+test("after a large group a command waits until that is applied, and no longer", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  expect(await appendedAtOnce(world, 8)).toBe(8);
+  const { lastIndex } = leader.raft;
+  expect(await appendedAtOnce(world, 1)).toBe(0);
+  await world.until(() => leader.raft.appliedIndex === lastIndex);
+  const { turns } = leader;
+  await world.until(() => leader.raft.lastIndex === lastIndex + 1);
+  expect(leader.turns).toBe(turns + 1);
+});
+
+test("a node whose host does not ask for it holds nothing back", async () => {
+  const world = new World(["A"]);
+  world.machine("A").busyCommands = undefined;
+  await world.machine("A").start();
+  await world.answer(world.machine("A").execute("SET first=1"));
+  expect(await appendedAtOnce(world, 50)).toBe(50);
+  expect(await appendedAtOnce(world, 1)).toBe(1);
+});
+
+test("forwarded commands take those along that are held back", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  await appendedAtOnce(world, 8);
+  const { lastIndex } = leader.raft;
+  send(leader, 1);
+  send(world.followers[0]!, 1);
+  await world.until(() => leader.raft.lastIndex > lastIndex);
+  expect(leader.raft.lastIndex).toBe(lastIndex + 2);
+  expect(leader.raft.appliedIndex).toBeLessThan(lastIndex);
+});
+
+test.each([
+  ["more than 128 commands", 121, "1"],
+  ["more than 128 KiB", 1, "x".repeat(128 << 10)],
+])("%s do not wait", async (_what, count, value) => {
+  const world = await cluster();
+  await appendedAtOnce(world, 8);
+  expect(await appendedAtOnce(world, count, value)).toBe(count);
+});
+
+test("a group that is not committed holds the next one back for 10 ms", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  world.isolate(leader);
+  await appendedAtOnce(world, 8);
+  const { lastIndex } = leader.raft;
+  send(leader, 1);
+  await world.run(9.9);
+  expect(leader.raft.lastIndex).toBe(lastIndex);
+  await world.run(0.2);
+  expect(leader.raft.lastIndex).toBe(lastIndex + 1);
+});
+
+test("a wait that ends during a turn is not left to the next heartbeat", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  world.isolate(leader);
+  await appendedAtOnce(world, 8);
+  await world.run(1);
+  const { lastIndex } = leader.raft;
+  // Every look at the clock takes 2 ms, so the wait ends between the turn's beginning and its end.
+  let workedMs = 0;
+  Object.defineProperty(leader, "workedMs", { get: () => (workedMs = Math.min(workedMs + 2, 12)) });
+  send(leader, 1);
+  await world.run(0.05);
+  expect(leader.storage.sql.exec("SELECT max(idx) AS last FROM entries").one().last).toBe(lastIndex + 1);
+});
+
+test("commands that keep coming hold the group back for 5 ms", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  await appendedAtOnce(world, 8);
+  const { lastIndex } = leader.raft;
+  await world.until(() => leader.raft.appliedIndex === lastIndex);
+  const appliedAt = world.now;
+  // One command in each turn, and turns of 0.1 ms.
+  let sent = 0;
+  while (leader.raft.lastIndex === lastIndex) {
+    const { turns } = leader;
+    send(leader, 1);
+    sent++;
+    leader.workedMs += 0.09;
+    await world.until(() => leader.turns > turns);
+  }
+  expect(world.now + leader.workedMs - appliedAt).toBeCloseTo(5, 0);
+  expect(leader.raft.lastIndex).toBe(lastIndex + sent);
+});
+
+test("commands that are held back when the leader stops are carried out once", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [follower] = world.followers as [Machine];
+  await appendedAtOnce(world, 8);
+  const held = leader.execute("SET held=1");
+  await world.run(0.05);
+  expect(leader.log).not.toContain("SET held=1");
+  void leader.node.stop();
+  await world.answer(held);
+  await world.run(200);
+  expect(follower.log.filter((cmd) => cmd === "SET held=1")).toHaveLength(1);
+});

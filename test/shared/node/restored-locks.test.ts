@@ -1,0 +1,124 @@
+import { expect, test } from "vitest";
+import type { TransactionResult } from "../../../shared/store/locks/transaction.ts";
+import { acquire, create, destroy, ONE, step, TWO, transaction } from "../store/locks/commands.ts";
+import { begin, partsOf, restored } from "./support/backups.ts";
+import { REQUEST, renew, send } from "./support/locks.ts";
+import type { Machine } from "./support/machine.ts";
+import { Waiting } from "./support/waiting.ts";
+import type { World } from "./support/world.ts";
+import { cluster } from "./support/world.ts";
+
+const NOW = Date.UTC(2030, 0);
+const TERMS = { ttlMs: 10_000, lockDelayMs: 5000 };
+
+async function backupOf(world: World, machine: Machine, stale = false): Promise<Uint8Array[]> {
+  return partsOf(await begin(world, machine, stale));
+}
+
+/** Session TWO asks for the lock. undefined: it is refused. */
+async function tokenAt(world: World, machine: Machine, key = "job"): Promise<number | undefined> {
+  if (!machine.store.sessions.has(TWO)) await send(world, create(TWO), machine);
+  return ((await send(world, acquire(key, TWO), machine)) as TransactionResult).token;
+}
+
+async function expectTakenFor(world: World, machine: Machine, lengthMs: number): Promise<void> {
+  expect(await tokenAt(world, machine)).toBeUndefined();
+  await world.run(lengthMs - 300);
+  expect(await tokenAt(world, machine)).toBeUndefined();
+  await world.run(600);
+  expect(await tokenAt(world, machine)).toBeGreaterThan(machine.node.firstIndex);
+}
+
+async function holding(terms: Parameters<typeof create>[1], ids = ["A"]): Promise<World> {
+  const world = await cluster(ids);
+  await send(world, create(ONE, terms));
+  await send(world, acquire("job", ONE));
+  return world;
+}
+
+test.each([
+  [TERMS, 25_000],
+  [{ ...TERMS, behavior: "delete" }, 25_000],
+  [{ ttlMs: 10_000 }, 20_000],
+  [{ lockDelayMs: 5000 }, 5000],
+] as const)("the lock of a session with %j is taken for %i ms after a restore", async (terms, lengthMs) => {
+  const world = await holding(terms);
+  await expectTakenFor(world, await restored(world, await backupOf(world, world.leader)), lengthMs);
+});
+
+test("a lock is free at once without a TTL and a lock-delay, and when it was released", async () => {
+  const world = await holding(TERMS);
+  await send(world, transaction(step("unlock", "job", { session: ONE })));
+  expect(await tokenAt(world, world.leader, "other")).toBeDefined();
+  const machine = await restored(world, await backupOf(world, world.leader));
+  expect([...machine.store.takenKeys()]).toEqual([]);
+});
+
+test("a lock-delay that was running begins again", async () => {
+  const world = await holding(TERMS);
+  await send(world, destroy(ONE));
+  await world.run(3000);
+  await expectTakenFor(world, await restored(world, await backupOf(world, world.leader)), 5000);
+});
+
+test("the old holder cannot renew, write under its lock, or free it early", async () => {
+  const world = await holding(TERMS);
+  const machine = await restored(world, await backupOf(world, world.leader));
+  expect(await world.answer(renew(machine, ONE))).toBe(false);
+  for (const verb of ["check-session", "lock", "unlock"] as const) {
+    const result = await send(world, transaction(step(verb, "job", { session: ONE })), machine);
+    expect((result as TransactionResult).errors, verb).toHaveLength(1);
+  }
+  await send(world, destroy(ONE), machine);
+  await send(world, transaction(step("delete", "job")), machine);
+  expect(await tokenAt(world, machine)).toBeUndefined();
+});
+
+test("a restart and a second restore begin the time again, and do not add to it", async () => {
+  const world = await holding(TERMS);
+  const first = await restored(world, await backupOf(world, world.leader));
+  await world.run(20_000);
+  const second = await restored(world, await backupOf(world, first));
+  await world.run(20_000);
+  second.crash();
+  await second.start();
+  await world.until(() => second.leads && second.raft.appliedIndex === second.raft.lastIndex);
+  await expectTakenFor(world, second, 25_000);
+});
+
+test("a lock that was acquired in the unapplied end of the log is kept too", async () => {
+  const world = await cluster();
+  await send(world, create(ONE, TERMS));
+  const { leader, followers } = world;
+  for (const follower of followers) follower.crash();
+  const { schema, bytes } = acquire("job", ONE);
+  const unanswered = new Waiting(leader.node.execute(schema, bytes, REQUEST));
+  await world.run(50);
+  expect(unanswered.isPending).toBe(true);
+  await expectTakenFor(world, await restored(world, await backupOf(world, leader, true)), 25_000);
+});
+
+test("tokens rise from restore to restore, whichever file is restored", async () => {
+  const world = await cluster(["A"]);
+  const tokens = [await tokenAt(world, world.leader)];
+  const files = [await backupOf(world, world.leader)];
+  for (const [round, file] of [0, 1, 0, 2, 2, 1, 5, 0].entries()) {
+    const machine = await restored(world, files[file]!, { now: NOW + round });
+    files.push(await backupOf(world, machine));
+    tokens.push(await tokenAt(world, machine));
+  }
+  for (const [at, token] of tokens.entries()) expect(token).toBeGreaterThan(tokens[at - 1] ?? 0);
+  expect(tokens.every(Number.isSafeInteger)).toBe(true);
+});
+
+test("tokens are above those of clusters that 6b8edf9 has restored a hundred times in a row", async () => {
+  const world = await cluster(["A"]);
+  const machine = await restored(world, await backupOf(world, world.leader), { now: NOW });
+  expect(await tokenAt(world, machine)).toBeGreaterThan(1000 * NOW + 100 * 2 ** 32);
+});
+
+test("a clock that would make unsafe integers is refused", async () => {
+  const world = await cluster(["A"]);
+  const restoring = restored(world, await backupOf(world, world.leader), { now: Date.UTC(2300, 0) });
+  await expect(restoring).rejects.toMatchObject({ code: "clock-wrong" });
+});

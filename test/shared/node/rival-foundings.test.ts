@@ -1,0 +1,92 @@
+import { expect, test } from "vitest";
+import { TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
+import { LogStore } from "../../../shared/storage/log-store.ts";
+import type { Machine } from "./support/machine.ts";
+import { isCaughtUp, World } from "./support/world.ts";
+
+/** A node that takes its first entry for committed counts majorities without the open slots. It must not err in that. */
+
+function five(): [World, Machine, Machine, Machine, Machine, Machine] {
+  const world = new World(["A", "B", "C", "D", "E"]);
+  return [world, ...(world.machines as [Machine, Machine, Machine, Machine, Machine])];
+}
+
+function logOf({ id, storage }: Machine): LogStore {
+  return LogStore.open(storage, { id, mintStoreId: () => `store-${id}` });
+}
+
+/** Writes an uncommitted first entry to the disk of a machine that is down, and returns its log. */
+function found(world: World, machine: Machine, members: string, term: number): LogStore {
+  const slots = world.machines.map((one) => {
+    const { id, address } = one;
+    return members.includes(id) ? { id, storeId: logOf(one).storeId, address } : { id: null, address };
+  });
+  const configuration = { clusterId: members, slots };
+  const data = { time: 1, origin: null, schema: 0, bytes: new Uint8Array() };
+  const log = logOf(machine);
+  machine.storage.transactionSync(() => {
+    log.saveHardState({ term, votedFor: null });
+    log.append([{ index: 1, term, kind: "configuration", size: 0, configuration, data }]);
+  });
+  return log;
+}
+
+/** A leader of the first release takes a command before its first entry is committed. */
+function foundWithCommand(world: World, machine: Machine, members: string): void {
+  const log = found(world, machine, members, 1);
+  const bytes = new TextEncoder().encode("SET x=0");
+  const data = { time: 1, origin: { node: "A", boot: 1, sequence: 1, floor: 1 }, schema: TEXT_SCHEMA, bytes };
+  machine.storage.transactionSync(() =>
+    log.append([{ index: 2, term: 1, kind: "command", size: bytes.length, data }]),
+  );
+}
+
+test("two of five with an uncommitted command of the first release are no cluster", async () => {
+  const [world, A, B, C] = five();
+  for (const machine of [A, B]) foundWithCommand(world, machine, "ABC");
+  world.isolate(A, B);
+  for (const machine of world.machines) await machine.start();
+  await world.answer(C.execute("SET x=1", { timeoutMs: 30_000 }));
+  await world.run(5000);
+  expect(world.leaders).toHaveLength(1);
+  expect([A.raft.commitIndex, B.raft.commitIndex]).toEqual([0, 0]);
+});
+
+test("such a command binds its node where the open slots make no difference to a majority", async () => {
+  const [world, A] = five();
+  foundWithCommand(world, A, "ABCD");
+  await A.start();
+  expect(A.raft.commitIndex).toBe(1);
+});
+
+test("a node that is bound while another founding's entry waits for its turn does not take that entry", async () => {
+  const [world, A, B, C, D, E] = five();
+  for (const machine of [A, B, C, D]) found(world, machine, "ABCD", 1);
+  const { configuration } = found(world, E, "CDE", 2).configurations[0]!;
+  // The exchange of E as the leader of term 2, which was long under way.
+  const entries = [{ term: 2, kind: "configuration", time: 1, configuration }];
+  const append = { type: "AppendEntries", term: 2, leaderId: "E", prevLogIndex: 0, prevLogTerm: 0, entries };
+  const messages = [{ ...append, leaderCommit: 0, heartbeatMs: 100, round: 1, logClusterId: "CDE" }];
+  const lastCalls = new Map<Machine, object>();
+  world.fate = ({ from, body }, to) => {
+    if (to === D) lastCalls.set(from, JSON.parse(body));
+    const isBetween = (...some: readonly (Machine | undefined)[]) => some.includes(from) && some.includes(to);
+    return isBetween(A, B, C) || (isBetween(D, E) && !body.includes("RequestVote"))
+      ? "arrives"
+      : { failure: "refused" };
+  };
+  for (const machine of world.machines) await machine.start();
+  await world.answer(A.execute("SET x=1"));
+  await world.run(2000);
+
+  void D.receive(JSON.stringify({ ...lastCalls.get(E), messages }));
+  void D.receive(JSON.stringify({ ...lastCalls.get(world.leader), messages: [] }));
+  await world.run(10);
+  expect(D.raft.clusterId).toBe("ABCD");
+  expect(D.eventsOf("truncated")).toEqual([]);
+  E.crash();
+  D.crash();
+  world.heal();
+  await D.start();
+  await world.until(() => isCaughtUp(world, D));
+});

@@ -1,0 +1,270 @@
+import { expect, test } from "vitest";
+import type { Backup } from "../../../../shared/node/api.ts";
+import { FrameReader } from "../../../../shared/node/snapshots/frames.ts";
+import { IncomingTables } from "../../../../shared/node/snapshots/incoming-tables.ts";
+import { isInstalling } from "../../../../shared/node/state-machine/staged-tables.ts";
+import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
+import { TableCopies } from "../../../../shared/node/state-machine/table-copies.ts";
+import type { SqlStorage } from "../../../../shared/storage/port.ts";
+import { readTable } from "../../../../shared/storage/table-rows.ts";
+import { schemaObjects, tableNames } from "../../../../shared/storage/table-schema.ts";
+import { CrashingStorage } from "../../../../sim/cluster/crashing-storage.ts";
+import { dumpTables, MANY_KINDS, Statements, upTo } from "../../../support/own-tables.ts";
+import type { Machine } from "../support/machine.ts";
+import { Waiting } from "../support/waiting.ts";
+import { isCaughtUp, World } from "../support/world.ts";
+
+const compaction = { leastEntries: 20, keptEntries: 5, followerPatienceMs: 500 };
+
+async function start(program: () => StateMachine, ids = ["A", "B", "C"]): Promise<World> {
+  const world = new World(ids, { compaction });
+  for (const machine of world.machines) {
+    machine.program = program;
+    await machine.start();
+  }
+  await world.until(() => world.machines.every((one) => one.knowsAll && isCaughtUp(world, one)));
+  return world;
+}
+
+async function run(world: World, ...statements: string[]): Promise<void> {
+  for (const statement of statements) await world.answer(world.leader.execute(statement));
+}
+
+/** Writes enough for a round of compaction, and waits for it. */
+async function compact(world: World): Promise<void> {
+  await run(world, ...Array<string>(80).fill("SELECT 1"));
+  await world.run(3000);
+}
+
+/** Runs the statements while a follower is down, until it needs a snapshot. */
+async function leaveBehind(world: World, ...statements: string[]): Promise<Machine> {
+  await world.run(2000);
+  const [follower] = world.followers as [Machine];
+  follower.crash();
+  await world.run(2000);
+  await run(world, ...statements);
+  await compact(world);
+  return follower;
+}
+
+async function expectCaughtUp(world: World, follower: Machine): Promise<void> {
+  await world.until(() => follower.fatal !== null || isCaughtUp(world, follower));
+  await world.run(3000);
+  expect(follower.fatal).toBe(null);
+  expect(dumpTables(follower.storage.sql)).toEqual(dumpTables(world.leader.storage.sql));
+  expect(tableNames(follower.storage.sql).filter((name) => name.includes("scratch"))).toEqual([]);
+}
+
+const backUp = (world: World) =>
+  world.answer(new Waiting(world.leader.node.backup({ timeoutMs: 5000, forward: true, stale: false })));
+const count = (sql: SqlStorage, table: string) => sql.exec(`SELECT count(*) AS n FROM ${table}`).one().n;
+
+/** Reads a whole backup, and returns the index of its last entry. */
+function lastEntryOf(backup: Backup): unknown {
+  const reader = new FrameReader();
+  let index: unknown;
+  for (let part = backup.next(); part !== null; part = backup.next()) {
+    for (const frame of reader.read(part))
+      if (frame.kind === "rows" && frame.rows.table === "entries") index = frame.rows.rows.at(-1)![0];
+  }
+  return index;
+}
+
+test("a snapshot carries tables of all kinds, while they are written to", async () => {
+  const world = await start(() => new Statements());
+  await run(world, ...MANY_KINDS, "CREATE TABLE dropped (a)");
+  const follower = await leaveBehind(world, "DROP TABLE dropped", "CREATE TABLE later (a UNIQUE)");
+  follower.storage.sql.exec("CREATE TABLE local (a); INSERT INTO local VALUES (1)");
+  await follower.start();
+  for (let n = 0; follower.eventsOf("snapshot-taken").length === 0 && n < 2000; n++)
+    await run(world, `INSERT INTO codes VALUES ('n${n}'); INSERT INTO later VALUES (${n})`);
+  expect(follower.eventsOf("snapshot-taken")).toHaveLength(1);
+  await run(world, "INSERT INTO codes VALUES ('last')");
+  await expectCaughtUp(world, follower);
+  expect(count(follower.storage.sql, "local")).toBe(1);
+});
+
+test("large tables are installed in steps, which go on after a crash", async () => {
+  const world = await start(() => new Statements(["big"]));
+  await run(
+    world,
+    "CREATE TABLE big (a); CREATE INDEX by_a ON big (a); CREATE VIEW seen AS SELECT * FROM big",
+  );
+  const follower = await leaveBehind(world, `INSERT INTO big SELECT i FROM ${upTo(30_000)}`);
+  await follower.start();
+  const { sql } = follower.storage;
+  await world.until(() => isInstalling(sql) && (count(sql, "big") as number) > 15_000);
+  follower.storage = follower.storage.crash(() => 0, "all");
+  follower.crash();
+  expect(isInstalling(follower.storage.sql)).toBe(true);
+  await follower.start();
+  await expectCaughtUp(world, follower);
+});
+
+test("what a follower had not flushed is not written into the tables of a snapshot", async () => {
+  const world = await start(() => new Statements());
+  const [follower] = world.followers as [Machine];
+  await run(world, "CREATE TABLE t (a)", `INSERT INTO t SELECT i FROM ${upTo(5000)}`);
+  await world.run(2000);
+  // A backup that is being read keeps the follower from flushing.
+  const backup = await world.answer(
+    new Waiting(follower.node.backup({ timeoutMs: 5000, forward: true, stale: true })),
+  );
+  for (let part = 0; part < 5; part++) backup.next();
+  await run(world, "INSERT INTO t VALUES (2)");
+  await world.until(() => isCaughtUp(world, follower));
+  world.isolate(follower);
+  await world.run(2000);
+  await compact(world);
+  world.heal();
+  await world.until(() => follower.eventsOf("snapshot-taken").length > 0);
+  await run(world, "INSERT INTO t VALUES (3)");
+  await expectCaughtUp(world, follower);
+});
+
+test("a hand-written copy keeps its indexes and triggers, and negative numbers", async () => {
+  const program = (): StateMachine => {
+    const inner = new Statements();
+    let sql: SqlStorage;
+    const table = { table: "Things2", columns: ["id", "price"], first: 0, together: 10 };
+    return {
+      open(storage) {
+        sql = storage.sql;
+        inner.open(storage);
+        sql.exec(`CREATE TABLE IF NOT EXISTS Things2 (id INTEGER PRIMARY KEY, price REAL);
+          CREATE INDEX IF NOT EXISTS by_price ON Things2 (price);
+          CREATE TRIGGER IF NOT EXISTS cheaper AFTER INSERT ON Things2 BEGIN UPDATE Things2 SET price = price - 1; END`);
+      },
+      apply: (entry) => inner.apply(entry),
+      flush: () => inner.flush(),
+      describe: () => "",
+      *neededEntries() {
+        return () => false;
+      },
+      copy: () => ({ tables: ["Things2"], early: [], late: () => [...readTable(sql, table)], end() {} }),
+    };
+  };
+  const world = await start(program);
+  const follower = await leaveBehind(world, `INSERT INTO Things2 SELECT i, 0.5 FROM ${upTo(25)}`);
+  await follower.start();
+  await expectCaughtUp(world, follower);
+  expect(follower.eventsOf("snapshot-taken")).toHaveLength(1);
+});
+
+test("a backup that begins while another is read has all acknowledged commands", async () => {
+  const world = await start(() => new Statements(), ["A"]);
+  await run(world, "CREATE TABLE t (a)", `INSERT INTO t SELECT i FROM ${upTo(5000)}`);
+  const first = await backUp(world);
+  for (let part = 0; part < 5; part++) first.next();
+  await run(world, "DELETE FROM t");
+  await world.run(5000);
+  expect(count(world.leader.storage.sql, "t")).toBe(5000);
+  expect(lastEntryOf(await backUp(world))).toBe(world.leader.raft.lastIndex);
+  first.end();
+  await world.run(2000);
+  expect(count(world.leader.storage.sql, "t")).toBe(0);
+});
+
+test("a clean stop writes all that was applied, also while a backup is read", async () => {
+  const world = await start(() => new Statements(), ["A"]);
+  await run(world, "CREATE TABLE t (a)", `INSERT INTO t SELECT i FROM ${upTo(5000)}`);
+  const { node, storage } = world.leader;
+  const backup = await backUp(world);
+  for (let part = 0; part < 5; part++) backup.next();
+  await run(world, "DELETE FROM t");
+  await world.answer(new Waiting(node.stop()));
+  expect(count(storage.sql, "t")).toBe(0);
+});
+
+test("a backup that begins while another is read waits for entries that are applied and not written", async () => {
+  const world = await start(() => new Statements());
+  const [follower] = world.followers as [Machine];
+  const begin = () => follower.node.backup({ timeoutMs: 5000, forward: true, stale: false });
+  await run(world, "CREATE TABLE t (a)", `INSERT INTO t SELECT i FROM ${upTo(5000)}`);
+  await world.run(2000);
+  const first = await world.answer(new Waiting(begin()));
+  for (let part = 0; part < 5; part++) first.next();
+  follower.storage.stall();
+  await run(world, "INSERT INTO t VALUES (1)", "INSERT INTO t VALUES (2)", "INSERT INTO t VALUES (3)");
+  const { lastIndex } = world.leader.raft;
+  await world.until(() => follower.raft.appliedIndex === lastIndex);
+  const second = new Waiting(begin().then(lastEntryOf));
+  await world.run(100);
+  follower.storage.resume();
+  expect(await world.answer(second)).toBe(lastIndex);
+});
+
+test("a follower's virtual table that a command has dropped does not stop the installation", async () => {
+  const world = await start(() => new Statements());
+  await run(world, "CREATE VIRTUAL TABLE words USING fts5(a); INSERT INTO words VALUES ('one')");
+  const follower = await leaveBehind(world, "DROP TABLE words");
+  await follower.start();
+  await expectCaughtUp(world, follower);
+  expect(follower.eventsOf("snapshot-taken")).toHaveLength(1);
+});
+
+test.each(["raft_scratch_incoming_entries", "old_3"])(
+  "a crash while a start removes %s loses no trigger and no view",
+  async (leftover) => {
+    for (let kept = 0; kept < 8; kept++) {
+      const storage = new CrashingStorage();
+      storage.sql.exec(`CREATE TABLE ${leftover} (a); CREATE TABLE t (a); CREATE VIEW seen AS SELECT * FROM t;
+        CREATE TRIGGER added AFTER INSERT ON t BEGIN SELECT 1; END`);
+      await storage.sync();
+      const tables = new IncomingTables(storage.sql);
+      while (tables.areOldLeft) storage.transactionSync(() => tables.removeSomeOld());
+      const names = schemaObjects(storage.crash(() => kept / 8).sql).map(({ name }) => name);
+      expect(names).toEqual(expect.arrayContaining(["seen", "added"]));
+    }
+  },
+);
+
+test("a copy that is slower than the commands is ended", () => {
+  const { sql } = new CrashingStorage();
+  sql.exec("CREATE TABLE t (a); INSERT INTO t VALUES (1)");
+  const copies = new TableCopies(sql, ["t"]);
+  const rows = copies.begin().late();
+  copies.recordApplied(31 << 20);
+  expect(copies.areRead).toBe(true);
+  copies.recordApplied(2 << 20);
+  expect(copies.areRead).toBe(false);
+  expect(() => [...rows]).toThrow(expect.objectContaining({ code: "copy-too-slow" }));
+});
+
+test.each([
+  ["CREATE VIRTUAL TABLE t USING fts5(a)", "table t is a virtual table"],
+  ["CREATE TABLE t (rowid, _rowid_, oid)", "columns named rowid"],
+  [`CREATE TABLE t (${Array.from({ length: 100 }, (_, at) => `c${at}`)})`, "more than 100 columns"],
+  ["CREATE TABLE t (a PRIMARY KEY); CREATE TABLE u (a REFERENCES t)", "table u has a foreign key to t"],
+])("what cannot be copied is named, and the log is kept: %#", async (statement, problem) => {
+  const world = await start(() => new Statements(["t"]), ["A"]);
+  await run(world, statement);
+  await compact(world);
+  expect(world.leader.eventsOf("tables-not-copied")).toMatchObject([
+    { reason: expect.stringContaining(problem) },
+  ]);
+  expect(world.leader.rows.length).toBeGreaterThan(80);
+  await expect(backUp(world)).rejects.toThrow(problem);
+  expect(world.leader.fatal).toBe(null);
+});
+
+test("a start removes the temporary tables of earlier releases, and no others", () => {
+  const storage = new CrashingStorage();
+  const kept = [
+    "old_orders",
+    "old_1x",
+    "old_",
+    "oldx1",
+    "OLD_7",
+    "incoming_orders",
+    "incoming_keys2",
+    "old_9",
+  ];
+  for (const name of [...kept, "old_12", "incoming_entries", "incoming_keys"])
+    storage.sql.exec(`CREATE TABLE ${name} (a); INSERT INTO ${name} VALUES (1)`);
+  storage.sql.exec("CREATE TRIGGER gone AFTER DELETE ON old_12 BEGIN DELETE FROM old_orders; END");
+  const tables = new IncomingTables(storage.sql, ["old_9"]);
+  while (tables.areOldLeft) tables.removeSomeOld();
+  expect(tableNames(storage.sql)).toEqual(kept);
+  for (const name of kept) expect(count(storage.sql, name)).toBe(1);
+});

@@ -1,0 +1,202 @@
+import { expect, test } from "vitest";
+import { joinBytes } from "../../../../shared/join-bytes.ts";
+import { DiskRoom } from "../../../../shared/node/disk-quota.ts";
+import type { NodeContext } from "../../../../shared/node/node-context.ts";
+import type { Exchanges } from "../../../../shared/node/peers/transport/peer-rpc.ts";
+import type { Frame } from "../../../../shared/node/snapshots/frames.ts";
+import { FrameWriter, SNAPSHOT_FORMAT } from "../../../../shared/node/snapshots/frames.ts";
+import { FetchedSnapshot } from "../../../../shared/node/snapshots/snapshot-receiver.ts";
+import type { NodeMessage, SnapshotRequest } from "../../../../shared/node/wire/messages.ts";
+import { ENTRY_COLUMNS } from "../../../../shared/storage/entry-row.ts";
+import { LogStore } from "../../../../shared/storage/log-store.ts";
+import { CrashingStorage } from "../../../../sim/cluster/crashing-storage.ts";
+import { noopEntry } from "../support/entries.ts";
+
+/** What a node does with the snapshots that it is sent, part by part. */
+
+class Reader {
+  now = 0;
+  readonly problems: string[] = [];
+  readonly storage = new CrashingStorage({});
+  readonly log = LogStore.open(this.storage, { id: "F", mintStoreId: () => "store" });
+  readonly raft: { snapshotFrom: string | null } = { snapshotFrom: null };
+  readonly #sent: NodeMessage[] = [];
+  readonly #fetched: FetchedSnapshot;
+
+  constructor() {
+    const context = {
+      id: "F",
+      options: { storage: this.storage, stateMachine: {} },
+      applier: { dropUnflushed() {} },
+      raft: this.raft,
+      log: this.log,
+      room: new DiskRoom(undefined),
+      clock: { now: () => this.now },
+      reporter: {
+        report: ({ problem }: { problem?: string }) => problem !== undefined && this.problems.push(problem),
+      },
+    };
+    const exchanges = { post: (message: NodeMessage) => this.#sent.push(message) };
+    this.#fetched = new FetchedSnapshot(context as unknown as NodeContext, exchanges as unknown as Exchanges);
+  }
+
+  /** What it asks for now, if anything. */
+  ask(): SnapshotRequest | undefined {
+    this.#fetched.poll(this.now);
+    return this.#sent.shift() as SnapshotRequest | undefined;
+  }
+
+  /** It is given these frames of the snapshot that it has just asked for, and writes them. */
+  take(from: string, frames: readonly Frame[], isLast = false): void {
+    const writer = new FrameWriter();
+    const bytes = joinBytes(frames.map((frame) => writer.write(frame)));
+    this.#fetched.take({ type: "SnapshotPart", from, to: "F", snapshot: 7, offset: 0, bytes, isLast });
+    this.write();
+  }
+
+  write(): void {
+    this.storage.transactionSync(() => this.#fetched.write());
+  }
+
+  /** Its log gets `count` entries. */
+  append(term: number, count: number): void {
+    this.storage.transactionSync(() => {
+      this.log.saveHardState({ term, votedFor: null });
+      this.log.append(Array.from({ length: count }, (_, at) => noopEntry(at + 1, term)));
+    });
+  }
+
+  get isComplete(): boolean {
+    return this.#fetched.finish() !== null;
+  }
+
+  /** Puts the snapshot in place. Returns the indexes in the log then. */
+  takeOver(): number[] {
+    this.storage.transactionSync(this.#fetched.finish()!);
+    return [...this.storage.sql.exec<{ idx: number }>("SELECT idx FROM entries ORDER BY idx")].map(
+      ({ idx }) => idx,
+    );
+  }
+
+  get entries(): number[] {
+    const rows = this.storage.sql.exec<{ idx: number }>(
+      "SELECT idx FROM raft_scratch_incoming_entries ORDER BY idx",
+    );
+    return rows.toArray().map(({ idx }) => idx);
+  }
+}
+
+function head(start: number, applied: number, after = 0): Frame {
+  return {
+    kind: "head",
+    head: { format: SNAPSHOT_FORMAT, start: { index: start, time: 0, commands: 0 }, applied, after },
+  };
+}
+
+function entries(...indexes: number[]): Frame {
+  const rows = indexes.map((index) => [index, 1, 1, 0, 0, 0, null, null, null, null, 0, new Uint8Array(0)]);
+  return { kind: "rows", rows: { table: "entries", columns: ENTRY_COLUMNS.split(", "), rows } };
+}
+
+function end(index: number, term = 1, contained = index, tables = ["entries"]): Frame {
+  return { kind: "end", end: { index, contained, term, clusterId: "cluster", tables } };
+}
+
+test("goes on with another sender after the entries that it has, one of which may come twice", () => {
+  const reader = new Reader();
+  reader.raft.snapshotFrom = "A";
+  expect(reader.ask()).toMatchObject({ to: "A", snapshot: 0, offset: 0, after: 0 });
+  reader.take("A", [head(5, 8), entries(2, 6, 7)]);
+  reader.raft.snapshotFrom = "B";
+  expect(reader.ask()).toMatchObject({ to: "B", snapshot: 0, offset: 0, after: 7 });
+  reader.take("B", [head(3, 9, 7), entries(7, 8, 9), end(9)], true);
+  expect(reader.entries).toEqual([2, 6, 7, 8, 9]);
+  expect(reader.isComplete).toBe(true);
+});
+
+test("does not take the place of a log that has caught up in another way", () => {
+  const reader = new Reader();
+  reader.raft.snapshotFrom = "A";
+  reader.ask();
+  reader.take("A", [head(0, 2), entries(1, 2), end(2)], true);
+  expect(reader.isComplete).toBe(true);
+  // Entry 3 may be acknowledged.
+  reader.append(1, 3);
+  expect(reader.isComplete).toBe(false);
+});
+
+test("takes the place of entries that were never committed", () => {
+  const reader = new Reader();
+  reader.append(1, 5);
+  reader.raft.snapshotFrom = "A";
+  reader.ask();
+  reader.take("A", [head(2, 4), entries(2, 3, 4), end(4, 2)], true);
+  expect(reader.takeOver()).toEqual([2, 3, 4]);
+});
+
+test("does not take a state that is older than one for which the earlier sender has removed entries", () => {
+  const reader = new Reader();
+  reader.raft.snapshotFrom = "A";
+  reader.ask();
+  // Entry 4 is gone, because entry 20 has changed its key.
+  reader.take("A", [head(5, 20), entries(2, 6)]);
+  reader.raft.snapshotFrom = "B";
+  reader.ask();
+  reader.take("B", [head(3, 19, 6), entries(7, 19), end(19)], true);
+  expect(reader.isComplete).toBe(false);
+  expect(reader.problems).toEqual(["it is older than the entries that were read before"]);
+  reader.now += 10_000;
+  expect(reader.ask()).toMatchObject({ to: "B", after: 0 });
+});
+
+test("does not take a state to which entries belong that the earlier sender has removed", () => {
+  const reader = new Reader();
+  reader.raft.snapshotFrom = "A";
+  reader.ask();
+  reader.take("A", [head(5, 8), entries(6)]);
+  reader.raft.snapshotFrom = "B";
+  reader.ask();
+  // Entries 4 and 5 are to be applied to it.
+  reader.take("B", [head(3, 9, 6), entries(7, 8, 9), end(9, 1, 3)], true);
+  expect(reader.isComplete).toBe(false);
+});
+
+test("does not take a late answer that begins after entries which are here no more", () => {
+  const reader = new Reader();
+  reader.raft.snapshotFrom = "A";
+  reader.ask();
+  reader.take("A", [head(5, 20), entries(2, 6)]);
+  reader.raft.snapshotFrom = "B";
+  expect(reader.ask()).toMatchObject({ to: "B", after: 6 });
+  // Meanwhile a leader sends entries by itself, and this node begins anew.
+  reader.raft.snapshotFrom = null;
+  reader.append(1, 1);
+  expect(reader.ask()).toBeUndefined();
+  reader.write();
+  reader.raft.snapshotFrom = "B";
+  expect(reader.ask()).toMatchObject({ to: "B", after: 0 });
+  reader.take("B", [head(5, 21, 6), entries(7, 21), end(21)], true);
+  expect(reader.isComplete).toBe(false);
+});
+
+test.each<[string, Frame]>([
+  ["table secrets", { kind: "rows", rows: { table: "secrets", columns: ["id"], rows: [[1]] } }],
+  [
+    "column colour in table entries",
+    { kind: "rows", rows: { table: "entries", columns: ["colour"], rows: [] } },
+  ],
+  ["table sums", end(3, 1, 3, ["entries", "sums"])],
+])(
+  "a snapshot of a newer release, with %s, does not end the node, and is not asked for at once",
+  (what, frame) => {
+    const reader = new Reader();
+    reader.raft.snapshotFrom = "A";
+    reader.ask();
+    reader.take("A", [head(1, 3), frame]);
+    expect(reader.problems).toEqual([`it has what this release does not know, ${what}: upgrade this node`]);
+    reader.now += 9_999;
+    expect(reader.ask()).toBeUndefined();
+    reader.now += 1;
+    expect(reader.ask()).toMatchObject({ to: "A", snapshot: 0 });
+  },
+);

@@ -1,0 +1,129 @@
+import { expect, test } from "vitest";
+import type { Machine } from "../support/machine.ts";
+import { compaction, write } from "../support/short-logs.ts";
+import { Waiting } from "../support/waiting.ts";
+import type { World } from "../support/world.ts";
+import { cluster, isCaughtUp } from "../support/world.ts";
+
+/** Logs that are shortened, and nodes that get a snapshot in the place of entries that no node has any more. */
+
+const logStart = ({ storage }: Machine): number => {
+  const [row] = storage.sql
+    .exec<{ value: string }>("SELECT value FROM meta WHERE key = 'logStart'")
+    .toArray();
+  return row === undefined ? 0 : (JSON.parse(row.value) as { index: number }).index;
+};
+const isStarting = ({ node }: Machine): boolean =>
+  JSON.stringify(node.health()).includes("starting from a snapshot");
+const dump = ({ store }: Machine): unknown[] => [...store.dump()];
+
+/** A cluster whose follower `C` has been away until no other node had the entries that it lacks. */
+async function withOneLeftBehind(): Promise<[World, Machine]> {
+  const world = await cluster(["A", "B", "C"], { compaction });
+  await write(world, 5);
+  const [away] = world.followers as [Machine];
+  away.crash();
+  await write(world, 100);
+  await world.run(2 * compaction.followerPatienceMs);
+  await write(world, 100);
+  await world.until(() => world.machines.every((one) => !one.isUp || logStart(one) > 100));
+  return [world, away];
+}
+
+test("a log is shortened, and its node starts again with all keys", async () => {
+  const world = await cluster(["A", "B", "C"], { compaction });
+  await write(world, 200);
+  await world.until(() => world.machines.every((one) => logStart(one) > 100 && isCaughtUp(world, one)));
+  const { leader } = world;
+  const before = dump(leader);
+  expect(before).toHaveLength(10);
+  expect(leader.rows.length).toBeLessThan(80);
+  expect(leader.status.commitIndex).toBe(199);
+  expect(leader.status.log.at(-1)).toEqual({ term: leader.status.term, cmd: "SET k9=199" });
+  for (const machine of world.machines) machine.crash();
+  for (const machine of world.machines) await machine.start();
+  await world.until(() => world.leaders.length === 1 && isCaughtUp(world, world.leader));
+  expect(dump(world.leader)).toEqual(before);
+  expect(world.leader.status.commitIndex).toBe(199);
+});
+
+test("a follower that lacks removed entries gets a snapshot, while others write", async () => {
+  const [world, away] = await withOneLeftBehind();
+  await away.start();
+  await world.until(() => away.eventsOf("snapshot-begun").length > 0);
+  for (let n = 0; n < 20; n++) await world.answer(world.leader.execute(`SET during=${n}`));
+  await world.until(() => away.eventsOf("snapshot-taken").length > 0);
+  await world.until(() => isCaughtUp(world, away));
+  expect(dump(away)).toEqual(dump(world.leader));
+  expect(away.fatal).toBeNull();
+  away.crash();
+  await away.start();
+  await world.until(() => isCaughtUp(world, away));
+  expect(dump(away)).toEqual(dump(world.leader));
+});
+
+test("a follower whose file system is nearly full waits for room with its snapshot", async () => {
+  const [world, away] = await withOneLeftBehind();
+  away.disk = { used: 1e9, quota: 10e9, free: 1e6 };
+  await away.start();
+  await world.until(() => away.eventsOf("snapshot-begun").length > 0);
+  await world.run(30_000);
+  expect(away.eventsOf("snapshot-taken")).toEqual([]);
+  away.disk = { ...away.disk, free: 1e9 };
+  await world.until(() => isStarting(away));
+  const { turns } = away;
+  await world.until(() => away.eventsOf("snapshot-taken").length > 0);
+  // Its process did other work meanwhile.
+  expect(away.turns).toBeGreaterThan(turns);
+  await world.until(() => isCaughtUp(world, away));
+});
+
+test("while a node starts from a snapshot it refuses clients with a reason, and can be stopped", async () => {
+  const [world, away] = await withOneLeftBehind();
+  await away.start();
+  await world.until(() => away.eventsOf("snapshot-begun").length > 0);
+  const waiting = new Waiting(away.node.wait((wake) => away.store.onChange("k1", wake), { waitMs: 60_000 }));
+
+  const { log } = away.node.picture(100);
+  const [list, unread] = [away.store.scan(""), away.store.scan("")];
+  list.next();
+  await world.until(() => isStarting(away));
+  expect(waiting.isPending).toBe(false);
+  expect(waiting.error).toMatchObject({ status: 503 });
+  for (const open of [list, unread])
+    expect(() => [...open]).toThrow(expect.objectContaining({ code: "starting", status: 503 }));
+  for (const refused of [away.execute("SET x=1"), away.read()]) {
+    await expect(world.answer(refused)).rejects.toMatchObject({ status: 503, details: { outcome: "none" } });
+  }
+  expect(() => [...log]).toThrow(expect.objectContaining({ code: "log-changed", status: 503 }));
+  expect(away.node.status(0).node).toBe(away.id);
+  expect(away.node.metrics()).not.toEqual([]);
+  const starts = () => away.storage.sql.exec("SELECT boot FROM raft_runs").toArray().length;
+  const before = starts();
+  await world.answer(new Waiting(away.node.stop()));
+  await world.run(1000);
+  expect(starts()).toBe(before);
+  expect(away.fatal).toBeNull();
+  away.crash();
+  await away.start();
+  await world.until(() => isCaughtUp(world, away));
+  expect(dump(away)).toEqual(dump(world.leader));
+});
+
+test("a follower rests between the parts of a snapshot, and goes on without waiting for a heartbeat", async () => {
+  const [world, away] = await withOneLeftBehind();
+  for (let n = 0; n < 10; n++)
+    await world.answer(world.leader.execute(`SET large${n}=${"v".repeat(200_000)}`));
+  const askedAt: number[] = [];
+  world.fate = ({ body }) => {
+    if (!body.includes("SnapshotRequest")) return "arrives";
+    askedAt.push(world.scheduler.now);
+    return { afterMs: 20 };
+  };
+  await away.start();
+  await world.until(() => away.eventsOf("snapshot-taken").length > 0);
+  const gaps = askedAt.slice(1).map((at, before) => at - askedAt[before]!);
+  expect(gaps.length).toBeGreaterThan(4);
+  expect(Math.min(...gaps)).toBeGreaterThan(35);
+  expect(Math.max(...gaps)).toBeLessThan(60);
+});

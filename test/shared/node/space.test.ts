@@ -1,0 +1,164 @@
+import { expect, test } from "vitest";
+import type { Operation } from "../../../shared/store/commands/operations.ts";
+import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";
+import { del, put, text } from "../store/support.ts";
+import type { Machine } from "./support/machine.ts";
+import { Waiting } from "./support/waiting.ts";
+import type { WorldOptions } from "./support/world.ts";
+import { isCaughtUp, World } from "./support/world.ts";
+
+/** Space comes back without further writes. The disks count the real bytes of their databases. */
+
+const MB = 1e6;
+const usedBy = (machine: Machine) => machine.storage.sql.databaseSize;
+
+/** `size`: of the file system. */
+function giveDisk(machine: Machine, quota: number, size = 1e12): void {
+  machine.disk = {
+    quota,
+    get used() {
+      return usedBy(machine);
+    },
+    get free() {
+      return size - usedBy(machine);
+    },
+  };
+}
+
+async function cluster(ids: string, quota: number, options: WorldOptions = {}): Promise<World> {
+  const world = new World([...ids], options);
+  for (const machine of world.machines) {
+    giveDisk(machine, quota);
+    await machine.start();
+  }
+  await world.until(() => world.machines.every((machine) => machine.knowsAll && isCaughtUp(world, machine)));
+  return world;
+}
+
+/** Resolves with whether the batch was taken. */
+async function write(world: World, operations: readonly Operation[]): Promise<boolean> {
+  const bytes = encodeOperations({ atomic: false, operations });
+  const options = { timeoutMs: 5000, forward: true };
+  const answer = new Waiting(world.leader.node.execute(OPERATIONS_SCHEMA, bytes, options));
+  await world.until(() => !answer.isPending);
+  await world.run(10);
+  return !answer.isRefused;
+}
+
+/** 100 kB of values. */
+function batch(prefix: string, size: number, round = 0): Operation[] {
+  const length = Math.min(2000, 100_000 / size);
+  return Array.from({ length }, (_, at) => put(`${prefix}/${at}`, `${round}`.padEnd(size, "v")));
+}
+
+async function fill(world: World, batches: number, size: number): Promise<void> {
+  for (let n = 0; n < batches; n++) expect(await write(world, batch(`data/${n}`, size))).toBe(true);
+}
+
+test.for([4, 200, 50_000])(
+  "a full node that one deletion of a prefix empties takes values of %i bytes again",
+  async (size) => {
+    const world = await cluster("A", 2 * MB);
+    for (let n = 0; await write(world, batch(`data/${n}`, size)); n++);
+    expect(await write(world, [del("data/", { recurse: true })])).toBe(true);
+    await world.run(3000);
+    expect(usedBy(world.leader)).toBeLessThan(0.3 * MB);
+    expect(await write(world, batch("new", size))).toBe(true);
+  },
+);
+
+test("far from the quota, deleted data goes too, before the cluster is quiet", async () => {
+  const world = await cluster("ABC", 1e9, { limits: { quiesceAfterMs: 300 } });
+  await fill(world, 50, 1000);
+  await write(world, [del("data/", { recurse: true })]);
+  await world.run(3000);
+  for (const machine of world.machines) expect(usedBy(machine)).toBeLessThan(1.2 * MB);
+  const turns = world.machines.map((machine) => machine.turns);
+  await world.run(60_000);
+  expect(world.machines.map((machine) => machine.turns)).toEqual(turns);
+});
+
+test("what was deleted just before a crash goes after it", async () => {
+  const world = await cluster("A", 1e9);
+  await fill(world, 50, 50_000);
+  const node = world.leader;
+  const backup = await world.answer(
+    new Waiting(node.node.backup({ stale: false, timeoutMs: 5000, forward: true })),
+  );
+  await write(world, [del("data/", { recurse: true })]);
+  await world.run(3000);
+  // A backup that is being read keeps everything.
+  expect(usedBy(node)).toBeGreaterThan(5 * MB);
+  backup.end();
+  node.crash();
+  await node.start();
+  await world.run(3000);
+  expect(usedBy(node)).toBeLessThan(1.2 * MB);
+});
+
+test("one live value does not keep its batch, and an absent follower does not keep the log", async () => {
+  const world = await cluster("ABC", 2 * MB);
+  const away = world.followers[0]!;
+  away.crash();
+  for (let n = 0; n < 80; n++) {
+    expect(await write(world, [...batch("hot", 10_000, n), put(`kept/${n}`, `${n}`)]), `batch ${n}`).toBe(
+      true,
+    );
+  }
+  await away.start();
+  await world.until(() => isCaughtUp(world, away));
+  for (let n = 0; n < 80; n++) expect(text(away.store.get(`kept/${n}`)!.value)).toBe(`${n}`);
+});
+
+test("log that is kept for an absent follower goes when the patience ends, whatever pause the leader made", async () => {
+  const compaction = { leastBytes: MB, keptBytes: 0.2 * MB, followerPatienceMs: 20_000 };
+  const world = await cluster("ABC", 1e9, { compaction });
+  const { leader } = world;
+  world.followers[0]!.crash();
+  for (let n = 0; n < 30; n++) await write(world, batch("hot", 50_000, n));
+  await world.run(12_000);
+  leader.pause();
+  await world.run(400);
+  await leader.resume();
+  await world.run(3000);
+  expect(usedBy(leader)).toBeGreaterThan(3 * MB);
+  await world.run(8000);
+  expect([leader.leads, usedBy(leader) < MB]).toEqual([true, true]);
+});
+
+/** The data takes 70 % of the quota, and a follower that is down needs a snapshot. */
+async function withFollowerBehind(): Promise<{ world: World; away: Machine }> {
+  const world = await cluster("ABC", 3 * MB);
+  await fill(world, 20, 50_000);
+  const away = world.followers[0]!;
+  await world.until(() => isCaughtUp(world, away));
+  away.crash();
+  for (let n = 0; n < 20; n++) expect(await write(world, batch("hot", 50_000, n))).toBe(true);
+  return { world, away };
+}
+
+test("a snapshot does not count against the quota", async () => {
+  const { world, away } = await withFollowerBehind();
+  await away.start();
+  await world.until(() => isCaughtUp(world, away));
+  await world.run(2000);
+  expect(away.eventsOf("snapshot-taken")).toHaveLength(1);
+  expect(away.eventsOf("disk")).toEqual([]);
+});
+
+test("a follower whose file system is too small for a snapshot says how much it needs, and goes on when it has that", async () => {
+  const { world, away } = await withFollowerBehind();
+  const size = usedBy(away) + MB;
+  giveDisk(away, 3 * MB, size);
+  await away.start();
+  await world.run(20_000);
+  const { problem } = away.raft;
+  const [, megabytes] = /needs about ([\d.]+) MB more free disk space/.exec(problem ?? "") ?? [];
+  expect(Number(megabytes)).toBeGreaterThan(1);
+  expect(away.node.health()).toEqual({ healthy: false, reason: problem });
+  expect(away.eventsOf("snapshot-failed")).toEqual([{ type: "snapshot-failed", problem }]);
+
+  giveDisk(away, 3 * MB, size + 1.01 * Number(megabytes) * MB);
+  await world.until(() => isCaughtUp(world, away), 10_000);
+  expect(away.raft.problem).toBeNull();
+});

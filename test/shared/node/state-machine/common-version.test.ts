@@ -1,0 +1,55 @@
+import { expect, test } from "vitest";
+import { CommonVersion } from "../../../../shared/node/state-machine/common-version.ts";
+import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
+import { commandEntry } from "../support/entries.ts";
+
+/** What a program makes of a log, and an older one of the same log. */
+
+const add = (state: { count: number }, by: number) => (state.count += by);
+const double = (state: { count: number }) => (state.count *= 2);
+const initial = () => ({ count: 1 });
+const older = defineStateMachine({ initial, commands: { add } });
+const newer = defineStateMachine({ initial, commands: { add, double: { since: 2, handle: double } } });
+
+const configuration = { clusterId: "c", slots: [] };
+const secondLevel = { ...configuration, level: 2 };
+const secondVersion = { ...secondLevel, stateMachineVersion: 2 };
+const entry = (text: string) => commandEntry(7, { text });
+
+test("a command that came too early is refused for ever, by the program that knows it too", () => {
+  // As members of the first level have let them in.
+  for (const program of [older, newer]) {
+    const machine = program.create();
+    const version = new CommonVersion(machine, configuration);
+    expect(version.admits(entry("double"))).toBe(true);
+    for (const text of ["double", "nonsense"])
+      expect(version.apply(entry(text))).toMatchObject({ refused: "unknown-command", status: 400 });
+    expect(version.apply(entry("add 2"))).toBe(3);
+    expect(machine.state.count).toBe(3);
+  }
+});
+
+test("a command is carried out from the entry on that says that all members know it", () => {
+  const version = new CommonVersion(newer.create(), undefined);
+  version.follow(secondLevel);
+  expect(version.apply(entry("double"))).toMatchObject({ refused: "unknown-command", status: 400 });
+  version.follow(secondVersion);
+  expect(version.admits(entry("double"))).toBe(true);
+  expect(version.apply(entry("double"))).toBe(2);
+});
+
+test("a program that is older than the log admits nothing more", () => {
+  const version = new CommonVersion(older.create(), secondLevel);
+  expect([version.admits(entry("add 1")), version.problem]).toEqual([true, null]);
+  version.follow(secondVersion);
+  expect(version.problem).toBe("all members ran version 2 of the state machine, and it knows version 1");
+  expect(version.admits(entry("add 1"))).toBe(false);
+  expect(new CommonVersion(older.create(), secondVersion).problem).toBe(version.problem);
+});
+
+test("a program that lacks a command of the log admits nothing more", () => {
+  const version = new CommonVersion(older.create(), secondLevel);
+  expect(version.admits(entry("double"))).toBe(false);
+  expect(version.problem).toBe('it does not know the command "double" at Raft index 7');
+  expect(version.admits(entry("add 1"))).toBe(false);
+});

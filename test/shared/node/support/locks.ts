@@ -1,0 +1,20 @@
+import type { Command } from "../../../../shared/node/state-machine/command.ts";
+import type { Machine } from "./machine.ts";
+import { Waiting } from "./waiting.ts";
+import type { World } from "./world.ts";
+
+export const REQUEST = { timeoutMs: 5000, forward: true };
+
+/** The result of a command. */
+export async function send(
+  world: World,
+  { schema, bytes }: Command,
+  at: Machine = world.leader,
+): Promise<unknown> {
+  return (await world.answer(new Waiting(at.node.execute(schema, bytes, REQUEST)))).result;
+}
+
+/** Tells whether the session was renewed, the way the HTTP route finds that out. */
+export function renew(at: Machine, id: string): Waiting<boolean> {
+  return new Waiting(at.node.renew(id, REQUEST).then(() => at.store.sessions.has(id)));
+}

@@ -1,0 +1,103 @@
+import { expect, test } from "vitest";
+import type { Learner, NodeId, RaftEvent } from "../../../../shared/raft/types.ts";
+import { ack, append, requestVote } from "../support/messages.ts";
+import type { SoloOptions } from "../support/solo.ts";
+import { held, leader, Solo, sent } from "../support/solo.ts";
+
+/** Nodes come and go one at a time: thesis 4.1 and its erratum. */
+
+const join = (wish: Partial<Learner> = {}): RaftEvent => ({
+  type: "join",
+  learner: { id: "D", storeId: "store-D", address: "http://D", ...wish },
+});
+const leaderOfTwo = (options: SoloOptions = {}, settled = true): Solo =>
+  leader({ level: 2, ...options }, settled);
+const votersOf = ({ view }: Solo): string => view.configuration!.slots.map(({ id }) => id).join(" ");
+
+/** Heartbeats go on, and these nodes answer each. Returns the voters of each configuration. */
+function beat(node: Solo, ...alive: readonly NodeId[]): string[] {
+  return beatUntil(node, null, alive);
+}
+
+/** The same, but it ends early with these voters. */
+function beatUntil(node: Solo, voters: string | null, alive: readonly NodeId[]): string[] {
+  const seen = [votersOf(node)];
+  for (let i = 0; i < 20 && seen.at(-1) !== voters; i++) {
+    const { work } = node;
+    node.persist();
+    const { term, lastIndex } = node.view;
+    const rounds = sent(work, "AppendEntries").map(({ round }) => round);
+    node.receive(...alive.map((id) => ack(id, term, lastIndex, { round: Math.max(0, ...rounds) })));
+    node.timeout();
+    if (votersOf(node) !== seen.at(-1)) seen.push(votersOf(node));
+  }
+  return seen;
+}
+
+test("a new leader changes no member before an entry of its own term is committed", () => {
+  const node = leaderOfTwo({ commit: 1 }, false);
+  const before = node.view.configuration;
+  node.step(join());
+  expect(node.result).toEqual({ accepted: false, reason: "busy" });
+  node.step({ type: "remove", id: "A" });
+  expect(node.result).toEqual({ accepted: false, reason: "busy" });
+  expect(node.view.configuration).toEqual(before);
+  node.receive(ack("A", node.view.term, node.view.lastIndex));
+  node.step(join());
+  expect(node.view.configuration?.learners).toMatchObject([{ id: "D" }]);
+});
+
+test("a node gets its vote before the one that it replaces loses its own", () => {
+  const node = leaderOfTwo();
+  node.step(join({ replaces: "A" }));
+  expect(beat(node, "A", "B", "D")).toEqual(["N A B", "N A B D", "N B D"]);
+});
+
+test("a node gets its vote after the one that it replaces, where that one is away", () => {
+  const node = leaderOfTwo();
+  for (let i = 0; i < 3; i++) beat(node, "B");
+  node.step(join({ replaces: "A" }));
+  expect(beat(node, "B", "D")).toEqual(["N A B", "N B", "N B D"]);
+});
+
+test("a replacement that dies before the old node has gone can itself be replaced", () => {
+  const node = leaderOfTwo();
+  for (let i = 0; i < 2; i++) {
+    node.step({ type: "remove", id: "B" });
+    beat(node, "A");
+  }
+  node.step(join({ replaces: "A" }));
+  expect(beatUntil(node, "N A D", ["A", "D"])).toEqual(["N A", "N A D"]);
+  for (let i = 0; i < 3; i++) beat(node, "A");
+  node.step(join({ id: "E", storeId: "store-E", replaces: "D" }));
+  expect(beat(node, "A", "E")).toEqual(["N A D", "N A", "N A E"]);
+});
+
+test("a voter goes only once a majority of the others has answered a message that was sent since", () => {
+  const node = leaderOfTwo();
+  const remove = () => node.step({ type: "remove", id: "A" });
+  remove();
+  expect(node.result).toEqual({ accepted: false, reason: "busy" });
+  beat(node, "A");
+  remove();
+  expect(node.result).toEqual({ accepted: false, reason: "busy" });
+  beat(node, "A");
+  remove();
+  expect(node.result).toEqual({ accepted: false, reason: "no-majority" });
+  beat(node, "A", "B");
+  remove();
+  beat(node, "A", "B");
+  remove();
+  expect(votersOf(node)).toBe("N B");
+});
+
+test("a node that reads a snapshot votes by the log that it has", () => {
+  const node = new Solo({ level: 2, log: [1, 1, 1] });
+  node.receive(append("A", 1, [3, 1], [], { snapshot: true }));
+  expect(node.core.snapshotFrom).toBe("A");
+  node.sleep(60_000);
+  const answer = (lastIndex: number) =>
+    held(node.receive(requestVote("B", 2, [lastIndex, 1])), "RequestVoteResponse");
+  expect(answer(2)).toMatchObject([{ voteGranted: false }]);
+  expect(answer(3)).toMatchObject([{ voteGranted: true }]);
+});

@@ -1,0 +1,26 @@
+import { expect, test } from "vitest";
+import { PeerRecords } from "../../../shared/storage/peer-records.ts";
+import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
+
+const known = { storeId: "s", run: "r", index: 7, term: 2 };
+
+function saved(): CrashingStorage {
+  const storage = new CrashingStorage();
+  const records = PeerRecords.open(storage);
+  expect([...records.stores.values(), records.problem]).toEqual([null]);
+  records.stores.set("s", known);
+  records.problem = "is an older copy";
+  storage.transactionSync(() => records.save());
+  return storage;
+}
+
+test("what was seen of peers' stores, and of this one, is there at the next start", () => {
+  const records = PeerRecords.open(saved());
+  expect([...records.stores.values(), records.problem]).toEqual([known, "is an older copy"]);
+});
+
+test("a row that was changed on the disk is reported as damage", () => {
+  const storage = saved();
+  storage.sql.exec("UPDATE raft_peers SET records = replace(records, '7', '6')");
+  expect(() => PeerRecords.open(storage)).toThrow(/table raft_peers, id=1: /);
+});

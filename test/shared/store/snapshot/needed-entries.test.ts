@@ -1,0 +1,51 @@
+import { expect, test } from "vitest";
+import { Bench, del, put, text } from "../support.ts";
+
+/** Which entries of the log stay for lists that are being read. No value is read before the log is shortened, so none is cached. */
+
+const KEYS = Array.from({ length: 20 }, (_, n) => `k${String(n).padStart(2, "0")}`);
+
+/** `isWritten`: whether the table of keys has the first values when the list begins. */
+function benchWithKeys(isWritten: boolean): Bench {
+  const bench = new Bench(isWritten ? undefined : { dirtyKeys: 1e6, dirtyChanges: 1e6, deletedKeys: 5 });
+  for (const key of KEYS) bench.operations([put(key, `first ${key}`)]);
+  bench.flush();
+  return bench;
+}
+
+function shorten(bench: Bench): void {
+  const entries = () => bench.storage.sql.exec<{ n: number }>("SELECT count(*) AS n FROM entries").one().n;
+  const before = entries();
+  for (let step = 0; step < 20 && entries() === before; step++) bench.compact();
+  expect(entries()).toBeLessThan(before);
+}
+
+const changes: [string, (bench: Bench) => void][] = [
+  ["changed", (bench) => KEYS.forEach((key) => void bench.operations([put(key, "second")]))],
+  ["deleted", (bench) => KEYS.forEach((key) => void bench.operations([del(key)]))],
+  ["deleted by their prefix", (bench) => void bench.operations([del("k", { recurse: true })])],
+];
+
+test.each(
+  changes.flatMap(([what, change]) => [true, false].map((isWritten) => ({ what, change, isWritten }))),
+)(
+  "a list shows keys that were $what meanwhile, also after the log was shortened (table written: $isWritten)",
+  ({ change, isWritten }) => {
+    const bench = benchWithKeys(isWritten);
+    const [begun, unread] = [bench.store.scan(""), bench.store.scan("")];
+    // Eight values are read together. The others are still to be read.
+    const first = begun.next().value;
+    // An entry that nothing needs.
+    bench.operations([put("other", "1")]);
+    bench.operations([put("other", "2")]);
+    change(bench);
+    bench.flush();
+    shorten(bench);
+    const expected = KEYS.map((key) => `first ${key}`);
+    expect([first!, ...begun].map(({ value }) => text(value))).toEqual(expected);
+    expect([...unread].map(({ value }) => text(value))).toEqual(expected);
+    // Now nothing needs the first values.
+    bench.flush();
+    shorten(bench);
+  },
+);

@@ -1,0 +1,168 @@
+import { expect, test } from "vitest";
+import type { NodeStatus } from "../../../shared/node/api.ts";
+import type { HistoryRecord } from "../../../sim/checkers/history.ts";
+import type { Recovery } from "../../../sim/checkers/recovery.ts";
+import { awaitLeader, awaitMembers, finish } from "../../../sim/checkers/recovery.ts";
+import type { SimulatedMachine } from "../../../sim/cluster/machine.ts";
+import type { InvariantName } from "../../../sim/invariants/violation.ts";
+import { statusOf } from "../support.ts";
+
+/** Machines that stand still: what the end of a run asks of them is shown to be asked. */
+
+interface Still {
+  readonly id: string;
+  readonly leader: string | null;
+  readonly lastIndex?: number;
+  readonly log?: string;
+  readonly state?: string;
+  readonly stored?: string;
+  readonly stops?: boolean;
+  readonly hasLostDisk?: boolean;
+}
+
+const well: readonly Still[] = ["A", "B", "C"].map((id) => ({ id, leader: "A" }));
+
+function recoveryOf(stills: readonly Still[], outcome: "ok" | "unknown" = "ok"): Recovery {
+  const machines = stills.map((still) => {
+    const machine = {
+      id: still.id,
+      hasLostDisk: still.hasLostDisk ?? false,
+      process:
+        still.hasLostDisk === true
+          ? null
+          : ({ disk: { written: { log: [still.log ?? ""] } }, stateMachine: {} } as object | null),
+      node: { status: () => shown(still) },
+      options: { dump: () => still.state ?? "" },
+      stop() {
+        if (still.stops !== false) machine.process = null;
+      },
+      stored: () => ({ applied: 1, tables: still.stored ?? "" }),
+    };
+    return machine as unknown as SimulatedMachine;
+  });
+  const record = { operation: { name: "SET x=1" }, outcome: { type: outcome } };
+  return {
+    cluster: {
+      machines,
+      scheduler: { now: 0 },
+      monitor: {
+        logs: {
+          committedIndex: 1,
+          of: () => ({ matched: 1 }),
+          electorateAt: () => ({ voters: ["A", "B", "C"], quorum: 2 }),
+        },
+      },
+    } as unknown as Recovery["cluster"],
+    runUntil: (isDone) => Promise.resolve(isDone()),
+    ask: (_machine, heard) => heard(record as HistoryRecord<{ name: string }>),
+  };
+}
+
+function shown({ id, leader, lastIndex = 1 }: Still): NodeStatus {
+  const at = { lastIndex, durableIndex: lastIndex, commitIndex: lastIndex, appliedIndex: lastIndex };
+  const { raft, ...rest } = statusOf(id, { leader, state: id === leader ? "Leader" : "Follower" });
+  const peers = ["A", "B", "C"]
+    .filter((peer) => peer !== id)
+    .map((peer) => ({ id: peer, address: "", matchIndex: null, lag: null, contactMs: null }));
+  return { ...rest, raft: { ...raft, ...at, peers } };
+}
+
+const instead = (id: string, what: Partial<Still>) =>
+  well.map((still) => (still.id === id ? { ...still, ...what } : still));
+
+test("a cluster that agrees and serves is well", async () => {
+  await awaitLeader(recoveryOf(well));
+  await finish(recoveryOf(well));
+});
+
+test.each([
+  ["comes forward is waited for", [0, 0.3, 0.6, 1], true],
+  ["comes forward without an end is not", Array.from({ length: 30 }, (_, at) => at / 40), false],
+])("a node that is behind and %s", async (_what, indexes, isWell) => {
+  const behind = { id: "C", leader: "A", lastIndex: 0 };
+  const steps = [...indexes];
+  const recovery = recoveryOf([...well.slice(0, 2), behind]);
+  const runUntil: typeof recovery.runUntil = async (isDone) => {
+    behind.lastIndex = steps.shift() ?? behind.lastIndex;
+    return isDone();
+  };
+  const end = finish({ ...recovery, runUntil });
+  if (isWell) await end;
+  else await expect(end).rejects.toMatchObject(named("liveness", "the nodes differ"));
+});
+
+test("liveness: a node without a leader", async () => {
+  await expect(awaitLeader(recoveryOf(instead("B", { leader: null })))).rejects.toMatchObject(
+    named("liveness", "no leader of all"),
+  );
+});
+
+test.each([
+  ["one of three lost its disk", ["C"], "no leader of all"],
+  ["two of three lost their disks", ["B", "C"], null],
+])("without a leader after %s", async (_what, lost, says) => {
+  const stills = well.map(({ id }) => ({ id, leader: null, hasLostDisk: lost.includes(id) }));
+  const end = awaitLeader(recoveryOf(stills));
+  if (says === null) expect(await end).toBe(false);
+  else await expect(end).rejects.toMatchObject(named("liveness", says));
+});
+
+test.each<[InvariantName, string, string, Partial<Still>]>([
+  ["liveness", "a node that is behind", "the nodes differ", { lastIndex: 0 }],
+  ["liveness", "a node that does not stop", "not all nodes stopped", { stops: false }],
+  ["replicas-agree", "another log", "the logs of A and C differ", { log: "other" }],
+  ["replicas-agree", "another state", "A holds", { state: "x=1" }],
+  ["replicas-agree", "other tables", "A has stored", { stored: "x=1" }],
+])("%s: %s", async (invariant, _, says, what) => {
+  await expect(finish(recoveryOf(instead("C", what)))).rejects.toMatchObject(named(invariant, says));
+});
+
+test("liveness: a node that does not answer", async () => {
+  await expect(finish(recoveryOf(well, "unknown"))).rejects.toMatchObject(
+    named("liveness", "A does not serve: outcome unknown of SET x=1"),
+  );
+});
+
+test.each([
+  ["older-members", true, true],
+  ["older-members", false, false],
+  ["no-leader", true, false],
+])(
+  "a refusal with %s, at the first level %s, counts as service: %s",
+  async (code, isAtFirstLevel, isWell) => {
+    const record = { operation: { name: "LOCK x" }, outcome: { type: "none", code } };
+    const ask: Recovery["ask"] = (_machine, heard) => heard(record as HistoryRecord<{ name: string }>);
+    const end = finish({ ...recoveryOf(well), ask }, isAtFirstLevel);
+    if (isWell) await end;
+    else await expect(end).rejects.toMatchObject(named("liveness", "A does not serve"));
+  },
+);
+
+/** Each wait commits 1000 entries, of which the learner C takes `taken`. It gets its vote once it has no lag. */
+test.each([
+  ["grows has the clients stopped", 500, "stopped"],
+  ["shrinks is waited for under load", 1200, "under load"],
+  ["shrinks without an end is not", 1020, "stuck"],
+  ["stays is not excused", 1000, "stuck"],
+  ["grows because it takes nothing is not excused", 0, "stuck"],
+])("a learner whose lag %s", async (_, taken, expected) => {
+  const recovery = recoveryOf(well);
+  let [matched, isStopped] = [0, false];
+  const logs = Object.assign(recovery.cluster.monitor.logs, { committedIndex: 500, of: () => ({ matched }) });
+  const runUntil: Recovery["runUntil"] = async (isDone) => {
+    if (!isStopped) Object.assign(logs, { committedIndex: logs.committedIndex + 1000 });
+    matched = isStopped ? logs.committedIndex : matched + taken;
+    return isDone();
+  };
+  const unfinished = () => (matched < logs.committedIndex ? ["C"] : []);
+  const stopClients = () => {
+    isStopped = true;
+  };
+  const end = awaitMembers({ ...recovery, runUntil }, unfinished, stopClients);
+  if (expected === "stuck") await expect(end).rejects.toMatchObject(named("liveness", "the change of C"));
+  else expect([await end, isStopped]).toEqual([true, expected === "stopped"]);
+});
+
+function named(invariant: InvariantName, says: string): object {
+  return { invariant, message: expect.stringContaining(says) };
+}

@@ -1,0 +1,82 @@
+import type { Browser, BrowserContextOptions, Locator, Page } from "playwright-core";
+import type { Running } from "./running.ts";
+import type { Lab } from "./sandbox.ts";
+import { until } from "./until.ts";
+
+/** `raft-lite start` on free ports. Resolves when all nodes are healthy. */
+export async function startCluster(lab: Lab, nodes = 3): Promise<{ running: Running; urls: string[] }> {
+  const ports = await lab.ports(nodes);
+  const running = lab.raftLite("start", ["start", "--nodes", String(nodes), "--port", String(ports[0])]);
+  const urls = ports.map((port) => `http://127.0.0.1:${port}`);
+  for (const url of urls) await until(`${url} is healthy`, async () => (await fetch(`${url}/health`)).ok);
+  return { running, urls };
+}
+
+/** A cluster's page in a browser, used by the names that a person or a screen reader finds. */
+export class ClusterPage {
+  readonly page: Page;
+  /** The URLs of all that it has asked for. */
+  readonly requests: string[] = [];
+  readonly errors: Error[] = [];
+
+  private constructor(page: Page) {
+    this.page = page;
+    page.on("request", (request) => this.requests.push(request.url()));
+    page.on("pageerror", (error) => this.errors.push(error));
+  }
+
+  static async open(
+    browser: Browser,
+    url: string,
+    options: BrowserContextOptions = {},
+  ): Promise<ClusterPage> {
+    // Without a graphics card, motion takes the processor from the nodes.
+    const opened = new ClusterPage(await browser.newPage({ reducedMotion: "reduce", ...options }));
+    await opened.page.goto(url);
+    return opened;
+  }
+
+  region(name: string | RegExp): Locator {
+    return this.page.getByRole("region", { name });
+  }
+
+  /** Waits until the text is in a region, or anywhere. */
+  async shows(hasText: string | RegExp, region?: string): Promise<void> {
+    const place = region === undefined ? this.page.getByRole("main") : this.region(region);
+    await place
+      .filter({ hasText })
+      .waitFor()
+      .catch(async () => {
+        throw new Error(
+          `${hasText} is not in ${region ?? "the page"}:\n${await this.page.innerText("body")}`,
+        );
+      });
+  }
+
+  /** Waits until the text is among what happened, however far down. */
+  async tells(hasText: string | RegExp): Promise<void> {
+    const earlier = this.page.getByRole("button", { name: "Earlier" });
+    await until(`the page tells ${hasText}`, async () => {
+      if (await this.region("What happened").filter({ hasText }).isVisible()) return true;
+      if (await earlier.isVisible()) await earlier.click();
+      return false;
+    });
+  }
+
+  press(name: string): Promise<void> {
+    return this.page.getByRole("button", { name }).click();
+  }
+
+  async send(command: string): Promise<void> {
+    await this.page.getByRole("textbox", { name: "Command" }).fill(command);
+    await this.press("Send");
+  }
+
+  /** Waits for a leader other than `old`. */
+  leader(old = ""): Promise<string> {
+    return until("the page shows a leader", async () => {
+      const id = /^(\w+) leads/.exec(await this.page.innerText("h1"))?.[1];
+      return id !== old && id;
+    });
+  }
+}

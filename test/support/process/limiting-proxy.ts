@@ -1,0 +1,38 @@
+import { once } from "node:events";
+import { createServer, request } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { Lab } from "./sandbox.ts";
+
+/** An HTTP proxy before several nodes, each below its id, that answers 413 to large requests. */
+export interface LimitingProxy {
+  limitBytes: number;
+  /** The value of `--peers` that goes through it. */
+  readonly peers: string;
+}
+
+export async function openLimitingProxy(
+  lab: Lab,
+  ports: Readonly<Record<string, number>>,
+): Promise<LimitingProxy> {
+  const server = createServer(async (asked, answer) => {
+    const [, id = "", path] = /^\/(\w+)(.*)/.exec(asked.url ?? "") ?? [];
+    const body = Buffer.concat(await asked.toArray().catch(() => []));
+    const port = ports[id];
+    if (port === undefined || body.length > proxy.limitBytes) {
+      answer.writeHead(port === undefined ? 404 : 413).end("<html>Refused</html>");
+      return;
+    }
+    const options = { host: "127.0.0.1", port, path, method: asked.method, agent: false };
+    request(options, (reply) =>
+      reply.on("error", () => answer.destroy()).pipe(answer.writeHead(reply.statusCode!)),
+    )
+      .on("error", () => (answer.headersSent ? answer.destroy() : answer.writeHead(502).end()))
+      .end(body);
+  }).listen({ host: "127.0.0.1", port: 0 });
+  await once(server, "listening");
+  lab.atEnd(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const peers = Object.keys(ports).map((id) => `${id}=${url}/${id}`);
+  const proxy = { limitBytes: 1 << 20, peers: peers.join() };
+  return proxy;
+}

@@ -1,0 +1,132 @@
+import { expect } from "vitest";
+import { createClient } from "../../../shared/client/client.ts";
+import type { ClusterPage } from "./cluster-page.ts";
+import type { Lab } from "./sandbox.ts";
+import { until } from "./until.ts";
+
+/** What a student does with the page of node A, the same on both hosts. `url`: of node A. */
+
+const KEYS = "Keys and values";
+
+export async function writesAndEdits(seen: ClusterPage, url: string): Promise<void> {
+  await seen.shows("Any one node may fail.");
+  await seen.shows(/voted for it in term \d/);
+  await seen.send("SET x=5");
+  for (const id of "ABC") await seen.shows(/Term \d.*Commit 0.*SET x=5/, `Node ${id}`);
+  await seen.tells("SET x=5 is committed");
+  await seen.send("FROB x");
+  await seen.shows(/gave no OK for FROB x.*It was not carried out/);
+
+  const markup = '<img src=x onerror="throw 1"></script>';
+  await seen.send(`SET <hr>=${markup}`);
+  for (const region of ["Node B", KEYS]) await seen.shows(markup, region);
+  expect(await seen.page.locator("img, hr").count()).toBe(0);
+  await seen.page.getByRole("searchbox").fill("X");
+  await seen.region(KEYS).filter({ hasNotText: markup }).waitFor();
+
+  const value = seen.page.getByLabel("Value of x");
+  await seen.press("Edit x");
+  await value.fill("too late");
+  const client = createClient({ nodes: [url] });
+  await using lock = await client.lock("x", { holder: "replica-2", ttlMs: 60_000 });
+  const flags = 2n ** 64n - 3n;
+  await client.put("x", "of another", { flags });
+  await seen.shows(/Until\s*x\s*replica-2\s*\d+ s from now, unless renewed$/, "Locks");
+  await seen.shows("of another", KEYS);
+  await seen.press("Save");
+  await seen.shows("Not saved", KEYS);
+  await seen.press("Edit x");
+  await value.fill("mine");
+  await seen.press("Save");
+  await value.waitFor({ state: "detached" });
+  const saved = await client.get("x");
+  expect([saved?.text(), saved?.exactFlags, saved?.session]).toEqual(["mine", flags, lock.session]);
+  await seen.shows("mine", KEYS);
+  await seen.press("Edit x");
+  await seen.press("Delete");
+  await until("the holder has lost its lock", () => lock.lost.aborted);
+  await lock.release();
+  await seen.region("Locks").waitFor({ state: "detached" });
+  await seen.shows("No key matches", KEYS);
+
+  await seen.page.getByText("For operators").click();
+  await seen.shows(/voter.*\d\.\d, \d+\.\d ms.*B of /);
+}
+
+export async function partition(seen: ClusterPage, lab: Lab, url: string): Promise<void> {
+  const chaos = async (...words: string[]) => {
+    const running = lab.raftLite("chaos", ["chaos", ...words, "--url", url]);
+    expect(await running.ended()).toMatchObject({ code: 0 });
+    return running.stdout;
+  };
+  // On a busy machine a leader may step down before the write comes. The answer says so, and the user tries again.
+  const strand = (cut: () => Promise<string>) =>
+    until("a leader that is cut off has taken a write", async () => {
+      await seen.shows("Any one node may fail.");
+      const answer = await cut();
+      if (answer.includes("reaches no leader")) return null;
+      if (!answer.includes("not carried out")) return answer[0];
+      await seen.press(`Reconnect ${answer[0]}`);
+      return null;
+    });
+  const old = await strand(async () => {
+    await seen.press("Try a partition");
+    return await seen.page.getByText(/gave no OK for SET lost=1|reaches no leader/).innerText();
+  });
+  await seen.shows(/Follower, cut off.*SET lost=1.*not committed/, `Node ${old}`);
+  await seen.shows(`One more loss stops writes. ${old} is cut off.`);
+  await seen.leader(old);
+  await seen.shows(`then reconnect ${old}`);
+  await seen.send("SET kept=2");
+  await seen.tells(/SET kept=2 (is|are) committed/);
+  expect(await seen.region(`Node ${old}`).innerText()).not.toContain("kept");
+  await seen.press(`Reconnect ${old}`);
+  await seen.tells(`${old} drops SET lost=1`);
+  await seen.shows("SET kept=2", `Node ${old}`);
+  expect((await fetch(`${url}/v1/kv/lost`)).status).toBe(404);
+
+  const cut = await strand(() => chaos("cut", "leader", "--command", "SET typed=3"));
+  await seen.shows(/cut off.*SET typed=3.*not committed/, `Node ${cut}`);
+  await seen.leader(cut);
+  expect(await chaos("reconnect", cut)).toBe(`${cut} is connected again\n`);
+  await seen.shows("Any one node may fail.");
+}
+
+export async function crashes(seen: ClusterPage): Promise<void> {
+  const old = await seen.leader();
+  await seen.press(`Crash ${old}`);
+  await seen.leader(old);
+  await seen.shows("crashed", `Node ${old}`);
+  // The button has kept the focus.
+  await seen.page.keyboard.press("Enter");
+  await seen.tells(`${old} crashes.`);
+  await seen.tells(/leads term.*asks for votes/);
+  await seen.shows("Any one node may fail.");
+
+  // It has served the page.
+  await seen.press("Crash A");
+  await seen.shows("Down", "Node A");
+  await seen.leader("A");
+  const receiver = seen.page.getByLabel("Receiver");
+  await receiver.selectOption("A");
+  await seen.send("SET without=A");
+  await seen.shows("A does not answer, so nothing was sent.");
+  await receiver.selectOption("");
+  await seen.press("Send");
+  for (const id of "BC") await seen.shows("SET without=A", `Node ${id}`);
+  await seen.press("Crash B");
+  await seen.shows("No majority.");
+  await seen.press("Crash C");
+  await seen.shows("No node answers.");
+
+  await until("the page is served without a node", () => fetch(seen.page.url()));
+  await seen.page.reload();
+  for (const id of "BA") await seen.press(`Start ${id}`);
+  await seen.shows("SET without=A", "Node A");
+  await seen.shows("crashed", "Node C");
+}
+
+export function keptToItself(seen: ClusterPage, origins: readonly string[]): void {
+  expect(seen.requests.filter((url) => !origins.includes(new URL(url).origin))).toEqual([]);
+  expect(seen.errors).toEqual([]);
+}

@@ -1,0 +1,83 @@
+import { describe, expect, test } from "vitest";
+import { createClient } from "../../../exports/client.ts";
+import { createHandler } from "../../../exports/http.ts";
+import type { StateMachine } from "../../../exports/node.ts";
+import { defineStateMachine, RaftNode } from "../../../exports/node.ts";
+import { simulate } from "../../../exports/sim.ts";
+import { KeyValueStore } from "../../../exports/store.ts";
+import { Bench } from "./interfaces/bench.ts";
+import * as first from "./interfaces/first-release.ts";
+import * as second from "./interfaces/second-release.ts";
+
+/** `npm run check` compiles the implementations against today's types. These tests run them. A release adds a file. */
+
+const IDS = ["A", "B", "C"];
+
+describe.each([
+  ["6143ac1", first],
+  ["6b8edf9", second],
+])("interfaces implemented as commit %s defined them", (_commit, written) => {
+  async function cluster(create: () => StateMachine) {
+    const bench = new Bench();
+    const nodes: RaftNode[] = [];
+    for (const id of IDS) {
+      const machine = create();
+      const peers = IDS.filter((other) => other !== id).map(bench.addressOf);
+      const node = await RaftNode.open(written.nodeOptions(bench, id, peers, machine));
+      const store = machine instanceof KeyValueStore ? written.storeReader(machine) : null;
+      const options = { ...written.handlerOptions(bench), acceptText: machine.acceptText?.bind(machine) };
+      bench.handlers.set(bench.addressOf(id), createHandler(written.nodeApi(node), store, options));
+      nodes.push(node);
+    }
+    for (const node of nodes) node.start();
+    await bench.until(() => nodes.every((node) => node.health().healthy));
+    const ask = async (path: string, init?: RequestInit) => {
+      const reply = await bench.settle(bench.fetch(new Request(bench.addressOf("A") + path, init)));
+      return `${reply.status} ${await reply.text()}`;
+    };
+    const stop = async () => {
+      await bench.settle(Promise.all(nodes.map((node) => node.stop())));
+      expect(bench.errors).toEqual([]);
+    };
+    const client = createClient({ nodes: IDS.map(bench.addressOf), fetch: written.send(bench) });
+    return { bench, client, ask, stop };
+  }
+
+  test("serve keys, the program's own routes and the peers", async () => {
+    const { bench, client, ask, stop } = await cluster(() => new KeyValueStore());
+    expect(await bench.settle(client.put("a/b", "1", { cas: 0 }))).toMatchObject({ ok: true });
+    expect(await ask("/v1/kv/a/c?cas=0", { method: "PUT", body: "2" })).toBe("200 true");
+    expect((await bench.settle(client.get("a/c")))?.text()).toBe("2");
+    expect(await ask("/echo", { method: "POST", body: "mine" })).toBe("200 mine");
+    const reads = [
+      "kv/a?recurse",
+      "kv/?keys",
+      "kv/a/b?stale",
+      "kv/a?recurse&index=1",
+      "status/leader",
+      "observe",
+      "observe/keys",
+    ];
+    for (const path of ["/status", "/health", "/metrics", ...reads.map((read) => `/v1/${read}`)])
+      expect(await ask(path), path).toMatch(/^200 /);
+    await stop();
+    expect([...bench.calls].sort().join(" ")).toBe(
+      "applied durable onEvent onPeerRequest opened served stopped worked",
+    );
+  });
+
+  test.each([
+    ["by hand", written.stateMachine, ""],
+    ["by a definition", () => defineStateMachine(written.definition).create(), "add "],
+  ])("replicate a state machine that is made %s", async (_how, create, verb) => {
+    const { bench, client, stop } = await cluster(create);
+    await bench.settle(client.command(`${verb}2`));
+    expect(await bench.settle(client.command(`${verb}3`))).toMatchObject({ result: 5 });
+    await stop();
+  });
+
+  test("pass a simulation", async () => {
+    const { violation } = await simulate(written.stateMachine, written.clients(), { seed: 1 });
+    expect(violation).toBeNull();
+  });
+});

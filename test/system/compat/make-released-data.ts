@@ -1,0 +1,216 @@
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { brotliCompressSync, constants } from "node:zlib";
+import type { Cluster } from "../../support/process/cluster.ts";
+import { call, post } from "../../support/process/http.ts";
+import { Lab } from "../../support/process/sandbox.ts";
+import { until } from "../../support/process/until.ts";
+import type { Format } from "./support/content.ts";
+import { FORMATS } from "./support/content.ts";
+import { logStartAt, untilAllApplied, writeLongLog } from "./support/long-log.ts";
+import type { ReleasedNode } from "./support/mixed-cluster.ts";
+import { mixedCluster } from "./support/mixed-cluster.ts";
+import type { Release } from "./support/release.ts";
+import { unpackRelease } from "./support/release.ts";
+import { folderOf, readContent } from "./support/released-data.ts";
+
+/**
+ * Makes a folder of test/system/compat/released-data anew: `node test/system/compat/make-released-data.ts FORMAT`. Three nodes of the release
+ * are written to, killed and started again. Member B is stopped in the end, member C killed: its directory has a write-ahead log
+ * that is not in its database. `content.jsonl` is what the release itself answers.
+ */
+async function main(format: Format): Promise<void> {
+  const lab = new Lab();
+  const folder = folderOf(format);
+  try {
+    const release = unpackRelease(lab, format === 2 ? "first" : "second");
+    const releases = [format === 3 ? unpackAtLevel2(lab) : release, release, release];
+    const cluster = await mixedCluster(lab, releases, ["--election-timeout", "1000-2000"]);
+    cluster.start();
+    if (format === 2) await fillTableOfKeys(await cluster.leader());
+    else await shortenLog(cluster);
+    if (format > 3) await takeLocks(await cluster.leader());
+    for (let round = 0; round < 3; round++) {
+      await write(cluster, round);
+      const leader = await cluster.leader();
+      await leader.kill();
+      await cluster.leader();
+      leader.start();
+      await leader.started();
+    }
+    // So late that its deletion of a prefix is still pending in the end.
+    if (format > 2) await fillTableOfKeys(await cluster.leader());
+    await untilAllApplied(cluster);
+    // A clean stop empties the write-ahead log of C, so that what follows is in there alone.
+    const [, stopped, killed] = cluster.nodes as [ReleasedNode, ReleasedNode, ReleasedNode];
+    await killed.stop();
+    killed.start();
+    await cluster.leader();
+    await makeNodesFlush(stopped);
+    await write(cluster, 3);
+    await untilAllApplied(cluster);
+    const content = await readContent(killed, format);
+    const backup = format === 4 ? await (await fetch(`${killed.url}/v1/backup`)).bytes() : null;
+    await killed.kill();
+    await stopped.stop();
+    checkTables(stopped, format);
+    rmSync(folder, { recursive: true, force: true });
+    for (const [node, file] of [
+      [stopped, "raft.sqlite"],
+      [killed, "raft.sqlite"],
+      [killed, "raft.sqlite-wal"],
+    ] as const) {
+      keep(join(folder, node.id, file), readFileSync(join(node.dataDirectory, file)));
+    }
+    if (backup !== null) keep(join(folder, "backup"), backup);
+    writeFileSync(join(folder, "content.jsonl"), content);
+  } catch (error) {
+    console.error(lab.transcript());
+    throw error;
+  } finally {
+    await lab.dispose();
+  }
+}
+
+function keep(file: string, bytes: Uint8Array): void {
+  mkdirSync(dirname(file), { recursive: true });
+  const params = {
+    [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS,
+    [constants.BROTLI_PARAM_QUALITY]: 10,
+  };
+  writeFileSync(`${file}.br`, brotliCompressSync(bytes, { params }));
+}
+
+/** Member A, which is not kept, knows only level 2. So the unchanged members B and C stay at that level, and write format 3. */
+function unpackAtLevel2(lab: Lab): Release {
+  const release = unpackRelease(lab, "second", "level-2");
+  const file = join(release.folder, "shared/raft/level.ts");
+  writeFileSync(file, readFileSync(file, "utf8").replace(/(?<=export const KNOWN_LEVEL\b.*= ).*/, "2;"));
+  return release;
+}
+
+/** Throws unless the data has its format and, from format 3 on, a pending deletion of a prefix. */
+function checkTables(node: ReleasedNode, format: Format): void {
+  using database = new DatabaseSync(join(node.dataDirectory, "raft.sqlite"), { readOnly: true });
+  const { value } = database.prepare("SELECT value FROM meta WHERE key = 'schemaVersion'").get()!;
+  if (value !== format) throw new Error(`the format is ${value}`);
+  if (format > 2 && database.prepare("SELECT id FROM prefix_deletions").get() === undefined)
+    throw new Error("no deletion of a prefix is pending");
+}
+
+/** Leaves batches before the start of the log, of which one value each is alive. */
+async function shortenLog(cluster: Cluster<ReleasedNode>): Promise<void> {
+  const { url } = await cluster.leader();
+  for (let batch = 0; batch < 3; batch++) {
+    const keys = Array.from({ length: 100 }, (_, n) => `sparse/${batch}/${n}`);
+    await post(`${url}/v1/kv`, { ops: keys.map((key) => ({ put: key, value: key.padEnd(200, ".") })) });
+    await post(`${url}/v1/kv`, { ops: keys.toSpliced(40 * batch, 1).map((key) => ({ delete: key })) });
+  }
+  await writeLongLog(url);
+  await call(`${url}/v1/kv/large`, { method: "DELETE" });
+  for (const node of cluster.nodes)
+    await until(`a shorter log at ${node.id}`, async () => (await logStartAt(node.url)) > 12);
+}
+
+/** Sessions without a TTL, which last: one with two locks, one without any, and one that has ended. */
+async function takeLocks({ url }: ReleasedNode): Promise<void> {
+  const put = async (path: string, body = "") => {
+    const { status, text } = await call(`${url}/v1/${path}`, { method: "PUT", body });
+    if (status !== 200 || text === "false") throw new Error(`${path}: ${status} ${text}`);
+    return text;
+  };
+  const session = async (Name: string) =>
+    JSON.parse(await put("session/create", JSON.stringify({ Name }))).ID;
+  const [holder, ended] = [await session("holder"), await session("ended"), await session("idle")];
+  await put(`kv/locks/one?acquire=${holder}`, "held");
+  await put(`kv/locks/wide?acquire=${holder}&flags=${2n ** 64n - 1n}`, "held");
+  await put(`kv/locks/freed?acquire=${ended}`, "was held");
+  await put(`session/destroy/${ended}`);
+}
+
+/** A store writes its table of keys only once 16,384 of them have changed. */
+async function fillTableOfKeys(node: ReleasedNode): Promise<void> {
+  for (let batch = 0; batch < 4; batch++) {
+    const ops = Array.from({ length: 4096 }, (_, n) => ({ put: `zz/${batch}/${n.toString(36)}`, value: "" }));
+    const { status, text } = await post(`${node.url}/v1/kv`, { ops });
+    if (status !== 200) throw new Error(`${status} ${text}`);
+  }
+  await call(`${node.url}/v1/kv/zz/?recurse`, { method: "DELETE" });
+}
+
+/** A store writes what was applied once its entries have 256 KiB. */
+async function makeNodesFlush(node: ReleasedNode): Promise<void> {
+  await call(`${node.url}/v1/kv/zz/large`, { method: "PUT", body: new Uint8Array(300_000) });
+  await call(`${node.url}/v1/kv/zz/large`, { method: "DELETE" });
+}
+
+const KEYS = ["plain", "schlüssel", "键/值", "مفتاح", "ключ", "🗝️", "a/b/c", "a/b", "a/"];
+
+/** Every kind of command that the store knows, through all nodes in turn. */
+async function write(cluster: Cluster<ReleasedNode>, round: number): Promise<void> {
+  let turn = 0;
+  const next = () => cluster.nodes[turn++ % cluster.nodes.length]!;
+  const expectReply = async (
+    what: string,
+    sent: Promise<{ status: number; text: string }>,
+    answer: string,
+  ) => {
+    const { status, text } = await sent;
+    if (!`${status} ${text}`.includes(answer)) throw new Error(`${what}: ${status} ${text}, not ${answer}`);
+  };
+  const command = (cmd: string, result: unknown) =>
+    expectReply(cmd, next().command(cmd), `"result":${JSON.stringify(result)}`);
+  const kv = (method: string, path: string, answer: string, body?: Uint8Array) =>
+    expectReply(
+      `${method} ${path}`,
+      call(`${next().url}/v1/kv/${path}`, { method, ...(body !== undefined && { body }) }),
+      answer,
+    );
+  const batch = (ops: readonly object[], atomic: boolean, answer: string) =>
+    expectReply("batch", post(`${next().url}/v1/kv`, { atomic, ops }), answer);
+
+  for (const key of KEYS) await command(`SET ${key}=${key} in round ${round}`, "OK");
+  await command(`SET counter=${round}`, "OK");
+  await command(`CAS counter ${round} ${round}0`, true);
+  await command(`CAS counter ${round} wrong`, false);
+  await command(`SET gone${round}=soon`, "OK");
+  await command(`DEL gone${round}`, 1);
+  await command(`DEL gone${round}`, 0);
+  await command("SET empty=", "OK");
+
+  const bytes = Uint8Array.from({ length: 256 }, (_, at) => (at + round) % 256);
+  await kv("PUT", `binary/${round}?flags=${2 ** 40 + round}`, "200 true", bytes);
+  await kv("PUT", `binary/${round}?cas=0`, "200 false", bytes);
+  await kv("PUT", `binary/large?flags=${round}`, "200 true", new Uint8Array(20_000).fill(round));
+  for (let n = 0; n < 6; n++) {
+    await kv("PUT", `tree${round % 2}/${n}/leaf`, "200 true", bytes.subarray(n, 2 * n));
+  }
+  await kv("DELETE", `tree${round % 2}/3?recurse`, "200 true");
+  if (round === 2) await kv("DELETE", "tree0/?recurse", "200 true");
+  await kv("DELETE", "plain?cas=1", "200 false");
+
+  const many = Array.from({ length: 60 }, (_, n) => ({
+    put: `many/${n}`,
+    value: `${n} of ${round}`,
+    flags: n,
+  }));
+  await batch(many, false, '200 {"ok":true');
+  const mixed = [
+    { put: "both/one", base64: "AP8A/w==" },
+    { delete: "many/7" },
+    { put: "both/two", value: "₂", cas: 0 },
+  ];
+  await batch(mixed, false, '200 {"ok":true');
+  await batch([{ put: "both/three", value: `${round}` }, { delete: "many/8" }], true, '200 {"ok":true');
+  const refused = [
+    { put: "never", value: "" },
+    { put: "both/three", value: "", cas: 1 },
+  ];
+  await batch(refused, true, '409 {"ok":false');
+  await batch([{ delete: "many/1", recurse: true }], true, '200 {"ok":true');
+}
+
+const format = FORMATS.find((one) => String(one) === process.argv[2]);
+if (format === undefined) throw new Error(`name a format: ${FORMATS.join(", ")}`);
+await main(format);

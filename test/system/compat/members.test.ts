@@ -1,0 +1,227 @@
+import { describe, expect } from "vitest";
+import { createClient } from "../../../shared/client/client.ts";
+import { KNOWN_LEVEL, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
+import { Cluster } from "../../support/process/cluster.ts";
+import { call } from "../../support/process/http.ts";
+import type { Lab } from "../../support/process/sandbox-test.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { Writers } from "../../support/process/writers.ts";
+import { expectSound } from "./support/evidence.ts";
+import { leaderOf, mixedCluster, ReleasedNode, runRelease } from "./support/mixed-cluster.ts";
+import type { Release } from "./support/release.ts";
+import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
+
+/** The operating procedures in clusters with nodes of 6b8edf9 and of the present release. */
+
+type Mixed = Cluster<ReleasedNode>;
+
+const JOINED = /Has joined the cluster as a voter/;
+
+/** The release that is named, and the other one. */
+function releases(lab: Lab, name: string): [Release, Release] {
+  const second = unpackRelease(lab, "second");
+  return name === "second" ? [second, PRESENT] : [PRESENT, second];
+}
+
+async function underLoad(lab: Lab, of: readonly Release[]): Promise<[Mixed, Writers]> {
+  const cluster = await mixedCluster(lab, of);
+  cluster.start();
+  await cluster.leader();
+  const writers = new Writers(cluster, 1);
+  lab.atEnd(() => writers.stop());
+  await untilLevel(cluster, LEVEL_WITH_LOCKS);
+  return [cluster, writers];
+}
+
+function untilLevel(cluster: Mixed, level: number): Promise<true> {
+  return until(`level ${level}`, async () =>
+    (await cluster.statuses("?log=0")).every(({ raft }) => raft.level === level),
+  );
+}
+
+async function newNode(lab: Lab, release: Release, id: string, words: string[]): Promise<ReleasedNode> {
+  const [port] = await lab.ports(1);
+  return new ReleasedNode(lab, release, { id, port: port!, words });
+}
+
+async function join(cluster: Mixed, node: ReleasedNode): Promise<void> {
+  await node.start().line(JOINED);
+  cluster.add(node);
+}
+
+/** Every node has every other at the port of the nodes' routes. */
+async function untilAddressesAgree(cluster: Mixed, nodes = cluster.nodes): Promise<void> {
+  for (const node of nodes) {
+    const shown = async () =>
+      (await node.status("?log=0")).raft.peers.map((one) => `${one.id} ${one.address}`).sort();
+    const wanted = cluster.others(node).map(({ id, url }) => `${id} ${url}`);
+    await expect.poll(shown, { timeout: 30_000, message: `peers of ${node.id}` }).toEqual(wanted.sort());
+  }
+}
+
+async function succeed(lab: Lab, release: Release, ...words: string[]): Promise<void> {
+  const running = runRelease(lab, release, words[0]!, words);
+  expect((await running.ended()).code, running.transcript()).toBe(0);
+}
+
+describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeout: 240_000 }, () => {
+  test.for(["second", "present"])(
+    "a leader of the %s release takes in, replaces and finds nodes of the other",
+    async (name, { lab }) => {
+      const [leading, other] = releases(lab, name);
+      const [cluster, writers] = await underLoad(lab, [leading, leading, other]);
+      const leader = await leaderOf(leading, cluster, writers);
+
+      // 6b8edf9 takes --advertise for the nodes' address, also with a client port.
+      const [clientPort] = await lab.ports(1);
+      const advertise = other === PRESENT ? ["--advertise", `http://127.0.0.1:${clientPort}`] : [];
+      const words = ["--join", cluster.node("C").url, "--client-port", String(clientPort), ...advertise];
+      await join(cluster, await newNode(lab, other, "D", words));
+      await untilAddressesAgree(cluster);
+
+      const dead = cluster.others(leader).find(({ release }) => release === leading)!;
+      await dead.kill();
+      cluster.drop(dead);
+      await join(cluster, await newNode(lab, other, "E", ["--join", leader.url, "--replace", dead.id]));
+      const living = cluster.node("C");
+      await join(cluster, await newNode(lab, leading, "F", ["--join", leader.url, "--replace", "C"]));
+      expect((await living.process.ended()).code).toBe(0);
+      cluster.drop(living);
+
+      await cluster.node("E").stop();
+      cluster.drop(cluster.node("E"));
+      const moved = await newNode(lab, other, "E", ["--join", leader.url]);
+      moved.start();
+      cluster.add(moved);
+      await cluster.untilVoters(cluster.nodes);
+      await untilAddressesAgree(cluster, [leader]);
+
+      // A restart in turn, in which every node has to reach the others.
+      for (const node of cluster.nodes) {
+        await node.stop("SIGTERM");
+        node.start();
+        for (const { id, url } of cluster.nodes)
+          await until(`${id} is healthy`, async () => (await call(`${url}/health`)).status === 200);
+        await writers.more(5);
+      }
+      await expectSound(lab, cluster, writers);
+      await untilLevel(cluster, LEVEL_WITH_LOCKS);
+      expect(cluster.nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("wiped")))).toEqual(
+        [],
+      );
+    },
+  );
+
+  test.for(["second", "present"])(
+    "a wrong --advertise, given to a leader of the %s release by a node of the other, is corrected",
+    async (name, { lab }) => {
+      const [leading, other] = releases(lab, name);
+      const [cluster, writers] = await underLoad(lab, [leading, leading, other]);
+      const leader = await leaderOf(leading, cluster, writers);
+      const [port, unused] = (await lab.ports(2)) as [number, number];
+      const advertising = (at: number) =>
+        new ReleasedNode(lab, other, {
+          id: "D",
+          port,
+          words: ["--join", leader.url, "--advertise", `http://127.0.0.1:${at}`],
+        });
+      const wrong = advertising(unused);
+      wrong.start();
+      await until("the wrong address is named", () =>
+        [...leader.lines, ...wrong.lines].some((line) => line.includes(`:${unused}`)),
+      );
+      await wrong.kill();
+      // A leader of 6b8edf9 has stored the wrong address, and keeps it.
+      if (leading !== PRESENT) await leader.replaceBy(PRESENT);
+      await leaderOf(PRESENT, cluster, writers);
+      await join(cluster, advertising(port));
+      await untilAddressesAgree(cluster);
+      await expectSound(lab, cluster, writers);
+    },
+  );
+
+  test.for(["second", "present"])(
+    "a backup from a node of the %s release is restored by either release",
+    async (name, { lab }) => {
+      const [source, other] = releases(lab, name);
+      const [old, writers] = await underLoad(lab, [source, other, other]);
+      await writers.more(30);
+      const acknowledged = [...writers.acknowledged];
+      await succeed(lab, other, "backup", "mixed.backup", "--url", old.node("A").url);
+      await writers.stop();
+      await Promise.all(old.nodes.map((node) => node.kill()));
+      for (const node of old.nodes) node.wipe();
+
+      const second = source === PRESENT ? other : source;
+      for (const [id, restoring] of Object.entries({ R: second, S: PRESENT })) {
+        const restored = await newNode(lab, restoring, id, []);
+        const place = ["--id", id, "--data-dir", restored.dataDirectory, "--port", String(restored.port)];
+        await succeed(lab, restoring, "restore", "mixed.backup", ...place);
+        const cluster = new Cluster([restored]);
+        restored.start();
+        await restored.started();
+        const joiner = await newNode(lab, PRESENT, `${id}2`, ["--join", restored.url]);
+        await join(cluster, joiner);
+        const stored = await createClient({ nodes: [joiner.url], timeoutMs: 60_000 }).list("w");
+        expect(stored.map((one) => `SET ${one.key}=${one.text()}`)).toEqual(
+          expect.arrayContaining(acknowledged),
+        );
+
+        const older = await newNode(lab, second, `${id}3`, ["--join", joiner.url]);
+        if (restoring === second) await join(cluster, older);
+        else {
+          // A cluster that the present release has restored is at its level.
+          expect((await older.start().ended()).code).toBe(1);
+          expect(older.process.stderr).toContain("upgrade this node");
+        }
+        await untilAddressesAgree(cluster);
+        await Promise.all(cluster.nodes.map((node) => node.kill()));
+      }
+    },
+  );
+
+  /** The node's disk is lost. Returns the node of the present release that is to come back under its id. */
+  async function lose(lab: Lab, cluster: Mixed, lost: ReleasedNode): Promise<ReleasedNode> {
+    await lost.kill();
+    lost.wipe();
+    cluster.drop(lost);
+    const words = ["--join", cluster.nodes.map(({ url }) => url).join(), "--replace", lost.id];
+    return new ReleasedNode(lab, PRESENT, { id: lost.id, port: lost.port, words });
+  }
+
+  test.for(["second", "present"])(
+    "--replace of the own id is refused under a leader of the %s release, and works after the upgrade",
+    async (name, { lab }) => {
+      const [leading, other] = releases(lab, name);
+      const [cluster, writers] = await underLoad(lab, [leading, other, PRESENT]);
+      const back = await lose(lab, cluster, cluster.node("C"));
+      await until(`the ${name} release leads`, async () => {
+        const leader = await cluster.leader();
+        if (leader.release !== leading) await leader.replaceBy(other);
+        return leader.release === leading;
+      });
+      expect((await back.start().ended()).code).toBe(1);
+      expect(back.process.stderr).toMatch(/a release in which a new node needs a new id.*upgrade/);
+      expect(back.lines.join("\n")).not.toContain("wiped");
+      const members = JSON.parse((await call(`${cluster.node("A").url}/v1/members`)).text);
+      expect(members).toMatchObject(Array(3).fill({ role: "voter" }));
+
+      await cluster.nodes.find(({ release }) => release !== PRESENT)!.replaceBy(PRESENT);
+      await join(cluster, back);
+      await untilLevel(cluster, KNOWN_LEVEL);
+      await writers.more(10);
+      await expectSound(lab, cluster, writers);
+    },
+  );
+
+  test("the last member on 6b8edf9 comes back under its own id with the present release", async ({ lab }) => {
+    const [cluster, writers] = await underLoad(lab, [PRESENT, PRESENT, unpackRelease(lab, "second")]);
+    await join(cluster, await lose(lab, cluster, cluster.node("C")));
+    await untilLevel(cluster, KNOWN_LEVEL);
+    await untilAddressesAgree(cluster);
+    await writers.more(10);
+    await expectSound(lab, cluster, writers);
+    expect(cluster.nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("wiped")))).toEqual([]);
+  });
+});

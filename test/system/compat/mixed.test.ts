@@ -1,0 +1,167 @@
+import { writeSync } from "node:fs";
+import { describe, expect } from "vitest";
+import { KNOWN_LEVEL, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
+import type { Cluster } from "../../support/process/cluster.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { Writers } from "../../support/process/writers.ts";
+import { expectSound } from "./support/evidence.ts";
+import { expectFirstClientWatches, expectFirstRules, expectLocks } from "./support/level-rules.ts";
+import { digestAt, logStartAt, untilAllApplied, writeLongLog } from "./support/long-log.ts";
+import { leaderOf, mixedCluster, ReleasedNode } from "./support/mixed-cluster.ts";
+import type { Release } from "./support/release.ts";
+import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
+
+if (firstReleaseMissing !== null) writeSync(2, `skipped: no first release: ${firstReleaseMissing}\n`);
+
+async function killEach(cluster: Cluster<ReleasedNode>, writers: Writers): Promise<void> {
+  for (const node of cluster.nodes) {
+    await node.kill();
+    await writers.more(30);
+    node.start();
+    await node.started();
+    await writers.more(30);
+  }
+}
+
+/** It says so, changes nothing, and the present release goes on where it was. */
+async function expectNoWayBack(node: ReleasedNode, first: Release): Promise<void> {
+  await node.stop("SIGTERM");
+  node.install(first);
+  node.start();
+  expect((await node.process.ended()).code).toBe(1);
+  expect(node.lines.join("\n")).toContain("written by a newer Raft Lite");
+  node.install(PRESENT);
+  node.start();
+  await node.started();
+}
+
+describe.skipIf(firstReleaseMissing !== null)(
+  "nodes of the first release and of the present one",
+  { timeout: 240_000 },
+  () => {
+    const compositions: readonly [string, (first: Release) => Release[]][] = [
+      ["two and one", (first) => [first, first, PRESENT]],
+      ["one and two", (first) => [first, PRESENT, PRESENT]],
+    ];
+
+    test.concurrent.for(compositions)(
+      "%s found a cluster, and serve under either kind of leader through kill -9",
+      async ([, compose], { lab }) => {
+        const first = unpackRelease(lab, "first");
+        const cluster = await mixedCluster(lab, compose(first));
+        cluster.start();
+        await cluster.leader();
+        const writers = new Writers(cluster);
+        await killEach(cluster, writers);
+        for (const release of [first, PRESENT]) {
+          const leader = await leaderOf(release, cluster, writers);
+          for (const node of cluster.nodes) await node.insist(`SET under-${leader.id}-at-${node.id}=x`);
+        }
+        await expectSound(lab, cluster, writers);
+        await expectFirstRules(cluster, "same");
+      },
+    );
+
+    test.concurrent("a cluster is upgraded node by node under load, and goes back while one is of the first release", async ({
+      lab,
+    }) => {
+      const first = unpackRelease(lab, "first");
+      const cluster = await mixedCluster(lab, [first, first, first]);
+      cluster.start();
+      await cluster.leader();
+      const writers = new Writers(cluster);
+      await writers.more(100);
+      const [a, b, c] = cluster.nodes as [ReleasedNode, ReleasedNode, ReleasedNode];
+      for (const [node, release] of [
+        [a, PRESENT],
+        [b, PRESENT],
+        [a, first],
+        [b, first],
+        [b, PRESENT],
+        [a, PRESENT],
+        [c, PRESENT],
+      ] as const) {
+        if (node === c) expect((await a.status()).raft.level).toBe(1);
+        await node.replaceBy(release);
+        await cluster.leader();
+        await writers.more(50);
+      }
+      await until("the next level, as no node of the first release is left", async () =>
+        (await cluster.statuses()).every(({ raft }) => raft.level === KNOWN_LEVEL),
+      );
+      await expectLocks(b);
+      await expectNoWayBack(a, first);
+      await killEach(cluster, writers);
+      await expectSound(lab, cluster, writers);
+      await expectFirstClientWatches(first, b);
+    });
+  },
+);
+
+describe.skipIf(firstReleaseMissing !== null)(
+  "nodes of 6b8edf9 and of the present release",
+  { timeout: 240_000 },
+  () => {
+    test.concurrent("serve under either kind of leader, and go forth and back under load", async ({
+      lab,
+    }) => {
+      const second = unpackRelease(lab, "second");
+      const cluster = await mixedCluster(lab, [second, second, PRESENT]);
+      cluster.start();
+      await cluster.leader();
+      const writers = new Writers(cluster);
+      for (const release of [second, PRESENT]) {
+        await leaderOf(release, cluster, writers);
+        await writers.more(30);
+      }
+      for (const release of [PRESENT, second]) {
+        await cluster.node("A").replaceBy(release);
+        await cluster.leader();
+        await writers.more(30);
+      }
+      await expectSound(lab, cluster, writers);
+      await expectLocks(cluster.node("A"));
+    });
+
+    test.concurrent.for(["second", "present"])(
+      "a snapshot of the %s release reaches a node of the other",
+      async (from, { lab }) => {
+        const second = unpackRelease(lab, "second");
+        const [sender, receiver] = from === "second" ? [second, PRESENT] : [PRESENT, second];
+        // A member of each release keeps the cluster at the level that both know.
+        const cluster = await mixedCluster(lab, [sender, receiver]);
+        cluster.start();
+        const leader = await until("the sender leads", async () => {
+          const found = await cluster.leader();
+          if (found.release === sender) return found;
+          // A leader that stops hands over.
+          await found.replaceBy(receiver);
+          return null;
+        });
+        await until("level 3", async () => (await leader.status()).raft.level === LEVEL_WITH_LOCKS);
+        await writeLongLog(leader.url);
+        await until("the log is shortened", async () => (await logStartAt(leader.url)) > 0);
+
+        const [port] = await lab.ports(1);
+        const joiner = new ReleasedNode(lab, receiver, {
+          id: "C",
+          port: port!,
+          words: ["--join", leader.url],
+        });
+        cluster.add(joiner);
+        joiner.start();
+        await cluster.untilVoters(cluster.nodes);
+        expect(joiner.lines.join("\n")).toContain("Took in the snapshot");
+        await joiner.insist("SET after=snapshot");
+        await untilAllApplied(cluster);
+        const digest = await digestAt(leader.url);
+        await joiner.replaceBy(receiver);
+        await until(
+          "the same keys after a restart",
+          async () => (await digestAt(joiner.url).catch(() => null)) === digest,
+        );
+      },
+    );
+  },
+);

@@ -1,0 +1,81 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import { Cluster } from "../../support/process/cluster.ts";
+import { call } from "../../support/process/http.ts";
+import type { LabNode } from "../../support/process/node.ts";
+import type { Lab } from "../../support/process/sandbox-test.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import type { Format } from "./support/content.ts";
+import { FORMATS, restoredKeys } from "./support/content.ts";
+import { untilAllApplied } from "./support/long-log.ts";
+import { readContent, storedBackup, storedContent, unpackMember } from "./support/released-data.ts";
+
+/** Members B and C of a cluster of three, on directories that a release left; A is gone. */
+async function members(lab: Lab, format: Format): Promise<readonly [LabNode, LabNode]> {
+  const [gone, ...ports] = await lab.ports(3);
+  const [b, c] = (["B", "C"] as const).map((id, at) => {
+    const peers = [gone, ports[1 - at]].map((port) => `http://127.0.0.1:${port}`).join(",");
+    const node = lab.node({ id, port: ports[at]!, words: ["--peers", peers] });
+    unpackMember(id, node.dataDirectory, format);
+    return node;
+  });
+  return [b!, c!];
+}
+
+describe.each(FORMATS)("data of format %i", (format) => {
+  test("opens whole after a clean stop: keys, values, flags, indexes and the log", async ({ lab }) => {
+    const [stopped] = await members(lab, format);
+    stopped.start();
+    await stopped.started();
+    expect(await readContent(stopped, format, "&stale")).toBe(storedContent(format));
+  });
+
+  test("is whole after kill -9, too, serves in a cluster, and takes writes", async ({ lab }) => {
+    const cluster = new Cluster(await members(lab, format));
+    cluster.start();
+    await cluster.leader();
+    for (const node of cluster.nodes)
+      expect(await readContent(node, format), node.id).toBe(storedContent(format));
+
+    for (const node of cluster.nodes) await node.insist(`SET written=by ${node.id}`);
+    await untilAllApplied(cluster);
+    const [stopped, killed] = cluster.nodes as [LabNode, LabNode];
+    const content = await readContent(stopped, format);
+    await stopped.stop();
+    await killed.kill();
+    cluster.start();
+    await cluster.leader();
+    for (const node of cluster.nodes) {
+      await until(
+        `the same content at ${node.id}`,
+        async () => (await readContent(node, format)) === content,
+      );
+      expect(await node.get("written")).toBe("by C");
+    }
+  });
+});
+
+test("a backup of 6b8edf9 is restored whole", async ({ lab }) => {
+  const file = join(lab.directory, "second.backup");
+  writeFileSync(file, storedBackup());
+  const [port] = await lab.ports(1);
+  const node = lab.node({ id: "N", port: port!, words: [] });
+  const restore = lab.raftLite("restore", [
+    "restore",
+    file,
+    "--data-dir",
+    node.dataDirectory,
+    "--id",
+    "N",
+    "--port",
+    String(port),
+  ]);
+  expect(await restore.ended()).toMatchObject({ code: 0 });
+  node.start();
+  await new Cluster([node]).leader();
+  expect(JSON.parse((await call(`${node.url}/v1/kv/?recurse`)).text)).toEqual(
+    restoredKeys(storedContent(4), expect.any(Number)),
+  );
+});

@@ -1,0 +1,51 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Random } from "../../../../sim/random.ts";
+import type { Lab } from "../../../support/process/sandbox.ts";
+import { DEFAULT_TIMING } from "../../../support/process/timings.ts";
+import { Faults } from "../../../verification/histories/faults.ts";
+import type { Stage } from "../../../verification/histories/harness.ts";
+import type { Runs } from "../../../verification/histories/runs.ts";
+import type { ReleasedNode } from "./mixed-cluster.ts";
+import { mixedCluster } from "./mixed-cluster.ts";
+import { PRESENT, unpackRelease } from "./release.ts";
+
+/**
+ * Three processes that are killed, stopped for a while, and upgraded or taken back to the first release. Node A stays
+ * with the first release, so that the cluster's level does not rise and the others can go back.
+ */
+export async function releasesStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<ReleasedNode>> {
+  const first = unpackRelease(lab, "first");
+  const cluster = await mixedCluster(lab, [first, PRESENT, random.pick([first, PRESENT])], DEFAULT_TIMING);
+  const restart = async (node: ReleasedNode, forMs: number) => {
+    await node.kill();
+    await sleep(forMs);
+    runs.begun(node);
+    node.start();
+  };
+  const faults = new Faults(
+    cluster,
+    [
+      { name: "kill", lengthMs: [50, 1200], strike: restart },
+      {
+        name: "replace",
+        lengthMs: [0, 200],
+        strike(node, forMs) {
+          if (node.id !== "A") node.install(node.release === PRESENT ? first : PRESENT);
+          return restart(node, forMs);
+        },
+      },
+      {
+        name: "pause",
+        lengthMs: [400, 2600],
+        async strike(node, forMs) {
+          node.process.signal("SIGSTOP");
+          await sleep(forMs);
+          node.process.signal("SIGCONT");
+        },
+      },
+    ],
+    random.fork("faults"),
+  );
+  cluster.start();
+  return { cluster, faults };
+}

@@ -1,0 +1,103 @@
+import { join } from "node:path";
+import { Cluster } from "../../../support/process/cluster.ts";
+import type { Launcher, NodeSpec } from "../../../support/process/node.ts";
+import { LabNode } from "../../../support/process/node.ts";
+import type { Running, RunOptions } from "../../../support/process/running.ts";
+import type { Lab } from "../../../support/process/sandbox.ts";
+import { PINNED_NODE } from "../../../support/process/sandbox.ts";
+import type { Writers } from "../../../support/process/writers.ts";
+import type { Release } from "./release.ts";
+import { compileCacheOf } from "./release.ts";
+
+/** `raft-lite …` of that release. */
+export function runRelease(
+  lab: Lab,
+  { name: release, folder }: Release,
+  name: string,
+  args: readonly string[],
+  options: Partial<RunOptions> = {},
+): Running {
+  const env =
+    release === "present" ? process.env : { ...process.env, NODE_COMPILE_CACHE: compileCacheOf(folder) };
+  const words = [join(folder, "bin/raft-lite.js"), ...args];
+  return lab.run(`${name}, ${release} release`, PINNED_NODE, words, { env, ...options });
+}
+
+/** What is installed on one machine: the next start runs it. */
+class Installation implements Launcher {
+  readonly directory: string;
+  release: Release;
+  readonly #lab: Lab;
+
+  constructor(lab: Lab, release: Release) {
+    this.#lab = lab;
+    this.directory = lab.directory;
+    this.release = release;
+  }
+
+  raftLite(name: string, args: readonly string[], options: Partial<RunOptions> = {}): Running {
+    return runRelease(this.#lab, this.release, name, args, options);
+  }
+}
+
+/** A node whose program can be replaced between two starts; its directory stays. */
+export class ReleasedNode extends LabNode {
+  readonly #installation: Installation;
+
+  constructor(lab: Lab, release: Release, spec: NodeSpec) {
+    const installation = new Installation(lab, release);
+    super(installation, spec);
+    this.#installation = installation;
+  }
+
+  get release(): Release {
+    return this.#installation.release;
+  }
+
+  /** What its next start runs. */
+  install(release: Release): void {
+    this.#installation.release = release;
+  }
+
+  /** As an operator does it: stopped, replaced, started. Resolves when the new program serves. */
+  async replaceBy(release: Release): Promise<void> {
+    await this.stop("SIGTERM");
+    this.install(release);
+    this.start();
+    await this.started();
+  }
+}
+
+/** Nodes A, B, C, … that list each other, one for each of `releases`. */
+export async function mixedCluster(
+  lab: Lab,
+  releases: readonly Release[],
+  flags: readonly string[] = [],
+): Promise<Cluster<ReleasedNode>> {
+  const ports = await lab.ports(releases.length);
+  const nodes = releases.map((release, at) => {
+    const peers = ports.filter((port) => port !== ports[at]).map((port) => `http://127.0.0.1:${port}`);
+    const id = String.fromCharCode("A".charCodeAt(0) + at);
+    const words = [...(peers.length === 0 ? [] : ["--peers", peers.join(",")]), ...flags];
+    return new ReleasedNode(lab, release, { id, port: ports[at]!, words });
+  });
+  return new Cluster(nodes);
+}
+
+/** Kills leaders until one of `release` leads: what is written in between keeps the killed one from coming back first. */
+export async function leaderOf(
+  release: Release,
+  cluster: Cluster<ReleasedNode>,
+  writers: Writers,
+): Promise<ReleasedNode> {
+  for (let attempt = 0; attempt < 20; attempt++) {
+    const leader = await cluster.leader();
+    if (leader.release === release) return leader;
+    await leader.kill();
+    await cluster.leader();
+    await writers.more(20);
+    leader.start();
+    await leader.started();
+  }
+  throw new Error(`20 elections, and no leader of the ${release.name} release`);
+}

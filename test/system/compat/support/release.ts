@@ -1,0 +1,63 @@
+import { spawnSync } from "node:child_process";
+import { copyFileSync, existsSync, mkdirSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import type { Lab } from "../../../support/process/sandbox.ts";
+import { CHECKOUT } from "../../../support/process/sandbox.ts";
+
+/** The last state of the project whose nodes know no cluster level. Its clusters and its data must go on working. */
+const FIRST_RELEASE = "6143ac1da656353e030771cfdb95afc5cee912f2";
+
+/** The release with snapshots, members, sessions and locks: the levels up to 3. */
+const SECOND_RELEASE = "6b8edf9bd471b827237ffec3f71959fb8c65fb84";
+
+const COMMITS = { first: FIRST_RELEASE, second: SECOND_RELEASE };
+
+const PAGE = "shared/http/page-html.ts";
+
+/** The sources of one state of the project, from which a node can be run. */
+export interface Release {
+  readonly name: keyof typeof COMMITS | "present";
+  readonly folder: string;
+}
+
+export const PRESENT: Release = { name: "present", folder: CHECKOUT };
+
+/** Why the releases cannot be run here; null when they can. The second descends from the first. A shallow clone and a package lack the history. */
+export const firstReleaseMissing: string | null = findProblem();
+
+function findProblem(): string | null {
+  const { status, error } = git("cat-file", "-e", `${FIRST_RELEASE}^{commit}`);
+  if (error !== undefined) return `git cannot be run: ${error.message}`;
+  return status === 0 ? null : `the history here lacks commit ${FIRST_RELEASE}`;
+}
+
+/** Puts a release's sources into the lab's directory, with the dependencies of this checkout. */
+export function unpackRelease(lab: Lab, name: keyof typeof COMMITS, folderName = `${name}-release`): Release {
+  const folder = lab.folder(folderName);
+  unpackCommit(COMMITS[name], folder);
+  mkdirSync(compileCacheOf(folder));
+  return { name, folder };
+}
+
+/** Puts what a node of that commit needs into an existing folder, with the dependencies of this checkout. */
+export function unpackCommit(commit: string, folder: string): void {
+  // The released commits have their command line in ec2-node.
+  const cli = git("cat-file", "-e", `${commit}:cli`).status === 0 ? ["cli"] : [];
+  const parts = ["bin", ...cli, "ec2-node", "shared", "worker", "package.json", "tsconfig.base.json"];
+  const archive = git("archive", "--format=tar", commit, ...parts);
+  if (archive.status !== 0) throw new Error(`git archive: ${archive.stderr}`);
+  const unpacked = spawnSync("tar", ["-x", "-C", folder], { input: archive.stdout });
+  if (unpacked.status !== 0) throw new Error(`tar: ${unpacked.stderr}`);
+  symlinkSync(join(CHECKOUT, "node_modules"), join(folder, "node_modules"));
+  // The page is built, not committed.
+  if (existsSync(join(CHECKOUT, PAGE))) copyFileSync(join(CHECKOUT, PAGE), join(folder, PAGE));
+}
+
+/** Node's cache of compiled modules is kept by path: it goes with the folder. */
+export function compileCacheOf(folder: string): string {
+  return join(folder, ".compile-cache");
+}
+
+function git(...words: string[]) {
+  return spawnSync("git", words, { cwd: CHECKOUT, maxBuffer: 64 * 1024 * 1024 });
+}

@@ -1,0 +1,36 @@
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { brotliDecompressSync } from "node:zlib";
+import { call } from "../../../support/process/http.ts";
+import type { TestNode } from "../../../support/process/test-node.ts";
+import type { Format } from "./content.ts";
+import { contentOf } from "./content.ts";
+
+/** Directories of two members of one cluster, and what they hold; make-released-data.ts made them. */
+export function folderOf(format: Format): string {
+  return resolve(import.meta.dirname, `../released-data/format-${format}`);
+}
+
+/** What the release answered when it was asked as `readContent` asks. */
+export function storedContent(format: Format = 2): string {
+  return readFileSync(join(folderOf(format), "content.jsonl"), "utf8");
+}
+
+/** The backup that 6b8edf9 made of the data of format 4. */
+export function storedBackup(): Buffer {
+  return brotliDecompressSync(readFileSync(join(folderOf(4), "backup.br")));
+}
+
+/** Puts a member's files where a node looks for them. */
+export function unpackMember(id: "B" | "C", directory: string, format: Format = 2): void {
+  mkdirSync(directory, { recursive: true });
+  const folder = join(folderOf(format), id);
+  for (const file of readdirSync(folder)) {
+    const bytes = brotliDecompressSync(readFileSync(join(folder, file)));
+    writeFileSync(join(directory, file.replace(/\.br$/, "")), bytes);
+  }
+}
+
+export function readContent(node: TestNode, format: Format, query = ""): Promise<string> {
+  return contentOf(async (path) => JSON.parse((await call(node.url + path)).text), format, query);
+}

@@ -1,0 +1,79 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Cluster } from "../../../support/process/cluster.ts";
+import { findTool } from "../../../support/process/find-tool.ts";
+import type { StartCluster } from "../../../support/process/hosts.ts";
+import type { Running } from "../../../support/process/running.ts";
+import type { Lab } from "../../../support/process/sandbox.ts";
+import { CHECKOUT } from "../../../support/process/sandbox.ts";
+import type { TestNode } from "../../../support/process/test-node.ts";
+
+const ADDRESS_IN_DOCS = "127.0.0.1:8000";
+
+export interface Store {
+  readonly cluster: Cluster<TestNode>;
+  /** A follower, if there is one. */
+  readonly node: TestNode;
+  /** What programs are given: the host and port of that node, or of the Worker. */
+  readonly address: string;
+}
+
+export async function openStore(lab: Lab, start: StartCluster, ids: string): Promise<Store> {
+  const cluster = await start(lab, ids);
+  const leader = await cluster.leader();
+  const node = cluster.others(leader)[0] ?? leader;
+  return { cluster, node, address: new URL(node.url).host };
+}
+
+/** The first block of code below a heading of docs/consul.md, with the store's address. */
+export function linesOfDocs(heading: string, { address }: Store): string {
+  const [, section = ""] = readFileSync(join(CHECKOUT, "docs/consul.md"), "utf8").split(`### ${heading}\n`);
+  const [, lines = ""] = /^```\w+\n(.*?)^```/ms.exec(section) ?? [];
+  if (!lines.includes(ADDRESS_IN_DOCS)) throw new Error(`no lines with ${ADDRESS_IN_DOCS} below ${heading}`);
+  return lines.replaceAll(ADDRESS_IN_DOCS, address);
+}
+
+export function isMissing(name: string): boolean {
+  return findTool(name) === null;
+}
+
+/** A program of the PATH, in a folder of its own. It has none of the user's settings, and checks for no updates. */
+export class Program {
+  readonly folder: string;
+  readonly #lab: Lab;
+  readonly #name: string;
+  readonly #env: NodeJS.ProcessEnv;
+
+  constructor(lab: Lab, name: string, { address }: Store) {
+    this.folder = lab.folder(name);
+    this.#lab = lab;
+    this.#name = name;
+    this.#env = {
+      PATH: process.env.PATH,
+      HOME: this.folder,
+      TMPDIR: this.folder,
+      CONSUL_HTTP_ADDR: address,
+      CHECKPOINT_DISABLE: "1",
+      AWS_EC2_METADATA_DISABLED: "true",
+      TF_INPUT: "0",
+      TF_CLI_ARGS: "-no-color",
+    };
+  }
+
+  start(...words: string[]): Running {
+    return this.#lab.run(this.#name, this.#name, words, { cwd: this.folder, env: this.#env });
+  }
+
+  /** Its output. Rejects unless it ends with exit code 0. */
+  async run(...words: string[]): Promise<string> {
+    const running = this.start(...words);
+    const { code } = await running.ended();
+    if (code !== 0) throw new Error(`${this.#name} ${words.join(" ")}: exit code ${code}: ${running.stderr}`);
+    return running.stdout.trim();
+  }
+}
+
+/** A shell command that prints `held`, and ends when the file exists. */
+export function holdUntil(file: string): string {
+  return `echo held; until [ -e ${file} ]; do sleep 0.1; done`;
+}

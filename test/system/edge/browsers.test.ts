@@ -1,0 +1,62 @@
+import { describe, expect } from "vitest";
+import { attack, fetchText } from "../../support/process/page-attacks.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { CHROMIUM, openBrowser, openReboundSite, openSite } from "../../support/process/web-browser.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+import { WranglerDev } from "./support/wrangler-dev.ts";
+
+/** A real browser with pages of other sites open, on the machine of a Worker. */
+
+describe.skipIf(CHROMIUM === null)("in Chromium", () => {
+  test("pages of other sites carry nothing out and read nothing, until they are allowed to", async ({
+    lab,
+  }) => {
+    const edge = await MiniflareEdge.open(lab);
+    const leader = await edge.cluster.leader();
+    await leader.insist("SET kept=5");
+    const browser = await openBrowser(lab);
+    const evil = await openSite(lab, browser);
+    const rebound = await openReboundSite(browser, edge.url);
+    const { origin } = new URL(evil.url());
+    const pages = [
+      [evil, edge.url, origin],
+      [rebound, new URL(rebound.url()).origin, "rebound.test"],
+    ] as const;
+    for (const [page, url, site] of pages) {
+      for (const base of [url, `${url}/A`]) expect(await attack(page, base), site).toEqual([]);
+      await until("the log says it", () => edge.lines.some((line) => line.includes(site)));
+    }
+    expect((await leader.status()).log.map(({ cmd }) => cmd)).toEqual(["SET kept=5"]);
+
+    await edge.restart({ RAFT_ALLOW_ORIGIN: origin, RAFT_HOST_NAME: "rebound.test" });
+    for (const [page, url, site] of pages) {
+      await edge.cluster.node("A").insist("SET kept=5");
+      await edge.cluster.node("A").insist("DEL stolen");
+      expect(await attack(page, url), site).toContainEqual(expect.stringContaining('"raft":'));
+      expect(await edge.cluster.node("A").get("stolen")).toBe("1");
+    }
+  });
+
+  test("npm run dev: the Worker's own page asks every node, a page under another name none", async ({
+    lab,
+  }) => {
+    const dev = await WranglerDev.open(lab);
+    const leader = await dev.cluster.leader();
+    await leader.insist("SET kept=5");
+    const browser = await openBrowser(lab);
+    expect(await attack(await openSite(lab, browser), dev.url)).toEqual([]);
+    const rebound = await openReboundSite(browser, dev.url);
+    expect(await attack(rebound, new URL(rebound.url()).origin)).toEqual([]);
+    expect((await leader.status()).log.map(({ cmd }) => cmd)).toEqual(["SET kept=5"]);
+    const page = await browser.newPage();
+    for (const host of ["127.0.0.1", "localhost"]) {
+      const url = `http://${host}:${new URL(dev.url).port}`;
+      await page.goto(`${url}/A/status`);
+      for (const { id } of dev.cluster.nodes) {
+        const put = { url: `${url}/${id}/v1/kv/x`, init: { method: "PUT", body: id } };
+        expect(await page.evaluate(fetchText, put)).toBe("true");
+      }
+    }
+  });
+});

@@ -1,0 +1,15 @@
+import { expect } from "vitest";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+
+test("an object without a majority says whom it waits for, as a process does", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab);
+  const leader = await edge.cluster.leader();
+  const others = edge.cluster.others(leader);
+  for (const other of others) await other.kill();
+  const begin = `[Node ${leader.id}] Waiting for a majority: `;
+  const line = await until("it says so", () => edge.lines.find((line) => line.includes(begin)));
+  for (const { id } of others)
+    expect(line).toMatch(new RegExp(`${id} at http://\\S+/${id} refuses connections`));
+});

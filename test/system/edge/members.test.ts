@@ -1,0 +1,136 @@
+import { expect } from "vitest";
+import { Cluster } from "../../support/process/cluster.ts";
+import { call, post } from "../../support/process/http.ts";
+import { allQuiet } from "../../support/process/quiet.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import type { TestNode } from "../../support/process/test-node.ts";
+import { until } from "../../support/process/until.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+
+/** RAFT_NODES says otherwise than the log of a cluster that exists. */
+
+test("an object that RAFT_NODES leaves out stays a member, and is named", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab);
+  await (await edge.cluster.leader()).insist("SET x=1");
+  await edge.cluster.level();
+  await edge.restart({ RAFT_NODES: "A=do,B=do" });
+  const [a, b] = edge.cluster.nodes;
+  await a!.insist("SET x=2");
+  const { problem } = (await a!.status()).raft;
+  expect(problem).toBe(
+    `RAFT_NODES does not name node C, which is a member, at ${edge.url}/C: it stays one, name it again with C=do`,
+  );
+  // C is the other half of the majority.
+  await b!.kill();
+  await a!.insist("SET x=3");
+});
+
+interface Member {
+  readonly id: string;
+  readonly role: string;
+}
+
+/** The voters, once they are these. */
+async function untilVoters(url: string, wanted: readonly string[]): Promise<void> {
+  await expect
+    .poll(
+      async () => {
+        const { status, text } = await call(`${url}/v1/members`);
+        if (status !== 200) return text;
+        const members = JSON.parse(text) as readonly Member[];
+        return members.flatMap(({ id, role }) => (role === "voter" ? [id] : [])).sort();
+      },
+      { timeout: 60_000, interval: 200 },
+    )
+    .toEqual(wanted);
+}
+
+test("a process joins objects, and the leading object is removed through the Worker", async ({ lab }) => {
+  const env = { RAFT_SECRET: "swordfish" };
+  const edge = await MiniflareEdge.open(lab, { vars: env, knowsUrl: true });
+  const leader = await edge.cluster.leader();
+  await leader.insist("SET x=1");
+  const [port] = await lab.ports(1);
+  const words = ["--host", "127.0.0.1", "--join", edge.url, "--advertise", `http://127.0.0.1:${port}`];
+  const d = lab.node({ id: "D", port: port!, words, env });
+  await d.start().line("[Node D] Has joined the cluster as a voter");
+  const removal = lab.raftLite("remove", ["members", "remove", leader.id, "--url", edge.url]);
+  expect((await removal.ended()).code).toBe(0);
+  await untilVoters(
+    d.url,
+    [...edge.cluster.others(leader), d].map(({ id }) => id),
+  );
+  expect(await d.insist("GET x")).toMatchObject({ result: "1" });
+});
+
+test.for([
+  ["its root", ""],
+  ["one object", "/A"],
+])("a process joins a Worker without RAFT_URL through %s, and can lead it", async ([, path], { lab }) => {
+  const env = { RAFT_SECRET: "swordfish" };
+  const edge = await MiniflareEdge.open(lab, { vars: { ...env, RAFT_QUIESCE_AFTER: "500" } });
+  const { cluster } = edge;
+  // A has to name the leader to the process.
+  const a = cluster.node("A");
+  await cluster.leader();
+  await a.kill();
+  await cluster.node("B").insist("SET x=1");
+  await a.start();
+  await a.insist("SET x=2");
+  const [port] = await lab.ports(1);
+  const own = ["--host", "127.0.0.1", "--advertise", `http://127.0.0.1:${port}`, "--quiesce-after", "500"];
+  const d = lab.node({ id: "D", port: port!, words: [...own, "--join", edge.url + path], env });
+  await d.start().line("[Node D] Has joined the cluster as a voter");
+  const all = new Cluster<TestNode>([...cluster.nodes, d]);
+  const expectSound = async () => {
+    for (const node of all.nodes) await node.insist(`SET at-${node.id}=x`);
+    await all.level();
+    const { peers, problem } = (await d.status()).raft;
+    const shown = peers.map(({ id, address }) => `${id} ${address}`).sort();
+    expect(shown).toEqual(cluster.nodes.map(({ id, url }) => `${id} ${url}`));
+    expect(problem).toBeNull();
+    await allQuiet(all);
+  };
+  await expectSound();
+  expect((await a.status()).raft.problem).toContain(`D=${d.url}`);
+
+  await edge.restart({ RAFT_NODES: `A=do,B=do,C=do,D=${d.url}`, RAFT_ELECTION_PRIORITY: "low" });
+  await until("D leads", async () => {
+    await d.insist("SET y=1");
+    return (await all.leader()) === d;
+  });
+  await expectSound();
+  await d.stop();
+  d.start();
+  await expectSound();
+  expect(d.lines.filter((line) => line.includes("http://object"))).toEqual([]);
+
+  await d.kill();
+  for (const node of cluster.nodes) await node.insist(`SET without-D-at-${node.id}=x`);
+});
+
+test("a name that is added to RAFT_NODES joins, and one can take another's place", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab);
+  await (await edge.cluster.leader()).insist("SET x=1");
+  await edge.cluster.level();
+  await edge.restart({ RAFT_NODES: "A=do,B=do,C=do,D=do" });
+  const { url } = edge;
+  await untilVoters(url, ["A", "B", "C", "D"]);
+  expect((await call(`${url}/D/v1/kv/x?raw`)).text).toBe("1");
+  await edge.restart({ RAFT_NODES: "A=do,B=do,C=do,D=do,E=do", RAFT_REPLACE: "E=B" });
+  await untilVoters(url, ["A", "C", "D", "E"]);
+  expect((await post(`${url}/E/command`, { cmd: "SET x=2" })).status).toBe(200);
+
+  const refusal = {
+    code: "not-a-member",
+    outcome: "none",
+    detail: expect.stringMatching(/removed.*RAFT_NODES/),
+  };
+  const askB = async () => {
+    const { status, text } = await call(`${url}/B/v1/members`);
+    return [status, JSON.parse(text)];
+  };
+  await expect.poll(askB, { timeout: 30_000 }).toMatchObject([503, refusal]);
+  await edge.restart({ RAFT_NODES: "A=do,B=do,C=do,D=do,E=do" });
+  expect(await askB()).toMatchObject([503, refusal]);
+});

@@ -1,0 +1,61 @@
+import { describe, expect } from "vitest";
+import { ClusterPage } from "../../support/process/cluster-page.ts";
+import { crashes, keptToItself, partition, writesAndEdits } from "../../support/process/page-script.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+
+describe.skipIf(CHROMIUM === null)("the page", () => {
+  test("shows the lab on Durable Objects: writes, a partition, crashes", async ({ lab }) => {
+    const [edge, browser] = await Promise.all([MiniflareEdge.open(lab), openBrowser(lab)]);
+    const seen = await ClusterPage.open(browser, `${edge.url}/A/`);
+    await writesAndEdits(seen, `${edge.url}/A`);
+    await partition(seen, lab, edge.url);
+    await crashes(seen);
+    keptToItself(seen, [edge.url]);
+  });
+
+  test("lets a cluster go quiet, wakes none, and asks nothing while it is hidden", async ({ lab }) => {
+    const vars = { RAFT_NODES: "A=do,B=do,ui=do", RAFT_QUIESCE_AFTER: "1000" };
+    const [edge, browser] = await Promise.all([MiniflareEdge.open(lab, { vars }), openBrowser(lab)]);
+    await edge.cluster.node("ui").insist("SET colour=red");
+    const seen = await ClusterPage.open(browser, edge.url);
+    for (const id of ["A", "B", "ui"]) await seen.shows("quiet until it is needed", `Node ${id}`);
+    // The objects lose their memory, as the platform has it after a while.
+    await edge.restart();
+    const said = edge.lines.length;
+    await seen.page.clock.install();
+    await seen.page.reload();
+    await seen.shows("The cluster is quiet.");
+    await seen.shows("red", "Keys and values");
+    await seen.page.evaluate(`
+      window.asked = window.ended = 0;
+      window.fetch = new Proxy(fetch, {
+        apply(...call) {
+          asked++;
+          const reply = Reflect.apply(...call);
+          reply.then((one) => one.clone().text()).catch(() => {}).then(() => ended++);
+          return reply;
+        },
+      });
+      0`);
+    const before = seen.requests.length;
+    await until("it has looked again and again", () => seen.requests.length > before + 9);
+    expect(edge.lines.slice(said).filter((line) => /Awake|Candidate/.test(line))).toEqual([]);
+
+    // A request under way would time out when the clock jumps, and the page would ask by another way.
+    await until("it is hidden between two looks", () =>
+      seen.page.evaluate<boolean>(`
+        if (asked === ended) {
+          Object.defineProperty(document, "hidden", { value: true, configurable: true });
+          asked = 0;
+        }
+        document.hidden`),
+    );
+    await seen.page.clock.runFor(5000);
+    expect(await seen.page.evaluate("asked")).toBe(0);
+    await seen.page.evaluate("delete document.hidden");
+    await until("it asks again", () => seen.page.evaluate<boolean>("asked > 0"));
+  });
+});

@@ -1,0 +1,129 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { expect } from "vitest";
+import { call, post } from "../../support/process/http.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+import type { ObjectCounts } from "./support/object-counts.ts";
+import { countsOf, difference, quietCounts } from "./support/object-counts.ts";
+
+/** A cluster of objects without clients does nothing. Counted around the objects, not by the nodes. */
+
+const entry = "test/worker/support/counting-worker.ts";
+/** The host's defaults, and a cluster that goes quiet sooner. */
+const CALM = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000", RAFT_QUIESCE_AFTER: "2000" };
+/** From a request to a sleeping cluster to its answer: one heartbeat and one election timeout. */
+const WITHIN = "timeout=4500";
+
+/** What no object does in a quiet cluster. An object is billed for the time that it is awake. */
+const IDLE = ["requests", "calls", "alarmsSet", "alarmsRung", "rowsWritten", "awakeMs", "isAwake"] as const;
+
+const of = (counts: Map<string, ObjectCounts>, name: keyof ObjectCounts) =>
+  [...counts.values()].map((count) => count[name]);
+
+test.concurrent("a minute without clients: no call, no alarm, no object in memory; then an answer in time", {
+  timeout: 240_000,
+}, async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+  const leader = await edge.cluster.leader();
+  await leader.insist("SET x=1");
+  const { term } = await leader.status();
+  const before = await quietCounts(edge);
+  await sleep(60_000);
+  const idle = difference(await countsOf(edge), before);
+  for (const name of IDLE) {
+    expect(of(idle, name), name).toEqual([0, 0, 0]);
+  }
+
+  // To look at a node brings it into memory, and wakes no node.
+  for (const { url } of edge.cluster.nodes) {
+    const health = await call(`${url}/health`);
+    expect([health.status, JSON.parse(health.text)]).toMatchObject([200, { ok: true, quiet: true }]);
+    expect(JSON.parse((await call(`${url}/status`)).text)).toMatchObject({
+      term,
+      log: [{ cmd: "SET x=1" }],
+      commitIndex: 0,
+      raft: { quiet: true },
+    });
+  }
+  const looked = difference(await countsOf(edge), before);
+  expect(of(looked, "constructions"), "evicted and made again").toEqual([1, 1, 1]);
+  expect(of(looked, "calls")).toEqual([0, 0, 0]);
+
+  const [, other] = edge.cluster.nodes;
+  expect((await post(`${other!.url}/command?${WITHIN}`, { cmd: "SET x=2" })).status).toBe(200);
+  for (const node of edge.cluster.nodes) expect(await node.get("x")).toBe("2");
+  await edge.cluster.leader();
+  expect((await other!.status()).term).toBe(term + 1);
+  // The cluster becomes quiet again. A new runtime finds it so, and a request for the leader wakes it.
+  await quietCounts(edge);
+  await edge.restart();
+  expect(JSON.parse((await call(`${edge.url}/v1/status/leader`)).text)).toBe("");
+  await edge.cluster.leader();
+});
+
+test.concurrent("a leader that is taken out of a quiet cluster is replaced, though no client sends a request", async ({
+  lab,
+}) => {
+  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+  const leader = await edge.cluster.leader();
+  await leader.insist("SET x=1");
+  await quietCounts(edge);
+  await leader.kill();
+  expect(await edge.cluster.leader()).not.toBe(leader);
+  const [other] = edge.cluster.others(leader);
+  expect((await post(`${other!.url}/command?${WITHIN}`, { cmd: "SET x=2" })).status).toBe(200);
+  expect(await edge.cluster.leader()).not.toBe(leader);
+  await leader.start();
+  await edge.cluster.leader();
+  expect(await leader.get("x")).toBe("2");
+  await quietCounts(edge);
+});
+
+test.concurrent("with a live leader the first answer takes no election", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+  const leader = await edge.cluster.leader();
+  await leader.insist("SET x=1");
+  const { term } = await leader.status();
+  const [other] = edge.cluster.others(leader);
+  for (let round = 0; round < 3; round++) {
+    await quietCounts(edge);
+    expect((await post(`${other!.url}/command?${WITHIN}`, { cmd: `SET x=${round}` })).status).toBe(200);
+  }
+  expect(await leader.status()).toMatchObject({ term, state: "Leader" });
+});
+
+test.concurrent("an object that loses its memory while it is needed comes back awake", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+  const leader = await edge.cluster.leader();
+  await leader.insist("SET x=1");
+  const counts = await countsOf(edge);
+  await call(`${leader.url}/chaos/crash`, { method: "POST" });
+  await until("it is there again, without a call", async () => {
+    const { constructions } = (await countsOf(edge)).get(leader.id)!;
+    return constructions > counts.get(leader.id)!.constructions;
+  });
+  await edge.cluster.leader();
+  await quietCounts(edge);
+});
+
+test.concurrent("chaos finds the leader of a cluster that sleeps", async ({ lab }) => {
+  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+  await (await edge.cluster.leader()).insist("SET x=1");
+  await quietCounts(edge);
+  await edge.restart();
+  const chaos = async (...words: string[]) => {
+    const running = lab.raftLite("chaos", [
+      "chaos",
+      ...words,
+      "--url",
+      new URL(edge.cluster.nodes[0]!.url).origin,
+    ]);
+    expect(await running.ended()).toMatchObject({ code: 0 });
+    return running.stdout;
+  };
+  const [cut] = await chaos("cut", "leader");
+  expect(await chaos("reconnect")).toBe(`${cut} is connected again\n`);
+  await chaos("stop", "A");
+  expect(await chaos("start")).toBe("A is started\n");
+});

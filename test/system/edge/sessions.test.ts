@@ -1,0 +1,36 @@
+import Consul from "consul";
+import { expect } from "vitest";
+import { test } from "../../support/process/sandbox-test.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+import { quietCounts } from "./support/object-counts.ts";
+
+const entry = "test/worker/support/counting-worker.ts";
+const vars = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000", RAFT_QUIESCE_AFTER: "2000" };
+
+test.concurrent.for(["stays", "crashes"])(
+  "an abandoned session ends without a request, and the cluster goes quiet: the leader %s",
+  async (fate, { lab }) => {
+    const edge = await MiniflareEdge.open(lab, { entry, vars });
+    const leader = await edge.cluster.leader();
+    const { kv, session } = new Consul({ baseUrl: `${edge.url}/v1` } as ConstructorParameters<
+      typeof Consul
+    >[0]);
+    const startedAt = performance.now();
+    const { ID } = await session.create({ ttl: "10s", lockdelay: "1s", behavior: "delete" });
+    expect(await kv.set({ key: "job", value: "", acquire: ID })).toBe(true);
+    if (fate === "crashes") await leader.crash();
+
+    // The counts are kept outside the objects: asking for them wakes none.
+    await quietCounts(edge);
+    expect(performance.now() - startedAt).toBeGreaterThan(10_000);
+    for (const { id } of edge.cluster.nodes)
+      expect(await edge.rows(id, "SELECT name FROM key_locks"), id).toEqual([
+        { name: "index" },
+        { name: "sum" },
+      ]);
+    expect(await session.list()).toEqual([]);
+    expect(await kv.get("job")).toBeUndefined();
+    const next = await session.create();
+    expect(await kv.set({ key: "job", value: "", acquire: next.ID })).toBe(true);
+  },
+);

@@ -1,0 +1,37 @@
+import { expect } from "vitest";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { digestAt, logStartAt, textAt, writeLongLog } from "../compat/support/long-log.ts";
+import { EdgeNode } from "./support/edge-node.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+import { countsOf, total } from "./support/object-counts.ts";
+
+test("an object that joins after the logs were shortened gets a snapshot and a vote; then all go quiet", async ({
+  lab,
+}) => {
+  const entry = "test/worker/support/counting-worker.ts";
+  const vars = { RAFT_NODES: "A=do", RAFT_QUIESCE_AFTER: "2000" };
+  const edge = await MiniflareEdge.open(lab, { entry, vars });
+  const { url } = await edge.cluster.leader();
+  await writeLongLog(url);
+  await until("the log is shortened", async () => (await logStartAt(url)) > 0);
+  const digest = await digestAt(url);
+
+  await edge.restart({ RAFT_NODES: "A=do,B=do" });
+  const joined = new EdgeNode(edge, "B");
+  await until("B votes", async () => {
+    const members = JSON.parse(await textAt(`${edge.url}/v1/members`)) as { id: string; role: string }[];
+    return members.some(({ id, role }) => id === "B" && role === "voter");
+  });
+  await until("B tells of its snapshot", () =>
+    joined.lines.some((line) => /Took in the snapshot/.test(line)),
+  );
+  expect(await joined.get("small/0")).toBe("0");
+  expect(await digestAt(joined.url)).toBe(digest);
+  // The majority of two needs B.
+  await joined.insist("SET x=1");
+  await until("no object is awake or has an alarm", async () => {
+    const { isAwake, alarmIsPending } = total(await countsOf(edge));
+    return isAwake + alarmIsPending === 0;
+  });
+});

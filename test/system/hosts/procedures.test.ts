@@ -1,0 +1,100 @@
+import { describe, expect } from "vitest";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { whyNoHosts } from "./support/allowed.ts";
+import { stop } from "./support/machine.ts";
+import { Manual } from "./support/manual.ts";
+import type { Adaptation } from "./support/site.ts";
+import { NAMES, Site } from "./support/site.ts";
+
+/** The procedures of docs/operations.md and docs/upgrading.md, typed as they stand on three machines. */
+
+const TRUST = "export RAFT_CA=tls/ca.pem CURL_CA_BUNDLE=tls/ca.pem";
+const TLS_FLAGS = "--tls-cert tls/node.pem --tls-key tls/node-key.pem --tls-ca tls/ca.pem";
+const CLIENT_FLAGS = "--client-port 9000 --advertise https://NAME:9000";
+
+/** The table under "With TLS and a client port". */
+const withTlsAndClientPort: Adaptation = (command, address) => {
+  const named = command.replaceAll("http://", "https://").replace(/10\.0\.0\.\d\b/g, (ip) => NAMES[ip]!);
+  const forClients = (text: string) => text.replace(/(?<=:|-port )[89](?=00\d)/g, "9");
+  if (command.startsWith("npx raft-lite restore ")) return `${TRUST}; ${named}`;
+  if (!command.startsWith("npx raft-lite node ")) return `${TRUST}; ${forClients(named)}`;
+  const clientPort = /--port 8(\d+)/.exec(command)?.[1] ?? "000";
+  const client = CLIENT_FLAGS.replace("NAME", NAMES[address]!).replaceAll("9000", `9${clientPort}`);
+  return `${TRUST}; ${named.replace(/ --advertise \S+/, "")} ${TLS_FLAGS} ${client}`;
+};
+
+/** A is the node that began alone. Its address matters most once another node leads. */
+async function expectSoundUnderAnyLeader(site: Site, ids: string): Promise<void> {
+  await site.expectSound(ids);
+  // Without --join, C has only the addresses that the leader has stored.
+  const c = site.node("C");
+  await c.machine.restart(c, c.line.replace(/ --join \S+/, ""));
+  await until("another leader than A", async () => {
+    const leader = await site.leader();
+    if (leader.id === "A") await leader.machine.restart(leader);
+    return leader.id !== "A";
+  });
+  await site.expectSound(ids);
+}
+
+async function followManual(site: Site, manual: Manual): Promise<void> {
+  const [first, second] = site.machines;
+  const threeVoters = /^(?:[ABC] +voter .*\n){3}/m;
+  site.startWriter();
+
+  expect(await site.follow(manual.steps("Grow"))).toMatch(threeVoters);
+  await expectSoundUnderAnyLeader(site, "ABC");
+
+  const restart = manual.script("Restart in turn");
+  for (const machine of site.machines) await site.type(restart, machine);
+  await site.type(manual.script("Restart in turn"), first);
+  await site.expectSound("ABC");
+
+  await second!.loseDisk();
+  await site.follow(manual.steps("Replace"));
+  await site.expectSound("ABC");
+
+  const replaced = site.node("C");
+  await site.follow(manual.steps("Replace"));
+  expect((await replaced.process.ended()).code).toBe(0);
+  await site.expectSound("ABD");
+
+  const removed = site.node("D");
+  await site.follow(manual.steps("Shrink"));
+  expect((await removed.process.ended()).code).toBe(0);
+  await site.expectSound("AB");
+
+  const inBackup = site.acknowledged;
+  await site.follow(manual.steps("Back up"));
+  await site.type("gunzip < monday.gz | npx raft-lite restore - --id A --data-dir piped", first);
+
+  // A has every acknowledged write, because a majority of two is both.
+  await second!.loseDisk();
+  await stop(site.node("A"));
+  expect(await site.follow(manual.steps("Recover from a lost majority"))).toMatch(threeVoters);
+  await expectSoundUnderAnyLeader(site, "ABC");
+
+  await Promise.all(site.nodes.map(stop));
+  await site.goBackTo(inBackup);
+  expect(await site.follow(manual.steps("Restore"))).toMatch(threeVoters);
+  await expectSoundUnderAnyLeader(site, "ABC");
+
+  expect(manual.left, "blocks that were not run").toEqual([]);
+  const lines = site.machines.flatMap(({ starts }) => starts.flatMap(({ process }) => process.lines));
+  expect(lines.filter((line) => line.includes("wiped"))).toEqual([]);
+}
+
+describe.skipIf(whyNoHosts() !== null)("the operating procedures", { timeout: 400_000 }, () => {
+  test("work as they stand", async ({ lab }) => {
+    await followManual(await Site.open(lab, (command) => command), new Manual());
+  });
+
+  test("work with TLS by names and a client port", async ({ lab }) => {
+    const manual = new Manual();
+    for (const words of [TRUST, TLS_FLAGS, CLIENT_FLAGS]) expect(manual.text).toContain(`\`${words}\``);
+    const site = await Site.open(lab, withTlsAndClientPort);
+    await site.makeCertificates();
+    await followManual(site, manual);
+  });
+});

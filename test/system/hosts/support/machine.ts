@@ -1,0 +1,100 @@
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "vitest";
+import type { Running } from "../../../support/process/running.ts";
+import type { Lab } from "../../../support/process/sandbox.ts";
+import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
+import type { NetworkInterface } from "./vpc.ts";
+
+const RESTART = "systemctl restart raft-lite";
+const RESTARTED = ".restarted";
+
+/** Stand-ins for the programs that the docs call. `systemctl` prints its words, and waits for `Machine.type` to act on them. */
+const PROGRAMS = {
+  npx: `[ "$1" = raft-lite ] || exit 127; shift; exec "${PINNED_NODE}" "${CHECKOUT}/bin/raft-lite.js" "$@"`,
+  sudo: 'exec "$@"',
+  systemctl: `printf '\\n%s\\n' "systemctl $*"
+for _ in $(seq 1200); do rm ${RESTARTED} 2>/dev/null && exit; sleep 0.05; done; exit 1`,
+};
+
+/** A node in a terminal of its own. */
+export interface StartedNode {
+  readonly id: string;
+  readonly port: number;
+  readonly line: string;
+  readonly machine: Machine;
+  readonly process: Running;
+}
+
+/** A network namespace with a working directory and an /etc/hosts of its own, at which shell commands are typed. */
+export class Machine {
+  readonly address: string;
+  readonly directory: string;
+  /** Every start of a node here. */
+  readonly starts: StartedNode[] = [];
+  readonly #lab: Lab;
+  readonly #network: NetworkInterface;
+
+  /** `hosts`: the lines of its /etc/hosts. */
+  constructor(lab: Lab, network: NetworkInterface, hosts: readonly string[]) {
+    this.#lab = lab;
+    this.#network = network;
+    this.address = network.address;
+    this.directory = lab.folder(network.address);
+    writeFileSync(join(this.directory, ".hosts"), ["127.0.0.1 localhost", ...hosts, ""].join("\n"));
+    const programs = lab.folder(join(network.address, ".bin"));
+    for (const [name, script] of Object.entries(PROGRAMS))
+      writeFileSync(join(programs, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  }
+
+  get nodes(): StartedNode[] {
+    return this.starts.filter(({ process }) => process.ending === null);
+  }
+
+  /** Does not wait. The last command of the script takes the shell's place, so signals reach it. */
+  spawn(script: string): Running {
+    const [program, ...enter] = this.#network.enter;
+    const prepare = 'mount --bind .hosts /etc/hosts && exec bash -e -o pipefail -c "$0"';
+    const words = [...enter, "unshare", "--mount", "sh", "-c", prepare, script];
+    const env = { PATH: `${join(this.directory, ".bin")}:${process.env.PATH}`, HOME: this.directory };
+    return this.#lab.run(this.address, program!, words, { cwd: this.directory, env });
+  }
+
+  /** Runs a script that must succeed, and returns its standard output. */
+  async type(script: string): Promise<string> {
+    const shell = this.spawn(script);
+    if (script.includes(RESTART)) {
+      await shell.line(RESTART);
+      await this.restart(this.nodes[0]!);
+      writeFileSync(join(this.directory, RESTARTED), "");
+    }
+    expect((await shell.ended()).code, shell.transcript()).toBe(0);
+    return shell.stdout;
+  }
+
+  /** Does not wait. */
+  start(line: string): StartedNode {
+    const id = /--id (\w+)/.exec(line)![1]!;
+    const port = Number(/--port (\d+)/.exec(line)?.[1] ?? 8000);
+    const node = { id, port, line, machine: this, process: this.spawn(line) };
+    this.starts.push(node);
+    return node;
+  }
+
+  /** As systemd does it: returns when the new process exists, before it serves. */
+  async restart(node: StartedNode, line = node.line): Promise<void> {
+    await stop(node);
+    this.start(line);
+  }
+
+  /** Its nodes are killed, and their data is gone. */
+  async loseDisk(): Promise<void> {
+    await Promise.all(this.nodes.map(({ process }) => process.kill()));
+    rmSync(join(this.directory, ".raft-lite"), { recursive: true });
+  }
+}
+
+export async function stop({ process }: StartedNode): Promise<void> {
+  process.signal("SIGTERM");
+  expect((await process.ended()).code, process.transcript()).toBe(0);
+}

@@ -1,0 +1,49 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { CHECKOUT } from "../../../support/process/sandbox.ts";
+
+const PAGES = ["docs/operations.md", "docs/upgrading.md"];
+
+/** A line of a procedure, and the address of the machine that its comment names. */
+export interface Step {
+  readonly command: string;
+  readonly address: string;
+}
+
+/** The fenced `sh` blocks of the operating docs. Each is handed out once. */
+export class Manual {
+  readonly text = PAGES.map((page) => readFileSync(join(CHECKOUT, page), "utf8")).join("\n");
+  readonly #blocks: { readonly heading: string; readonly script: string }[] = [];
+
+  constructor() {
+    let heading = "";
+    for (const [, title, language, script] of this.text.matchAll(
+      /^#+ ([^\n]+)$|^ *```(\w*)\n(.*?)^ *```$/gms,
+    )) {
+      heading = title ?? heading;
+      if (language === "sh") this.#blocks.push({ heading, script: script! });
+    }
+  }
+
+  /** The blocks that have not been handed out. */
+  get left(): readonly string[] {
+    return this.#blocks.map(({ heading, script }) => `${heading}: ${script}`);
+  }
+
+  /** The next block under this heading. */
+  script(heading: string): string {
+    const at = this.#blocks.findIndex((block) => block.heading === heading);
+    if (at < 0) throw new Error(`no further sh block under "${heading}"`);
+    return this.#blocks.splice(at, 1)[0]!.script;
+  }
+
+  /** The next block under this heading, in which every line ends with `# on ADDRESS`. */
+  steps(heading: string): Step[] {
+    const lines = this.script(heading).trim().split("\n");
+    return lines.map((line) => {
+      const [, command, address] = /^(.*?)\s+# on (\S+)$/.exec(line) ?? [];
+      if (command === undefined || address === undefined) throw new Error(`no machine is named: ${line}`);
+      return { command, address };
+    });
+  }
+}

@@ -1,0 +1,51 @@
+import { expect, onTestFailed, test } from "vitest";
+import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
+import { CA_FILE, CERTIFICATE_FILE } from "../../../cli/ec2/names.ts";
+import { FETCH_SECRET_LINE, userData } from "../../../cli/ec2/user-data.ts";
+import { until } from "../../support/process/until.ts";
+import { whyNoHosts } from "./support/allowed.ts";
+import { Stage } from "./support/harness.ts";
+import type { HostNode } from "./support/host-node.ts";
+
+test.skipIf(whyNoHosts() !== null)(
+  "two hosts get their certificate from SSM, and a new one later",
+  async () => {
+    const stage = await Stage.set();
+    await using lab = stage.lab;
+    onTestFailed(() => console.error(lab.transcript()));
+    const [a, b] = stage.cluster.nodes as [HostNode, HostNode];
+    const certificateParameter = "/raft-lite/lab/certificate";
+    const ca = await createCa();
+    const issue = async () => {
+      const { key, cert } = await issueCertificate(
+        ca,
+        ["127.0.0.1", a.launch.privateAddress, b.launch.privateAddress],
+        30,
+      );
+      stage.cloud.setParameter(certificateParameter, key + cert + ca.cert);
+    };
+    await issue();
+    await Promise.all(
+      [a, b].map(async (node) => {
+        const volume = await stage.createVolume();
+        node.place(await stage.boot(node));
+        await node.host.attach(volume, "id");
+        const outcome = await node.host.firstStart(
+          userData({ ...node.launch, volumeId: volume.id, certificateParameter }),
+        );
+        expect(outcome.code, outcome.output).toBe(0);
+      }),
+    );
+    const post = (url: string) =>
+      a.host.insist("curl", "-sS", "--cacert", CA_FILE, "-d", '{"cmd":"SET x=5"}', url);
+    await until("a write", async () => (await post("https://127.0.0.1:8000/command")).includes('"ok":true'));
+    expect(await post(`https://${b.launch.privateAddress}:7000/raft`)).toContain("certificate-refused");
+    expect(await a.host.insist("stat", "--format=%a %U %G", CERTIFICATE_FILE)).toBe("440 root raft-lite\n");
+    expect(a.host.read(CA_FILE).trim()).toBe(ca.cert.trim());
+
+    await issue();
+    await a.host.insist("sh", "-c", FETCH_SECRET_LINE);
+    await until("the renewal", () => a.lines.some((line) => line.includes("Read the TLS files again")));
+  },
+  120_000,
+);

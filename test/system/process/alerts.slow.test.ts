@@ -1,0 +1,217 @@
+import { spawnSync } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { describe, expect, vi } from "vitest";
+import { createCa } from "../../../cli/certs/issue.ts";
+import { realSyncs } from "../../../ec2-node/disk/write-ahead-log.ts";
+import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
+import type { TlsSettings } from "../../../ec2-node/tls/settings.ts";
+import { has, runTool } from "../../cli/ec2/support/tool.ts";
+import { writeSet } from "../../ec2-node/tls/support.ts";
+import type { Lab } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
+import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
+import { until } from "../../support/process/until.ts";
+
+/** promtool evaluates the documented rules over samples of real nodes. Each scrape counts as a minute. */
+
+const MANUAL = readFileSync(join(CHECKOUT, "docs/operations.md"), "utf8");
+const RULES = /```yaml\n(groups:.*?)```/s.exec(MANUAL)![1]!;
+/** Longer than every `for`. */
+const MINUTES = 14;
+/** For single nodes without writes: they too wait for an election timeout before they lead. */
+const timings = { heartbeatMs: 20, electionTimeoutMinMs: 100, electionTimeoutMaxMs: 120 };
+
+interface Case {
+  readonly ids: string;
+  readonly options?: Partial<StartNodeOptions>;
+  readonly certificateDays?: number;
+  /** No other rule may fire, but for those of `mayFire`. */
+  readonly fires: readonly string[];
+  readonly mayFire?: readonly string[];
+  run(cluster: ScrapedCluster, lab: Lab): Promise<void>;
+}
+
+const CASES: Record<string, Case> = {
+  "a healthy cluster, at work and then quiet": {
+    ids: "ABC",
+    options: { quiesceAfterMs: 300 },
+    fires: [],
+    async run(cluster) {
+      await cluster.scrape(MINUTES, async (round) => put(await cluster.leader(), `key${round}`));
+      const isQuiet = () => [...cluster.running.values()].every(({ node }) => node.isQuiet);
+      await until("all are quiet", isQuiet);
+      await cluster.scrape(MINUTES, () => expect(isQuiet()).toBe(true));
+    },
+  },
+  "a stopped follower": {
+    ids: "ABC",
+    fires: ["NodeDown", "FollowerUnreachable", "FollowerBehind"],
+    async run(cluster) {
+      const leader = await cluster.leader();
+      const follower = leader.node.id === "A" ? "B" : "A";
+      await cluster.stop(follower);
+      await put(leader, "missed");
+      await until("the leader misses it", async () => {
+        const texts = await Promise.all([...cluster.running.values()].map(cluster.metricsText));
+        return samplesOf(texts.join(""))[`raft_lite_follower_up{follower="${follower}"}`] === 0;
+      });
+      await cluster.scrape(MINUTES);
+    },
+  },
+  "a lost majority": {
+    ids: "AB",
+    fires: ["NodeDown", "NoLeader", "Unhealthy", "RequestsFailing"],
+    async run(cluster) {
+      // The follower is stopped: a leader would hand over, and its successor would lead for a while.
+      const left = await cluster.leader();
+      await cluster.stop(left.node.id === "A" ? "B" : "A");
+      await until("the leader steps down", () => left.node.status(0).leader === null);
+      await cluster.scrape(MINUTES, () => put(left, "key?timeout=1"));
+    },
+  },
+  "leaders that do not last": {
+    ids: "ABC",
+    fires: ["FrequentElections"],
+    mayFire: ["Restarting"],
+    run: (cluster) => cluster.scrape(7, () => restartLeader(cluster)),
+  },
+  "a node that starts again and again": {
+    ids: "A",
+    options: { timings },
+    fires: ["Restarting"],
+    run: (cluster) => cluster.scrape(5, () => restartLeader(cluster)),
+  },
+  "a disk with little room": {
+    ids: "A",
+    options: { quota: 2e6 },
+    fires: ["DiskFilling"],
+    async run(cluster) {
+      const leader = await cluster.leader();
+      for (let key = 0; key < 15; key++) await put(leader, `key${key}`, "v".repeat(100_000));
+      await until("the node has seen it", () => leader.node.status(0).raft.disk!.used > 1.5e6);
+      await cluster.scrape(MINUTES);
+    },
+  },
+  "a full disk": {
+    ids: "A",
+    options: { quota: 1e6 },
+    fires: ["DiskFull", "WritesRefused"],
+    async run(cluster) {
+      const leader = await cluster.leader();
+      let key = 0;
+      await until(
+        "values are refused",
+        async () => (await put(leader, `key${key++}`, "v".repeat(200_000))) === 507,
+      );
+      await cluster.scrape(5);
+    },
+  },
+  "a slow disk": {
+    ids: "A",
+    fires: ["SlowDisk"],
+    mayFire: ["NoLeader", "Unhealthy"],
+    async run(cluster, lab) {
+      const { fdatasync } = realSyncs;
+      const slow = vi
+        .spyOn(realSyncs, "fdatasync")
+        .mockImplementation((file) => sleep(260, file).then(fdatasync));
+      lab.atEnd(() => slow.mockRestore());
+      const leader = await cluster.leader();
+      await cluster.scrape(MINUTES, (round) => round % 4 === 1 && put(leader, `key${round}?timeout=60000`));
+    },
+  },
+  "a client without the token": {
+    ids: "A",
+    options: { token: "swordfish", timings },
+    fires: ["AccessDenied"],
+    run: (cluster) => cluster.scrape(MINUTES, async () => put(await cluster.leader(), "key")),
+  },
+  "a certificate with 13 days left": {
+    ids: "A",
+    options: { timings },
+    fires: ["CertificateExpiring"],
+    certificateDays: 13,
+    run: (cluster) => cluster.scrape(1),
+  },
+  "a certificate with 15 days left": {
+    ids: "A",
+    options: { timings },
+    fires: [],
+    certificateDays: 15,
+    run: (cluster) => cluster.scrape(1),
+  },
+};
+
+async function restartLeader(cluster: ScrapedCluster): Promise<void> {
+  const { id } = (await cluster.leader()).node;
+  await cluster.stop(id);
+  await cluster.start(id);
+  await cluster.leader();
+}
+
+async function certificate(lab: Lab, days: number): Promise<TlsSettings> {
+  return (await writeSet(lab.folder("tls"), await createCa(), days)).files;
+}
+
+/** The input of `promtool test rules`, which asks for all rules that fired at any time. */
+function ruleTest({ history }: ScrapedCluster, { fires, mayFire = [] }: Case): object {
+  const series = [...new Set(history.flatMap(Object.keys))].map((name) => {
+    // promtool's clock begins at 0.
+    const shift = name.includes("_timestamp_") ? Date.now() / 1000 : 0;
+    return {
+      series: name,
+      values: history.map((one) => (name in one ? one[name]! - shift : "stale")).join(" "),
+    };
+  });
+  const alerts = `ALERTS{alertstate="firing",alertname!~"RaftLite(${mayFire.join("|")})"}`;
+  const question = {
+    expr: `max by (alertname) (max_over_time(${alerts}[1h]))`,
+    eval_time: `${history.length - 1}m`,
+    exp_samples: fires.map((name) => ({ labels: `{alertname="RaftLite${name}"}`, value: 1 })),
+  };
+  return {
+    rule_files: ["rules.yml"],
+    tests: [{ interval: "1m", input_series: series, promql_expr_test: [question] }],
+  };
+}
+
+test("every rule has a case in which it fires", () => {
+  const tested = Object.values(CASES).flatMap(({ fires }) => fires.map((name) => `RaftLite${name}`));
+  expect(new Set(RULES.match(/(?<=alert: )\S+/g))).toEqual(new Set(tested));
+});
+
+describe.skipIf(!has("promtool"))("promtool", () => {
+  for (const [name, one] of Object.entries(CASES)) {
+    test(`${name}: ${one.fires.join(", ") || "no alert"}`, async ({ lab }) => {
+      const tls = one.certificateDays ? await certificate(lab, one.certificateDays) : undefined;
+      const cluster = await ScrapedCluster.start(lab, one.ids, { ...one.options, tls });
+      await one.run(cluster, lab);
+      const file = join(lab.directory, "test.yml");
+      writeFileSync(join(lab.directory, "rules.yml"), RULES);
+      writeFileSync(file, JSON.stringify(ruleTest(cluster, one)));
+      expect(runTool("promtool", ["test", "rules", file])).toEqual({
+        status: 0,
+        output: expect.stringContaining("SUCCESS"),
+      });
+    });
+  }
+
+  test("accepts the rules and all metrics, and the manual lists exactly these", async ({ lab }) => {
+    const file = join(lab.directory, "rules.yml");
+    writeFileSync(file, RULES);
+    expect(runTool("promtool", ["check", "rules", "--lint-fatal", file]).status).toBe(0);
+    const cluster = await ScrapedCluster.start(lab, "AB", { tls: await certificate(lab, 90) });
+    const input = await cluster.metricsText(await cluster.leader());
+    const { status, stderr } = spawnSync("promtool", ["check", "metrics"], { input, encoding: "utf8" });
+    expect([status, stderr]).toEqual([0, ""]);
+    const firstColumn = /### Metrics.*?###/s
+      .exec(MANUAL)![0]
+      .match(/^\|[^|]*/gm)!
+      .join("");
+    expect(new Set(firstColumn.match(/(?<= `)\w+/g))).toEqual(
+      new Set(input.match(/(?<=TYPE raft_lite_)\w+/g)),
+    );
+  });
+});

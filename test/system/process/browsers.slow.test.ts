@@ -1,0 +1,79 @@
+import { describe, expect } from "vitest";
+import { attack, fetchText } from "../../support/process/page-attacks.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { CHROMIUM, openBrowser, openReboundSite, openSite } from "../../support/process/web-browser.ts";
+
+/** A real browser with pages of other sites open, on the machine of a cluster. */
+
+describe.skipIf(CHROMIUM === null)("in Chromium", () => {
+  test("pages of other sites carry nothing out and read nothing, until they are allowed to", async ({
+    lab,
+  }) => {
+    const [port] = (await lab.ports(1)) as [number];
+    const browser = await openBrowser(lab);
+    const evil = await openSite(lab, browser);
+    const neighbour = await openSite(lab, browser, "127.0.0.1");
+    const node = lab.node({ id: "A", port, words: [] });
+    node.start();
+    await node.insist("SET kept=5");
+    const rebound = await openReboundSite(browser, node.url);
+    const pages = [
+      [evil, node.url, new URL(evil.url()).origin],
+      [neighbour, node.url, new URL(neighbour.url()).origin],
+      [rebound, new URL(rebound.url()).origin, "rebound.test"],
+    ] as const;
+
+    for (const [page, url, site] of pages) {
+      expect(await attack(page, url), site).toEqual([]);
+      await until("the log says it", () => node.lines.some((line) => line.includes(site)));
+    }
+    expect((await node.status()).log.map(({ cmd }) => cmd)).toEqual(["SET kept=5"]);
+
+    await node.stop();
+    const origins = pages.slice(0, 2).map(([, , site]) => site);
+    const open = lab.node({
+      id: "A",
+      port,
+      words: ["--allow-origin", origins.join(","), "--host-name", "rebound.test"],
+    });
+    open.start();
+    for (const [page, url, site] of pages) {
+      await open.insist("SET kept=5");
+      await open.insist("DEL stolen");
+      expect(await attack(page, url), site).toContainEqual(expect.stringContaining('"state":"Leader"'));
+      expect(await open.get("stolen")).toBe("1");
+    }
+  });
+
+  test("the page of one member asks the others", async ({ lab }) => {
+    const cluster = await lab.cluster("ABC");
+    for (const node of cluster.nodes) node.start();
+    await cluster.leader();
+    const browser = await openBrowser(lab);
+    const page = await browser.newPage();
+    const [first, ...others] = cluster.nodes;
+    // People type this name, and the nodes know each other by another.
+    for (const host of ["localhost", "127.0.0.1"]) {
+      await page.goto(`http://${host}:${first!.port}/status`);
+      for (const { id, url } of others) {
+        const put = { url: `${url}/v1/kv/from-${host}`, init: { method: "PUT", body: id } };
+        expect(await page.evaluate(fetchText, put)).toBe("true");
+        const status = await page.evaluate(fetchText, { url: `${url}/status`, init: {} });
+        expect(JSON.parse(status)).toMatchObject({ node: id });
+      }
+    }
+  });
+
+  test("a link to a node opens it", async ({ lab }) => {
+    const [port] = (await lab.ports(1)) as [number];
+    const node = lab.node({ id: "A", port, words: [] });
+    node.start();
+    await node.insist("SET kept=5");
+    const page = await openSite(lab, await openBrowser(lab));
+    await page.setContent(`<a href="${node.url}/status">the node</a>`);
+    await page.click("a");
+    await page.waitForURL(`${node.url}/status`);
+    expect(await page.textContent("body")).toContain("SET kept=5");
+  });
+});

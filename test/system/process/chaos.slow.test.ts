@@ -1,0 +1,38 @@
+import { expect } from "vitest";
+import { startCluster } from "../../support/process/cluster-page.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+
+test("chaos says what it has ended, and what is left", async ({ lab }) => {
+  const { urls } = await startCluster(lab);
+  const chaos = async (...words: string[]) => {
+    const running = lab.raftLite("chaos", ["chaos", ...words, "--url", urls[0]!]);
+    expect(await running.ended()).toMatchObject({ code: 0 });
+    return running.lines.map((line) => line.replace(/To end it: .* chaos /, "→ "));
+  };
+  await chaos("cut", "B");
+  expect(await chaos("reconnect", "A")).toEqual([
+    "A is not cut off",
+    `B is still cut off. → reconnect B --url ${urls[0]}`,
+  ]);
+  expect(await chaos("reconnect")).toEqual(["B is connected again"]);
+  expect(await chaos("reconnect")).toEqual(["No node is cut off"]);
+
+  await chaos("stop", "C");
+  expect((await chaos("crash", "C"))[0]).toBe("C has crashed, and stays down");
+  expect(await chaos("start", "B")).toEqual([
+    "B is not stopped",
+    `C is still stopped. → start C --url ${urls[0]}`,
+  ]);
+  expect(await chaos("start")).toEqual(["C is started"]);
+
+  expect((await chaos("stop", "A"))[1]).toBe(`→ start A --url ${urls[1]}`);
+  await fetch(`${urls[1]}/A/chaos/start`, { method: "POST" });
+  await until("A is back", async () => (await fetch(`${urls[0]}/health`)).ok);
+
+  // The node that is asked knows no leader, or a former one.
+  await chaos("cut", "A");
+  await until("the others have a leader", async () => (await fetch(`${urls[1]}/v1/kv/x`)).status === 404);
+  expect((await chaos("cut", "leader"))[0]).toMatch(/^[BC] is cut off/);
+  expect(await chaos("reconnect")).toHaveLength(2);
+});

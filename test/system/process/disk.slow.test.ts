@@ -1,0 +1,152 @@
+import { readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import {
+  canInject,
+  canMount,
+  fillUp,
+  injectSyncs,
+  mountSmallDisk,
+} from "../../support/process/faulty-disk.ts";
+import { call, post } from "../../support/process/http.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { Writers } from "../../support/process/writers.ts";
+
+describe.runIf(await canInject())("a disk that fails (injected by strace)", () => {
+  test.for(["leader", "follower"])(
+    "under the %s: it ends with one line, the others go on, it comes back",
+    async (role, { lab }) => {
+      const cluster = await lab.cluster("ABC");
+      cluster.start();
+      const leader = await cluster.leader();
+      const victim = role === "leader" ? leader : cluster.others(leader)[0]!;
+      const writers = new Writers(cluster);
+      await writers.more(50);
+      await injectSyncs(lab, victim.process, "error=EIO");
+      expect(await victim.process.ended()).toEqual({ code: 1, signal: null });
+      expect(victim.process.stderr).toMatch(
+        /^raft-lite: The disk of data directory \S+ failed \(EIO[^\n]*\n$/,
+      );
+      await writers.more(50);
+      victim.start();
+      await writers.more(50);
+      await writers.stop();
+      await writers.expectNothingLost();
+    },
+  );
+
+  test("a disk that stands still under the leader: it gives way while it waits, and follows afterwards", async ({
+    lab,
+  }) => {
+    const cluster = await lab.cluster("ABC");
+    cluster.start();
+    const old = await cluster.leader();
+    await old.insist("SET x=1");
+    const others = cluster.others(old);
+    const strace = await injectSyncs(lab, old.process, "delay_enter=600000000");
+    // Something that its disk does not take.
+    void post(`${old.url}/command`, { cmd: "SET x=2" }).catch(() => {});
+    const leader = await until("another to lead", async () => {
+      for (const node of others) if ((await node.status()).state === "Leader") return node;
+      return null;
+    });
+    await leader.insist("SET x=3");
+    // What it shows is what a crash would leave it with: it cannot write down that it is deposed.
+    expect((await old.status()).term).toBeLessThan((await leader.status()).term);
+    strace.signal("SIGKILL");
+    await old.insist("SET y=1");
+    const { log } = await cluster.level();
+    expect(log.map(({ cmd }) => cmd)).toEqual(expect.arrayContaining(["SET x=1", "SET x=3", "SET y=1"]));
+    expect((await old.status()).state).toBe("Follower");
+  });
+});
+
+describe.runIf(canMount())("a full disk", () => {
+  test("the node waits and says so, the others go on, it comes back by itself when there is room", async ({
+    lab,
+  }) => {
+    const cluster = await lab.cluster("ABC");
+    const full = cluster.node("C");
+    const disk = mountSmallDisk(lab, lab.folder(".raft-lite/C"), "1m");
+    cluster.start();
+    await cluster.leader();
+    const other = cluster.node("A");
+    const big = "x".repeat(100_000);
+    for (let n = 0; n < 20; n++) await other.insist(`SET big${n}=${big}`);
+    await until("it says that its disk is full", async () => {
+      const { status, text } = await call(`${full.url}/health`);
+      return status === 503 && /its disk is full; it goes on by itself/.test(text);
+    });
+    expect(full.process.stderr).toMatch(/^raft-lite: The disk of data directory \S+ is full\. [^\n]*\n/);
+    const refusal = JSON.parse((await full.command("SET x=0")).text);
+    expect(refusal).toMatchObject({ code: "storage-full", outcome: "none" });
+    await other.insist("SET x=1");
+
+    expect(await full.stop()).toEqual({ code: 0, signal: null });
+    const again = full.start();
+    await until("it says so again", () => /is full\. /.test(again.stderr));
+    // It says so before it listens.
+    expect((await until("an answer", () => call(`${full.url}/health`))).status).toBe(503);
+    disk.resize("64m");
+    // Not the logs are compared: that of a full disk is shorter.
+    await until("it has caught up", async () => (await full.get("x")) === "1");
+    expect(await full.get("big19")).toBe(big);
+    await full.stop();
+  });
+
+  test("a node that has replaced its own id, and is wiped to make room, does not do so again", async ({
+    lab,
+  }) => {
+    const cluster = await lab.cluster("ABC");
+    cluster.start();
+    await cluster.untilVoters(cluster.nodes);
+    const [a, old] = [cluster.node("A"), cluster.node("C")];
+    await old.kill();
+    const disk = lab.folder("small");
+    mountSmallDisk(lab, disk, "16m");
+    const directory = join(disk, "C");
+    const words = ["--join", a.url, "--replace", "C", "--data-dir", directory];
+    const running = lab.node({ id: "C", port: old.port, words }).start();
+    await running.line(/voter/);
+    await until("it waits for room", async () => {
+      fillUp(join(disk, "filler"));
+      await a.insist(`SET big=${"x".repeat(100_000)}`);
+      return /is full\./.test(running.stderr);
+    });
+    await until("it has stopped", async () => /disk is full/.test((await call(`${old.url}/health`)).text));
+    const ofGo = await call(`${old.url}/v1/kv/x`, { headers: { "user-agent": "Go-http-client/1.1" } });
+    expect(ofGo.status).toBe(500);
+    running.signal("SIGSTOP");
+    for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
+    rmSync(join(disk, "filler"));
+    running.signal("SIGCONT");
+    await until("it is refused", () => running.stderr.includes("it was wiped or replaced"));
+  });
+
+  test("another program fills it under all nodes: they come back by themselves, and nothing acknowledged is lost", async ({
+    lab,
+  }) => {
+    mountSmallDisk(lab, lab.folder(".raft-lite"), "64m");
+    const cluster = await lab.cluster("ABC");
+    cluster.start();
+    const leader = await cluster.leader();
+    const writers = new Writers(cluster);
+    await writers.more(50);
+    const filler = join(lab.directory, ".raft-lite/filler");
+    fillUp(filler);
+    // The vote for another one is a write.
+    await leader.kill();
+    leader.start();
+    await until("all nodes wait for room", () => {
+      // A node that stops gives some room back.
+      fillUp(filler);
+      return cluster.nodes.every((node) => /is full\./.test(node.process.stderr));
+    });
+    rmSync(filler);
+    await writers.more(50);
+    await writers.stop();
+    await writers.expectAllStored();
+    expect(cluster.running).toHaveLength(3);
+  });
+});

@@ -1,0 +1,71 @@
+import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { startCluster } from "../../support/process/cluster-page.ts";
+import { call } from "../../support/process/http.ts";
+import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+
+const REREADS = /SIGHUP: rereads/;
+
+test("without a terminal a node rereads its files at SIGHUP, and keeps running", async ({ lab }) => {
+  const [port] = await lab.ports(1);
+  const variables = { RAFT_ID: "A", RAFT_HOST: "127.0.0.1", RAFT_PORT: `${port}`, RAFT_TOKEN_FILE: "token" };
+  writeFileSync(join(lab.directory, "token"), "old \r\n");
+  // Without its reading every second, only the signal can bring the new token.
+  const noIntervals = "data:text/javascript,globalThis.setInterval=()=>setTimeout(()=>{})";
+  const node = lab.run(
+    "A",
+    PINNED_NODE,
+    ["--import", noIntervals, join(CHECKOUT, "bin/raft-lite.js"), "node"],
+    {
+      env: { ...process.env, ...variables },
+    },
+  );
+  const statusWith = async (token: string) =>
+    (await call(`http://127.0.0.1:${port}/v1/kv/x`, { headers: { authorization: `Bearer ${token}` } }))
+      .status;
+  await until("it serves", async () => (await statusWith("old")) === 404);
+  writeFileSync(join(lab.directory, "token"), "new");
+  node.signal("SIGHUP");
+  await node.line(REREADS);
+  await node.line(/Read token again/);
+  expect([await statusWith("old"), await statusWith("new")]).toEqual([401, 404]);
+  node.signal("SIGTERM");
+  expect(await node.ended()).toEqual({ code: 0, signal: null });
+});
+
+test("the cluster of start outlasts a logout under nohup", async ({ lab }) => {
+  const { running, urls } = await startCluster(lab, 1);
+  running.signalGroup("SIGHUP");
+  await running.line(REREADS);
+  expect((await call(`${urls[0]}/v1/kv/x`, { method: "PUT", body: "1" })).status).toBe(200);
+  expect(running.ending).toBeNull();
+});
+
+test.runIf(process.platform === "linux")("so does a node of npx, which itself dies", async ({ lab }) => {
+  const [port] = await lab.ports(1);
+  const flags = ["--id", "A", "--host", "127.0.0.1", "--port", `${port}`, "--data-dir", lab.folder("A")];
+  const npx = lab.run("npx", "npx", ["raft-lite", "node", ...flags], { cwd: CHECKOUT });
+  await npx.line(/Became Leader/);
+  npx.signalGroup("SIGHUP");
+  await npx.line(REREADS);
+  // The launcher looks for npm ten times a second.
+  const blocked = await call(`http://127.0.0.1:${port}/v1/kv/x?index=1&wait=2s`);
+  expect([blocked.status, (await call(`http://127.0.0.1:${port}/health`)).status]).toEqual([404, 200]);
+});
+
+test.runIf(spawnSync("script", ["--version"]).status === 0)(
+  "a node on a terminal stops when that is closed",
+  async ({ lab }) => {
+    const [port] = await lab.ports(1);
+    const words = `node --id A --host 127.0.0.1 --port ${port} --data-dir ${lab.folder("A")}`;
+    const line = `exec ${PINNED_NODE} bin/raft-lite.js ${words}`;
+    const terminal = lab.run("script", "script", ["-qec", line, "/dev/null"], { cwd: CHECKOUT });
+    await terminal.line(/Became Leader/);
+    terminal.signal("SIGKILL");
+    const isGone = () => call(`http://127.0.0.1:${port}/status`).then(() => false, Boolean);
+    await until("the node has stopped", isGone);
+  },
+);

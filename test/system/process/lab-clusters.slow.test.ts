@@ -1,0 +1,91 @@
+import { networkInterfaces } from "node:os";
+import { expect } from "vitest";
+import { Cluster } from "../../support/process/cluster.ts";
+import { call } from "../../support/process/http.ts";
+import { expectStatuses } from "../../support/process/lab-script.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+/** The lab with other clusters than its own. */
+
+test.concurrent("five nodes, each with its peers in another dialect, its own address among them", async ({
+  lab,
+}) => {
+  const ids = ["A", "B", "C", "D", "E"];
+  const ports = await lab.ports(5);
+  const dialects: ((others: readonly (readonly [id: string, port: number])[]) => string[])[] = [
+    (others) => ["--peers", others.map(([, port]) => `http://127.0.0.1:${port}`).join(",")],
+    (others) => ["--peers", others.map(([, port]) => `127.0.0.1:${port}`).join(",")],
+    (others) => ["--peers", ...others.map(([, port], at) => `127.0.0.1:${port}${at < 3 ? "," : ""}`)],
+    (others) => ["--peers", others.map(([id, port]) => `${id}=127.0.0.1:${port}`).join(",")],
+    (others) => [
+      // One list for all: it names the node itself, and mixes what can be mixed.
+      "--peers",
+      [...others.map(([id, port]) => `${id}:localhost:${port}`), `E=http://localhost:${ports[4]}`].join(", "),
+    ],
+  ];
+  const cluster = new Cluster(
+    ids.map((id, position) => {
+      const others = ids.map((other, at) => [other, ports[at]!] as const).filter(([other]) => other !== id);
+      return lab.node({ id, port: ports[position]!, words: dialects[position]!(others) });
+    }),
+  );
+  cluster.start();
+  const first = await cluster.leader();
+  const { term, raft } = await first.status();
+  expect(raft.clusterSize).toBe(5);
+  expect((await first.command("SET x=5")).status).toBe(200);
+  await expectStatuses(cluster, first, [[term, "SET x=5"]]);
+
+  // Two of five may be gone, the leader among them.
+  const gone = cluster.others(first)[0]!;
+  await Promise.all([first.stop(), gone.stop()]);
+  const second = await cluster.leader();
+  const { term: secondTerm } = await second.status();
+  expect((await second.command("SET y=10")).status).toBe(200);
+  first.start();
+  gone.start();
+  await expectStatuses(cluster, second, [
+    [term, "SET x=5"],
+    [secondTerm, "SET y=10"],
+  ]);
+});
+
+const hasIpv6 = Object.values(networkInterfaces()).some((list) =>
+  list?.some(({ address }) => address === "::1"),
+);
+
+test.runIf(hasIpv6).concurrent("three nodes on IPv6", async ({ lab }) => {
+  const ports = await lab.ports(3);
+  const nodes = ["A", "B", "C"].map((id, at) => {
+    const peers = ports.filter((_, other) => other !== at).map((port) => `[::1]:${port}`);
+    return lab.node({
+      id,
+      port: ports[at]!,
+      host: "[::1]",
+      words: ["--host", "::1", "--peers", peers.join(",")],
+    });
+  });
+  const cluster = new Cluster(nodes);
+  cluster.start();
+  const leader = await cluster.leader();
+  await leader.insist("SET x=5");
+  const { term } = await leader.status();
+  await expectStatuses(cluster, leader, [[term, "SET x=5"]]);
+  const shown = await call(`${leader.url}/v1/status/leader`);
+  expect(shown.text).toBe(`"[::1]:${leader.port}"`);
+});
+
+test("the handout's timing: an election, a leader that fails, its return", async ({ lab }) => {
+  const cluster = await lab.cluster("ABC", ["--lab-timing"]);
+  cluster.start();
+  const first = await cluster.leader();
+  await first.insist("SET x=5");
+  const { term } = await first.status();
+  await first.kill();
+  const second = await cluster.leader();
+  expect(second).not.toBe(first);
+  expect((await second.status()).term).toBeGreaterThan(term);
+  await second.insist("SET y=10");
+  first.start();
+  expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5", "SET y=10"]);
+});

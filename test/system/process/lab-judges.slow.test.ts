@@ -1,0 +1,49 @@
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import { labRun } from "../../support/process/lab-run.ts";
+import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+
+const PROGRAMS = {
+  Python: `python3 '${join(CHECKOUT, "test/cli/lab/node.py")}' --id {id} --port {port} --peers {peers} --dir {dir}`,
+  JavaScript: `'${PINNED_NODE}' '${join(CHECKOUT, "test/cli/lab/node.js")}' --id {id} --port {port} --peers {addresses} --dir {dir}`,
+};
+
+const BUGS = [
+  ["double-vote", "one-leader", /^two leaders in term \d+: [ABC] at [\d.]+ s, [ABC] at [\d.]+ s$/],
+  ["no-majority", "majority-commits", /was cut off and alone had SET lost=1/],
+  ["forgets", "survives-restart", /came back at .* without SET x=5, .* Its log is \[\]/],
+  ["no-catch-up", "catches-up", /^[ABC] does not catch up/],
+  ["hangs", "answers", /^node [ABC] hangs/],
+] as const;
+
+const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
+
+describe.concurrent.for(Object.entries(PROGRAMS))("the lab judges a program in %s", ([, program]) => {
+  test("that is correct", rounds, async ({ lab }) => {
+    const { code, summary, notes } = await labRun(lab, "--cmd", program);
+    expect({ code, summary, notes }).toEqual({ code: 0, summary: "10 of 10 scenarios held.", notes: [] });
+  });
+
+  test.for(BUGS)("with the mistake %s", rounds, async ([bug, rule, evidence], { lab }) => {
+    const { code, failure, html, markdown } = await labRun(lab, "--cmd", `${program} --bug ${bug}`);
+    expect(failure).toMatchObject({ code: rule, evidence: expect.stringMatching(evidence) });
+    expect(code).toBe(1);
+    for (const report of [html, markdown]) expect(report).toContain(failure!.section);
+  });
+});
+
+describe.concurrent("the lab", () => {
+  test("finds votes for a candidate with an old log", rounds, async ({ lab }) => {
+    const { failure } = await labRun(lab, "--cmd", `${PROGRAMS.JavaScript} --bug any-log`);
+    expect(failure?.evidence).toMatch(/^committed entry lost/);
+  });
+
+  test("judges a program that only elects on that, and says what it left out", async ({ lab }) => {
+    const program = `${PROGRAMS.JavaScript} --without /client,commit_index,log`;
+    const { code, scenarios, markdown } = await labRun(lab, "--in-memory", "--cmd", program);
+    expect(code).toBe(0);
+    const left = scenarios.filter(({ result }) => result === "left out").map(({ title }) => title);
+    expect(left).toEqual(["Replication", "Reads", "A candidate with an old log", "Restart of all nodes"]);
+    expect(markdown).toMatch(/no "log".*no "commitIndex".*takes no commands/s);
+  });
+});

@@ -1,0 +1,66 @@
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import { judgeRecordings } from "../../../cli/verify/check-recordings.ts";
+import { labRun } from "../../support/process/lab-run.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+
+describe.concurrent("raft-lite lab", () => {
+  test("writes a report that agrees with the flight recorders", async ({ lab }) => {
+    const { code, leaders, scenarios, html, markdown } = await labRun(lab);
+    expect(code).toBe(0);
+    const { accepted, clusters } = await judgeRecordings([join(lab.directory, "lab-report")]);
+    expect(accepted).toBe(true);
+    const told = [...markdown.matchAll(/(\w) won the election in term (\d+)\..*The vote of \w/g)];
+    expect(told).toHaveLength(4);
+    const seen = [...leaders, ...told.map(([, node, term]) => ({ node, term: Number(term) }))];
+    for (const { node, term } of seen) expect(clusters[0]!.leaders).toContainEqual({ node, term });
+    for (const sentence of scenarios.flatMap(({ sentences }) => sentences)) expect(html).toContain(sentence);
+    expect(markdown).toMatch(/There was no leader for \d.*SET x=5.*SET y=10.*SET z=20/s);
+    expect(html).toContain("<svg");
+    expect(html).not.toMatch(/\b(src|href)=/);
+  });
+
+  test.for([
+    [
+      "echo 'Error: <img> in {id}'; exit 3",
+      /^node ([ABC]) exited at .* \(exit code 3\): Error: <img> in \1$/,
+    ],
+    ["sleep 100", /^node [ABC] does not answer GET http/],
+  ] as const)("names the node of %s", async ([template, evidence], { lab }) => {
+    const { code, failure, notes, html } = await labRun(lab, "--patience", "2", "--cmd", template);
+    expect({ code, failure }).toMatchObject({
+      code: 1,
+      failure: { code: "starts", evidence: expect.stringMatching(evidence) },
+    });
+    expect(notes[0]).toContain("no {port}");
+    expect(html).not.toContain("<img>");
+    expect(html.split("<table")[0]).toContain("Where to look");
+  });
+
+  test.for(["SIGINT", "SIGKILL"] as const)("leaves no process after %s", async (signal, { lab }) => {
+    const running = lab.raftLite("lab", ["lab", "--cmd", "sleep 100 & echo $! > {id}.pid; wait"], {
+      env: { ...process.env, TMPDIR: lab.directory },
+    });
+    const pid = await until(
+      "C runs",
+      () => readFileSync(join(lab.directory, "C.pid"), "utf8").trim() || null,
+    );
+    running.signal(signal);
+    await running.ended();
+    await until("its child has ended", () => !existsSync(`/proc/${pid}/cwd`));
+    expect(existsSync(join(lab.directory, "lab-report/report.md"))).toBe(false);
+  });
+
+  test.for([
+    [["--edge", "--cmd", "x"], 2, "cannot be used with"],
+    [["--cmd", " "], 2, "--cmd is empty"],
+    [["--out", "file"], 1, "cannot write the report to file"],
+  ] as const)("refuses %j", async ([words, code, said], { lab }) => {
+    writeFileSync(join(lab.directory, "file"), "");
+    const running = lab.raftLite("lab", ["lab", ...words]);
+    expect(await running.ended()).toMatchObject({ code });
+    expect(running.stderr).toContain(said);
+  });
+});

@@ -1,0 +1,152 @@
+import { describe, expect } from "vitest";
+import { IS_WINDOWS } from "../../support/machine.ts";
+import { Cluster } from "../../support/process/cluster.ts";
+import { call, post } from "../../support/process/http.ts";
+import { expectStatuses, runLab } from "../../support/process/lab-script.ts";
+import type { LabNode } from "../../support/process/node.ts";
+import type { Lab } from "../../support/process/sandbox-test.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+
+/** The lab that this project replaces (docs name it so): its command lines, its replies and its log, to the letter. */
+
+/** How a report writes the peers of a node, as the words the shell makes of it. */
+const REPORTS: readonly (readonly [report: string, peers: (ports: readonly number[]) => string[]])[] = [
+  ["report 1", (ports) => ["--peers", ports.map((port) => `http://127.0.0.1:${port}`).join(",")]],
+  ["report 2", ([one, two]) => ["--peers", `127.0.0.1:${one},`, `127.0.0.1:${two}`]],
+];
+
+async function labCluster(
+  lab: Lab,
+  ids: string,
+  peers: (ports: readonly number[]) => string[],
+): Promise<Cluster> {
+  const ports = await lab.ports(ids.length);
+  return new Cluster(
+    [...ids].map((id, position) => {
+      const others = ports.filter((_, other) => other !== position);
+      return lab.node({ id, port: ports[position]!, words: peers(others) });
+    }),
+  );
+}
+
+describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
+  test("startup, election, replication, leader crash, follower crash, reads, restart", async ({ lab }) => {
+    const cluster = await labCluster(lab, "ABC", peers);
+    cluster.start();
+    for (const node of cluster.nodes) await node.started();
+    const stop = async (node: LabNode) => {
+      // On Windows one process cannot press CTRL+C for another.
+      if (IS_WINDOWS) await node.kill();
+      else expect(await node.stop()).toEqual({ code: 0, signal: null });
+      return async () => {
+        node.start();
+        await node.started();
+      };
+    };
+    await runLab({
+      cluster,
+      stopLeader: stop,
+      stopFollower: stop,
+      async restart() {
+        await Promise.all(cluster.nodes.map((node) => node.kill()));
+        cluster.start();
+      },
+    });
+  });
+});
+
+test.concurrent("every route, field and way of writing a command, through any node", async ({ lab }) => {
+  const cluster = await lab.cluster("ABC");
+  cluster.start();
+  const leader = await cluster.leader();
+  const { term } = await leader.status();
+  const [one, two] = cluster.others(leader) as [LabNode, LabNode];
+  const sent: readonly (readonly [node: LabNode, path: string, body: unknown, result: unknown])[] = [
+    [leader, "/command", { cmd: "SET x=5" }, "OK"],
+    [one, "/command", { command: "SET x = 6" }, "OK"],
+    [two, "/client", { cmd: "set x=1" }, "OK"],
+    [leader, "/client", { command: "  Set  y=a=b c " }, "OK"],
+    [one, "/client_command", { cmd: "SET x=", extra: true }, "OK"],
+    [two, "/client_command", { command: "CAS y a z" }, false],
+    [leader, "/command", { cmd: "DEL nothing" }, 0],
+    [one, "/command?unknown=1", { cmd: "DEL y" }, 1],
+    [two, "/command?timeout=5s", { cmd: "cas absent 1 2" }, false],
+  ];
+  for (const [index, [node, path, body, result]] of sent.entries()) {
+    const reply = await post(`${node.url}${path}`, body);
+    expect([reply.status, JSON.parse(reply.text)], `${path} ${JSON.stringify(body)}`).toEqual([
+      200,
+      { ok: true, index, term, leader: leader.id, result },
+    ]);
+  }
+  // A read leaves no entry; its index is the commitIndex it saw.
+  for (const node of cluster.nodes) {
+    const read = { ok: true, index: sent.length - 1, term, leader: leader.id };
+    expect(JSON.parse((await node.command("get x")).text)).toEqual({ ...read, result: "" });
+    expect(JSON.parse((await node.command("GET y")).text)).toEqual({ ...read, result: null });
+  }
+  // As curl sends it without a header.
+  const headers = { "content-type": "application/x-www-form-urlencoded" };
+  const bare = await call(`${one.url}/command`, { method: "POST", body: '{"cmd":"SET w=1"}', headers });
+  expect(bare.status).toBe(200);
+
+  const shown = [
+    "SET x=5",
+    "SET x = 6",
+    "set x=1",
+    "Set  y=a=b c",
+    "SET x=",
+    "CAS y a z",
+    "DEL nothing",
+    "DEL y",
+  ];
+  const log = [...shown, "cas absent 1 2", "SET w=1"].map((cmd): [number, string] => [term, cmd]);
+  await expectStatuses(cluster, leader, log);
+  await two.process.line(`[Node ${two.id}] Apply → Set  y=a=b c`);
+});
+
+test.concurrent("raft-forward: never is answered as the lab's followers answered", async ({ lab }) => {
+  const cluster = await lab.cluster("ABC");
+  cluster.start();
+  const leader = await cluster.leader();
+  const follower = await cluster.follower();
+  const headers = { "raft-forward": "never" };
+  for (const cmd of ["SET x=5", "GET x"]) {
+    const refused = await follower.command(cmd, { headers });
+    expect(refused.status).toBe(403);
+    const lab = `{"ok":false,"error":"Not leader","leader":"${leader.id}","leaderUrl":"${leader.url}"`;
+    expect(refused.text.slice(0, lab.length)).toBe(lab);
+    expect(JSON.parse(refused.text)).toMatchObject({ code: "not-leader" });
+    expect((await leader.command(cmd, { headers })).status).toBe(200);
+  }
+  await Promise.all(cluster.others(follower).map((node) => node.kill()));
+  const lost = await until("the last one to have no leader", async () => {
+    const reply = await follower.command("SET x=6", { headers });
+    return reply.status === 503 ? reply : null;
+  });
+  expect(JSON.parse(lost.text)).toMatchObject({ ok: false, code: "no-leader", outcome: "none" });
+  expect((await follower.status()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
+});
+
+test.concurrent("a single node, in the directory of the node next door and then in its own", async ({
+  lab,
+}) => {
+  const cluster = await lab.cluster("A");
+  const [node] = cluster.nodes as [LabNode];
+  node.start();
+  await cluster.leader();
+  const { term } = await node.status();
+  await node.insist("SET x=5");
+  await expectStatuses(cluster, node, [[term, "SET x=5"]]);
+  await node.kill();
+  const args = ["node", "--id", "B", "--port", String(node.port), "--data-dir", node.dataDirectory];
+  const stranger = lab.raftLite("B in A's directory", args);
+  expect(await stranger.ended()).toEqual({ code: 1, signal: null });
+  expect(stranger.stderr).toMatch(
+    /^raft-lite: This data belongs to node A, not to node B\. [^\n]*--id A[^\n]*\n$/,
+  );
+  node.start();
+  await cluster.leader();
+  await expectStatuses(cluster, node, [[term, "SET x=5"]]);
+});

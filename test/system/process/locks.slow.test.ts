@@ -1,0 +1,131 @@
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { Client } from "../../../shared/client/client.ts";
+import { CHECKOUT, Lab, PINNED_NODE } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+
+/** Real TTLs take long, so all tests share a node and wait at the same time. */
+const lab = new Lab();
+let url: string;
+let client: Client;
+
+beforeAll(async () => {
+  const cluster = await lab.cluster("A");
+  cluster.start();
+  ({ url } = await cluster.leader());
+  client = new Client({ nodes: [url] });
+});
+afterAll(() => lab.dispose());
+
+/** It is paused at the worst moment: between its check of the lock and its write. */
+const HOLDER = `
+  import { createClient } from ${JSON.stringify(`${CHECKOUT}/exports/client.ts`)};
+  const [node, resource] = process.argv.slice(1);
+  await using lock = await createClient({ nodes: [node] }).lock("fenced", { lockDelayMs: 0 });
+  const write = async () => (await fetch(resource + lock.token)).status;
+  console.log("write " + await write());
+  lock.lost.throwIfAborted();
+  process.kill(process.pid, "SIGSTOP");
+  console.log("lost " + lock.lost.aborted);
+  console.log("write " + await write());`;
+
+describe.skipIf(process.platform !== "linux").concurrent("locks of real processes", () => {
+  test("a holder that is paused beyond its TTL finds its token refused", async () => {
+    let highest = 0;
+    await using server = createServer((request, response) => {
+      const token = Number(request.url!.slice(1));
+      highest = Math.max(highest, token);
+      response.writeHead(token < highest ? 409 : 204, { connection: "close" }).end();
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const resource = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+    const holder = lab.run("holder", PINNED_NODE, ["--input-type=module", "-e", HOLDER, url, resource]);
+    await holder.line("write 204");
+    await using lock = await client.lock("fenced");
+    expect((await fetch(resource + lock.token)).status).toBe(204);
+    holder.signal("SIGCONT");
+    expect(await holder.ended()).toMatchObject({ code: 0 });
+    expect(holder.stdout).toBe("write 204\nlost true\nwrite 409\n");
+    expect(await client.get("fenced")).toMatchObject({ session: lock.session });
+  });
+
+  test.each(["SIGSTOP", "SIGKILL"] as const)(
+    "after %s of raft-lite lock its command ends before the lock is free",
+    async (signal) => {
+      const { running, pids } = await stubborn(signal);
+      running.signal(signal);
+      await until("the command has ended", () => !pids.some(isAlive));
+      expect(await client.tryLock(signal)).toBeNull();
+      running.signal("SIGCONT");
+      expect(await running.ended()).toMatchObject(signal === "SIGSTOP" ? { code: 76 } : { signal });
+    },
+  );
+
+  test("when the key is deleted, the command ends before the next holder begins", async () => {
+    const { running, pids } = await stubborn("deleted");
+    await client.delete("deleted");
+    await using _next = await client.lock("deleted");
+    expect(pids.filter(isAlive)).toEqual([]);
+    expect(await running.ended()).toMatchObject({ code: 76 });
+    expect(running.stderr).toContain('the lock "deleted" is lost');
+  });
+
+  test("the command gets its words, the token and signals, and gives its exit code", async () => {
+    const script = 'trap "exit 7" INT; sleep 100 & echo "$! $RAFT_LOCK_TOKEN $*"; wait';
+    const running = locked("job", "--", "sh", "-c", script, "sh", "--peers", "a", "--version");
+    const [pid, token, ...words] = (await running.line(/^\d/)).split(" ");
+    expect(Number(token)).toBe((await client.get("job"))?.createIndex);
+    expect(words).toEqual(["--peers", "a", "--version"]);
+    await fails(75, "is taken", "job", "--try", "--", "true");
+
+    // Its session is listed before it knows the id. It can end the session only from then on.
+    const wire = await lab.proxy(Number(new URL(url).port));
+    let hasTried = false;
+    wire.watch((sent) => {
+      hasTried ||= sent.includes("/v1/txn");
+    });
+    const waiter = lab.raftLite("waiter", `lock --url ${wire.url} job --holder waiter -- true`.split(" "));
+    const waits = async () => (await (await fetch(`${url}/v1/session/list`)).text()).includes("waiter");
+    await until("a second one waits", () => hasTried && waits());
+    waiter.signal("SIGTERM");
+    expect([(await waiter.ended()).code, await waits()]).toEqual([143, false]);
+
+    running.signal("SIGINT");
+    expect(await running.ended()).toMatchObject({ code: 7 });
+    expect(isAlive(pid!)).toBe(false);
+    await fails(127, "no such program", "job", "--try", "--", "./missing");
+    expect(await client.get("job")).toBeNull();
+    await fails(2, "from 10s to 24h", "job", "--ttl", "30", "--", "true");
+  });
+});
+
+function locked(...words: string[]) {
+  return lab.raftLite("lock", ["lock", "--url", url, ...words]);
+}
+
+async function fails(code: number, text: string, ...words: string[]): Promise<void> {
+  const running = locked(...words);
+  expect([(await running.ended()).code, running.stderr]).toEqual([code, expect.stringContaining(text)]);
+}
+
+/** A command that ignores SIGTERM, with a child in a session of its own. It prints once a signal is passed on to it. */
+async function stubborn(name: string) {
+  const script = `trap "" TERM; setsid sh -c 'echo ready; exec sleep 100' & wait; wait`;
+  const running = locked(name, "--", "sh", "-c", `trap 'echo $$ $!' HUP; ${script}`);
+  await running.line("ready");
+  running.signal("SIGHUP");
+  const pids = (await running.line(/^\d+ \d+$/)).split(" ");
+  expect(pids.every(isAlive)).toBe(true);
+  return { running, pids };
+}
+
+function isAlive(pid: string): boolean {
+  try {
+    return !readFileSync(`/proc/${pid}/stat`, "utf8").includes(") Z ");
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,199 @@
+import { renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { KNOWN_LEVEL } from "../../../shared/raft/level.ts";
+import { call } from "../../support/process/http.ts";
+import type { LabNode } from "../../support/process/node.ts";
+import type { Running } from "../../support/process/running.ts";
+import type { Lab } from "../../support/process/sandbox-test.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { LONG_ELECTION_TIMEOUT } from "../../support/process/timings.ts";
+import { until } from "../../support/process/until.ts";
+
+/** Members as an operator changes them. test/verification/histories does it under load and faults. */
+
+/** The timeout is given here because some of these nodes start alone and get peers later. */
+const LOCAL = ["--host", "127.0.0.1", "--election-timeout", LONG_ELECTION_TIMEOUT];
+
+async function start(lab: Lab, id: string, ...words: string[]): Promise<LabNode> {
+  const [port] = await lab.ports(1);
+  const node = lab.node({ id, port: port!, words: [...LOCAL, ...words] });
+  node.start();
+  return node;
+}
+
+function joined(node: LabNode, role = "voter"): Promise<true> {
+  return node.line(`[Node ${node.id}] Has joined the cluster as a ${role}`);
+}
+
+async function succeeds(running: Running): Promise<string> {
+  expect((await running.ended()).code).toBe(0);
+  return running.stdout;
+}
+
+async function fails(running: Running, reason: string): Promise<void> {
+  expect((await running.ended()).code).toBe(1);
+  expect(running.stderr).toContain(reason);
+}
+
+test("three become five, and the leader and a dead node are replaced", async ({ lab }) => {
+  const cluster = await lab.cluster("ABC", LOCAL);
+  cluster.start();
+  const leader = await cluster.leader();
+  const [kept, dead] = cluster.others(leader) as [LabNode, LabNode];
+  await leader.insist("SET x=1");
+  const d = await start(lab, "D", "--join", kept.url);
+  const e = await start(lab, "E", "--join", leader.url);
+  await Promise.all([joined(d), joined(e)]);
+  await cluster.untilVoters([...cluster.nodes, d, e]);
+
+  const f = await start(lab, "F", "--join", d.url, "--replace", leader.id);
+  await f.process.line(/Follows/);
+  await f.kill();
+  f.start();
+  expect(await succeeds(leader.process)).toContain("was removed from its cluster");
+  await fails(leader.start(), "was removed from its cluster");
+
+  // A machine with a new disk has the address of the old node.
+  await dead.kill();
+  const g = lab.node({
+    id: "G",
+    port: dead.port,
+    words: [...LOCAL, "--join", kept.url, "--replace", dead.id],
+  });
+  g.start();
+  await cluster.untilVoters([kept, d, e, f, g]);
+  await g.kill();
+  g.start();
+  expect(await g.insist("GET x")).toMatchObject({ result: "1" });
+});
+
+test("with a secret and a token: refusals, a learner, removals, and a join after a restore", async ({
+  lab,
+}) => {
+  for (const name of ["secret", "token"]) writeFileSync(join(lab.directory, name), `the-${name}`);
+  const guarded = ["--secret-file", "secret", "--token-file", "token"];
+  const run = (...words: string[]) => lab.raftLite(words.join(" "), [...words, "--token-file", "token"]);
+  const a = await start(lab, "A", ...guarded);
+  await a.started();
+  const enter = (id: string, ...words: string[]) => start(lab, id, "--join", a.url, ...guarded, ...words);
+  await fails((await start(lab, "B", "--join", a.url)).process, "needs the cluster's secret");
+  await fails((await enter("B", "--replace", "Q")).process, "there is no voter Q");
+  const [b, learner] = await Promise.all([enter("B"), enter("L", "--learner")]);
+  await Promise.all([joined(b), joined(learner, "learner")]);
+  await fails((await enter("B", "--data-dir", "wiped")).process, "under a new id with --join and --replace");
+  expect((await call(`${a.url}/v1/members/B`, { method: "DELETE" })).status).toBe(401);
+  expect(await succeeds(run("members", b.url))).toMatch(/^L +learner +Follower +http:/m);
+
+  // The node that is asked is the one that goes.
+  const left = await succeeds(run("members", "remove", "A", "--url", a.url, "--json"));
+  expect(JSON.parse(left)).toMatchObject([
+    { id: "B", role: "voter" },
+    { id: "L", role: "learner" },
+  ]);
+  await succeeds(a.process);
+  await fails(run("members", "remove", "B", "--url", b.url), "it is the last voter");
+
+  await succeeds(run("command", "SET x=1", "--url", learner.url));
+  await succeeds(run("backup", "file", "--url", learner.url));
+  await succeeds(lab.raftLite("restore", ["restore", "file", "--id", "R", "--data-dir", "restored"]));
+  const restored = await start(lab, "R", "--data-dir", "restored");
+  const second = await start(lab, "S", "--join", restored.url);
+  await joined(second);
+  expect(await second.insist("GET x")).toMatchObject({ result: "1" });
+});
+
+/** The words after `node` of the line that a wiped node has printed. */
+async function advisedWords(running: Running): Promise<string[]> {
+  await running.line(/bring it back with: /);
+  return running.lines
+    .findLast((line) => line.includes("bring it back with: "))!
+    .split(/ node (?=--id)/)[1]!
+    .split(" ");
+}
+
+test("a wiped member prints the line that brings it back under its id", async ({ lab }) => {
+  const cluster = await lab.cluster("ABC", LOCAL);
+  cluster.start();
+  const leader = await cluster.leader();
+  const [node, other] = cluster.others(leader) as [LabNode, LabNode];
+  await node.insist("SET x=1");
+  await cluster.untilVoters(cluster.nodes);
+  await node.kill();
+  renameSync(node.dataDirectory, join(lab.directory, "old"));
+  const words = await advisedWords(node.start());
+  await node.kill();
+
+  const back = lab.raftLite("the advised line", ["node", ...words]);
+  await back.line(`[Node ${node.id}] Has joined the cluster as a voter`);
+  expect(back.stdout).not.toContain("wiped");
+  await other.kill();
+  expect(await node.insist("GET x")).toMatchObject({ result: "1" });
+  await node.insist("SET x=2");
+  const old = await start(lab, node.id, "--data-dir", "old", "--join", leader.url);
+  expect(await succeeds(old.process)).toContain("was removed from its cluster");
+});
+
+test("a node of `start` whose directory was removed leaves its port to the line that it prints", async ({
+  lab,
+}) => {
+  const [port] = await lab.ports(3);
+  const words = ["start", "--port", String(port)];
+  const first = lab.raftLite("start", words);
+  await until("three voters at one level", async () => {
+    const { raft } = JSON.parse((await call(`http://127.0.0.1:${port! + 1}/status`)).text);
+    return raft.level === KNOWN_LEVEL && raft.appliedIndex === raft.lastIndex;
+  });
+  first.signal("SIGINT");
+  await first.ended();
+  rmSync(join(lab.directory, ".raft-lite", "B"), { recursive: true });
+  const second = lab.raftLite("start again", words);
+  const advised = await advisedWords(second);
+  await second.line(/Ended: it has lost its data/);
+  await lab
+    .raftLite("the advised line", ["node", ...advised])
+    .line("[Node B] Has joined the cluster as a voter");
+});
+
+test("nodes with a client port and a host of their own are stored with their nodes' ports", async ({
+  lab,
+}) => {
+  const ports = await lab.ports(6);
+  const nodes: LabNode[] = [];
+  for (const [at, id] of ["A", "B", "C"].entries()) {
+    const [port, clientPort] = ports.slice(2 * at) as [number, number];
+    // Only Linux has further loopback addresses by default.
+    const host = process.platform === "linux" ? `127.0.0.${2 + at}` : "127.0.0.1";
+    const words = [
+      "--host",
+      host,
+      "--client-port",
+      String(clientPort),
+      "--advertise",
+      `http://${host}:${clientPort}`,
+    ];
+    const via = at === 0 ? [] : ["--join", nodes[at - 1]!.url];
+    const node = lab.node({
+      id,
+      port,
+      host,
+      words: [...words, ...via, "--election-timeout", LONG_ELECTION_TIMEOUT],
+    });
+    nodes.push(node);
+    node.start();
+    await (at === 0 ? node.process.line(/Started on port/) : joined(node));
+  }
+  const [a, b, c] = nodes as [LabNode, LabNode, LabNode];
+  await c.kill();
+  c.start();
+  await c.insist("SET x=1");
+  const { raft } = JSON.parse((await call(`${c.url}/status`)).text);
+  expect(raft.peers).toMatchObject([{ address: a.url }, { address: b.url }]);
+});
+
+test("--join on the directory of another cluster ends with the reason", async ({ lab }) => {
+  const [a, d] = await Promise.all([start(lab, "A"), start(lab, "D")]);
+  await Promise.all([a.insist("SET x=a"), d.insist("SET x=d")]);
+  await d.stop();
+  await fails((await start(lab, "D", "--join", a.url)).process, `the node at ${a.url} is of another`);
+});

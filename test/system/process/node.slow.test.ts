@@ -1,0 +1,170 @@
+import type { ChildProcess } from "node:child_process";
+import { spawn } from "node:child_process";
+import { createHash } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import type { AddressInfo } from "node:net";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { CHECKOUT } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+
+const BIN = join(CHECKOUT, "bin/raft-lite.js");
+
+let directory: string;
+let processes: Process[] = [];
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "raft-lite-process-"));
+});
+afterEach(async () => {
+  for (const running of processes) running.child.kill("SIGKILL");
+  await Promise.all(processes.map(({ ended }) => ended));
+  processes = [];
+  rmSync(directory, { recursive: true, force: true });
+});
+
+interface Process {
+  readonly child: ChildProcess;
+  readonly stdout: () => string;
+  readonly stderr: () => string;
+  readonly ended: Promise<number | null>;
+}
+
+function run(...args: string[]): Process {
+  let stdout = "";
+  let stderr = "";
+  const env = { ...process.env, RAFT_SECRET: undefined };
+  const child = spawn(process.execPath, [BIN, ...args], { env, stdio: ["ignore", "pipe", "pipe"] });
+  child.stdout?.setEncoding("utf8").on("data", (text: string) => {
+    stdout += text;
+  });
+  child.stderr?.setEncoding("utf8").on("data", (text: string) => {
+    stderr += text;
+  });
+  const ended = new Promise<number | null>((resolve) => child.on("close", resolve));
+  const running: Process = { child, stdout: () => stdout, stderr: () => stderr, ended };
+  processes.push(running);
+  return running;
+}
+
+const runNode = (port: number, ...args: string[]) =>
+  run("node", "--id", "A", "--port", String(port), "--host", "127.0.0.1", "--data-dir", directory, ...args);
+
+function says(running: Process, text: string): Promise<true> {
+  return until(`the node says ${text}`, () => running.stdout().includes(text));
+}
+
+describe("a node's process", () => {
+  test.each(["SIGINT", "SIGTERM"] as const)(
+    "starts when it says so and stops cleanly at %s",
+    async (signal) => {
+      const node = runNode(0);
+      await says(node, "[Node A] Started on port ");
+      const port = /Started on port (\d+)/.exec(node.stdout())?.[1];
+      const { status } = await fetch(`http://127.0.0.1:${port}/status`);
+      expect(status).toBe(200);
+      node.child.kill(signal);
+      expect(await node.ended).toBe(0);
+      expect(node.stdout()).toMatch(/\[Node A\] Stopped\n$/);
+      expect(node.stderr()).toBe("");
+    },
+  );
+
+  test("ends at a second signal, too", async () => {
+    const node = runNode(0);
+    await says(node, "Started");
+    node.child.kill("SIGINT");
+    const again = setInterval(() => node.child.kill("SIGINT"), 50);
+    expect(await node.ended).toBe(0);
+    clearInterval(again);
+  });
+
+  test("says in one line that its port is in use, and leaves nothing behind", async () => {
+    const server = createServer().listen(0, "127.0.0.1");
+    await new Promise((resolve) => server.once("listening", resolve));
+    const { port } = server.address() as AddressInfo;
+    const node = runNode(port);
+    expect(await node.ended).toBe(1);
+    expect(node.stderr()).toMatch(/^raft-lite: port \d+ is in use: [^\n]*--port\n$/);
+    server.close();
+    const second = runNode(0);
+    await says(second, "Started");
+  });
+
+  test.each([
+    ["a token alone", ["token"], 1],
+    ["a token and a secret", ["token", "secret"], 0],
+    ["a secret alone", ["secret"], 0],
+  ])("with %s warns of what that does not guard", async (_what, files, warnings) => {
+    const flags = files.flatMap((name) => {
+      const file = join(directory, `${name}-file`);
+      writeFileSync(file, "a-word\n");
+      return [`--${name}-file`, file];
+    });
+    const node = runNode(0, ...flags);
+    await says(node, "Became Leader");
+    node.child.kill("SIGTERM");
+    expect(await node.ended).toBe(0);
+    expect(
+      node.stderr().match(/^warning: a token alone keeps nobody out.* --secret-file$/gm) ?? [],
+    ).toHaveLength(warnings);
+    expect(node.stderr()).not.toContain("a-word");
+  });
+
+  test("keeps running when the reader of its log is gone", async () => {
+    const node = runNode(0, "--verbose");
+    await says(node, "Became Leader");
+    const port = /Started on port (\d+)/.exec(node.stdout())?.[1];
+    node.child.stdout?.destroy();
+    for (let i = 0; i < 50; i++) {
+      const response = await fetch(`http://127.0.0.1:${port}/command`, {
+        method: "POST",
+        body: JSON.stringify({ cmd: `SET x=${i}` }),
+      });
+      expect(response.status).toBe(200);
+    }
+    node.child.kill("SIGTERM");
+    expect(await node.ended).toBe(0);
+  });
+
+  test("does not wait for a slow reader of its log", async () => {
+    const node = runNode(0, "--verbose");
+    await says(node, "Became Leader");
+    const port = /Started on port (\d+)/.exec(node.stdout())?.[1];
+    node.child.stdout?.pause();
+    const value = createHash("sha512").update("x").digest("hex").repeat(8);
+    for (let i = 0; i < 2000; i += 100) {
+      const batch = Array.from({ length: 100 }, (_, j) =>
+        fetch(`http://127.0.0.1:${port}/command`, {
+          method: "POST",
+          body: JSON.stringify({ cmd: `SET k${i + j}=${value}` }),
+        }),
+      );
+      for (const response of await Promise.all(batch)) expect(response.status).toBe(200);
+    }
+    node.child.stdout?.resume();
+    node.child.kill("SIGTERM");
+    expect(await node.ended).toBe(0);
+  });
+
+  test("--log json gives one object a line", async () => {
+    const node = runNode(0, "--log", "json");
+    await says(node, '"leader"');
+    node.child.kill("SIGTERM");
+    await node.ended;
+    const events = node
+      .stdout()
+      .trimEnd()
+      .split("\n")
+      .map((line) => JSON.parse(line));
+    expect(events.map(({ event }) => event)).toEqual(
+      expect.arrayContaining(["started", "candidate", "leader", "stopped"]),
+    );
+    for (const { node: name, time } of events) {
+      expect(name).toBe("A");
+      expect(Date.parse(time)).toBeGreaterThan(0);
+    }
+  });
+});

@@ -1,0 +1,112 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import { ClusterPage, startCluster } from "../../support/process/cluster-page.ts";
+import { call } from "../../support/process/http.ts";
+import { crashes, keptToItself, partition, writesAndEdits } from "../../support/process/page-script.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+
+describe.skipIf(CHROMIUM === null)("the page", () => {
+  test("shows the lab under npm start: writes, a partition, crashes", async ({ lab }) => {
+    const [{ running, urls }, browser] = await Promise.all([startCluster(lab), openBrowser(lab)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    await writesAndEdits(seen, urls[0]!);
+    await partition(seen, lab, urls[0]!);
+    await crashes(seen);
+    keptToItself(seen, urls);
+    running.signal("SIGINT");
+    expect(await running.ended()).toMatchObject({ code: 0 });
+  });
+
+  test("says that a cluster is nearly full, and then that it refuses writes", async ({ lab }) => {
+    const cluster = await lab.cluster("ABC", ["--quota", "4MB"]);
+    cluster.start();
+    const [browser, { url }] = await Promise.all([openBrowser(lab), cluster.leader()]);
+    const seen = await ClusterPage.open(browser, url);
+    let key = 0;
+    const put = async () =>
+      (await call(`${url}/v1/kv/${key++}`, { method: "PUT", body: "v".repeat(100_000) })).status;
+    while (key < 31) await put();
+    await seen.shows("Writes are still accepted.", "Disk space");
+    await seen.shows("A is nearly full", "Disk space");
+    // A leader that alone is full hands over, so the writes go on until the page shows it.
+    const notice = seen.page.getByRole("region", { name: "Disk space" });
+    await until(
+      "the page says that writes are refused",
+      async () => (await put()) === 507 && (await notice.innerText()).includes("Full: writes are refused."),
+    );
+  });
+
+  test("on a phone asks once for a token, and sees a node that only its own node reaches", async ({
+    lab,
+  }) => {
+    writeFileSync(join(lab.directory, "token"), "sesame");
+    const cluster = await lab.cluster("AB", ["--token-file", "token"]);
+    cluster.start();
+    const browser = await openBrowser(lab);
+    await cluster.node("A").started();
+    const seen = await ClusterPage.open(browser, `${cluster.node("A").url}/ui`, {
+      viewport: { width: 360, height: 700 },
+    });
+    await seen.page.route(`${cluster.node("B").url}/**`, (route) => route.abort());
+    for (const [token, text] of [
+      ["wrong", "That token was refused."],
+      ["sesame", " leads."],
+    ] as const) {
+      await seen.page.getByLabel("Token").fill(token);
+      await seen.press("Open");
+      await seen.shows(text);
+    }
+    await seen.page.reload();
+    await seen.leader();
+    await seen.send(`SET ${"long".repeat(100)}=1`);
+    await seen.shows("Commit 0", "Node B");
+    await seen.shows("longlong", "Keys and values");
+    expect(await seen.page.evaluate("document.documentElement.scrollWidth")).toBe(360);
+    expect(await seen.page.getByRole("button", { name: /Crash|Cut off|partition/ }).count()).toBe(0);
+    const refused = lab.raftLite("chaos", [
+      "chaos",
+      "cut",
+      "B",
+      "--url",
+      cluster.node("A").url,
+      "--token-file",
+      "token",
+    ]);
+    expect(await refused.ended()).toMatchObject({ code: 1 });
+    expect(refused.stderr).toContain("allows no faults: start it with RAFT_CHAOS=1");
+  });
+});
+
+test("a node of start comes back from a crash by itself, and is still cut off", async ({ lab }) => {
+  const {
+    running,
+    urls: [url],
+  } = await startCluster(lab, 1);
+  const ask = async (path: string, init: RequestInit = {}) =>
+    (await fetch(url + path, { method: "POST", ...init })).status;
+  expect(await ask("/chaos/stop", { headers: { origin: "http://other.test" } })).toBe(403);
+  expect(await ask("/chaos/stop", { method: "GET" })).toBe(405);
+  expect(await ask("/Z/chaos/stop")).toBe(409);
+  expect(await ask("/chaos/cut")).toBe(200);
+  expect(await ask("/A/chaos/crash")).toBe(200);
+  await until("it has started again", () => running.count(/Started on port/) === 2);
+  expect(await (await fetch(`${url}/v1/observe`)).json()).toMatchObject({
+    observed: { isCutOff: true, starts: 2 },
+  });
+});
+
+test("a node that is started by hand with RAFT_CHAOS=1 cuts its own links, and no more", async ({ lab }) => {
+  const [port] = await lab.ports(1);
+  const words = ["node", "--id", "A", "--host", "127.0.0.1", "--port", String(port)];
+  const running = lab.raftLite("A", words, { env: { ...process.env, RAFT_CHAOS: "1" } });
+  await running.line(/Started/);
+  const ask = async (path: string) =>
+    (await fetch(`http://127.0.0.1:${port}${path}`, { method: "POST", body: "{}" })).json();
+  expect(await ask("/chaos/stop")).toMatchObject({ code: "chaos-refused" });
+  expect(await ask("/chaos/cut")).toEqual({ ok: true });
+  await running.line("[Node A] Cut off from the other nodes");
+  for (const path of ["/raft", "/requestVote"]) expect(await ask(path)).toMatchObject({ code: "cut-off" });
+});

@@ -1,0 +1,81 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { Cluster } from "../../support/process/cluster.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+/** One peer's trouble stays its own. */
+
+/**
+ * The system's resolver, which looks up two names at a time, and never comes to an end with those of machines that are
+ * gone.
+ */
+const RESOLVER = `
+const dns = require("node:dns");
+const { lookup } = dns;
+const waiting = [];
+let busy = 0;
+function next() {
+  while (busy < 2 && waiting.length > 0) {
+    busy++;
+    const [name, options, done] = waiting.shift();
+    if (name.endsWith(".gone")) continue;
+    lookup(name, options, (...answer) => {
+      busy--;
+      done(...answer);
+      next();
+    });
+  }
+}
+dns.lookup = (name, options, done) => {
+  waiting.push([name, options, done]);
+  next();
+};`;
+
+test.concurrent("a name that cannot be resolved does not keep the other members from reaching each other", async ({
+  lab,
+}) => {
+  const resolver = join(lab.directory, "resolver.cjs");
+  writeFileSync(resolver, RESOLVER);
+  const [a, b, c] = (await lab.ports(3)) as [number, number, number];
+  const node = (id: string, port: number, other: number) =>
+    lab.node({
+      ...{ id, port, env: { NODE_OPTIONS: `--require ${resolver}` } },
+      words: ["--peers", `third.gone:${c},localhost:${other}`],
+    });
+  const cluster = new Cluster([node("A", a, b), node("B", b, a)]);
+  cluster.start();
+  await (await cluster.leader()).insist("SET x=1");
+
+  const restarted = await cluster.leader();
+  await restarted.kill();
+  restarted.start();
+  for (const one of cluster.nodes) await one.insist(`SET ${one.id}=1`);
+  const leader = await cluster.leader();
+  await leader.process.line(
+    `[Node ${leader.id}] Cannot reach a peer: http://third.gone:${c} has a name that cannot be resolved`,
+  );
+});
+
+test.concurrent("a member that comes back on another port is taken back, though the others were told the old one", async ({
+  lab,
+}) => {
+  const cluster = await lab.cluster("ABC");
+  cluster.start();
+  const leader = await cluster.leader();
+  const [moved, other] = cluster.others(leader);
+  await leader.insist("SET x=1");
+  await moved!.stop();
+  const [port] = (await lab.ports(1)) as [number];
+  const back = lab.node({
+    ...{ id: moved!.id, port },
+    words: ["--peers", `127.0.0.1:${leader.port},127.0.0.1:${other!.port}`],
+  });
+  back.start();
+  const now = new Cluster([leader, other!, back]);
+  await now.level();
+  // It counts.
+  await other!.kill();
+  await leader.insist("SET x=2");
+  expect(await back.get("x")).toBe("2");
+});

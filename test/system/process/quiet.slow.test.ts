@@ -1,0 +1,79 @@
+import { expect } from "vitest";
+import type { Cluster } from "../../support/process/cluster.ts";
+import { call } from "../../support/process/http.ts";
+import type { LabNode } from "../../support/process/node.ts";
+import { allQuiet } from "../../support/process/quiet.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+/** Nodes that may go quiet do, and lose nothing by it (docs/architecture.md, "Going quiet"). */
+
+const QUIET = ["--quiesce-after", "300"];
+
+/** Calls between nodes so far, as each of them counts what it took in. */
+async function messages(cluster: Cluster): Promise<number[]> {
+  const count = async (node: LabNode) => {
+    const { text } = await call(`${node.url}/metrics`);
+    return Number(/^raft_lite_messages_total (\d+)$/m.exec(text)?.[1]);
+  };
+  return await Promise.all(cluster.running.map(count));
+}
+
+test.concurrent("an idle cluster goes quiet, and serves as soon as a client calls", async ({ lab }) => {
+  // A follower that is woken waits for its leader for only half an election timeout.
+  const cluster = await lab.cluster("ABC", [...QUIET, "--election-timeout", "4500-5000"]);
+  cluster.start();
+  const leader = await cluster.leader();
+  const { term } = await leader.status();
+  await leader.insist("SET x=1");
+  await allQuiet(cluster);
+  const before = await messages(cluster);
+  // Status requests do not wake the cluster, however many there are.
+  for (let i = 0; i < 20; i++) await cluster.statuses();
+  expect(await messages(cluster)).toEqual(before);
+  for (const node of cluster.nodes) {
+    await allQuiet(cluster);
+    expect((await node.command("SET x=2")).status).toBe(200);
+    expect(await node.get("x")).toBe("2");
+  }
+  for (const node of cluster.nodes) {
+    await allQuiet(cluster);
+    expect(await node.get("x")).toBe("2");
+  }
+  expect((await leader.status()).term).toBe(term);
+  for (const node of cluster.nodes) {
+    await node.line(`[Node ${node.id}] Quiet until it is needed (term ${term})`);
+    await node.line(`[Node ${node.id}] Awake (term ${term})`);
+  }
+});
+
+test.concurrent("a quiet leader that is killed is replaced; the cluster goes quiet again after its return", async ({
+  lab,
+}) => {
+  const cluster = await lab.cluster("ABC", QUIET);
+  cluster.start();
+  const leader = await cluster.leader();
+  await leader.insist("SET x=1");
+  await allQuiet(cluster);
+  await leader.kill();
+  const [other] = cluster.others(leader);
+  await other!.insist("SET x=2");
+  const next = await cluster.leader();
+  expect(next).not.toBe(leader);
+  await leader.start();
+  await cluster.leader();
+  await allQuiet(cluster);
+  for (const node of cluster.nodes) expect(await node.get("x")).toBe("2");
+});
+
+test.concurrent("a quiet leader that is stopped is replaced without a request that wakes the cluster", async ({
+  lab,
+}) => {
+  const cluster = await lab.cluster("ABC", QUIET);
+  cluster.start();
+  const leader = await cluster.leader();
+  await leader.insist("SET x=1");
+  await allQuiet(cluster);
+  await leader.stop();
+  const next = await cluster.leader();
+  expect(await next.get("x")).toBe("1");
+});

@@ -1,0 +1,188 @@
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { call } from "../../support/process/http.ts";
+import type { Running } from "../../support/process/running.ts";
+import type { Lab } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { firstReleaseMissing, unpackRelease } from "../compat/support/release.ts";
+import { storedBackup } from "../compat/support/released-data.ts";
+
+const PROGRAM = `"${PINNED_NODE}" "${join(CHECKOUT, "bin/raft-lite.js")}"`;
+const SUMMARY = /^\S+: 1 keys, (\d+) bytes, index \d+, term \d+\n$/;
+
+/** Types a line into a shell, in which `raft-lite` is this program. */
+function type(lab: Lab, line: string): Running {
+  return lab.run("shell", "bash", ["-o", "pipefail", "-c", line.replaceAll("raft-lite ", `${PROGRAM} `)]);
+}
+
+async function ends(lab: Lab, line: string, code = 0): Promise<Running> {
+  const running = type(lab, line);
+  expect(await running.ended(), running.stderr).toEqual({ code, signal: null });
+  return running;
+}
+
+/** Starts the nodes by the lines that a command has printed. */
+function follow(lab: Lab, printed: string): Running[] {
+  const lines = printed
+    .split("\n")
+    .flatMap((line) => /(?:^ {2}|with: )(.* node --id .*)/.exec(line)?.[1] ?? []);
+  return lines.map((line) => lab.run("node", "bash", ["-c", `exec ${line} --host 127.0.0.1`]));
+}
+
+async function untilVoters(port: number, ids: readonly string[]): Promise<void> {
+  await until(`${ids} are voters`, async () => {
+    const reply = await call(`http://127.0.0.1:${port}/v1/members`).catch(() => null);
+    const members = reply?.status === 200 ? (JSON.parse(reply.text) as { id: string; role: string }[]) : [];
+    return String(members.flatMap(({ id, role }) => (role === "voter" ? id : [])).sort()) === String(ids);
+  });
+}
+
+/** A node with one key, of more bytes than a pipe holds. Resolves with its URL. */
+async function source(lab: Lab): Promise<string> {
+  const cluster = await lab.cluster("A", ["--host", "127.0.0.1"]);
+  cluster.start();
+  const { url } = await cluster.leader();
+  await call(`${url}/v1/kv/x`, { method: "PUT", body: "x".repeat(400_000) });
+  return url;
+}
+
+test("restored at every node, none serves; the lines of one make a cluster, which starts with --peers", async ({
+  lab,
+}) => {
+  writeFileSync(join(lab.directory, "file"), storedBackup());
+  const ports = await lab.ports(3);
+  const list = ports.map((port) => `127.0.0.1:${port}`).join(",");
+  const flags = "--host 127.0.0.1 --election-timeout 2500-3500 --verbose";
+  const usual = (at: number) =>
+    `raft-lite node --id ${"ABC"[at]} --port ${ports[at]} --data-dir "it's here/${"ABC"[at]}" ${flags}`;
+  const printed = await Promise.all(
+    [..."ABC"].map(async (id, at) => {
+      await ends(lab, `raft-lite restore file --id ${id} --data-dir "it's here/${id}"`);
+      const { stdout, stderr } = await ends(lab, `${usual(at)} --peers ${list}`, 1);
+      expect(stdout).toBe("");
+      return stderr;
+    }),
+  );
+  expect(printed[1]).toContain(
+    `node --id C --port ${ports[2]} --join http://127.0.0.1:${ports[1]} --host 127.0.0.1 --data-dir 'it'\\''s here/C-new' --election-timeout 2500-3500 --verbose\n`,
+  );
+  const [first] = follow(lab, printed[1]!);
+  await untilVoters(ports[1]!, ["A", "B", "C"]);
+
+  const joining = await ends(lab, `${usual(0)} --join 127.0.0.1:${ports[1]}`, 1);
+  expect(joining.stderr).toContain("A node joins with an empty directory");
+  await first!.kill();
+  await type(lab, `${usual(1)} --peers ${list}`).line(`[Node B] Started on port ${ports[1]}`);
+  await untilVoters(ports[1]!, ["A", "B", "C"]);
+});
+
+test("the lines that restore prints make three nodes", async ({ lab }) => {
+  writeFileSync(join(lab.directory, "file"), storedBackup());
+  const [port] = await lab.ports(3);
+  follow(lab, (await ends(lab, `raft-lite restore file --id B --data-dir data --port ${port}`)).stdout);
+  await untilVoters(port!, ["A", "B", "C"]);
+});
+
+test("restore --advertise gives the member its address", async ({ lab }) => {
+  writeFileSync(join(lab.directory, "file"), storedBackup());
+  const { stdout } = await ends(
+    lab,
+    "raft-lite restore file --id A --data-dir A --advertise 198.51.100.1:8000",
+  );
+  expect(stdout).toContain("node --id C --port 8000 --data-dir C-new --join http://198.51.100.1:8000\n");
+  expect(readFileSync(join(lab.directory, "A/raft.sqlite"), "latin1")).toContain("http://198.51.100.1:8000");
+});
+
+test("a list may name only the restored node", async ({ lab }) => {
+  writeFileSync(join(lab.directory, "file"), storedBackup());
+  const [port] = await lab.ports(1);
+  await ends(lab, `raft-lite restore file --id A --data-dir A --port ${port}`);
+  type(lab, `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${port} --peers 127.0.0.1:${port}`);
+  await untilVoters(port!, ["A"]);
+});
+
+test.skipIf(firstReleaseMissing !== null)(
+  "a directory that 6b8edf9 has restored is refused too",
+  async ({ lab }) => {
+    writeFileSync(join(lab.directory, "file"), storedBackup());
+    const bin = join(unpackRelease(lab, "second").folder, "bin/raft-lite.js");
+    await ends(lab, `"${PINNED_NODE}" "${bin}" restore file --id A --data-dir A`);
+    const [own, other] = await lab.ports(2);
+    const line = `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${own} --peers 127.0.0.1:${other}`;
+    follow(lab, (await ends(lab, line, 1)).stderr);
+    await untilVoters(own!, ["A", "B"]);
+  },
+);
+
+test("a backup goes through every kind of pipe", async ({ lab }) => {
+  const from = `--url ${await source(lab)}`;
+  const { stdout, stderr } = await ends(lab, `raft-lite backup - ${from} > file`);
+  expect(stdout).toBe("");
+  expect(Number(SUMMARY.exec(stderr)?.[1])).toBe(readFileSync(join(lab.directory, "file")).length);
+  const lines = [
+    `raft-lite backup - ${from} | raft-lite restore - TO`,
+    `raft-lite backup /dev/stdout ${from} | raft-lite restore /dev/stdin TO`,
+    `mkfifo fifo; raft-lite backup fifo ${from} & raft-lite restore fifo TO && wait $!`,
+    "raft-lite restore <(raft-lite backup - --data-dir 0) TO",
+    "raft-lite restore - TO < file",
+  ];
+  for (const [at, line] of lines.entries()) {
+    const restored = await ends(lab, line.replace("TO", `--id N --data-dir ${at}`));
+    expect(restored.stdout).toMatch(/^Restored 1 keys/);
+    expect(readdirSync(join(lab.directory, String(at)))).toEqual(["raft.sqlite"]);
+  }
+});
+
+test("a reader that goes away, a full disk and a cut answer fail a backup in one line", async ({ lab }) => {
+  const from = `--url ${await source(lab)}`;
+  const gone = await ends(lab, `raft-lite backup - ${from} | head -c 1 > /dev/null`, 1);
+  expect(gone.stderr).toBe("raft-lite: cannot write standard output: its reader has gone\n");
+  const limited = await ends(lab, `trap '' XFSZ; ulimit -f 390; raft-lite backup - ${from} > file`, 1);
+  expect(limited.stderr).toBe("raft-lite: cannot write standard output: EFBIG\n");
+
+  const server = createServer((_request, response) => void response.end(storedBackup().subarray(0, -1)));
+  lab.atEnd(() => server.close().closeAllConnections());
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const { port } = server.address() as AddressInfo;
+  const cut = await ends(lab, `raft-lite backup - --url 127.0.0.1:${port} > file`, 1);
+  expect(cut.stderr).toMatch(/^raft-lite: .* its end is missing.*\n$/);
+});
+
+test("a pipe that is cut, damaged or empty leaves the directory as it was", async ({ lab }) => {
+  writeFileSync(join(lab.directory, "file"), storedBackup());
+  mkdirSync(join(lab.directory, "empty"));
+  for (const [writer, directory] of [
+    ["head -c -1 file", "empty"],
+    ["head -c -1 file", "new/below"],
+    ["{ cat file; echo more; }", "new"],
+    ["true", "new"],
+  ]) {
+    const { stderr } = await ends(lab, `${writer} | raft-lite restore - --id N --data-dir ${directory}`, 1);
+    expect(stderr).toMatch(/^raft-lite: standard input is (damaged|no backup).*\n$/);
+    expect(existsSync(join(lab.directory, "new"))).toBe(false);
+    expect(readdirSync(join(lab.directory, "empty"))).toEqual([]);
+  }
+});
+
+test("CTRL+C while restore waits for a pipe leaves nothing behind", async ({ lab }) => {
+  const running = type(
+    lab,
+    "mkfifo fifo; exec 3<> fifo; exec raft-lite restore fifo --id N --data-dir new/N",
+  );
+  await until("it reads", () => existsSync(join(lab.directory, "new/N/restore.unfinished/backup")));
+  running.signal("SIGINT");
+  expect(await running.ended()).toEqual({ code: 1, signal: null });
+  expect(readdirSync(lab.directory)).toEqual(["fifo"]);
+});
+
+test.skipIf(spawnSync("script", ["--version"]).status !== 0)("a terminal is refused", async ({ lab }) => {
+  for (const words of ["backup - --data-dir A", "restore - --id A --data-dir A"]) {
+    const { stdout } = await ends(lab, `script -qec 'raft-lite ${words}' /dev/null`, 2);
+    expect(stdout).toMatch(/standard (in|out)put is a terminal/);
+  }
+});

@@ -1,0 +1,62 @@
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import type { Lab } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+
+/** The AWS SDK belongs to `ec2` alone: shown by the files that the system is asked to open. */
+
+const hasStrace = spawnSync("strace", ["-f", "--seccomp-bpf", "-o", "/dev/null", "true"]).status === 0;
+
+/**
+ * The SDK files opened by a command line and by all that it starts. PORT is the first of three free ports; NOBODY is an
+ * address without a listener. A command that would run for ever is stopped when it has printed `last`.
+ */
+async function sdkFiles(lab: Lab, line: string, last?: RegExp): Promise<string[]> {
+  const trace = join(lab.directory, "trace");
+  const ports = await lab.ports(4);
+  const nobody = `http://127.0.0.1:${ports[3]}`;
+  const words = line.replace("PORT", String(ports[0])).replace("NOBODY", nobody).split(" ");
+  const env = {
+    ...process.env,
+    AWS_ENDPOINT_URL: nobody,
+    AWS_REGION: "us-east-1",
+    AWS_ACCESS_KEY_ID: "none",
+    AWS_SECRET_ACCESS_KEY: "none",
+    // Never asks the address where EC2 has the credentials of an instance.
+    AWS_EC2_METADATA_DISABLED: "true",
+  };
+  const program = [PINNED_NODE, join(CHECKOUT, "bin/raft-lite.js"), ...words];
+  // With the filter only these calls stop the process, and not all others as well.
+  const calls = ["-f", "--seccomp-bpf", "-s", "4096", "-e", "trace=open,openat,openat2", "-o", trace];
+  const running = lab.run(line, "strace", [...calls, ...program], { env });
+  if (last !== undefined) {
+    await running.line(last);
+    running.signalGroup("SIGINT");
+  }
+  await running.ended();
+  const opened = readFileSync(trace, "utf8").split("\n");
+  // It did start: otherwise it would open none of it either.
+  expect(opened.some((line) => line.includes("commander"))).toBe(true);
+  return opened.filter((line) => /\/(@aws-sdk|@smithy|@aws-crypto)\//.test(line));
+}
+
+describe.skipIf(!hasStrace)("the AWS SDK", () => {
+  test.for<[string, RegExp?]>([
+    ["--help"],
+    ["start --port PORT", /Became Leader/],
+    ["node --id A --port 0", /Became Leader/],
+    ["status NOBODY"],
+    ["command --url NOBODY GET x"],
+    ["verify ."],
+    ["ec2 --help"],
+    ["ec2 up --nodes 4"],
+  ])("is not opened by: %s", async ([line, last], { lab }) => {
+    expect(await sdkFiles(lab, line, last)).toEqual([]);
+  });
+
+  test("is opened by a command of ec2", async ({ lab }) => {
+    expect((await sdkFiles(lab, "ec2 status")).length).toBeGreaterThan(10);
+  });
+});

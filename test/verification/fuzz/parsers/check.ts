@@ -1,0 +1,27 @@
+import { ok } from "node:assert/strict";
+import { RaftLiteError } from "../../../../shared/errors.ts";
+import type { Random } from "../../../../sim/random.ts";
+
+/** Makes one input, and throws if the parser treats it wrongly. Gives whether the parser has accepted it. */
+export type Check = (random: Random) => boolean | Promise<boolean>;
+
+/** The code of an error that is documented. Throws any other. */
+export function codeAmong(codes: readonly string[], error: unknown): string {
+  if (!(error instanceof RaftLiteError) || !codes.includes(error.code)) throw error;
+  ok(error.message.length < 1000, "the message of a refusal is short");
+  return error.code;
+}
+
+/** null: refused with one of `codes`. */
+export function unlessRefused<Value>(codes: readonly string[], parse: () => Value): Value | null {
+  try {
+    return parse();
+  } catch (error) {
+    codeAmong(codes, error);
+    return null;
+  }
+}
+
+export function several<Item>(random: Random, make: (at: number) => Item): Item[] {
+  return Array.from({ length: random.int(1, 4) }, (_, at) => make(at));
+}

@@ -1,0 +1,76 @@
+import { deepEqual, equal, ok } from "node:assert/strict";
+import type { IncomingMessage } from "node:http";
+import { createServer } from "node:http";
+import { Duplex } from "node:stream";
+import type { LaneHead } from "../../../../ec2-node/http/lane-request.ts";
+import { KnownHeaders, readHead } from "../../../../ec2-node/http/lane-request.ts";
+import type { Random } from "../../../../sim/random.ts";
+import { disorder, mutate } from "./mutate.ts";
+
+const TARGETS = [
+  "/command",
+  "/v1/kv",
+  "/v1/kv/app/a%20b/c.d",
+  "/v1/kv/x?cas=5&flags=7",
+  "/v1/kv/a/b?raw&timeout=2s",
+];
+const HEADERS = ["Authorization: Bearer abc", "x-consul-token:abc", "Connection: keep-alive", "Accept: */*"];
+const WORDS = [
+  "/../",
+  "/%2e%2E/",
+  "/./",
+  "\r\n\r\n",
+  "\r\n ",
+  "\t\r\nA:",
+  "\r\nTransfer-Encoding: chunked\r\nA:",
+  "\r\nContent-Length: 1\r\nA:",
+];
+
+/** Never listens: it is handed streams. */
+const server = createServer();
+
+/** The lane may leave any request to node:http. One that it takes, it must read as node:http does. */
+export async function httpHead(random: Random): Promise<boolean> {
+  const method = random.pick(["GET", "PUT", "POST", "DELETE"]);
+  const line = `${method} ${random.pick(TARGETS)} HTTP/1.1`;
+  const headers = [random.pick(["Host: a.test:8000", "host: [::1]"]), random.pick(HEADERS)];
+  if (method.startsWith("P")) headers.push(`Content-Length: ${random.int(0, 20)}`);
+  const write = (lines: readonly string[]) => Buffer.from([line, ...lines, "", ""].join("\r\n"));
+  const valid = write(headers);
+  const bytes = random.chance(0.05) ? write(disorder(random, headers)) : mutate(random, valid, WORDS);
+
+  const known = new KnownHeaders();
+  for (let before = random.int(1, 2); before > 0; before--) equal(readHead(valid, known).type, "request");
+  const head = readHead(bytes, known);
+  equal(readHead(bytes, new KnownHeaders()).type, head.type, "earlier requests make no difference");
+  if (head.type === "other") return false;
+  equal(readHead(bytes.subarray(0, random.int(0, head.bodyAt - 1)), known).type, "other");
+  await compare(head, bytes.subarray(0, head.bodyAt));
+  return true;
+}
+
+async function compare({ request, bodyBytes }: LaneHead & { type: "request" }, bytes: Buffer): Promise<void> {
+  const shown = JSON.stringify(bytes.toString("latin1"));
+  const theirs = await readByNode(Buffer.concat([bytes, Buffer.alloc(bodyBytes)]));
+  ok(theirs?.complete, `node:http does not take ${shown}`);
+  deepEqual(
+    [request.method, request.target, bodyBytes],
+    [theirs.method, theirs.url, theirs.readableLength],
+    shown,
+  );
+  for (const [name, value] of Object.entries(theirs.headers)) equal(request.headers.get(name), value, shown);
+  const path = request.target.split("?")[0]!;
+  equal(unescape(new URL(`http://h${request.target}`).pathname), unescape(path), shown);
+}
+
+async function readByNode(bytes: Buffer): Promise<IncomingMessage | undefined> {
+  const socket = new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
+  const seen: IncomingMessage[] = [];
+  server.removeAllListeners("request").on("request", (request) => seen.push(request));
+  server.emit("connection", socket);
+  socket.push(bytes);
+  await new Promise(setImmediate);
+  const isRefused = socket.destroyed || seen.length !== 1;
+  socket.destroy();
+  return isRefused ? undefined : seen[0];
+}

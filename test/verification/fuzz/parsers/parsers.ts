@@ -1,0 +1,73 @@
+import { ok } from "node:assert/strict";
+import { getHeapStatistics } from "node:v8";
+import { Random } from "../../../../sim/random.ts";
+import { backups, mendedBackups } from "./backups.ts";
+import type { Check } from "./check.ts";
+import { httpHead } from "./http-head.ts";
+import { jsonWire, packedWire, peerFrames } from "./peers.ts";
+import { mendedRecordings, recordings } from "./recordings.ts";
+import { operations, segments, sessionCommands, textCommands, transactions } from "./store.ts";
+import { tokenFiles } from "./token-files.ts";
+
+interface Parser {
+  readonly name: string;
+  /** Its part of all inputs. Slow ones get fewer. */
+  readonly percent: number;
+  readonly open: (seed: number) => Check | Promise<Check>;
+}
+
+export const PARSERS: readonly Parser[] = [
+  { name: "http-head", percent: 15, open: () => httpHead },
+  { name: "packed-wire", percent: 15, open: packedWire },
+  { name: "json-wire", percent: 4, open: jsonWire },
+  { name: "peer-frames", percent: 8, open: () => peerFrames },
+  { name: "recordings", percent: 2, open: recordings },
+  { name: "mended-recordings", percent: 2, open: mendedRecordings },
+  { name: "backups", percent: 2, open: backups },
+  { name: "mended-backups", percent: 3, open: mendedBackups },
+  { name: "operations", percent: 12, open: operations },
+  { name: "transactions", percent: 10, open: transactions },
+  { name: "session-commands", percent: 7, open: sessionCommands },
+  { name: "segments", percent: 10, open: segments },
+  { name: "text-commands", percent: 4, open: () => textCommands },
+  { name: "token-files", percent: 6, open: () => tokenFiles },
+];
+
+/** No input has more than a few thousand bytes. A parser that takes this much has believed a length in it. */
+const MOST_GROWTH_BYTES = 32 << 20;
+
+interface Run {
+  readonly seed: number;
+  readonly first: number;
+  readonly count: number;
+  readonly onInput?: (input: number) => void;
+}
+
+export function replayLine({ name }: Parser, seed: number, input: number): string {
+  return `npm run fuzz -- --parser ${name} --seed ${seed} --input ${input}`;
+}
+
+/** Gives the number of inputs that were accepted. An input follows from the seed and its number alone. */
+export async function fuzzParser(parser: Parser, { seed, first, count, onInput }: Run): Promise<number> {
+  let accepted = 0;
+  let input = first;
+  try {
+    onInput?.(input);
+    const check = await parser.open(seed);
+    for (let before = usedBytes(); input < first + count; input++) {
+      onInput?.(input);
+      if (await check(new Random(seed, String(input)))) accepted++;
+      const after = usedBytes();
+      ok(after - before < MOST_GROWTH_BYTES, "a short input takes little memory");
+      before = after;
+    }
+  } catch (cause) {
+    throw new Error(`${cause}\nReplay: ${replayLine(parser, seed, input)}`, { cause });
+  }
+  return accepted;
+}
+
+function usedBytes(): number {
+  const heap = getHeapStatistics();
+  return heap.used_heap_size + heap.external_memory;
+}

@@ -1,0 +1,57 @@
+import { expect, test } from "vitest";
+import { inspectBackup } from "../../../../cli/backup/backup-file.ts";
+import { KnownHeaders, readHead } from "../../../../ec2-node/http/lane-request.ts";
+import type { Frame } from "../../../../shared/node/snapshots/frames.ts";
+import { FrameWriter } from "../../../../shared/node/snapshots/frames.ts";
+import {
+  decodeSessionCommand,
+  encodeSessionCommand,
+} from "../../../../shared/store/locks/session-command.ts";
+import { KEYS, SEGMENTS } from "../../../../shared/store/snapshot/state-copies.ts";
+import { readSegment } from "../../../../shared/store/tables/change-segment.ts";
+import { seal } from "./backups.ts";
+
+/** Inputs that a short run of the fuzzer may not meet. */
+
+test("the lane leaves a repeated header to node:http", () => {
+  const bytes = Buffer.from("GET /v1/kv/a HTTP/1.1\r\nhost: h\r\naccept: a\r\nAccept: b\r\n\r\n");
+  expect(readHead(bytes, new KnownHeaders()).type).toBe("other");
+});
+
+const content = (kind: Frame["kind"], value: unknown) =>
+  new FrameWriter().write({ kind, [kind]: value } as unknown as Frame).subarray(8);
+const head = content("head", { format: 1, start: { index: 0, time: 0, commands: 0 }, applied: 0, after: 0 });
+const end = content("end", { index: 1, contained: 1, term: 1, clusterId: "c", tables: [KEYS.table] });
+const nullIn = (table: string, column: string) =>
+  content("rows", { table, columns: [column], rows: [[null]] });
+
+test.each([
+  ["a table without columns", [head, Buffer.from("010000000000000000ffffffff", "hex"), end]],
+  ["is no backup", [content("head", null), end]],
+  ["has format 2", [content("head", { format: 2 }), end]],
+  ["two beginnings", [head, head, end]],
+  ['field "index"', [head, content("end", {})]],
+  ["keys cannot be read", [head, nullIn(SEGMENTS.table, "changes"), end]],
+  ["keys cannot be read", [head, nullIn(KEYS.table, "key"), end]],
+])("a backup with right checksums is refused: %s", async (words, contents) => {
+  await expect(inspectBackup("file", () => [seal(contents)])).rejects.toThrow(words);
+});
+
+test("a command for sessions has a known behavior, and nothing behind it", () => {
+  const texts = { id: crypto.randomUUID(), name: "", node: "", owner: "", ttl: "" };
+  const bytes = encodeSessionCommand({
+    type: "create",
+    session: { ...texts, ttlMs: 0, lockDelayMs: 0, behavior: "delete" },
+  });
+  expect(() => decodeSessionCommand(bytes.with(-1, 2))).toThrow("releases its keys or deletes them");
+  expect(() => decodeSessionCommand(Uint8Array.of(...bytes, 0))).toThrow("not a command");
+});
+
+test.each([
+  ["a previous revision below 0", "0101610500"],
+  ["a creation below 0", "010161000100000500"],
+  ["a revision above 2^53-1", "ffffffffffffff0f01610000".repeat(2)],
+  ["an extra that is not ASCII", "01810861000002c3bc"],
+])("a segment with %s is refused", (_what, hex) => {
+  expect(() => readSegment(Buffer.from(hex, "hex"))).toThrow("has indexes as revisions");
+});

@@ -1,0 +1,73 @@
+import type { Random } from "../../../sim/random.ts";
+import type { Lab } from "../../support/process/sandbox.ts";
+import { until } from "../../support/process/until.ts";
+import { EdgeNode } from "../../system/edge/support/edge-node.ts";
+import { MiniflareEdge } from "../../system/edge/support/miniflare-edge.ts";
+import type { Fault } from "./faults.ts";
+import { Faults } from "./faults.ts";
+import type { Stage } from "./harness.ts";
+import type { MemberHost } from "./member-changes.ts";
+import { memberChanges } from "./member-changes.ts";
+import { objectStrikes } from "./object-strikes.ts";
+import { PromiseWatch } from "./promise-watch.ts";
+import type { Runs } from "./runs.ts";
+import { SteadyWrites } from "./steady-writes.ts";
+
+/** The handout's timing, or one that costs less. */
+const TIMINGS = [
+  { RAFT_HEARTBEAT: "50", RAFT_ELECTION_TIMEOUT: "150-300" },
+  { RAFT_HEARTBEAT: "100", RAFT_ELECTION_TIMEOUT: "500-1000" },
+];
+
+/** Three Durable Objects: each loses its memory at any moment, or is stopped, or the whole runtime is killed. */
+export async function edgeStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<EdgeNode>> {
+  const edge = await MiniflareEdge.open(lab, { vars: random.pick(TIMINGS) });
+  const watch = new PromiseWatch(edge);
+  const faults = new Faults(edge.cluster, kinds(edge, watch, runs), random.fork("faults"));
+  return { cluster: edge.cluster, faults, broken: () => watch.verdict() };
+}
+
+/** Objects that join, are replaced and are removed. A new name in RAFT_NODES starts all objects again, as a deployment does. */
+export async function edgeMembersStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<EdgeNode>> {
+  const edge = await MiniflareEdge.open(lab, { vars: random.pick(TIMINGS) });
+  const { cluster } = edge;
+  const host: MemberHost<EdgeNode> = {
+    async join(id, replaces) {
+      const node = new EdgeNode(edge, id);
+      for (const each of cluster.nodes) runs.ending(each);
+      await edge.restart({
+        RAFT_NODES: [...cluster.nodes, node].map((each) => `${each.id}=do`).join(),
+        RAFT_REPLACE: replaces === null ? "" : `${id}=${replaces.id}`,
+      });
+      for (const each of cluster.nodes) runs.begun(each);
+      return node;
+    },
+    kill: (node) => node.kill(),
+    async left(node) {
+      await until(`${node.id} says that it was removed`, () =>
+        node.lines.some((line) => line.includes(`node ${node.id} was removed`)),
+      );
+    },
+  };
+  const watch = new PromiseWatch(edge);
+  // All objects share one thread here.
+  const writes = new SteadyWrites(cluster, 50);
+  const [stop] = kinds(edge, watch, runs);
+  const faults = new Faults(cluster, [stop, ...memberChanges(cluster, host, writes)], random.fork("faults"));
+  return { cluster, faults, writes, broken: () => watch.verdict() };
+}
+
+function kinds(
+  edge: MiniflareEdge,
+  watch: PromiseWatch,
+  runs: Runs,
+): readonly [Fault<EdgeNode>, ...Fault<EdgeNode>[]] {
+  const strikes = objectStrikes(edge, watch, runs);
+  const crash: Fault<EdgeNode> = { name: "crash", lengthMs: [0, 400], strike: strikes.crash };
+  return [
+    { name: "stop", lengthMs: [400, 2600], strike: strikes.stop },
+    crash,
+    crash,
+    { name: "runtime killed", lengthMs: [0, 300], strike: strikes.killRuntime },
+  ];
+}

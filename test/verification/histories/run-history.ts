@@ -1,0 +1,140 @@
+import { Random } from "../../../sim/random.ts";
+import { drawShape, StoreLoad } from "../../../sim/workloads/store/load.ts";
+import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
+import type { Cluster } from "../../support/process/cluster.ts";
+import { Lab } from "../../support/process/sandbox.ts";
+import type { TestNode } from "../../support/process/test-node.ts";
+import { until } from "../../support/process/until.ts";
+import { HttpClient } from "./client.ts";
+import { edgeMembersStage, edgeStage } from "./edge-host.ts";
+import type { Stage } from "./harness.ts";
+import { mixedStage } from "./mixed-host.ts";
+import { processMembersStage, processStage } from "./process-host.ts";
+import type { RecordedHistory } from "./recorded-history.ts";
+import { format } from "./recorded-history.ts";
+import { Recorder } from "./recorder.ts";
+import { Runs } from "./runs.ts";
+
+const fewestAnswers = 500;
+const patientMs = 5000;
+
+/** What came of a history; `transcript` is all that the nodes said. */
+export interface HistoryRun {
+  readonly history: RecordedHistory;
+  /** What went wrong on the way, beside what the judge may find; null when nothing did. */
+  readonly failure: string | null;
+  readonly transcript: string;
+  /** One line about the writes beside the history; null where there were none. */
+  readonly writes: string | null;
+}
+
+/** Where the nodes are: processes, Durable Objects in workerd, or some of each. */
+export type HistoryHost = "process" | "edge" | "mixed";
+
+/** Makes the nodes, and starts them. */
+export type OpenStage = (lab: Lab, random: Random, runs: Runs) => Promise<Stage>;
+
+const STAGES: Readonly<Record<HistoryHost, OpenStage>> = {
+  process: processStage,
+  edge: edgeStage,
+  mixed: mixedStage,
+};
+const MEMBER_STAGES: Readonly<Partial<Record<HistoryHost, OpenStage>>> = {
+  process: processMembersStage,
+  edge: edgeMembersStage,
+};
+/** Members change in the history of every seed that is a multiple of this. */
+const MEMBERS_EVERY = 4;
+
+/**
+ * Starts three real nodes and lets clients use them over HTTP while faults befall the nodes. What is done and in which
+ * order follows from `seed`; how it falls out does not. `members`: they change at any seed.
+ */
+export function runHistory(seed: number, host: HistoryHost, members = false): Promise<HistoryRun> {
+  const changing = members || seed % MEMBERS_EVERY === 0 ? MEMBER_STAGES[host] : undefined;
+  return runHistoryOn(changing ?? STAGES[host], seed, host);
+}
+
+/** The same with nodes of the caller's; `name` is a part of the seed. */
+export async function runHistoryOn(open: OpenStage, seed: number, name: string): Promise<HistoryRun> {
+  const lab = new Lab();
+  const random = new Random(seed, `${name} history`);
+  const recorder = new Recorder();
+  const runs = new Runs();
+  let leaderChanges = 0;
+  let stage: Stage | null = null;
+  let failure: string | null = null;
+  try {
+    stage = await open(lab, random, runs);
+    const { cluster } = stage;
+    await cluster.leader();
+    const before = termsLed(cluster);
+    await use(stage, recorder, runs, random, () => termsLed(cluster) > before);
+    leaderChanges = termsLed(cluster) - before;
+    failure = (await stage.broken?.()) ?? (await stage.writes?.loss()) ?? null;
+  } catch (error) {
+    failure = String((error as Error)?.stack ?? error);
+  }
+  const transcript = lab.transcript();
+  await lab.dispose();
+  const { calls } = recorder;
+  const history: RecordedHistory = { format, seed, leaderChanges, faults: stage?.faults.counts ?? {}, calls };
+  return { history, failure, transcript, writes: stage?.writes?.summary ?? null };
+}
+
+async function use(
+  { cluster, faults }: Stage,
+  recorder: Recorder,
+  runs: Runs,
+  random: Random,
+  hasChangedLeader: () => boolean,
+): Promise<void> {
+  const shape = drawShape(random);
+  const load = new StoreLoad(shape);
+  const ground = { nodes: cluster.nodes, load, recorder, runs };
+  const count = random.int(8, 12);
+  const clients = Array.from({ length: count }, (_, number) => {
+    return new HttpClient(number, ground, random.fork(`client ${number}`));
+  });
+  const running = Promise.all(clients.map((client) => client.run()));
+  const strike = async () => {
+    await faults.strikeAll();
+    while (!hasChangedLeader() && !faults.isOver) await faults.strikeLeader();
+    await until(`${fewestAnswers} answers`, () => faults.isOver || recorder.answered >= fewestAnswers);
+  };
+  const striking = strike();
+  try {
+    // A client ends before its time only by an error.
+    await Promise.race([striking, running]);
+  } finally {
+    faults.end();
+    for (const client of clients) client.stop();
+    // Nothing may be started any more when this is over.
+    await Promise.allSettled([striking, running]);
+  }
+  await running;
+  await cluster.leader();
+  // Read at every node, so that any lost write shows now.
+  const patient = new HttpClient(count, ground, random.fork("patient client"));
+  for (const node of cluster.nodes) {
+    for (const operation of readsOfAll(shape)) {
+      await until(
+        `an answer of ${node.id}`,
+        async () => (await patient.ask(node, operation, patientMs)).type === "ok",
+      );
+    }
+  }
+}
+
+function readsOfAll({ directories, keys }: ReturnType<typeof drawShape>): StoreOperation[] {
+  const targets = [...directories.map(({ prefix }) => ({ prefix })), ...keys.map((key) => ({ key }))];
+  return targets.map((target) => ({ type: "read", form: "index", target, mode: { type: "linearizable" } }));
+}
+
+/** How many terms have had a leader, by what the nodes have printed. */
+function termsLed({ nodes, former }: Cluster<TestNode>): number {
+  const terms = [...nodes, ...former].flatMap(({ lines }) => {
+    return lines.flatMap((line) => /Became Leader \(term (\d+)\)/.exec(line)?.[1] ?? []);
+  });
+  return new Set(terms).size;
+}

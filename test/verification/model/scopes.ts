@@ -1,0 +1,112 @@
+import type { Configuration, Learner } from "../../../shared/raft/types.ts";
+import { configurationOf } from "../../shared/raft/support/settings.ts";
+import type { Bounds } from "./explore.ts";
+import type { MemberRequest, Opening } from "./local.ts";
+
+/** What is explored: each scope goes far in one direction. */
+
+const plain: Opening = { term: 1, votedFor: null, log: [1] };
+const still: Bounds = {
+  openings: [plain, plain, plain],
+  campaigns: 2,
+  proposals: 0,
+  crashes: 0,
+  duplicates: 0,
+  heartbeats: 0,
+  transfers: 0,
+  preVotes: false,
+  linkCapacity: 1,
+};
+/** Figure 8 before step (c): A and C each led and wrote an entry that no other node has. */
+const figure8: Bounds["openings"] = [
+  { term: 3, votedFor: null, log: [1, 2] },
+  { term: 3, votedFor: "C", log: [1] },
+  { term: 3, votedFor: "C", log: [1, 3] },
+];
+/** Logs that differ in length and terms, as after several leaders. */
+const torn: Bounds["openings"] = [
+  { term: 4, votedFor: null, log: [1, 2, 2] },
+  { term: 4, votedFor: null, log: [1, 3] },
+  { term: 4, votedFor: null, log: [1, 2, 4] },
+];
+
+const d: Learner = { id: "D", storeId: "store-D", address: "http://D" };
+const voters = (all: string): Configuration => ({ ...configurationOf([...all]), level: 2 });
+const under = (configuration: Configuration): Opening => ({ ...plain, configurations: { 1: configuration } });
+const removal = (id: string): MemberRequest[] => [
+  { type: "remove", id },
+  { type: "remove", id },
+];
+const ofThree = under(voters("ABC"));
+const ofFour = under(voters("ABCD"));
+const replacing = under({ ...voters("ABC"), learners: [{ ...d, replaces: "B" }] });
+
+/** D comes with an empty log. A heartbeat gives it its vote. */
+const addition: Bounds = {
+  ...still,
+  openings: [ofThree, ofThree, ofThree, { term: 0, votedFor: null, log: [] }],
+  requests: [{ type: "join", learner: d }],
+  cuts: ["AB"],
+  heartbeats: 1,
+  candidates: [["A"], ["B"]],
+};
+/** D is a learner that is to replace B. It takes three heartbeats: the promotion, the roll call, the removal. */
+const replacement: Bounds = {
+  ...still,
+  openings: [replacing, replacing, replacing, replacing],
+  cuts: ["AB"],
+  heartbeats: 3,
+  candidates: [["A"], ["B"]],
+};
+/** The erratum of thesis 4.1: A led and removed D by an entry that only A has. The next leader is to remove A. */
+const rivalRemovals: Bounds = {
+  ...still,
+  openings: [
+    { ...plain, term: 2, log: [1, 1], configurations: { 1: voters("ABCD"), 2: voters("ABC") } },
+    ofFour,
+    ofFour,
+    ofFour,
+  ],
+  requests: removal("A"),
+  cuts: ["AB", "AD"],
+  candidates: [["B"], ["A"]],
+};
+
+/** Half a minute in all: part of the slow tests. */
+export const scopes = {
+  elections: { ...still, campaigns: 4 },
+  "elections with pre-votes": { ...still, campaigns: 3, preVotes: true },
+  "messages twice and late": { ...still, campaigns: 1, proposals: 2, duplicates: 1, linkCapacity: 2 },
+  "two crashes": { ...still, crashes: 2 },
+  "a crash among writes": { ...still, crashes: 1, proposals: 1 },
+  replication: { ...still, proposals: 1, heartbeats: 1 },
+  "hand-overs": { ...still, campaigns: 1, transfers: 2, proposals: 1 },
+  "figure 8": { ...still, openings: figure8, campaigns: 3 },
+  "torn logs": { ...still, openings: torn, proposals: 1 },
+  "an addition": addition,
+  "a promotion": { ...replacement, heartbeats: 1, cuts: ["AC", "BD"] },
+  "a replacement": replacement,
+  "rival removals": rivalRemovals,
+} satisfies Record<string, Bounds>;
+
+/** By hand, with patience and memory. */
+export const longScopes = {
+  "three candidacies and a crash": { ...still, campaigns: 3, crashes: 1 },
+  "more replication": { ...still, proposals: 2, heartbeats: 1 },
+  "figure 8 and a crash": { ...still, openings: figure8, crashes: 1 },
+  "an addition without a cut": { ...addition, campaigns: 1, cuts: [] },
+  "a promotion and any candidate": { ...replacement, heartbeats: 1, candidates: [["A"]] },
+  "a promotion and a crash": { ...replacement, heartbeats: 1, crashes: 1 },
+  "five candidacies": { ...still, campaigns: 5 },
+  "pre-votes and a crash": { ...still, preVotes: true, crashes: 1 },
+  "hand-overs and a crash": { ...still, transfers: 1, crashes: 1 },
+  "torn logs and a crash": { ...still, openings: torn, crashes: 1 },
+  "an overtaken write": { ...still, openings: figure8, crashes: 1, heartbeats: 1 },
+  "three candidacies, a crash, a command": {
+    ...still,
+    campaigns: 3,
+    crashes: 1,
+    proposals: 1,
+    maxStates: 20_000_000,
+  },
+} satisfies Record<string, Bounds>;

@@ -1,0 +1,47 @@
+import { execFile } from "node:child_process";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { expect, test } from "vitest";
+import { mutant } from "./mutant.ts";
+
+/** Faults that the simulator meets too seldom. The tests of a part find them, run in a copy of the sources with the fault. */
+test.concurrent.each([
+  [
+    "store-open-lists-forgotten",
+    "test/shared/store/snapshot/needed-entries.test.ts",
+    "keys that were deleted meanwhile",
+  ],
+  [
+    "core-member-before-first-commit",
+    "test/shared/raft/rules/members.test.ts",
+    "a new leader changes no member before",
+  ],
+  [
+    "core-member-swapped",
+    "test/shared/raft/rules/members.test.ts",
+    "a node gets its vote before the one that",
+  ],
+  [
+    "node-older-snapshot",
+    "test/shared/node/snapshots/snapshot-receiver.test.ts",
+    "a log that has caught up in another way",
+  ],
+  [
+    "node-snapshot-keeps-tail",
+    "test/shared/node/snapshots/snapshot-receiver.test.ts",
+    "entries that were never committed",
+  ],
+  ["core-vote-during-snapshot", "test/shared/raft/rules/members.test.ts", "votes by the log that it has"],
+])("%s fails in %s", { timeout: 120_000 }, async (name, file, title) => {
+  using faulty = mutant(name, [
+    "test/shared/node",
+    "test/shared/raft",
+    "test/shared/store",
+    "test/support",
+    "tsconfig.base.json",
+  ]);
+  const vitest = join(faulty.directory, "node_modules/vitest/vitest.mjs");
+  const env = { ...process.env, NO_COLOR: "1", FORCE_COLOR: "" };
+  const run = promisify(execFile)(process.execPath, [vitest, "run", file], { cwd: faulty.directory, env });
+  await expect(run).rejects.toMatchObject({ stdout: expect.stringMatching(new RegExp(`× .*${title}`)) });
+});
