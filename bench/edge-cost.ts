@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { cpus, loadavg } from "node:os";
 import { join } from "node:path";
-import { CHECKOUT, Lab } from "../test/support/process/sandbox.ts";
+import { CHECKOUT, Sandbox } from "../test/support/process/sandbox.ts";
 import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
 import { quietCounts } from "../test/system/edge/support/object-counts.ts";
 import type { Usage } from "./edge-bill.ts";
@@ -41,7 +41,7 @@ interface Measurements {
 
 async function measure(): Promise<Measurements> {
   const entry = "test/worker/support/counting-worker.ts";
-  const open = (vars: Record<string, string>) => MiniflareEdge.open(lab, { entry, vars, isCalm: true });
+  const open = (vars: Record<string, string>) => MiniflareEdge.open(sandbox, { entry, vars, isCalm: true });
   const edge = await open({});
   const other = await open({ RAFT_QUIESCE_AFTER: "off" });
   await Promise.all([edge.cluster.leader(), other.cluster.leader()]);
@@ -118,7 +118,7 @@ function versionOf(name: string): string {
 }
 
 const loadBefore = loadavg()[0]!;
-await using lab = new Lab();
+await using sandbox = new Sandbox();
 print(await measure());
 console.log(
   `workerd ${versionOf("workerd")}, Miniflare ${versionOf("miniflare")}, Node ${process.version}, ` +

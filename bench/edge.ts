@@ -1,5 +1,5 @@
 import { call } from "../test/support/process/http.ts";
-import { Lab } from "../test/support/process/sandbox.ts";
+import { Sandbox } from "../test/support/process/sandbox.ts";
 import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
 import { countsOf, difference, total } from "../test/system/edge/support/object-counts.ts";
 import { EdgeCommands } from "./edge-commands.ts";
@@ -19,14 +19,14 @@ const COSTS = ["calls", "callsWithEntries", "transactions", "rowsWritten"] as co
 type Round = Readonly<Record<(typeof SPEED)[number] | (typeof COSTS)[number], number>>;
 
 const { commands, rounds } = readFlags(USAGE, { commands: 1000, rounds: 5 });
-await using lab = new Lab();
+await using sandbox = new Sandbox();
 await measureCommands();
 await measureStubs();
 
 async function measureCommands(): Promise<void> {
   // The timings that a deployed Worker has.
   const vars = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000" };
-  const edge = await MiniflareEdge.open(lab, { entry: "test/worker/support/counting-worker.ts", vars });
+  const edge = await MiniflareEdge.open(sandbox, { entry: "test/worker/support/counting-worker.ts", vars });
   await edge.cluster.leader();
   await round(edge, 16);
   console.log(
@@ -62,7 +62,7 @@ async function round(edge: MiniflareEdge, clients: number): Promise<Round> {
 
 /** One object calls another, in turn by RPC and by fetch. */
 async function measureStubs(): Promise<void> {
-  const edge = await MiniflareEdge.open(lab, { entry: "test/worker/support/echo-worker.ts" });
+  const edge = await MiniflareEdge.open(sandbox, { entry: "test/worker/support/echo-worker.ts" });
   const count = 1000;
   console.log(`\n${count} calls from object to object, one after the other, ${rounds} rounds by turns\n`);
   console.log(markdownHead(["body", "by RPC, ms a call", "by fetch, ms a call"]));

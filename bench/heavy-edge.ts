@@ -1,4 +1,4 @@
-import { CHECKOUT, Lab } from "../test/support/process/sandbox.ts";
+import { CHECKOUT, Sandbox } from "../test/support/process/sandbox.ts";
 import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
 import type { HeavyRequest } from "./heavy-requests.ts";
 import { heavyRequests } from "./heavy-requests.ts";
@@ -22,9 +22,9 @@ async function onFreshCluster<Figures>(
   inspectorPort: number | null,
   measure: (port: number, send: () => Promise<unknown>) => Promise<Figures>,
 ): Promise<Figures & { readonly elections: number }> {
-  await using lab = new Lab();
-  const entry = writeCommandsWorker(lab, CHECKOUT, inspectorPort === null ? "" : NAME_TASKS);
-  const edge = await MiniflareEdge.open(lab, { entry, vars: TIMINGS, inspectorPort });
+  await using sandbox = new Sandbox();
+  const entry = writeCommandsWorker(sandbox, CHECKOUT, inspectorPort === null ? "" : NAME_TASKS);
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars: TIMINGS, inspectorPort });
   const { url } = await edge.cluster.leader();
   const termNow = async () => (await (await edge.cluster.leader()).status("?log=0")).term;
   const term = await termNow();
@@ -38,8 +38,8 @@ await measureAll(USAGE, requests, ["longest hold", "memory at most"], async (hea
   const timed = await onFreshCluster(heavy, scale, null, async (port, send) => {
     return { calmMs: await otherPuts(port, WARM_UP_MS), ...(await sendBeside(port, send)) };
   });
-  await using lab = new Lab();
-  const [inspectorPort] = (await lab.ports(1)) as [number];
+  await using sandbox = new Sandbox();
+  const [inspectorPort] = (await sandbox.ports(1)) as [number];
   const { cells, elections } = await onFreshCluster(heavy, scale, inspectorPort, async (port, send) => {
     using isolate = await Isolate.attach(inspectorPort);
     let holdMs = 0;

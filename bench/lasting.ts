@@ -1,5 +1,5 @@
 import { loadavg } from "node:os";
-import { Lab } from "../test/support/process/sandbox.ts";
+import { Sandbox } from "../test/support/process/sandbox.ts";
 import { PRESENT, unpackRelease } from "../test/system/compat/support/release.ts";
 import { readFlags, refuse } from "./flags.ts";
 import { besideEtcd } from "./lasting/beside-etcd.ts";
@@ -35,15 +35,17 @@ const unknown = chosen.find((name) => !known.includes(name));
 if (unknown !== undefined) refuse(`--only knows ${known.join(", ")}, not ${unknown}`, USAGE);
 
 async function* onFreshCluster(name: keyof typeof SCENARIOS): AsyncGenerator<Goal> {
-  await using lab = new Lab();
-  const release = name === "upgrade" ? unpackRelease(lab, "first") : PRESENT;
-  const stage = await (flags.edge ? openObjects(lab, release, flags.idle) : openNodes(lab, release));
+  await using sandbox = new Sandbox();
+  const release = name === "upgrade" ? unpackRelease(sandbox, "first") : PRESENT;
+  const harness = await (flags.edge
+    ? openObjects(sandbox, release, flags.idle)
+    : openNodes(sandbox, release));
   try {
-    await stage.cluster.leader();
-    yield* SCENARIOS[name](stage, { ...flags, million: Math.ceil(1e6 * flags.scale) });
-    yield* stage.limits();
+    await harness.cluster.leader();
+    yield* SCENARIOS[name](harness, { ...flags, million: Math.ceil(1e6 * flags.scale) });
+    yield* harness.limits();
   } catch (error) {
-    console.error(stage.lines.slice(-30).join("\n"));
+    console.error(harness.lines.slice(-30).join("\n"));
     throw error;
   }
 }

@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { post } from "../test/support/process/http.ts";
-import type { Lab } from "../test/support/process/sandbox.ts";
+import type { Sandbox } from "../test/support/process/sandbox.ts";
 import { CHECKOUT } from "../test/support/process/sandbox.ts";
 import { keyOf, randomText } from "./requests.ts";
 
@@ -13,9 +13,9 @@ import { keyOf, randomText } from "./requests.ts";
 const COMMANDS_PER_REQUEST = 500;
 
 /** Writes the Worker of the release in `folder`, with that route and the code in `more`. Returns its entry for `MiniflareEdge`. */
-export function writeCommandsWorker(lab: Lab, folder: string, more = ""): string {
+export function writeCommandsWorker(sandbox: Sandbox, folder: string, more = ""): string {
   const main = JSON.stringify(join(folder, "worker/main.ts"));
-  const file = join(lab.directory, "commands-worker.js");
+  const file = join(sandbox.directory, "commands-worker.js");
   writeFileSync(
     file,
     `import { RaftObject as Plain } from ${main};

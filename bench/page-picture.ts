@@ -1,12 +1,12 @@
 import { join } from "node:path";
 import { ClusterPage, startCluster } from "../test/support/process/cluster-page.ts";
-import { Lab } from "../test/support/process/sandbox.ts";
+import { Sandbox } from "../test/support/process/sandbox.ts";
 import { openBrowser } from "../test/support/process/web-browser.ts";
 
 /** `npx node bench/page-picture.ts`: makes the README's picture, of a real cluster whose leader was cut off. Needs Chromium. */
 
-await using lab = new Lab();
-const [{ urls }, browser] = await Promise.all([startCluster(lab), openBrowser(lab)]);
+await using sandbox = new Sandbox();
+const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
 const seen = await ClusterPage.open(browser, urls[0]!, { viewport: { width: 1240, height: 1010 } });
 
 async function write(command: string): Promise<void> {

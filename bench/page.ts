@@ -1,5 +1,5 @@
 import { ClusterPage } from "../test/support/process/cluster-page.ts";
-import { Lab } from "../test/support/process/sandbox.ts";
+import { Sandbox } from "../test/support/process/sandbox.ts";
 import { openBrowser } from "../test/support/process/web-browser.ts";
 import { RaftLiteCluster } from "./clusters.ts";
 import { rangeText, spread } from "./figures.ts";
@@ -12,10 +12,10 @@ const USAGE = `npx node bench/page.ts [--pairs 10] [--seconds 3]
 What an open page costs: the processor time of a put at all three nodes, at 64 clients, with the page in Chromium and without.`;
 
 const { pairs, seconds } = readFlags(USAGE, { pairs: 10, seconds: 3 });
-await using lab = new Lab();
+await using sandbox = new Sandbox();
 await using cluster = new RaftLiteCluster();
 await cluster.start();
-const seen = await ClusterPage.open(await openBrowser(lab), "about:blank");
+const seen = await ClusterPage.open(await openBrowser(sandbox), "about:blank");
 
 async function putUs(isOpen: boolean, warmUpMs = 500): Promise<number> {
   await seen.page.goto(isOpen ? `http://127.0.0.1:${cluster.port(0)}/` : "about:blank");

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { writeCertificates } from "../cli/certs/certificate-directory.ts";
 import { reportOf } from "../cli/support/node-report.ts";
 import { trustCa } from "../cli/support/trusted-ca.ts";
-import { Lab } from "../test/support/process/sandbox.ts";
+import { Sandbox } from "../test/support/process/sandbox.ts";
 import { until } from "../test/support/process/until.ts";
 import { inTurn, rangeText, spread, sum, whole } from "./figures.ts";
 import { readFlags } from "./flags.ts";
@@ -17,13 +17,13 @@ const { rounds, seconds } = readFlags("node bench/tls.ts [--rounds 5] [--seconds
   seconds: 2,
 });
 
-await using lab = new Lab();
-const { certFile, keyFile, caFile } = await writeCertificates(lab.folder("certs"), ["127.0.0.1"], 30);
+await using sandbox = new Sandbox();
+const { certFile, keyFile, caFile } = await writeCertificates(sandbox.folder("certs"), ["127.0.0.1"], 30);
 const ca = readFileSync(caFile, "utf8");
 trustCa(ca);
 
 async function start(scheme: "http" | "https", ...flags: string[]) {
-  const cluster = await lab.cluster("ABC", ["--host", "127.0.0.1", ...flags], lab.folder(scheme));
+  const cluster = await sandbox.cluster("ABC", ["--host", "127.0.0.1", ...flags], sandbox.folder(scheme));
   cluster.start();
   return { scheme, nodes: cluster.nodes };
 }

@@ -28,7 +28,7 @@ export interface LastingNodeHooks {
  * The process stays. It answers on the node's ports that the disk is full, and starts the node anew when there is room: from
  * its disk, as after a crash.
  */
-export class LastingNode {
+export class DiskFullSupervisor {
   #settings: NodeSettings;
   readonly #hooks: LastingNodeHooks;
   #running: RunningNode | null = null;

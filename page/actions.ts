@@ -1,6 +1,6 @@
 import type { ChaosAction } from "../shared/chaos.ts";
 import type { KeyPreview } from "../shared/http/observe/observe-reply.ts";
-import type { Answer } from "./requests.ts";
+import type { PageResponse } from "./requests.ts";
 import { post, sleep } from "./requests.ts";
 import type { SeenNode } from "./seen-node.ts";
 import type { Watcher } from "./watcher.ts";
@@ -73,7 +73,7 @@ function withLineEnds(read: string, edited: string): string {
   return read.includes("\r\n") && !/(^|[^\r])\n/.test(read) ? edited.replace(/\r?\n/g, "\r\n") : edited;
 }
 
-function failureText({ status, problem }: Extract<Answer<unknown>, { ok: false }>): string {
+function failureText({ status, problem }: Extract<PageResponse<unknown>, { ok: false }>): string {
   const lacksMajority = problem.code === "timeout" || problem.code === "no-leader";
   const cause = lacksMajority
     ? "No majority answered in time."

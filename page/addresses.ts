@@ -1,4 +1,4 @@
-import type { Look } from "../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 
 /** The base URL of the node, or the Worker, that has served the page at `href`. */
 export function homeOf(href: string): string {
@@ -7,7 +7,7 @@ export function homeOf(href: string): string {
 }
 
 /** Where this browser asks a member. `first`: the answer of `home`. `address`: the one that the nodes use. */
-export function urlOf(home: string, first: Look, id: string, address: string): string {
+export function urlOf(home: string, first: ObserveReply, id: string, address: string): string {
   if (first.workerPath !== undefined) return `${new URL(home).origin}${first.workerPath}/${id}`;
   return id === first.node ? home : browserUrl(home, address);
 }

@@ -1,9 +1,9 @@
-import type { Look } from "../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import { logEnd } from "./seen-node.ts";
 import { shortened } from "./words.ts";
 
 /** A message for the picture. It has really travelled a moment ago, far too fast to be seen. */
-export interface Message {
+export interface DrawnMessage {
   readonly from: string;
   readonly to: string;
   readonly word: string;
@@ -13,7 +13,7 @@ export interface Message {
 }
 
 /** The messages that a node has sent between two looks at it. Of many entries the newest stands for all. */
-export function messagesBetween(before: Look, look: Look): Message[] {
+export function messagesBetween(before: ObserveReply, look: ObserveReply): DrawnMessage[] {
   const { node: from, term, leader, log, raft } = look;
   const toAll = (word: string) =>
     raft.peers.flatMap(({ id }) => (id === null ? [] : { from, to: id, word, term, isReply: false }));

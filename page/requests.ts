@@ -10,7 +10,7 @@ export interface Problem {
 }
 
 /** `status` is 0 where no answer came. */
-export type Answer<Body> =
+export type PageResponse<Body> =
   | { readonly ok: true; readonly body: Body }
   | { readonly ok: false; readonly status: number; readonly problem: Problem };
 
@@ -40,12 +40,12 @@ function withStorage<Result>(use: (storage: Storage) => Result): Result | null {
   }
 }
 
-export function get<Body>(url: string): Promise<Answer<Body>> {
+export function get<Body>(url: string): Promise<PageResponse<Body>> {
   return ask(url, { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
 }
 
 /** `body`: a value, or its JSON. */
-export function post<Body>(url: string, body: object | string = {}): Promise<Answer<Body>> {
+export function post<Body>(url: string, body: object | string = {}): Promise<PageResponse<Body>> {
   return ask(url, {
     method: "POST",
     body: typeof body === "string" ? body : JSON.stringify(body),
@@ -58,7 +58,7 @@ export function sleep(ms: number): Promise<void> {
 }
 
 /** Never rejects. */
-async function ask<Body>(url: string, init: RequestInit): Promise<Answer<Body>> {
+async function ask<Body>(url: string, init: RequestInit): Promise<PageResponse<Body>> {
   try {
     const reply = await fetch(url, {
       ...init,

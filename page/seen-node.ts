@@ -1,4 +1,4 @@
-import type { Look } from "../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
 
 /** A node as the page knows it. */
@@ -14,13 +14,13 @@ export interface SeenNode {
   /** Its answer takes much longer than the last one did. A paused process is late before it counts as down. */
   isLate: boolean;
   /** Its last answer, which stays when it is down. */
-  look: Look | null;
+  look: ObserveReply | null;
   answeredAt: number;
   /** What it has answered instead. */
   refusal: string | null;
 }
 
-export type LiveNode = SeenNode & { look: Look };
+export type LiveNode = SeenNode & { look: ObserveReply };
 
 export function isLive(node: SeenNode): node is LiveNode {
   return node.contact === "up" && node.look !== null;
@@ -36,17 +36,21 @@ export function roleOf(node: SeenNode): string {
 }
 
 /** From the founding on, listed nodes that have never come are none. */
-export function votersOf({ raft }: Look): number {
+export function votersOf({ raft }: ObserveReply): number {
   return raft.clusterSize - (raft.commitIndex > 0 ? raft.peers.filter(({ id }) => id === null).length : 0);
 }
 
 /** The index that its next command would get. */
-export function logEnd({ logStart, log }: Look): number {
+export function logEnd({ logStart, log }: ObserveReply): number {
   return logStart + log.length;
 }
 
 /** The lines from index `from` to before `end`, as far as the look has them. */
-export function linesOf({ log, logStart }: Look, from: number, end = Number.POSITIVE_INFINITY): LogLine[] {
+export function linesOf(
+  { log, logStart }: ObserveReply,
+  from: number,
+  end = Number.POSITIVE_INFINITY,
+): LogLine[] {
   return log.slice(Math.max(0, from - logStart), Math.max(0, end - logStart));
 }
 

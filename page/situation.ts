@@ -13,19 +13,19 @@ export interface Situation {
   /** The number of voters that take part. */
   readonly working: number;
   /** The title follows the name of `node`, where there is one. */
-  readonly headline: Statement & { readonly node?: LiveNode };
+  readonly headline: Headline & { readonly node?: LiveNode };
   /** How many nodes may fail. */
-  readonly margin: Statement;
+  readonly margin: Headline;
   /** null while all nodes have room. */
   readonly disks: DiskNotice | null;
 }
 
-interface Statement {
+interface Headline {
   readonly title: string;
   readonly text: string;
 }
 
-type Counts = Omit<Situation, "headline" | "margin">;
+type NodeCounts = Omit<Situation, "headline" | "margin">;
 
 /** null: no node answers. */
 export function situationOf(nodes: readonly SeenNode[]): Situation | null {
@@ -68,7 +68,7 @@ export function situationOf(nodes: readonly SeenNode[]): Situation | null {
 }
 
 function headline(
-  { leader, voters, majority, working }: Counts,
+  { leader, voters, majority, working }: NodeCounts,
   live: readonly LiveNode[],
 ): Situation["headline"] {
   if (working < majority) {
@@ -110,10 +110,10 @@ function whyLeader({ id, look }: LiveNode, voters: number, live: readonly LiveNo
 }
 
 function margin(
-  { leader, voters, majority, working }: Counts,
+  { leader, voters, majority, working }: NodeCounts,
   missing: readonly SeenNode[],
   isQuiet: boolean,
-): Statement {
+): Headline {
   const reasons = missing.map((node) => `${node.id} ${absence(node)}.`);
   const text = [
     ...reasons,

@@ -1,4 +1,4 @@
-import type { Look } from "../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
 import type { ToldEvent } from "../shared/node/observe/recent-events.ts";
 import { linesOf, logEnd, votersOf } from "./seen-node.ts";
@@ -6,7 +6,7 @@ import { duration, listed, majorityOf, shortened } from "./words.ts";
 
 type Sentence = readonly [what: string, why: string];
 
-export interface Happening {
+export interface TimelineEvent {
   readonly key: number;
   /** By this browser's clock. */
   readonly time: number;
@@ -24,7 +24,7 @@ const SAME_CLOCK_MS = 1000;
 /** What happened in the cluster, in sentences: from the nodes' events, and from how their logs change. */
 export class Story {
   /** The newest first. */
-  happenings: Happening[] = [];
+  happenings: TimelineEvent[] = [];
   #count = 0;
   /** The highest commit index that was seen. */
   #commitIndex: number | null = null;
@@ -32,10 +32,10 @@ export class Story {
   /** When the leader of a term was lost. */
   #loss: { readonly term: number; readonly time: number } | null = null;
   /** The newest election whose sentence does not yet say how long the change took. */
-  #election: Pick<Happening, "key" | "term" | "time"> | null = null;
+  #election: Pick<TimelineEvent, "key" | "term" | "time"> | null = null;
 
   /** `before`: the last look at the same node. */
-  takeLook(before: Look | null, look: Look, now: number): void {
+  takeLook(before: ObserveReply | null, look: ObserveReply, now: number): void {
     const skew = now - (look.observed?.time ?? now);
     if (before?.observed && before.observed.run !== look.observed?.run && !look.raft.quiet) {
       const first = look.observed?.events[0]?.time ?? now - skew;
@@ -68,7 +68,7 @@ export class Story {
   }
 
   /** `last`: the node's last answer. The loss has its time, so that it stands before the election that it caused. */
-  takeLoss(last: Look, answeredAt: number, isCrashed: boolean): void {
+  takeLoss(last: ObserveReply, answeredAt: number, isCrashed: boolean): void {
     const sentAt = last.observed?.time ?? answeredAt;
     const time = corrected(sentAt, answeredAt - sentAt);
     const led = last.state === "Leader";
@@ -80,7 +80,7 @@ export class Story {
     this.#timeChange();
   }
 
-  takeReturn({ node }: Look, now: number): void {
+  takeReturn({ node }: ObserveReply, now: number): void {
     this.#tell(now, 0, [`${node} answers again.`, "It was paused or out of reach, and has kept its memory."]);
   }
 
@@ -96,7 +96,7 @@ export class Story {
     this.#loss = this.#election = null;
   }
 
-  #takeCommits(look: Look, now: number): void {
+  #takeCommits(look: ObserveReply, now: number): void {
     const known = this.#commitIndex ?? look.commitIndex;
     this.#commitIndex = Math.max(known, look.commitIndex);
     let count = look.commitIndex - known;
@@ -167,7 +167,7 @@ const UNTOLD: readonly ToldEvent["type"][] = [
   "awake",
 ];
 
-function sentenceOf(event: ToldEvent, before: Look | null, look: Look): Sentence | null {
+function sentenceOf(event: ToldEvent, before: ObserveReply | null, look: ObserveReply): Sentence | null {
   const { node } = look;
   switch (event.type) {
     case "candidate":
@@ -214,7 +214,7 @@ function sentenceOf(event: ToldEvent, before: Look | null, look: Look): Sentence
   }
 }
 
-function dropped(before: Look | null, look: Look): Sentence {
+function dropped(before: ObserveReply | null, look: ObserveReply): Sentence {
   const first = Math.max(before?.logStart ?? 0, look.logStart);
   const now = linesOf(look, first);
   const gone = before === null ? [] : linesOf(before, first).filter(({ term }, at) => now[at]?.term !== term);

@@ -1,9 +1,9 @@
 import type { ChaosState } from "../shared/chaos.ts";
-import type { Look } from "../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import { browserUrl, urlOf } from "./addresses.ts";
-import type { Message } from "./messages.ts";
+import type { DrawnMessage } from "./messages.ts";
 import { messagesBetween } from "./messages.ts";
-import type { Answer, Problem } from "./requests.ts";
+import type { PageResponse, Problem } from "./requests.ts";
 import { get, setToken, sleep } from "./requests.ts";
 import type { LiveNode, SeenNode } from "./seen-node.ts";
 import { byKnowledge, isCutOff } from "./seen-node.ts";
@@ -22,7 +22,7 @@ const DIRECT_AGAIN_MS = 3000;
 export class Watcher {
   nodes: SeenNode[] = [];
   story = new Story();
-  messages: (Message & { readonly sentAt: number })[] = [];
+  messages: (DrawnMessage & { readonly sentAt: number })[] = [];
   needsToken = false;
   /** Why the node that served the page has given no answer yet. */
   homeProblem: Problem | null = null;
@@ -30,7 +30,7 @@ export class Watcher {
   readonly #onChange: () => void;
   /** When the direct way to a relayed node is tried next. */
   readonly #directAt = new WeakMap<SeenNode, number>();
-  #first: Look | null = null;
+  #first: ObserveReply | null = null;
   #clusterId: string | null = null;
 
   constructor(home: string, onChange: () => void) {
@@ -68,7 +68,7 @@ export class Watcher {
     let base = this.#home;
     let ports: string[] = [];
     for (await this.#pause(0); ; await this.#pause(QUIET_EVERY_MS)) {
-      const answer = await get<Look>(`${base}/v1/observe`);
+      const answer = await get<ObserveReply>(`${base}/v1/observe`);
       if (answer.ok) {
         this.#first = answer.body;
         this.homeProblem = null;
@@ -93,7 +93,7 @@ export class Watcher {
     }
   }
 
-  #takeMembers({ node: self, raft }: Look): void {
+  #takeMembers({ node: self, raft }: ObserveReply): void {
     const members = [{ id: self, address: raft.address }, ...raft.peers];
     const nodes = members.map(({ id, address }) => {
       if (id === null) return newNode(new URL(address).host, address, "down");
@@ -140,12 +140,12 @@ export class Watcher {
   }
 
   /** Asks by the way that worked last, and then by the other: directly, or through another node. */
-  async #ask(node: SeenNode, query: string): Promise<Answer<Look>> {
+  async #ask(node: SeenNode, query: string): Promise<PageResponse<ObserveReply>> {
     const relay = this.reached.find((other) => other !== node)?.url ?? this.#home;
     const canRelay = this.#first?.workerPath === undefined && relay !== node.url;
-    const ask = async (isRelayed: boolean): Promise<Answer<Look>> => {
+    const ask = async (isRelayed: boolean): Promise<PageResponse<ObserveReply>> => {
       const url = isRelayed ? `${relay}/v1/observe?node=${node.id}&` : `${node.url}/v1/observe?`;
-      const answer = await get<Look>(url + query);
+      const answer = await get<ObserveReply>(url + query);
       if (!answer.ok) return answer;
       // In the browser's network, that address may be another program's.
       return answer.body?.node === node.id ? answer : { ok: false, status: 0, problem: {} };
@@ -167,7 +167,7 @@ export class Watcher {
     return other;
   }
 
-  #takeLook(node: SeenNode, answer: Look): void {
+  #takeLook(node: SeenNode, answer: ObserveReply): void {
     const now = Date.now();
     const before = node.look?.raft.storeId === answer.raft.storeId ? node.look : null;
     const look =
@@ -184,7 +184,7 @@ export class Watcher {
       this.#takeMembers(look);
     }
     this.story.takeLook(before, look, now);
-    const isFree = (message: Message) =>
+    const isFree = (message: DrawnMessage) =>
       !this.messages.some(
         ({ from, to, term }) => from === message.from && to === message.to && term === message.term,
       );

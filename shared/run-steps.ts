@@ -7,7 +7,7 @@ export function runSteps<Result>(steps: Generator<void, Result>): Result {
 }
 
 /** The same, with a turn for others after each step. */
-export async function inTurns<Result>(
+export async function runYielding<Result>(
   steps: Generator<void, Result>,
   others: (() => Promise<void> | undefined) | undefined,
 ): Promise<Result> {

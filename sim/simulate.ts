@@ -14,9 +14,9 @@ import {
   finish,
 } from "./checkers/recovery.ts";
 import { drawCluster } from "./cluster/cluster-plan.ts";
-import type { Cluster } from "./cluster/machine.ts";
+import type { SimulatedCluster } from "./cluster/machine.ts";
 import { SimulatedMachine } from "./cluster/machine.ts";
-import { Network } from "./cluster/network.ts";
+import { SimulatedNetwork } from "./cluster/network.ts";
 import { Scheduler } from "./cluster/scheduler.ts";
 import { Counts } from "./counts.ts";
 import { startDirectoryFaults } from "./faults/directory-faults.ts";
@@ -88,13 +88,13 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   const counts = new Counts();
   const behaviour = { createStateMachine, dump: (machine: Machine) => clients.dump(machine) };
   const plan = drawCluster(random.fork("cluster"), scheduler, behaviour);
-  const network = new Network(scheduler, random.fork("network"), counts, plan.network);
+  const network = new SimulatedNetwork(scheduler, random.fork("network"), counts, plan.network);
   const monitor = new Monitor(
     plan.machines.map((machine) => machine.options.id),
     { now: () => scheduler.now, counts, trace: trace ? traceEvent : null, watched: watched ?? null },
   );
   const world = { scheduler, network, monitor, counts, recordings: recordings ?? null };
-  const cluster: Cluster<Machine> = { ...world, machines: [], faultsHaveEnded: false };
+  const cluster: SimulatedCluster<Machine> = { ...world, machines: [], faultsHaveEnded: false };
   const lulls = new Lulls(seed, cluster);
   /** Machines that are first started after the faults have ended. */
   const latecomers: SimulatedMachine<Machine>[] = [];

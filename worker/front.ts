@@ -15,7 +15,7 @@ import { pageRulesOf } from "./page-rules.ts";
 /** Sends a request to a node. Rejects when the node died or cannot be reached. */
 export type CallObject = (node: ConfiguredNode, request: Request) => Promise<Response>;
 
-interface Answer {
+interface ObjectResponse {
   readonly response: Response;
   /** false: the node does not run, so it has certainly not carried out the request. */
   readonly isRunning: boolean;
@@ -81,7 +81,7 @@ export class Front {
     throw new RaftLiteError("unknown-node", message, { status: 404, details: { nodes: ids } });
   }
 
-  async #ask(node: ConfiguredNode, request: Request): Promise<Answer> {
+  async #ask(node: ConfiguredNode, request: Request): Promise<ObjectResponse> {
     let response: Response;
     try {
       response = await this.#call(node, request);
@@ -107,7 +107,7 @@ export class Front {
   async #askAny(request: Request): Promise<Response> {
     const repeat = await repeatable(request);
     const isSafe = isRead(request);
-    let last: Answer | null = null;
+    let last: ObjectResponse | null = null;
     let failure: unknown = null;
     for (const node of this.#inOrder()) {
       try {

@@ -24,9 +24,9 @@ import { Failures } from "./failures.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "./headers.ts";
 import type { Environment } from "./load-environment.ts";
 import { loadEnvironment } from "./load-environment.ts";
-import { PeerTransport, wholeBuffer } from "./peer-transport.ts";
+import { ObjectTransport, wholeBuffer } from "./peer-transport.ts";
 import type { ObjectState } from "./platform.ts";
-import type { ProgramRoutes, RunningNode } from "./running-node.ts";
+import type { ProgramRoutes, RunningObjectNode } from "./running-node.ts";
 import { errorLine, openNode } from "./running-node.ts";
 
 /** A key in the object's key-value storage. While it is true, no call starts the node. */
@@ -48,7 +48,7 @@ export interface ObjectNodeOptions<Machine extends StateMachine> {
 export class ObjectNode<Machine extends StateMachine> {
   readonly #state: ObjectState;
   readonly #options: ObjectNodeOptions<Machine>;
-  #running: RunningNode<Machine> | null = null;
+  #running: RunningObjectNode<Machine> | null = null;
   /** Why the node does not run. */
   #refusal: RaftLiteError | null = null;
   /** The refusal of a node that was removed from its cluster. It is not opened again. */
@@ -162,7 +162,7 @@ export class ObjectNode<Machine extends StateMachine> {
         config,
         addresses,
         storage: this.#state.storage,
-        transport: new PeerTransport({ addresses, secret: config.secret, stubOf }),
+        transport: new ObjectTransport({ addresses, secret: config.secret, stubOf }),
         stateMachine: createMachine(),
         fetch,
         quiet,
@@ -188,7 +188,7 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   /** A new object asks the others whether they have a place for it, before it answers clients. */
-  #lookAround({ node }: RunningNode<Machine>): void {
+  #lookAround({ node }: RunningObjectNode<Machine>): void {
     this.#lookingAround = within(LOOK_AROUND_MS, node.hasLookedAround).then(async () => {
       this.#lookingAround = null;
       if (node.isOutside) await this.#onQuiet(true);

@@ -26,7 +26,7 @@ export interface PeerTransportOptions {
  * Neither this class nor the platform (`retry` of the stub) repeats a call. The node itself sends again what is still
  * needed.
  */
-export class PeerTransport implements Transport {
+export class ObjectTransport implements Transport {
   readonly #options: PeerTransportOptions;
   readonly #stubs = new Map<string, PeerObject>();
   readonly #connections = new Permits(MOST_CONNECTIONS);

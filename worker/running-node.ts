@@ -24,7 +24,7 @@ import { drainingHost } from "./drain.ts";
 import { objectHost } from "./object-host.ts";
 import { presented } from "./presented-node.ts";
 
-type Handler = (request: Request) => Promise<Response>;
+type ObjectHandler = (request: Request) => Promise<Response>;
 
 /** For how many URLs of the Worker a handler is kept. */
 const MOST_URLS = 16;
@@ -52,7 +52,7 @@ export interface RunningNodeParts<Machine extends StateMachine> {
 }
 
 /** A running node in an object, with its log lines and its HTTP routes. */
-export interface RunningNode<Machine extends StateMachine> {
+export interface RunningObjectNode<Machine extends StateMachine> {
   readonly node: RaftNode;
   readonly embedded: EmbeddedNode<Machine>;
   /** The node takes part in the cluster from now on. */
@@ -67,7 +67,7 @@ export interface RunningNode<Machine extends StateMachine> {
  */
 export async function openNode<Machine extends StateMachine>(
   parts: RunningNodeParts<Machine>,
-): Promise<RunningNode<Machine>> {
+): Promise<RunningObjectNode<Machine>> {
   const { id, config, addresses, storage, stateMachine, fetch } = parts;
   const lines = new LogLines({
     id,
@@ -117,7 +117,7 @@ export async function openNode<Machine extends StateMachine>(
   const embedded = new EmbeddedNode(node, stateMachine);
   const differences = (raft: NodeStatus["raft"]) => disagreements(config.nodes, addresses, id, raft);
   /** By the URL under which the Worker serves the cluster. */
-  const handlers = new Map<string, Handler>();
+  const handlers = new Map<string, ObjectHandler>();
   return {
     node,
     embedded,
@@ -138,7 +138,7 @@ export async function openNode<Machine extends StateMachine>(
     lines.report({ now: host.clock.now(), trace: { type: "refused", peer, address: where, code, message } });
   }
 
-  function createHandlerFor(workerUrl: string, workerPath: string): Handler {
+  function createHandlerFor(workerUrl: string, workerPath: string): ObjectHandler {
     const show = (text: string) => addresses.shown(text, workerUrl);
     const problemsOf = (raft: NodeStatus["raft"]) => differences(raft).map(({ message }) => message);
     const store = stateMachine instanceof KeyValueStore ? stateMachine : null;

@@ -1,6 +1,6 @@
 import { globSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
-import type { Lab } from "../../test/support/process/sandbox.ts";
+import type { Sandbox } from "../../test/support/process/sandbox.ts";
 import { CHECKOUT } from "../../test/support/process/sandbox.ts";
 import { until } from "../../test/support/process/until.ts";
 import type { Release } from "../../test/system/compat/support/release.ts";
@@ -13,18 +13,22 @@ import { sum } from "../figures.ts";
 import { Isolate } from "../isolate.ts";
 import { executeMany, writeCommandsWorker } from "../many-commands.ts";
 import type { Goal } from "../results.ts";
-import type { Stage } from "./harness.ts";
+import type { BenchHarness } from "./harness.ts";
 import { atMost } from "./harness.ts";
 import { FEW_KEYS, VALUE_BYTES } from "./puts.ts";
 
 /** Three Durable Objects under Miniflare. Their memory is the peak of the isolate that they share, garbage included. */
-export async function openObjects(lab: Lab, release: Release, idleSeconds: number): Promise<Stage> {
-  const [inspectorPort] = (await lab.ports(1)) as [number];
-  const open = (entry: string) => MiniflareEdge.open(lab, { entry, isCalm: true, inspectorPort });
-  const folderOf = ({ url }: MiniflareEdge) => lab.folder(`edge-${new URL(url).port}`);
-  const present = await open(writeWorker(lab));
+export async function openObjects(
+  sandbox: Sandbox,
+  release: Release,
+  idleSeconds: number,
+): Promise<BenchHarness> {
+  const [inspectorPort] = (await sandbox.ports(1)) as [number];
+  const open = (entry: string) => MiniflareEdge.open(sandbox, { entry, isCalm: true, inspectorPort });
+  const folderOf = ({ url }: MiniflareEdge) => sandbox.folder(`edge-${new URL(url).port}`);
+  const present = await open(writeWorker(sandbox));
   if (release !== PRESENT) await present.stop();
-  let edge = release === PRESENT ? present : await open(writeCommandsWorker(lab, release.folder));
+  let edge = release === PRESENT ? present : await open(writeCommandsWorker(sandbox, release.folder));
   let peak = 0;
   return {
     get cluster() {
@@ -67,9 +71,9 @@ export async function openObjects(lab: Lab, release: Release, idleSeconds: numbe
 }
 
 /** The Worker that counts what is billed, with the meter of compaction. Returns its entry. */
-function writeWorker(lab: Lab): string {
+function writeWorker(sandbox: Sandbox): string {
   const path = (file: string) => JSON.stringify(join(CHECKOUT, file));
-  const file = join(lab.directory, "worker.js");
+  const file = join(sandbox.directory, "worker.js");
   const lines = [
     // An import without a use would be left out of the bundle: the package declares no side effects.
     `import { meterCompaction } from ${path("bench/compaction-meter.ts")};`,

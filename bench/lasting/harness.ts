@@ -4,7 +4,7 @@ import { whole } from "../figures.ts";
 import type { Goal } from "../results.ts";
 
 /** Three nodes with their default settings, on either host. */
-export interface Stage {
+export interface BenchHarness {
   readonly cluster: Cluster<TestNode>;
   /** What all nodes have printed. */
   readonly lines: readonly string[];

@@ -2,25 +2,25 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../../test/support/process/cluster.ts";
 import type { LabNode } from "../../test/support/process/node.ts";
-import type { Lab } from "../../test/support/process/sandbox.ts";
+import type { Sandbox } from "../../test/support/process/sandbox.ts";
 import { DEFAULT_TIMING } from "../../test/support/process/timings.ts";
 import { ReleasedNode } from "../../test/system/compat/support/mixed-cluster.ts";
 import type { Release } from "../../test/system/compat/support/release.ts";
 import { PRESENT } from "../../test/system/compat/support/release.ts";
 import { sum } from "../figures.ts";
 import { memoryOf } from "../process-usage.ts";
-import type { Stage } from "./harness.ts";
+import type { BenchHarness } from "./harness.ts";
 
 const METERED = { env: { NODE_OPTIONS: `--import=${new URL("../compaction-meter.ts", import.meta.url)}` } };
 
 /** Three processes. Their memory is the resident one. */
-export async function openNodes(lab: Lab, release: Release): Promise<Stage> {
-  const ports = await lab.ports(3);
+export async function openNodes(sandbox: Sandbox, release: Release): Promise<BenchHarness> {
+  const ports = await sandbox.ports(3);
   const local = ["--host", "127.0.0.1", ...DEFAULT_TIMING];
   const nodes = ports.map((port, at) => {
     const peers = ports.filter((other) => other !== port).map((other) => `http://127.0.0.1:${other}`);
     const spec = { id: "ABC".charAt(at), port, words: [...local, "--peers", peers.join(",")] };
-    return new ReleasedNode(lab, release, { ...spec, ...(release === PRESENT && METERED) });
+    return new ReleasedNode(sandbox, release, { ...spec, ...(release === PRESENT && METERED) });
   });
   const cluster = new Cluster(nodes);
   cluster.start();
@@ -43,8 +43,8 @@ export async function openNodes(lab: Lab, release: Release): Promise<Stage> {
       cluster.start();
     },
     async add() {
-      const [port] = await lab.ports(1);
-      const node = lab.node({ id: "D", port: port!, words: [...local, "--join", nodes[0]!.url] });
+      const [port] = await sandbox.ports(1);
+      const node = sandbox.node({ id: "D", port: port!, words: [...local, "--join", nodes[0]!.url] });
       node.start();
       return node;
     },

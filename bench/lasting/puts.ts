@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { call, post } from "../../test/support/process/http.ts";
 import { load } from "../load.ts";
 import { keyOf, PUT, randomText } from "../requests.ts";
-import type { Stage } from "./harness.ts";
+import type { BenchHarness } from "./harness.ts";
 
 export const VALUE_BYTES = 200;
 export const FEW_KEYS = 100;
@@ -15,7 +15,7 @@ const MOST_OPEN = 2000;
 
 /** At least `count` puts, to the keys in turn, as fast as the cluster takes them. Throws when one fails. */
 export async function putMany(
-  stage: Stage,
+  harness: BenchHarness,
   count: number,
   keys: number,
   putsPerWrite: number,
@@ -24,7 +24,14 @@ export async function putMany(
   const clients = putsPerWrite === 1 ? 64 : 8;
   // The requests that are under way at the end are broken off.
   const requests = Math.ceil(count / putsPerWrite) + clients;
-  const job = { workload, ports: [await stage.port()], clients, requests, warmUpMs: 0, measureMs: WITHIN_MS };
+  const job = {
+    workload,
+    ports: [await harness.port()],
+    clients,
+    requests,
+    warmUpMs: 0,
+    measureMs: WITHIN_MS,
+  };
   const result = await load({ ...job, dialect: "raft-lite" });
   if (result.failure !== null) throw new Error(`${result.failed} writes failed: ${result.failure}`);
   if (result.count < requests) throw new Error(`only ${result.count} of ${requests} writes in an hour`);

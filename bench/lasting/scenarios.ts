@@ -5,7 +5,7 @@ import { digestAt, logStartAt, textAt, usedBytesAt } from "../../test/system/com
 import { quantiles, sum, whole } from "../figures.ts";
 import { keyOf } from "../requests.ts";
 import type { Goal } from "../results.ts";
-import type { Stage } from "./harness.ts";
+import type { BenchHarness } from "./harness.ts";
 import { atMost, noted } from "./harness.ts";
 import type { TimedPut } from "./puts.ts";
 import { FEW_KEYS, putBeside, putMany, putsDuring, putUntil } from "./puts.ts";
@@ -27,16 +27,16 @@ const PATIENCE_MS = 5 * 60_000;
 const LOAD_BEFORE_JOIN_MS = 8000;
 
 /** Ten million overwrites of few keys, then kill -9 of all nodes. */
-export async function* overwrites(stage: Stage, { million, batch }: Sizes): AsyncGenerator<Goal> {
+export async function* overwrites(harness: BenchHarness, { million, batch }: Sizes): AsyncGenerator<Goal> {
   const memory: number[][] = [];
   let largest = 0;
   const look = (): void => {
-    largest = Math.max(largest, ...stage.storedBytes());
+    largest = Math.max(largest, ...harness.storedBytes());
   };
   const timer = setInterval(look, 250);
   try {
     while (memory.length < 10)
-      memory.push(await stage.memoryAfter(() => putMany(stage, million, FEW_KEYS, batch)));
+      memory.push(await harness.memoryAfter(() => putMany(harness, million, FEW_KEYS, batch)));
   } finally {
     clearInterval(timer);
   }
@@ -52,36 +52,36 @@ export async function* overwrites(stage: Stage, { million, batch }: Sizes): Asyn
   );
   const growth = Math.max(...memory.at(-1)!.map((bytes, at) => bytes / memory[0]![at]! - 1));
   yield atMost("growth of memory since the first tenth", 100 * growth, 20, "%");
-  yield costGoal(roundsIn(stage.lines), batch * (await passedCommands(stage)));
-  yield atMost("serves again after kill -9 of all", await restart(stage), 3, "s");
+  yield costGoal(roundsIn(harness.lines), batch * (await passedCommands(harness)));
+  yield atMost("serves again after kill -9 of all", await restart(harness), 3, "s");
 }
 
 /** A round of compaction over a million live keys, under steady puts. */
-export async function* compacting(stage: Stage, sizes: Sizes): AsyncGenerator<Goal> {
+export async function* compacting(harness: BenchHarness, sizes: Sizes): AsyncGenerator<Goal> {
   const { million, rate } = sizes;
-  await stage.memoryAfter(() => putMany(stage, million, million, 100));
+  await harness.memoryAfter(() => putMany(harness, million, million, 100));
   // The first round has the new keys among its changes, and V8 compiles the code meanwhile.
-  await nextRounds(stage, sizes);
-  const { rounds, puts, changes } = await nextRounds(stage, sizes);
+  await nextRounds(harness, sizes);
+  const { rounds, puts, changes } = await nextRounds(harness, sizes);
   // Too high where a node has made a second round before the last one ended its first.
-  yield costGoal(rounds, stage.cluster.nodes.length * changes);
+  yield costGoal(rounds, harness.cluster.nodes.length * changes);
   yield* latencyGoals(`a round over ${whole(million)} keys`, putsDuring(puts, rounds));
-  const calm = await putBeside(await stage.port(), rate, () => sleep(3000));
+  const calm = await putBeside(await harness.port(), rate, () => sleep(3000));
   yield noted(`p99 at the same ${whole(rate)} puts/s afterwards`, `${p99Of(calm).toFixed(1)} ms`);
 }
 
 /** Until the nodes have made one more round each: puts at full speed while none is under way, and else at the steady rate. */
 async function nextRounds(
-  stage: Stage,
+  harness: BenchHarness,
   { batch, rate }: Sizes,
 ): Promise<{ rounds: Round[]; puts: TimedPut[]; changes: number }> {
   const since = Date.now();
-  const port = await stage.port();
-  const isUnderWay = () => isRoundUnderWay(stage.lines);
-  const areDone = () => roundsIn(stage.lines, since).length >= stage.cluster.nodes.length;
+  const port = await harness.port();
+  const isUnderWay = () => isRoundUnderWay(harness.lines);
+  const areDone = () => roundsIn(harness.lines, since).length >= harness.cluster.nodes.length;
   let puts: TimedPut[] = [];
   let fast = 0;
-  await stage.memoryAfter(async () => {
+  await harness.memoryAfter(async () => {
     while (!areDone()) {
       fast += await putUntil(port, batch, () => isUnderWay() || areDone());
       puts = puts.concat(
@@ -89,17 +89,17 @@ async function nextRounds(
       );
     }
   });
-  return { rounds: roundsIn(stage.lines, since), puts, changes: fast + puts.length };
+  return { rounds: roundsIn(harness.lines, since), puts, changes: fast + puts.length };
 }
 
 /** A fourth node joins a million live keys, under steady puts. */
-export async function* join(stage: Stage, { million, rate }: Sizes): AsyncGenerator<Goal> {
-  await stage.memoryAfter(() => putMany(stage, million, million, 100));
-  if ((await passedCommands(stage)) === 0) throw new Error("too few keys for a snapshot: raise --scale");
-  const port = await stage.port();
+export async function* join(harness: BenchHarness, { million, rate }: Sizes): AsyncGenerator<Goal> {
+  await harness.memoryAfter(() => putMany(harness, million, million, 100));
+  if ((await passedCommands(harness)) === 0) throw new Error("too few keys for a snapshot: raise --scale");
+  const port = await harness.port();
   const joined = sleep(LOAD_BEFORE_JOIN_MS).then(async () => {
     const startedAt = Date.now();
-    const node = await stage.add();
+    const node = await harness.add();
     const hasSaid = (text: string) => node.lines.some((line) => line.includes(text));
     const timeOf = (text: string) =>
       until(text, () => (hasSaid(text) || !node.running) && Date.now(), PATIENCE_MS);
@@ -108,7 +108,7 @@ export async function* join(stage: Stage, { million, rate }: Sizes): AsyncGenera
       timeOf("Took in the snapshot"),
       votes(port, node),
     ]);
-    await stage.memoryAfter(() => times);
+    await harness.memoryAfter(() => times);
     const [from, to, votesAt] = await times;
     return { node, startedAt, from, to, votesAt };
   });
@@ -116,54 +116,54 @@ export async function* join(stage: Stage, { million, rate }: Sizes): AsyncGenera
   const { node, startedAt, from, to, votesAt } = await joined;
   yield atMost(`a node joins ${whole(million)} keys and votes`, (votesAt - startedAt) / 1000, 60, "s");
   yield* latencyGoals(`the snapshot, at ${whole(rate)} puts/s`, putsDuring(puts, [{ from, to }]));
-  await expectKeys([node], await settledDigest(stage));
+  await expectKeys([node], await settledDigest(harness));
 }
 
 /** The stage runs the first release, which writes a million entries. */
-export async function* upgrade(stage: Stage, { million }: Sizes): AsyncGenerator<Goal> {
-  await (stage.executeMany?.(million) ?? putMany(stage, million, FEW_KEYS, 1));
-  const before = Math.max(...stage.storedBytes());
-  const seconds = await restart(stage);
+export async function* upgrade(harness: BenchHarness, { million }: Sizes): AsyncGenerator<Goal> {
+  await (harness.executeMany?.(million) ?? putMany(harness, million, FEW_KEYS, 1));
+  const before = Math.max(...harness.storedBytes());
+  const seconds = await restart(harness);
   yield noted(
     `opens ${whole(million)} entries in ${megabytes(before)} MB, and serves`,
     `${seconds.toFixed(1)} s`,
   );
-  const digest = await settledDigest(stage);
-  const { nodes } = stage.cluster;
+  const digest = await settledDigest(harness);
+  const { nodes } = harness.cluster;
   const used = async () => Math.max(...(await Promise.all(nodes.map(({ url }) => usedBytesAt(url)))));
   const isShort = async () => {
     const bytes = await used();
     await sleep(1000);
     return bytes < before / 2 && (await used()) === bytes;
   };
-  await stage.memoryAfter(() => until("all logs are shortened", isShort, PATIENCE_MS));
-  if ((await passedCommands(stage)) === 0) throw new Error("too few entries to compact: raise --scale");
+  await harness.memoryAfter(() => until("all logs are shortened", isShort, PATIENCE_MS));
+  if ((await passedCommands(harness)) === 0) throw new Error("too few entries to compact: raise --scale");
   await expectKeys(nodes, digest);
   yield atMost("in use after compaction", (await used()) / 1e6, 64, "MB");
-  yield noted("largest directory", `${megabytes(Math.max(...stage.storedBytes()))} MB`);
-  yield atMost("serves again after kill -9 of all", await restart(stage), 3, "s");
+  yield noted("largest directory", `${megabytes(Math.max(...harness.storedBytes()))} MB`);
+  yield atMost("serves again after kill -9 of all", await restart(harness), 3, "s");
 }
 
 /** Resolves with the seconds from the start to the first acknowledged write. Throws when a key has changed. */
-async function restart(stage: Stage): Promise<number> {
-  const digest = await settledDigest(stage);
-  await stage.kill();
+async function restart(harness: BenchHarness): Promise<number> {
+  const digest = await settledDigest(harness);
+  await harness.kill();
   const startedAt = performance.now();
-  await stage.start();
-  await stage.memoryAfter(() => serves(stage));
+  await harness.start();
+  await harness.memoryAfter(() => serves(harness));
   const seconds = (performance.now() - startedAt) / 1000;
-  await expectKeys(stage.cluster.nodes, digest);
+  await expectKeys(harness.cluster.nodes, digest);
   return seconds;
 }
 
 /** A write that goes through the log and changes no key. */
-async function serves({ cluster }: Stage): Promise<void> {
+async function serves({ cluster }: BenchHarness): Promise<void> {
   await cluster.nodes[0]!.insist("DEL absent");
 }
 
-async function settledDigest(stage: Stage): Promise<string> {
-  await serves(stage);
-  return digestAt((await stage.cluster.leader()).url);
+async function settledDigest(harness: BenchHarness): Promise<string> {
+  await serves(harness);
+  return digestAt((await harness.cluster.leader()).url);
 }
 
 async function expectKeys(nodes: readonly TestNode[], digest: string): Promise<void> {
@@ -186,7 +186,7 @@ async function votes(port: number, node: TestNode): Promise<number> {
 }
 
 /** The commands that compaction has passed, at all nodes together. */
-async function passedCommands({ cluster }: Stage): Promise<number> {
+async function passedCommands({ cluster }: BenchHarness): Promise<number> {
   return sum(await Promise.all(cluster.nodes.map(({ url }) => logStartAt(url))));
 }
 

@@ -2,7 +2,7 @@ import { createReadStream } from "node:fs";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Frame, SnapshotEnd } from "../../shared/node/snapshots/frames.ts";
-import { FrameReader, SNAPSHOT_FORMAT } from "../../shared/node/snapshots/frames.ts";
+import { SnapshotFrameReader, SNAPSHOT_FORMAT } from "../../shared/node/snapshots/frames.ts";
 import { isReserved } from "../../shared/storage/table-names.ts";
 import type { KeyColumns } from "../../shared/store/snapshot/copied-keys.ts";
 import { CopiedKeys, keysIn } from "../../shared/store/snapshot/copied-keys.ts";
@@ -20,7 +20,7 @@ const fromDisk: Open = (file) => createReadStream(file, { highWaterMark: READ_BY
  * The file is known to be whole only after the last frame.
  */
 export async function* readBackupFile(file: string, open: Open = fromDisk): AsyncGenerator<Frame, void> {
-  const reader = new FrameReader();
+  const reader = new SnapshotFrameReader();
   let last: Frame | undefined;
   try {
     for await (const bytes of open(file)) {

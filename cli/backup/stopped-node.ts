@@ -15,7 +15,7 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { KEYS } from "../../shared/store/snapshot/state-copies.ts";
 import type { OutputPipe } from "./pipes.ts";
 import { programState, programTables } from "./program-state.ts";
-import type { BackupSummary, WriteOptions } from "./write-backup.ts";
+import type { BackupSummary, BackupWriteOptions } from "./write-backup.ts";
 import { writeBackup } from "./write-backup.ts";
 
 /**
@@ -26,7 +26,7 @@ import { writeBackup } from "./write-backup.ts";
 export async function backUpDirectory(
   file: string | OutputPipe,
   directory: string,
-  options: WriteOptions,
+  options: BackupWriteOptions,
 ): Promise<BackupSummary> {
   if (!holdsNode(directory)) throw noNodeError(directory);
   const storage = openStorage(directory);

@@ -19,7 +19,7 @@ export interface BackupSummary {
   readonly term: number;
 }
 
-export interface WriteOptions {
+export interface BackupWriteOptions {
   /** Whether a file that exists is replaced. */
   readonly replace: boolean;
 }
@@ -31,7 +31,7 @@ export interface WriteOptions {
 export async function writeBackup(
   file: string | OutputPipe,
   parts: Parts,
-  { replace }: WriteOptions,
+  { replace }: BackupWriteOptions,
 ): Promise<BackupSummary> {
   if (typeof file !== "string") return await writeToPipe(file, parts);
   const problem = pathProblem(file);

@@ -9,14 +9,14 @@ import { readStatus } from "../support/node-report.ts";
 export type Ask = (url: string, request?: Partial<JsonRequest>) => Promise<JsonReply>;
 
 /** A node as `raft-lite chaos` reaches it. */
-export interface Target {
+export interface ChaosTarget {
   readonly id: string;
   /** Base URLs of its chaos routes: its own, then that of the node that was asked. */
   readonly urls: readonly string[];
 }
 
-interface Cluster {
-  readonly nodes: readonly Target[];
+interface ChaosCluster {
+  readonly nodes: readonly ChaosTarget[];
   /** The node that has answered; null: a stopped one. */
   readonly asked: string | null;
   /** As that node believes. */
@@ -24,7 +24,7 @@ interface Cluster {
 }
 
 /** The cluster of the node or Worker at `url`. `named` is taken for a member where a stopped node names none. */
-export async function findCluster(ask: Ask, url: string, named: string | undefined): Promise<Cluster> {
+export async function findCluster(ask: Ask, url: string, named: string | undefined): Promise<ChaosCluster> {
   const reply = await ask(`${url}/status?log=0`, { method: "GET" });
   const { code, nodes, raft } = members(reply.body);
   if (code === "stopped") {
@@ -43,7 +43,7 @@ export async function findCluster(ask: Ask, url: string, named: string | undefin
 }
 
 /** Throws `no-leader` and `unknown-node`. */
-export async function findTarget(ask: Ask, cluster: Cluster, name: string): Promise<Target> {
+export async function findTarget(ask: Ask, cluster: ChaosCluster, name: string): Promise<ChaosTarget> {
   const ids = cluster.nodes.map(({ id }) => id);
   const id = name === "leader" && !ids.includes(name) ? await findLeader(ask, cluster) : name;
   if (id === null) throw new RaftLiteError("no-leader", "the cluster has no leader: name the node by its id");
@@ -53,7 +53,7 @@ export async function findTarget(ask: Ask, cluster: Cluster, name: string): Prom
 }
 
 /** A read wakes a cluster that sleeps, and names the leader that a majority has confirmed. Any node may be cut off. */
-function findLeader(ask: Ask, { nodes, leader }: Cluster): Promise<string | null> {
+function findLeader(ask: Ask, { nodes, leader }: ChaosCluster): Promise<string | null> {
   const reads = nodes.map(async ({ urls }) => {
     const reply = await ask(`${urls[0]}/command?timeout=10s`, { body: { cmd: "GET x" }, timeoutMs: 11_000 });
     const named = members(reply.body).leader;
@@ -64,12 +64,12 @@ function findLeader(ask: Ask, { nodes, leader }: Cluster): Promise<string | null
 }
 
 /** Empty where the node cannot be asked. */
-export async function stateOf(ask: Ask, { urls }: Target): Promise<Partial<ChaosState>> {
+export async function stateOf(ask: Ask, { urls }: ChaosTarget): Promise<Partial<ChaosState>> {
   const reply = await firstReached(urls, (url) => ask(`${url}/chaos`, { method: "GET" })).catch(() => null);
   return reply?.status === 200 ? members(reply.body) : {};
 }
 
-export async function answers(ask: Ask, { urls }: Target): Promise<boolean> {
+export async function answers(ask: Ask, { urls }: ChaosTarget): Promise<boolean> {
   const reply = await ask(`${urls[0]}/status?log=0`, { method: "GET" }).catch(() => null);
   return reply?.status === 200;
 }

@@ -9,7 +9,7 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { nodeIdProblem } from "../../shared/ids.ts";
 import { members } from "../../shared/json.ts";
-import type { Ask, Target } from "../chaos/targets.ts";
+import type { Ask, ChaosTarget } from "../chaos/targets.ts";
 import { answers, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
 import { firstReached, requestJson } from "../support/http-json.ts";
 import { commandLine } from "../support/shell-text.ts";
@@ -35,7 +35,7 @@ const FAULTS = {
   reconnect: { field: "cut", word: "cut off" },
 } as const;
 
-type Flags = Partial<Record<"command" | "url" | "tokenFile" | "ca", string | undefined>>;
+type ChaosFlags = Partial<Record<"command" | "url" | "tokenFile" | "ca", string | undefined>>;
 
 /** `raft-lite chaos cut B`: causes a fault in a cluster that allows it, or ends one. */
 export function chaosCommand(): Command {
@@ -51,7 +51,7 @@ export function chaosCommand(): Command {
     .action(run);
 }
 
-async function run(action: ChaosAction, name: string | undefined, flags: Flags): Promise<void> {
+async function run(action: ChaosAction, name: string | undefined, flags: ChaosFlags): Promise<void> {
   if (flags.command !== undefined && action !== "cut") throw usageError("--command goes with cut");
   if (name === undefined && !(action in FAULTS)) throw usageError(`${action} needs a node's id, or "leader"`);
   const problem = name === undefined ? null : nodeIdProblem(name);
@@ -83,7 +83,7 @@ async function run(action: ChaosAction, name: string | undefined, flags: Flags):
     print([`To end it: ${line(action === "cut" ? "reconnect" : "start", id)}`]);
 }
 
-function connectionFlags({ url, tokenFile, ca }: Flags): string[] {
+function connectionFlags({ url, tokenFile, ca }: ChaosFlags): string[] {
   return Object.entries({ "--url": url, "--token-file": tokenFile, "--ca": ca }).flatMap(([flag, value]) =>
     value ? [flag, value] : [],
   );
@@ -93,8 +93,8 @@ function connectionFlags({ url, tokenFile, ca }: Flags): string[] {
 async function endFault(
   ask: Ask,
   action: keyof typeof FAULTS,
-  nodes: readonly Target[],
-  target: Target | null,
+  nodes: readonly ChaosTarget[],
+  target: ChaosTarget | null,
   line: (...words: string[]) => string,
 ): Promise<string[]> {
   const { field, word } = FAULTS[action];

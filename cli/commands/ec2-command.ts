@@ -8,9 +8,9 @@ import { readDataGb, readInstanceType, readLines, readNodes, readSubnets, readWa
 
 const DEFAULT_WAIT_SECONDS = 300;
 
-type Commands = typeof import("../ec2/commands/commands.ts");
-type Name = Exclude<keyof Commands, "realTools">;
-type Options<Chosen extends Name> = Parameters<Commands[Chosen]>[0];
+type Ec2Commands = typeof import("../ec2/commands/commands.ts");
+type Ec2CommandName = Exclude<keyof Ec2Commands, "realTools">;
+type Options<Chosen extends Ec2CommandName> = Parameters<Ec2Commands[Chosen]>[0];
 
 /** `raft-lite ec2 …`: a cluster on EC2. */
 export function ec2Command(): Command {
@@ -18,14 +18,14 @@ export function ec2Command(): Command {
     "a cluster on EC2: three instances in three zones (docs/ec2.md)",
   );
   /** The flags, once read, are the options of the command in cli/ec2/commands. A later `action` replaces this one. */
-  const subcommand = (name: Name, description: string): Command =>
+  const subcommand = (name: Ec2CommandName, description: string): Command =>
     parent
       .command(name)
       .description(description)
       .option("--name <name>", "name of the cluster", readClusterName, DEFAULT_CLUSTER_NAME)
       .option("--region <region>", "region of AWS (default: as AWS's own tools are set)")
       .option("--json", "print one JSON document; what goes on goes to stderr")
-      .action((flags: Options<Name>) => run(name, flags));
+      .action((flags: Options<Ec2CommandName>) => run(name, flags));
 
   subcommand("up", "make the cluster, or what is missing of it, and wait until it can be used")
     .option("--nodes <3|5>", "3 or 5 nodes (default: 3)", readNodes)
@@ -120,7 +120,7 @@ export function ec2Command(): Command {
 }
 
 /** Runs a command until it ends or the user stops it. All flags are checked before the SDK is loaded. */
-async function run<Chosen extends Name>(name: Chosen, options: Options<Chosen>): Promise<void> {
+async function run<Chosen extends Ec2CommandName>(name: Chosen, options: Options<Chosen>): Promise<void> {
   const commands = await loadCommands();
   const command = commands[name] as (options: object, tools: Tools) => Promise<number>;
   const stop = new AbortController();
@@ -139,7 +139,7 @@ async function run<Chosen extends Name>(name: Chosen, options: Options<Chosen>):
  * Loads the commands of `ec2` and the AWS SDK, an optional dependency that no other command loads. Throws `sdk-missing`
  * where the SDK is not installed.
  */
-async function loadCommands(): Promise<Commands> {
+async function loadCommands(): Promise<Ec2Commands> {
   try {
     return await import("../ec2/commands/commands.ts");
   } catch (error) {

@@ -12,7 +12,7 @@ import { durationMs } from "../../shared/http/duration.ts";
 import { exitCodeOf, PASSED_SIGNALS, runLocked } from "../lock/locked-run.ts";
 import { callingCommand, DEFAULT_URL, readNodeUrl, trustedCa } from "../support/trusted-ca.ts";
 
-interface Flags {
+interface LockFlags {
   readonly url: string;
   readonly tokenFile?: string;
   readonly ttl: string;
@@ -42,12 +42,12 @@ export function lockCommand(): Command {
     .option("--timeout <duration>", "wait no longer for the lock, and exit with 75")
     .addOption(new Option("--try", "do not wait: exit with 75 if the lock is taken").conflicts("timeout"))
     .option("--holder <text>", "the holder's name on the page (default: host and process id)")
-    .action(async (name: string, words: string[], flags: Flags) => {
+    .action(async (name: string, words: string[], flags: LockFlags) => {
       process.exitCode = await run(name, words, flags);
     });
 }
 
-async function run(name: string, words: readonly string[], flags: Flags): Promise<number> {
+async function run(name: string, words: readonly string[], flags: LockFlags): Promise<number> {
   const stop = new AbortController();
   for (const signal of PASSED_SIGNALS) process.on(signal, () => stop.abort(signal));
   try {
@@ -61,7 +61,7 @@ async function run(name: string, words: readonly string[], flags: Flags): Promis
   }
 }
 
-async function acquire(name: string, flags: Flags, signal: AbortSignal): Promise<Lock> {
+async function acquire(name: string, flags: LockFlags, signal: AbortSignal): Promise<Lock> {
   const client = createClient({
     nodes: flags.url.split(",").map((url) => readNodeUrl("--url", url.trim())),
     fetch: (request: Request) => fetchTrusting(trustedCa(), request),

@@ -5,7 +5,7 @@ import {
   ALLOW_ORIGIN_HELP,
   append,
   HOST_NAME_HELP,
-  readNodeOptions,
+  readProcessSettings,
 } from "../../ec2-node/options/process-settings.ts";
 import type { ManagedMachine } from "../node/node-process.ts";
 import { CommandWithVariables, namingVariables } from "../node/node-variables.ts";
@@ -56,7 +56,7 @@ export function nodeCommand(machine?: ManagedMachine): Command {
     .option("--log <text|json>", "format of the log: text or json", "text")
     .action(async (flags: NodeFlags, command: Command) => {
       const options = namingVariables(command, () =>
-        readNodeOptions(machine?.keepsId ? { ...flags, replace: flags.id } : flags, process.env),
+        readProcessSettings(machine?.keepsId ? { ...flags, replace: flags.id } : flags, process.env),
       );
       // Loaded now, so that the other commands start without it.
       const { runNodeProcess } = await import("../node/node-process.ts");

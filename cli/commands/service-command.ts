@@ -2,8 +2,8 @@ import { existsSync, realpathSync } from "node:fs";
 import { userInfo } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import type { Command, Option } from "commander";
-import type { NodeFlags, NodeOptions } from "../../ec2-node/options/process-settings.ts";
-import { readNodeOptions } from "../../ec2-node/options/process-settings.ts";
+import type { NodeFlags, ProcessSettings } from "../../ec2-node/options/process-settings.ts";
+import { readProcessSettings } from "../../ec2-node/options/process-settings.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { namingVariables } from "../node/node-variables.ts";
 import { preparations } from "../service/preparations.ts";
@@ -26,7 +26,7 @@ export function serviceCommand(): Command {
         throw usageError(
           "service makes a unit for systemd, which Windows lacks: run it on the Linux machine that the unit is for",
         );
-      const options = namingVariables(command, () => readNodeOptions(flags, process.env));
+      const options = namingVariables(command, () => readProcessSettings(flags, process.env));
       checkForService(options);
       command.setOptionValueWithSource("dataDir", options.dataDirectory, "cli");
       const user = readUser(flags.user);
@@ -36,7 +36,7 @@ export function serviceCommand(): Command {
     });
 }
 
-function checkForService({ id, joins, port, clientPort, secret, secretFile }: NodeOptions): void {
+function checkForService({ id, joins, port, clientPort, secret, secretFile }: ProcessSettings): void {
   if (joins?.replaces === id) {
     throw usageError(
       `--replace ${id}: a unit would replace its own member whenever its disk is missing; run that line once with node, and make the unit without --replace`,

@@ -19,7 +19,7 @@ const FAILING_MS = 30_000;
 /** How long a new resource may be unknown to other parts of AWS. AWS says seconds; minutes were seen. */
 const SETTLE_MS = 120_000;
 
-export interface CallOptions {
+export interface AwsCallOptions {
   /**
    * Errors that mean "not yet", because a resource was made or ended a moment ago. Compared with the error's code, and
    * with `CODE: MESSAGE`.
@@ -82,7 +82,7 @@ export class Account {
   }
 
   /** Repeats a request while AWS does not know a new resource yet, or one is still in use. */
-  async call<T>(request: () => Promise<T>, { notYet, subject }: CallOptions): Promise<T> {
+  async call<T>(request: () => Promise<T>, { notYet, subject }: AwsCallOptions): Promise<T> {
     try {
       return await repeat(this.pace, request, (error) => {
         const texts = [awsCode(error), `${awsCode(error)}: ${(rawError(error) as Error).message}`];
@@ -96,7 +96,7 @@ export class Account {
   }
 
   /** As `call`, but resolves with undefined for an error whose code is one of `codes`. */
-  ask<T>(codes: RegExp, request: () => Promise<T>, options: CallOptions = {}): Promise<T | undefined> {
+  ask<T>(codes: RegExp, request: () => Promise<T>, options: AwsCallOptions = {}): Promise<T | undefined> {
     const ignore = (error: unknown): undefined => {
       if (!codes.test(awsCode(error))) throw error;
     };

@@ -1,12 +1,12 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { Account } from "./account.ts";
 import { applyStep } from "./apply/apply.ts";
-import type { Work } from "./apply/work.ts";
+import type { ApplyContext } from "./apply/work.ts";
 import { discover } from "./discover.ts";
-import type { Cluster, Found } from "./model.ts";
+import type { DeployedCluster, FoundResources } from "./model.ts";
 import { ec2Line } from "./names.ts";
-import { Progress } from "./progress.ts";
-import type { Step } from "./steps.ts";
+import { TaskDisplay } from "./progress.ts";
+import type { DeployStep } from "./steps.ts";
 import { stepText } from "./steps.ts";
 import type { Tools } from "./tools.ts";
 
@@ -22,10 +22,10 @@ export interface CommonOptions {
 }
 
 /** One run of a command on one cluster. */
-export class Session {
+export class DeployContext {
   readonly account: Account;
   readonly tools: Tools;
-  readonly progress: Progress;
+  readonly progress: TaskDisplay;
   readonly #json: boolean;
   /** The document was written; after it a failure gets none. */
   #isDocumented = false;
@@ -35,30 +35,30 @@ export class Session {
     this.tools = tools;
     this.#json = json;
     const stream = json ? tools.stderr : tools.stdout;
-    this.progress = new Progress(quiet ? { write: () => true } : stream, () => tools.pace.now());
+    this.progress = new TaskDisplay(quiet ? { write: () => true } : stream, () => tools.pace.now());
   }
 
   /** Throws an error of one line where there are no credentials, no region, or AWS does not answer. */
   static async run(
     options: CommonOptions,
     tools: Tools,
-    command: (session: Session) => Promise<number>,
+    command: (context: DeployContext) => Promise<number>,
   ): Promise<number> {
-    let session: Session | undefined;
+    let context: DeployContext | undefined;
     try {
       const clients = await tools.openClients(options.region);
       const account = await Account.open(clients, tools.pace, options.name);
-      session = new Session(account, tools, options);
-      return await command(session);
+      context = new DeployContext(account, tools, options);
+      return await command(context);
     } catch (error) {
-      const isDocumented = session === undefined ? false : session.#isDocumented;
+      const isDocumented = context === undefined ? false : context.#isDocumented;
       if (options.json && !isDocumented && error instanceof RaftLiteError) {
         const { code, message } = error;
         tools.stdout.write(`${JSON.stringify({ cluster: options.name, error: { code, message } })}\n`);
       }
       throw error;
     } finally {
-      session?.progress.close();
+      context?.progress.close();
     }
   }
 
@@ -74,30 +74,30 @@ export class Session {
   }
 
   /** Steps as they stand in the document. */
-  stepsDocument(steps: readonly Step[]): object[] {
+  stepsDocument(steps: readonly DeployStep[]): object[] {
     return steps.map((step) => {
       const text = stepText(step, this.account.names);
       return { kind: step.kind, sign: text[0], what: text.slice(2) };
     });
   }
 
-  async look(): Promise<Found> {
+  async look(): Promise<FoundResources> {
     return this.#trusting(await this.progress.task("look at what is there", () => discover(this.account)));
   }
 
-  #trusting(found: Found): Found {
+  #trusting(found: FoundResources): FoundResources {
     if (found.tls?.ca) this.tools.trustCa(found.tls.ca);
     return found;
   }
 
   /** Says so where the nodes' certificate is due for renewal. */
-  remindOfRenewal({ tls }: Found): void {
+  remindOfRenewal({ tls }: FoundResources): void {
     if (tls?.endsOn === undefined) return;
     this.say(`The nodes' certificate ends on ${tls.endsOn}: \`${this.commandLine("up")}\` renews it.`);
   }
 
   /** The cluster, which must exist. Throws `no-such-cluster`. */
-  async existing(): Promise<Cluster> {
+  async existing(): Promise<DeployedCluster> {
     const found = await this.look();
     const { record } = found;
     if (record !== null) return { ...found, record };
@@ -112,9 +112,9 @@ export class Session {
    * Carries out steps one after the other. Resolves with `found` and what later steps need of the changes. Throws the
    * first error, after a line that says how many steps are done, and `advice`.
    */
-  async apply(found: Found, steps: readonly Step[], advice: string): Promise<Found> {
+  async apply(found: FoundResources, steps: readonly DeployStep[], advice: string): Promise<FoundResources> {
     const { loadBundle, issuer } = this.tools;
-    const work: Work = { account: this.account, found: { ...found }, loadBundle, issuer };
+    const work: ApplyContext = { account: this.account, found: { ...found }, loadBundle, issuer };
     for (const [done, step] of steps.entries()) {
       const title = stepText(step, this.account.names);
       try {
@@ -127,7 +127,7 @@ export class Session {
     return this.#trusting(work.found);
   }
 
-  show(steps: readonly Step[]): void {
+  show(steps: readonly DeployStep[]): void {
     for (const step of steps) this.say(`  ${stepText(step, this.account.names)}`);
   }
 

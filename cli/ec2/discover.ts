@@ -15,7 +15,7 @@ import type { Account } from "./account.ts";
 import { awsCode, httpStatus } from "./explain.ts";
 import type {
   ClusterRecord,
-  Found,
+  FoundResources,
   FoundAddress,
   FoundGroup,
   FoundInstance,
@@ -24,7 +24,7 @@ import type {
   FoundVolume,
   IngressRule,
 } from "./model.ts";
-import type { NodeId } from "./names.ts";
+import type { NodeName } from "./names.ts";
 import {
   BUNDLE_TAG,
   CLIENT_PORT,
@@ -41,7 +41,7 @@ import { readRecord } from "./record.ts";
 const TAGS_WITHIN_MS = 30_000;
 
 /** Finds the cluster's resources by tag and by name. Changes nothing. Throws RaftLiteErrors of one line each. */
-export async function discover(account: Account): Promise<Found> {
+export async function discover(account: Account): Promise<FoundResources> {
   const [record, secret, bucket, role, profile, group, interfaces, volumes, addresses, instances] =
     await Promise.all([
       findRecord(account),
@@ -98,12 +98,15 @@ export async function findParameter(account: Account, input: GetParameterRequest
 /** The first line of a certificate's parameter, until the running nodes have been told to fetch it. */
 export const NOT_FETCHED = "Not fetched yet\n";
 
-interface Stored extends Issued {
+interface StoredCertificate extends Issued {
   readonly isFetched: boolean;
 }
 
 /** The key and the first certificate in one of the two parameters; null where it is missing. Throws `bad-tls-file`. */
-export async function findIssued(account: Account, which: "ca" | "certificate"): Promise<Stored | null> {
+export async function findIssued(
+  account: Account,
+  which: "ca" | "certificate",
+): Promise<StoredCertificate | null> {
   const Name = account.names[which];
   const text = await findParameter(account, { Name, WithDecryption: true });
   if (text === undefined) return null;
@@ -131,7 +134,7 @@ async function findTls(account: Account): Promise<FoundTls> {
   };
 }
 
-async function findBucket(account: Account): Promise<Found["bucket"]> {
+async function findBucket(account: Account): Promise<FoundResources["bucket"]> {
   const { bucket } = account;
   // The answer to HEAD has no body, so the status says what a code would.
   const ignoreAbsence = (error: unknown): undefined => {
@@ -316,7 +319,7 @@ function tagOf(tags: readonly Tag[] | undefined, key: string): string | undefine
   return tags?.find(({ Key }) => Key === key)?.Value;
 }
 
-function nodeOf(tags: readonly Tag[] | undefined): NodeId | null {
+function nodeOf(tags: readonly Tag[] | undefined): NodeName | null {
   const id = tagOf(tags, NODE_TAG);
   return isNodeId(id) ? id : null;
 }

@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
 import { discover } from "./discover.ts";
-import type { Found } from "./model.ts";
+import type { FoundResources } from "./model.ts";
 import { nameTaken } from "./names.ts";
-import type { Network } from "./network.ts";
+import type { VpcChoice } from "./network.ts";
 import { architectureOf, findNetwork, zonesOffering } from "./network.ts";
 import { FEWEST_ZONES, placeNodes } from "./placement.ts";
 import { instanceOf } from "./plan.ts";
@@ -16,7 +16,7 @@ import type { Wishes } from "./wanted.ts";
 import { DEFAULT_INSTANCE_TYPE, DEFAULT_NODES } from "./wanted.ts";
 
 /** What one check of the account has shown. */
-export interface Check {
+export interface DoctorCheck {
   readonly name: string;
   readonly verdict: "ok" | "failed" | "unknown";
   /** One line; for a failed check it says what to do. */
@@ -24,7 +24,7 @@ export interface Check {
 }
 
 /** `found` is what later checks need. */
-interface Outcome<T> extends Omit<Check, "name"> {
+interface CheckOutcome<T> extends Omit<DoctorCheck, "name"> {
   readonly found?: T | undefined;
 }
 
@@ -32,8 +32,12 @@ interface Outcome<T> extends Omit<Check, "name"> {
  * Checks whether a cluster of these wishes could be made, or what is missing of an existing one. Changes nothing.
  * Passes each check to `tell` when it is done. A check that fails does not stop the others.
  */
-export async function examine(account: Account, wishes: Wishes, tell: (check: Check) => void): Promise<void> {
-  const check = async <T>(name: string, look: () => Promise<Outcome<T>>): Promise<T | undefined> => {
+export async function examine(
+  account: Account,
+  wishes: Wishes,
+  tell: (check: DoctorCheck) => void,
+): Promise<void> {
+  const check = async <T>(name: string, look: () => Promise<CheckOutcome<T>>): Promise<T | undefined> => {
     const { verdict, text, found } = await look().catch((error: unknown) => {
       if (error instanceof RaftLiteError) return failed<T>(error.message);
       throw error;
@@ -62,7 +66,7 @@ export async function examine(account: Account, wishes: Wishes, tell: (check: Ch
   await check("other permissions", () => checkOthers(account));
 }
 
-async function checkRegion(account: Account): Promise<Outcome<never>> {
+async function checkRegion(account: Account): Promise<CheckOutcome<never>> {
   const { AvailabilityZones = [] } = await account.ec2.describeAvailabilityZones();
   const zones = AvailabilityZones.filter(
     // Local and wavelength zones lack most services of a region.
@@ -75,7 +79,7 @@ async function checkRegion(account: Account): Promise<Outcome<never>> {
   );
 }
 
-async function checkCluster(account: Account): Promise<Outcome<Found>> {
+async function checkCluster(account: Account): Promise<CheckOutcome<FoundResources>> {
   const found = await discover(account);
   const { record, foreign } = found;
   if (foreign[0] !== undefined) return failed(nameTaken(foreign[0]).message, found);
@@ -85,11 +89,11 @@ async function checkCluster(account: Account): Promise<Outcome<Found>> {
   return ok(`${account.cluster} is there, ${launched} of ${size} nodes have an instance`, found);
 }
 
-function countLacking(found: Found | undefined): number {
+function countLacking(found: FoundResources | undefined): number {
   return found?.record?.nodes.filter(({ id }) => instanceOf(found, id) === null).length ?? 0;
 }
 
-async function checkNetwork(account: Account, subnets: readonly string[]): Promise<Outcome<Network>> {
+async function checkNetwork(account: Account, subnets: readonly string[]): Promise<CheckOutcome<VpcChoice>> {
   const network = await findNetwork(account, subnets);
   const zones = [...new Set(network.subnets.map(({ zone }) => zone))].sort();
   const text = `${network.vpcId} with subnets in ${zones.join(", ") || "no zone"}`;
@@ -101,8 +105,8 @@ async function checkInstanceType(
   account: Account,
   instanceType: string,
   nodes: number,
-  network: Network | undefined,
-): Promise<Outcome<LaunchPlace>> {
+  network: VpcChoice | undefined,
+): Promise<CheckOutcome<LaunchPlace>> {
   const architecture = await architectureOf(account, instanceType);
   if (network === undefined) {
     return unknown(`${instanceType} (${architecture}); its zones are not looked at without a network`);
@@ -113,7 +117,11 @@ async function checkInstanceType(
   return ok(`${instanceType} (${architecture}) can be had in ${zones}`, { ...placed[0]!, instanceType });
 }
 
-async function checkVcpus(account: Account, instanceType: string, lacking: number): Promise<Outcome<never>> {
+async function checkVcpus(
+  account: Account,
+  instanceType: string,
+  lacking: number,
+): Promise<CheckOutcome<never>> {
   if (!isStandardFamily(instanceType)) {
     return unknown(`${instanceType} has a quota of its own, which is not looked at`);
   }
@@ -128,13 +136,13 @@ async function checkVcpus(account: Account, instanceType: string, lacking: numbe
   );
 }
 
-async function checkElasticIps(account: Account, needed: number): Promise<Outcome<never>> {
+async function checkElasticIps(account: Account, needed: number): Promise<CheckOutcome<never>> {
   const { quota, used } = await checkAddresses(account, needed);
   if (quota !== null) return ok(`${used} of ${quota} Elastic IPs are used, ${needed} more are needed`);
   return unknown(`${used} are used, ${needed} more are needed, and the quota is not known`);
 }
 
-async function checkOthers(account: Account): Promise<Outcome<never>> {
+async function checkOthers(account: Account): Promise<CheckOutcome<never>> {
   if (account.caller.endsWith(":root")) {
     return ok("the root user may do everything; a user or role of its own is safer");
   }
@@ -146,19 +154,19 @@ async function checkOthers(account: Account): Promise<Outcome<never>> {
     : failed(`not allowed: ${denied.join(", ")}: attach the policy below to ${source}`);
 }
 
-function tried(wasDryRun: boolean): Outcome<never> {
+function tried(wasDryRun: boolean): CheckOutcome<never> {
   if (wasDryRun) return ok("allowed, tried without being carried out");
   return unknown("what stands in for AWS here carried the trial out; it was undone");
 }
 
-function ok<T>(text: string, found?: T): Outcome<T> {
+function ok<T>(text: string, found?: T): CheckOutcome<T> {
   return { verdict: "ok", text, found };
 }
 
-function failed<T>(text: string, found?: T): Outcome<T> {
+function failed<T>(text: string, found?: T): CheckOutcome<T> {
   return { verdict: "failed", text, found };
 }
 
-function unknown(text: string): Outcome<never> {
+function unknown(text: string): CheckOutcome<never> {
   return { verdict: "unknown", text };
 }

@@ -3,9 +3,9 @@ import type { ClusterView } from "../support/cluster-view.ts";
 import { judgeCluster, lagOf } from "../support/cluster-view.ts";
 import type { NodeReport, ReportedStatus } from "../support/node-report.ts";
 import { readStatus } from "../support/node-report.ts";
-import type { Session } from "./deploy-context.ts";
-import type { Cluster } from "./model.ts";
-import type { NodeId } from "./names.ts";
+import type { DeployContext } from "./deploy-context.ts";
+import type { DeployedCluster } from "./model.ts";
+import type { NodeName } from "./names.ts";
 import { CLIENT_PORT } from "./names.ts";
 import { addressOf, instanceOf, interfaceOf } from "./plan.ts";
 import { askOnInstance } from "./remote.ts";
@@ -15,7 +15,7 @@ const CAUGHT_UP_LAG = 1_000;
 
 /** A node's answer, or why there is none. */
 export interface NodeHealth {
-  readonly id: NodeId;
+  readonly id: NodeName;
   /** null: it has no address. */
   readonly url: string | null;
   readonly status: ReportedStatus | null;
@@ -32,7 +32,7 @@ export interface ClusterHealth {
 }
 
 /** The URL by which clients reach a node; null where it has no address. */
-export function urlOf(cluster: Cluster, id: NodeId): string | null {
+export function urlOf(cluster: DeployedCluster, id: NodeName): string | null {
   const address = cluster.record.isPrivate
     ? interfaceOf(cluster, id)?.privateAddress
     : addressOf(cluster, id)?.address;
@@ -41,14 +41,14 @@ export function urlOf(cluster: Cluster, id: NodeId): string | null {
 }
 
 /** As `askCluster`, shown as a task of its own. */
-export function showHealth(session: Session, cluster: Cluster): Promise<ClusterHealth> {
-  return session.progress.task("ask the nodes", () => askCluster(session, cluster));
+export function showHealth(context: DeployContext, cluster: DeployedCluster): Promise<ClusterHealth> {
+  return context.progress.task("ask the nodes", () => askCluster(context, cluster));
 }
 
 /** Asks all nodes at once. */
-export async function askCluster(session: Session, cluster: Cluster): Promise<ClusterHealth> {
+export async function askCluster(context: DeployContext, cluster: DeployedCluster): Promise<ClusterHealth> {
   const ids = cluster.record.nodes.map(({ id }) => id);
-  const reports = await Promise.all(ids.map((id) => askNode(session, cluster, id)));
+  const reports = await Promise.all(ids.map((id) => askNode(context, cluster, id)));
   const view = judgeCluster(reports);
   const nodes = ids.map((id, at): NodeHealth => {
     const report = reports[at]!;
@@ -62,7 +62,11 @@ export async function askCluster(session: Session, cluster: Cluster): Promise<Cl
   return { nodes, view, isBlind: nodes.every(({ status }) => status === null) };
 }
 
-async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId): Promise<NodeReport> {
+async function askNode(
+  { account, tools }: DeployContext,
+  cluster: DeployedCluster,
+  id: NodeName,
+): Promise<NodeReport> {
   const url = urlOf(cluster, id);
   if (url === null) return { url: "", status: null, reason: "has no address" };
   const report = await tools.report(url);
@@ -89,7 +93,7 @@ function isCaughtUp({ status, lag }: NodeHealth): boolean {
 }
 
 /** The node says that its data directory was wiped or is an older copy: these refusals end with `--replace ID`. */
-export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeId): boolean {
+export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeName): boolean {
   return nodes.some((node) => node.id === id && node.status?.problem?.endsWith(`--replace ${id}`));
 }
 
@@ -98,12 +102,12 @@ export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeId): boole
  * each start, and so does a wiped one that has `--join`. Only its log tells that from other causes.
  */
 export function badVolumeText(
-  session: Session,
-  cluster: Cluster,
+  context: DeployContext,
+  cluster: DeployedCluster,
   health: ClusterHealth,
-  id: NodeId,
+  id: NodeName,
 ): string | null {
-  const line = (words: string): string => `\`${session.commandLine(words)}\``;
+  const line = (words: string): string => `\`${context.commandLine(words)}\``;
   const remedy = `${line(`replace ${id} --keep-id`)} brings it back with its id and addresses, and --new-node instead starts a new node in its place`;
   if (isRefusedForItsData(health, id))
     return `the data volume of ${id} was wiped or is an older copy: ${remedy}`;
@@ -113,13 +117,13 @@ export function badVolumeText(
 }
 
 /** The nodes other than `node` that have not caught up, each in words. */
-export function othersBehind({ nodes }: ClusterHealth, node: NodeId): string[] {
+export function othersBehind({ nodes }: ClusterHealth, node: NodeName): string[] {
   const behind = nodes.filter((other) => other.id !== node && !isCaughtUp(other));
   return behind.map(({ id, reason }) => `${id} ${reason || "is behind"}`);
 }
 
 /** What is missing until a leader is known and the nodes of `ids` have caught up; "": nothing. */
-export function missing({ nodes, view }: ClusterHealth, ids: readonly NodeId[]): string {
+export function missing({ nodes, view }: ClusterHealth, ids: readonly NodeName[]): string {
   const wanted = nodes.filter(({ id }) => ids.includes(id));
   const silent = wanted.filter(({ status }) => status === null);
   if (silent.length > 0) return silent.map(({ id, reason }) => `${id}: ${reason}`).join(", ");

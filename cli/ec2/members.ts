@@ -1,20 +1,24 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { parseJson } from "../../shared/json.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
-import type { Session } from "./deploy-context.ts";
+import type { DeployContext } from "./deploy-context.ts";
 import type { ClusterHealth } from "./health.ts";
 import { urlOf } from "./health.ts";
-import type { Cluster, ClusterRecord, PlacedNode } from "./model.ts";
-import type { NodeId } from "./names.ts";
+import type { DeployedCluster, ClusterRecord, PlacedNode } from "./model.ts";
+import type { NodeName } from "./names.ts";
 import { isNodeId, nextNodeId } from "./names.ts";
 import { askOnInstance } from "./remote.ts";
 
 type Members = readonly MemberStatus[];
 
 /** The members as a node other than `except` tells them; null where none does. */
-function askMembers(session: Session, cluster: Cluster, except?: NodeId): Promise<Members | null> {
+function askMembers(
+  context: DeployContext,
+  cluster: DeployedCluster,
+  except?: NodeName,
+): Promise<Members | null> {
   const asked = cluster.record.nodes.filter(({ id }) => id !== except);
-  const answers = asked.map(({ id }) => askNode(session, cluster, id));
+  const answers = asked.map(({ id }) => askNode(context, cluster, id));
   return Promise.any(answers).catch(({ errors }: AggregateError) => {
     const unforeseen = errors.find((one) => !(one instanceof RaftLiteError));
     if (unforeseen !== undefined) throw unforeseen;
@@ -22,7 +26,11 @@ function askMembers(session: Session, cluster: Cluster, except?: NodeId): Promis
   });
 }
 
-async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId): Promise<Members> {
+async function askNode(
+  { account, tools }: DeployContext,
+  cluster: DeployedCluster,
+  id: NodeName,
+): Promise<Members> {
   const url = urlOf(cluster, id);
   if (url === null) throw new RaftLiteError("unreachable", `${id} has no address`);
   return tools.members(url).catch(async (error: unknown) => {
@@ -38,21 +46,21 @@ async function askNode({ account, tools }: Session, cluster: Cluster, id: NodeId
  * Sets `isFounded` in the record once all of its nodes are members. Instances that start from then on are told to join.
  * Before that they may still have to found the cluster.
  */
-export async function markFounded(session: Session, cluster: Cluster): Promise<ClusterRecord> {
+export async function markFounded(context: DeployContext, cluster: DeployedCluster): Promise<ClusterRecord> {
   const { record } = cluster;
   if (record.isFounded) return record;
-  const members = await session.progress.task("ask for the members", () => askMembers(session, cluster));
+  const members = await context.progress.task("ask for the members", () => askMembers(context, cluster));
   const isFounded = record.nodes.every(({ id }) => members?.some((member) => member.id === id));
   return isFounded ? { ...record, isFounded } : record;
 }
 
 /** Adds nodes to the record until it has `count`, each in the zone that has the fewest. Throws `not-founded`. */
 export async function withMoreNodes(
-  session: Session,
-  cluster: Cluster,
+  context: DeployContext,
+  cluster: DeployedCluster,
   count: number,
 ): Promise<ClusterRecord> {
-  const members = await requireMembers(session, cluster);
+  const members = await requireMembers(context, cluster);
   const nodes = [...cluster.record.nodes];
   const countIn = (zone: string): number => nodes.filter((one) => one.zone === zone).length;
   while (nodes.length < count) {
@@ -65,16 +73,20 @@ export async function withMoreNodes(
 /** What the cluster is to be with a new node. */
 export interface Replacement {
   readonly record: ClusterRecord;
-  readonly node: NodeId;
+  readonly node: NodeName;
 }
 
 /** Puts a new node into the record, in the place of one whose data is lost. Throws `not-founded`. */
-export async function withNewNode(session: Session, cluster: Cluster, lost: NodeId): Promise<Replacement> {
+export async function withNewNode(
+  context: DeployContext,
+  cluster: DeployedCluster,
+  lost: NodeName,
+): Promise<Replacement> {
   const { record } = cluster;
-  const members = await requireMembers(session, cluster, lost);
+  const members = await requireMembers(context, cluster, lost);
   const id = newId(record.nodes, members);
   // If the lost node had not joined yet, the new one replaces the member that the lost one was to replace.
-  const isMember = (one: NodeId | null): boolean => members.some((member) => member.id === one);
+  const isMember = (one: NodeName | null): boolean => members.some((member) => member.id === one);
   const nodes = record.nodes.map((one) => {
     if (one.id !== lost) return one;
     return newcomer(one, id, [lost, one.joins?.replaces ?? null].find(isMember) ?? null);
@@ -83,9 +95,13 @@ export async function withNewNode(session: Session, cluster: Cluster, lost: Node
 }
 
 /** A cluster takes in new nodes only when all its founders are members. */
-export async function requireMembers(session: Session, cluster: Cluster, except?: NodeId): Promise<Members> {
-  const members = await session.progress.task("ask for the members", () =>
-    askMembers(session, cluster, except),
+export async function requireMembers(
+  context: DeployContext,
+  cluster: DeployedCluster,
+  except?: NodeName,
+): Promise<Members> {
+  const members = await context.progress.task("ask for the members", () =>
+    askMembers(context, cluster, except),
   );
   // A node that comes back under its id is no member for a while.
   const founders = cluster.record.nodes.filter(({ joins, rejoin }) => !joins && !rejoin);
@@ -97,23 +113,23 @@ export async function requireMembers(session: Session, cluster: Cluster, except?
       : `${missing.map(({ id }) => id).join(", ")} never joined the others`;
   throw new RaftLiteError(
     "not-founded",
-    `a new node can only join a cluster that is complete and serves, and ${why}: see \`${session.commandLine("status")}\``,
+    `a new node can only join a cluster that is complete and serves, and ${why}: see \`${context.commandLine("status")}\``,
   );
 }
 
-function newId(nodes: readonly PlacedNode[], members: Members): NodeId {
+function newId(nodes: readonly PlacedNode[], members: Members): NodeName {
   return nextNodeId([...nodes, ...members].map(({ id }) => id).filter(isNodeId));
 }
 
-function newcomer({ subnetId, zone }: PlacedNode, id: NodeId, replaces: NodeId | null): PlacedNode {
+function newcomer({ subnetId, zone }: PlacedNode, id: NodeName, replaces: NodeName | null): PlacedNode {
   return { id, subnetId, zone, privateAddress: null, joins: { replaces } };
 }
 
 /** Which of these nodes were added, or came back under their id, and are not voters yet, in words; "": none. */
 export async function lackingMembers(
-  session: Session,
-  cluster: Cluster,
-  ids: readonly NodeId[],
+  context: DeployContext,
+  cluster: DeployedCluster,
+  ids: readonly NodeName[],
   health: ClusterHealth,
 ): Promise<string> {
   const added = cluster.record.nodes.filter(({ id, joins, rejoin }) => (joins || rejoin) && ids.includes(id));
@@ -121,7 +137,7 @@ export async function lackingMembers(
   for (const { id, rejoin } of added) {
     // The list has the earlier member of this id until the new node has the cluster's log.
     const own = health.nodes.find((node) => node.id === id)?.status;
-    const members = rejoin && own?.clusterId === undefined ? null : await askMembers(session, cluster, id);
+    const members = rejoin && own?.clusterId === undefined ? null : await askMembers(context, cluster, id);
     if (!members?.some((one) => one.id === id && one.role === "voter")) lacking.push(`${id}: no member yet`);
   }
   return lacking.join(", ");

@@ -1,5 +1,5 @@
 import type { InstanceStateName } from "@aws-sdk/client-ec2";
-import type { NodeId } from "./names.ts";
+import type { NodeName } from "./names.ts";
 
 /** One release of this project as instances get it: a file in S3 named after its hash. */
 export interface BundleName {
@@ -11,7 +11,7 @@ export interface BundleName {
 
 /** Where a node lives. It is decided once: an interface and a volume cannot move to another zone. */
 export interface PlacedNode {
-  readonly id: NodeId;
+  readonly id: NodeName;
   readonly subnetId: string;
   readonly zone: string;
   /**
@@ -20,7 +20,7 @@ export interface PlacedNode {
    */
   readonly privateAddress: string | null;
   /** Of a node that was added to a living cluster: the member whose place it takes, or null. */
-  readonly joins?: { readonly replaces: NodeId | null };
+  readonly joins?: { readonly replaces: NodeName | null };
   /** Of a node that `replace --keep-id` was given for. */
   readonly rejoin?: Rejoin;
 }
@@ -80,7 +80,7 @@ export interface FoundGroup {
 
 export interface FoundInterface {
   readonly id: string;
-  readonly node: NodeId | null;
+  readonly node: NodeName | null;
   readonly zone: string;
   readonly privateAddress: string;
   readonly instanceId: string | null;
@@ -92,7 +92,7 @@ export interface FoundInterface {
 
 export interface FoundVolume {
   readonly id: string;
-  readonly node: NodeId | null;
+  readonly node: NodeName | null;
   readonly zone: string;
   readonly sizeGb: number;
   readonly instanceId: string | null;
@@ -100,7 +100,7 @@ export interface FoundVolume {
 
 export interface FoundAddress {
   readonly allocationId: string;
-  readonly node: NodeId | null;
+  readonly node: NodeName | null;
   readonly address: string;
   readonly interfaceId: string | null;
   readonly associationId: string | null;
@@ -108,7 +108,7 @@ export interface FoundAddress {
 
 export interface FoundInstance {
   readonly id: string;
-  readonly node: NodeId | null;
+  readonly node: NodeName | null;
   readonly state: InstanceStateName;
   readonly instanceType: string;
   /** SHA-256 of the bundle it runs. */
@@ -127,7 +127,7 @@ export interface FoundTls {
 }
 
 /** The resources of a cluster, as AWS shows them, without terminated instances, which AWS shows for an hour. */
-export interface Found {
+export interface FoundResources {
   readonly record: ClusterRecord | null;
   readonly hasSecret: boolean;
   /** Not looked for where the record is of a cluster without TLS. */
@@ -145,6 +145,6 @@ export interface Found {
 }
 
 /** What is found of a cluster that has a record. */
-export interface Cluster extends Found {
+export interface DeployedCluster extends FoundResources {
   readonly record: ClusterRecord;
 }

@@ -19,18 +19,18 @@ export const REPLACED_TAG = "raft-replaced";
 export const BUNDLE_TAG = "raft-bundle";
 
 /** A letter. Once all were used, a number follows: A1. */
-export type NodeId = string;
+export type NodeName = string;
 /** The nodes that found a cluster. */
-export const NODE_IDS: readonly NodeId[] = ["A", "B", "C", "D", "E"];
+export const NODE_IDS: readonly NodeName[] = ["A", "B", "C", "D", "E"];
 
 const LETTERS = 26;
 
-export function isNodeId(text: unknown): text is NodeId {
+export function isNodeId(text: unknown): text is NodeName {
   return typeof text === "string" && /^[A-Z]([1-9]\d{0,3})?$/.test(text);
 }
 
 /** The order in which ids are given: a new node has a higher one than all nodes before it. */
-export function rankOf(id: NodeId): number {
+export function rankOf(id: NodeName): number {
   return Number(id.slice(1)) * LETTERS + id.charCodeAt(0) - "A".charCodeAt(0);
 }
 
@@ -38,7 +38,7 @@ export function rankOf(id: NodeId): number {
  * The id after the highest of these. It was never used: a node that replaces another one has a higher id than all before
  * it, and a cluster refuses the ids of nodes that were removed.
  */
-export function nextNodeId(ids: readonly NodeId[]): NodeId {
+export function nextNodeId(ids: readonly NodeName[]): NodeName {
   const next = Math.max(...ids.map(rankOf)) + 1;
   const round = Math.floor(next / LETTERS);
   return String.fromCharCode("A".charCodeAt(0) + (next % LETTERS)) + (round === 0 ? "" : round);

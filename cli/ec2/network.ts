@@ -3,7 +3,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
 import type { SubnetChoice } from "./placement.ts";
 
-export interface Network {
+export interface VpcChoice {
   readonly vpcId: string;
   readonly subnets: readonly SubnetChoice[];
 }
@@ -12,7 +12,7 @@ export interface Network {
  * The subnets that nodes may be placed in: those given, or those of the region's default network. Throws an error of
  * one line where there are none, or they belong to several networks.
  */
-export async function findNetwork(account: Account, given: readonly string[]): Promise<Network> {
+export async function findNetwork(account: Account, given: readonly string[]): Promise<VpcChoice> {
   if (given.length > 0) return givenNetwork(account, given);
   const { Vpcs = [] } = await account.ec2.describeVpcs({
     Filters: [{ Name: "is-default", Values: ["true"] }],
@@ -31,7 +31,7 @@ export async function findNetwork(account: Account, given: readonly string[]): P
   return { vpcId, subnets: subnets.map(choiceOf) };
 }
 
-async function givenNetwork(account: Account, given: readonly string[]): Promise<Network> {
+async function givenNetwork(account: Account, given: readonly string[]): Promise<VpcChoice> {
   const subnets = await findSubnets(account, [{ Name: "subnet-id", Values: [...given] }]);
   const missing = given.filter((id) => !subnets.some(({ SubnetId }) => SubnetId === id));
   if (missing.length > 0) {

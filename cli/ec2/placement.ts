@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { PlacedNode } from "./model.ts";
-import type { NodeId } from "./names.ts";
+import type { NodeName } from "./names.ts";
 import { NODE_IDS } from "./names.ts";
 
 export interface SubnetChoice {
@@ -16,7 +16,7 @@ export interface PlacementWish {
   readonly offered: ReadonlySet<string>;
   readonly instanceType: string;
   /** The zones of existing data volumes. Their nodes are placed there, because a volume cannot move. */
-  readonly kept: ReadonlyMap<NodeId, string>;
+  readonly kept: ReadonlyMap<NodeName, string>;
 }
 
 export const FEWEST_ZONES = 3;
@@ -50,7 +50,7 @@ export function placeNodes({ nodes, subnets, offered, instanceType, kept }: Plac
         "take another --instance-type, such as t3.small, or another --region",
     );
   }
-  const placed = new Map<NodeId, string>();
+  const placed = new Map<NodeName, string>();
   const nodesIn = (zone: string): number => [...placed.values()].filter((one) => one === zone).length;
   for (const id of ids) {
     const zone = kept.get(id);

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type {
   ClusterRecord,
-  Found,
+  FoundResources,
   FoundAddress,
   FoundInstance,
   FoundInterface,
@@ -9,9 +9,9 @@ import type {
   PlacedNode,
   Rejoin,
 } from "./model.ts";
-import type { NodeId } from "./names.ts";
+import type { NodeName } from "./names.ts";
 import { nameTaken, rankOf } from "./names.ts";
-import type { Plan, Step } from "./steps.ts";
+import type { DeployPlan, DeployStep } from "./steps.ts";
 
 /** Makes a command line of the words after `ec2`. */
 type CommandLine = (words: string) => string;
@@ -24,7 +24,7 @@ export interface Wanted {
   /** The inline policy of the instances' role. */
   readonly rolePolicy: string;
   /** This node gets a volume and an instance although its data is lost. Only `replace --keep-id` names one. */
-  readonly rejoining?: NodeId | undefined;
+  readonly rejoining?: NodeName | undefined;
   /** For the command lines in messages. */
   readonly line?: CommandLine;
 }
@@ -33,7 +33,7 @@ export interface Wanted {
  * The steps from what is found to the wanted cluster, in their order. Pure. A resource that fits is not made again, and
  * one that the user has added is not touched. Throws an error of one line where the cluster cannot be made.
  */
-export function planUp(wanted: Wanted, found: Found): Plan {
+export function planUp(wanted: Wanted, found: FoundResources): DeployPlan {
   if (found.foreign[0] !== undefined) throw nameTaken(found.foreign[0]);
   const { record, rejoining, line } = wanted;
   const lost = record.nodes.map(({ id }) => id).filter((id) => id !== rejoining && hasLostData(id, found));
@@ -44,7 +44,7 @@ export function planUp(wanted: Wanted, found: Found): Plan {
   const needsCertificate =
     places.some(({ kind }) => kind === "create-interface" || kind === "allocate-address") ||
     nodes.some(({ id }) => !isCertified(found, id));
-  const steps: Step[] = [
+  const steps: DeployStep[] = [
     ...planIdentity(wanted, found),
     ...planGroup(wanted, found),
     ...planFormerNodes(record, found),
@@ -76,7 +76,7 @@ export function planUp(wanted: Wanted, found: Found): Plan {
 }
 
 /** A secret and a profile can be made again under the same name, but running instances do not get the new ones. */
-function notesOnCredentials({ hasSecret, profile, instances }: Found): string[] {
+function notesOnCredentials({ hasSecret, profile, instances }: FoundResources): string[] {
   if (instances.length === 0) return [];
   const notes: string[] = [];
   if (!hasSecret) {
@@ -95,8 +95,8 @@ function notesOnCredentials({ hasSecret, profile, instances }: Found): string[] 
   return notes;
 }
 
-function planIdentity({ record, rolePolicy }: Wanted, found: Found): Step[] {
-  const steps: Step[] = [];
+function planIdentity({ record, rolePolicy }: Wanted, found: FoundResources): DeployStep[] {
+  const steps: DeployStep[] = [];
   if (JSON.stringify(found.record) !== JSON.stringify(record)) {
     steps.push({ kind: "write-record", record, isNew: found.record === null });
   }
@@ -113,9 +113,9 @@ function planIdentity({ record, rolePolicy }: Wanted, found: Found): Step[] {
   return steps;
 }
 
-function planGroup({ record, clientCidrs }: Wanted, found: Found): Step[] {
+function planGroup({ record, clientCidrs }: Wanted, found: FoundResources): DeployStep[] {
   const { group } = found;
-  const steps: Step[] = group === null ? [{ kind: "create-group", vpcId: record.vpcId }] : [];
+  const steps: DeployStep[] = group === null ? [{ kind: "create-group", vpcId: record.vpcId }] : [];
   const isOpen = group?.rules.some(({ kind }) => kind === "peers");
   if (!isOpen) steps.push({ kind: "open-port", rule: { kind: "peers" } });
   return [...steps, ...planAuthorize(clientCidrs ?? [], true, found)];
@@ -125,13 +125,13 @@ function planGroup({ record, clientCidrs }: Wanted, found: Found): Step[] {
  * Whether a new node has replaced this one. A node with a higher id than all in the record is being added by another run,
  * whose record is not shown here yet.
  */
-export function isFormerNode(node: NodeId | null, { nodes }: ClusterRecord): node is NodeId {
+export function isFormerNode(node: NodeName | null, { nodes }: ClusterRecord): node is NodeName {
   if (node === null || nodes.some(({ id }) => id === node)) return false;
   return nodes.some(({ id }) => rankOf(id) > rankOf(node));
 }
 
 /** Whether the node is to join the others and was never started. */
-export function isNewcomer({ id, joins }: PlacedNode, found: Found): boolean {
+export function isNewcomer({ id, joins }: PlacedNode, found: FoundResources): boolean {
   return joins !== undefined && (interfaceOf(found, id)?.generation ?? 0) === 0;
 }
 
@@ -139,7 +139,10 @@ export function isNewcomer({ id, joins }: PlacedNode, found: Found): boolean {
  * Steps for what is left of nodes that were replaced. Their network interfaces stay until `destroy`: the other nodes have
  * the private addresses in their lists, and would refuse another node that answers there.
  */
-function planFormerNodes(record: ClusterRecord, { instances, addresses, volumes }: Found): Step[] {
+function planFormerNodes(
+  record: ClusterRecord,
+  { instances, addresses, volumes }: FoundResources,
+): DeployStep[] {
   const living = instances.filter(
     ({ node, state }) => isFormerNode(node, record) && state !== "shutting-down",
   );
@@ -147,17 +150,17 @@ function planFormerNodes(record: ClusterRecord, { instances, addresses, volumes 
     ...(living.length > 0 ? [{ kind: "terminate-instances" as const, instances: living }] : []),
     ...addresses
       .filter(({ node }) => isFormerNode(node, record))
-      .map(({ allocationId, address }): Step => ({ kind: "release-address", allocationId, address })),
-    ...volumes.flatMap(({ id: volumeId, node }): Step[] =>
+      .map(({ allocationId, address }): DeployStep => ({ kind: "release-address", allocationId, address })),
+    ...volumes.flatMap(({ id: volumeId, node }): DeployStep[] =>
       isFormerNode(node, record) ? [{ kind: "retire-volume", node, volumeId }] : [],
     ),
   ];
 }
 
 /** Steps for what a node keeps when its instance is replaced: addresses and data. */
-function planPlace(record: ClusterRecord, placed: PlacedNode, found: Found): Step[] {
+function planPlace(record: ClusterRecord, placed: PlacedNode, found: FoundResources): DeployStep[] {
   const node = placed.id;
-  const steps: Step[] = [];
+  const steps: DeployStep[] = [];
   const own = interfaceOf(found, node);
   if (own === null) steps.push({ kind: "create-interface", node });
   if (own === null ? placed.privateAddress === null : own.privateAddress !== placed.privateAddress) {
@@ -182,19 +185,19 @@ function planPlace(record: ClusterRecord, placed: PlacedNode, found: Found): Ste
  * The node has run before, and its volume is gone or was given up. Its votes and entries are lost, so the cluster
  * refuses it.
  */
-export function hasLostData(node: NodeId, found: Found): boolean {
+export function hasLostData(node: NodeName, found: FoundResources): boolean {
   if (rejoinOf(found, node)?.stage === "asked") return true;
   return volumeOf(found, node) === null && (interfaceOf(found, node)?.generation ?? 0) > 0;
 }
 
-export function rejoinOf({ record }: Found, node: NodeId): Rejoin | undefined {
+export function rejoinOf({ record }: FoundResources, node: NodeName): Rejoin | undefined {
   return record?.nodes.find(({ id }) => id === node)?.rejoin;
 }
 
 /** For a node that `hasLostData`. */
 export function lostDataText(
-  node: NodeId,
-  found: Found,
+  node: NodeName,
+  found: FoundResources,
   line: CommandLine = (words) => `raft-lite ec2 ${words}`,
 ): string {
   const keepId = `\`${line(`replace ${node} --keep-id`)}\``;
@@ -209,15 +212,15 @@ export function lostDataText(
 }
 
 /** Throws `data-volume-lost` for a node that has run and whose volume is gone. */
-export function refuseLostData(node: NodeId, found: Found, line?: CommandLine): void {
+export function refuseLostData(node: NodeName, found: FoundResources, line?: CommandLine): void {
   if (hasLostData(node, found)) throw new RaftLiteError("data-volume-lost", lostDataText(node, found, line));
 }
 
-function planInstance({ id: node }: PlacedNode, found: Found): Step[] {
+function planInstance({ id: node }: PlacedNode, found: FoundResources): DeployStep[] {
   const own = interfaceOf(found, node);
   const instance = instanceOf(found, node);
   const volume = volumeOf(found, node);
-  const steps: Step[] = [];
+  const steps: DeployStep[] = [];
   if (instance === null || instance.state === "shutting-down") {
     steps.push({ kind: "run-instance", node });
   } else if (instance.state === "stopped" || instance.state === "stopping") {
@@ -234,24 +237,28 @@ function planInstance({ id: node }: PlacedNode, found: Found): Step[] {
  * The steps of `replace` before `planUp` gives the node a new instance. None where an earlier `replace` was interrupted
  * after it had ended the instance: `planUp` continues there.
  */
-export function planReplace(node: NodeId, found: Found): Step[] {
+export function planReplace(node: NodeName, found: FoundResources): DeployStep[] {
   const own = interfaceOf(found, node);
   const instance = instanceOf(found, node);
   if (instance === null) return [];
-  const ending: Step = { kind: "terminate-instances", instances: [{ id: instance.id, node }] };
+  const ending: DeployStep = { kind: "terminate-instances", instances: [{ id: instance.id, node }] };
   if (own === null || own.replaced === instance.id) return [ending];
   if (own.replaced !== null) return [];
   return [{ kind: "begin-replacement", node, instanceId: instance.id }, ending];
 }
 
 /** Admits clients from `cidrs` alone, or with `keepOthers` also from where they may come now. */
-export function planAuthorize(cidrs: readonly string[], keepOthers: boolean, { group }: Found): Step[] {
+export function planAuthorize(
+  cidrs: readonly string[],
+  keepOthers: boolean,
+  { group }: FoundResources,
+): DeployStep[] {
   const rules = (group?.rules ?? []).filter((rule) => rule.kind === "clients");
   const added = cidrs.filter((cidr) => !rules.some((rule) => rule.cidr === cidr));
   const removed = keepOthers ? [] : rules.filter(({ cidr }) => !cidrs.includes(cidr));
   return [
-    ...added.map((cidr): Step => ({ kind: "open-port", rule: { kind: "clients", cidr } })),
-    ...removed.map((rule): Step => ({ kind: "close-port", rule })),
+    ...added.map((cidr): DeployStep => ({ kind: "open-port", rule: { kind: "clients", cidr } })),
+    ...removed.map((rule): DeployStep => ({ kind: "close-port", rule })),
   ];
 }
 
@@ -259,8 +266,8 @@ export function planAuthorize(cidrs: readonly string[], keepOthers: boolean, { g
  * Deletes all that is found. A resource goes after those that use it, and the record goes last, so that an interrupted
  * run can be continued.
  */
-export function planDestroy(found: Found, deleteData: boolean): Step[] {
-  const steps: Step[] = [];
+export function planDestroy(found: FoundResources, deleteData: boolean): DeployStep[] {
+  const steps: DeployStep[] = [];
   const instances = found.instances.map(({ id, node }) => ({ id, node }));
   if (instances.length > 0) steps.push({ kind: "terminate-instances", instances });
   for (const { allocationId, address } of found.addresses) {
@@ -284,24 +291,24 @@ export function planDestroy(found: Found, deleteData: boolean): Step[] {
 }
 
 /** The IP addresses that the node has so far. */
-export function hostsOfNode(found: Found, node: NodeId): string[] {
+export function hostsOfNode(found: FoundResources, node: NodeName): string[] {
   const hosts = [interfaceOf(found, node)?.privateAddress, addressOf(found, node)?.address];
   return hosts.filter((host) => host !== undefined);
 }
 
 /** Whether the certificate names the node, and is not due for renewal. */
-export function isCertified(found: Found, node: NodeId): boolean {
+export function isCertified(found: FoundResources, node: NodeName): boolean {
   if (found.tls?.endsOn !== undefined) return false;
   return hostsOfNode(found, node).every((host) => found.tls?.hosts?.includes(host));
 }
 
-export function interfaceOf(found: Found, node: NodeId): FoundInterface | null {
+export function interfaceOf(found: FoundResources, node: NodeName): FoundInterface | null {
   const own = found.interfaces.filter((one) => one.node === node);
   return own.find(({ instanceId }) => instanceId !== null) ?? own[0] ?? null;
 }
 
 /** The node's public address: the one in use, or else its first. */
-export function addressOf(found: Found, node: NodeId): FoundAddress | null {
+export function addressOf(found: FoundResources, node: NodeName): FoundAddress | null {
   const own = found.addresses.filter((one) => one.node === node);
   return own.find(({ interfaceId }) => interfaceId !== null) ?? own[0] ?? null;
 }
@@ -310,7 +317,7 @@ export function addressOf(found: Found, node: NodeId): FoundAddress | null {
  * Throws where several volumes have the node's id and not exactly one is in use: only the user can tell which one holds
  * the node's data.
  */
-export function volumeOf(found: Found, node: NodeId): FoundVolume | null {
+export function volumeOf(found: FoundResources, node: NodeName): FoundVolume | null {
   const own = found.volumes.filter((one) => one.node === node);
   if (own.length <= 1) return own[0] ?? null;
   const used = own.filter(({ instanceId }) => instanceId !== null);
@@ -326,7 +333,7 @@ export function volumeOf(found: Found, node: NodeId): FoundVolume | null {
  * The node's living instance, or else one that is shutting down. AWS's console copies tags to an instance made by "more
  * like this". So of several the one on the node's interface is meant, which holds one instance at a time.
  */
-export function instanceOf(found: Found, node: NodeId): FoundInstance | null {
+export function instanceOf(found: FoundResources, node: NodeName): FoundInstance | null {
   const own = found.instances.filter((one) => one.node === node);
   const living = own.filter(({ state }) => state !== "shutting-down");
   const attached = interfaceOf(found, node)?.instanceId;
@@ -334,7 +341,7 @@ export function instanceOf(found: Found, node: NodeId): FoundInstance | null {
 }
 
 /** What is found once these instances are terminated: their interfaces and volumes are free. */
-export function withoutInstances(found: Found, ids: readonly string[]): Found {
+export function withoutInstances(found: FoundResources, ids: readonly string[]): FoundResources {
   const freed = <T extends { readonly instanceId: string | null }>(one: T): T =>
     one.instanceId !== null && ids.includes(one.instanceId) ? { ...one, instanceId: null } : one;
   return {

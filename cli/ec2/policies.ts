@@ -6,7 +6,7 @@ import { BUNDLE_TAG, bundleKey, CLUSTER_TAG, GENERATION_TAG, REPLACED_TAG, resou
  * The IAM policies of a cluster. AWS's Service Authorization Reference says which resources and conditions an action
  * supports. An action that supports no resources is allowed on `*`, and then for one region only.
  */
-export interface Statement {
+export interface PolicyStatement {
   readonly Sid: string;
   readonly Effect: "Allow";
   readonly Action: string | readonly string[];
@@ -14,7 +14,7 @@ export interface Statement {
   readonly Condition?: Readonly<Record<string, Readonly<Record<string, string | readonly string[]>>>>;
 }
 
-export type Place = Pick<Account, "id" | "region" | "partition" | "cluster">;
+export type PolicyScope = Pick<Account, "id" | "region" | "partition" | "cluster">;
 
 /** EC2's quota of vCPUs for on-demand instances of the standard families (A, C, D, H, I, M, R, T, Z). */
 export const VCPU_QUOTA = "L-1216C47A";
@@ -27,7 +27,7 @@ export const RUN_SHELL_DOCUMENT = "AWS-RunShellScript";
  * AmazonSSMManagedInstanceCore would let every instance read every parameter of the account, other clusters' secrets
  * too.
  */
-export function instancePolicy(place: Place): string {
+export function instancePolicy(place: PolicyScope): string {
   const { bucket, secret, certificate } = resourceNames(place.cluster, place.id, place.region);
   // A parameter's name begins with a slash.
   const parameters = [secret, certificate].map((name) => arn(place, "ssm", `parameter${name}`));
@@ -63,11 +63,11 @@ export function trustPolicy(partition: string): string {
  * The least that the user of `ec2` must be allowed, as indented JSON text, for one cluster in one region. It fits in
  * one managed policy: 6,144 characters, not counting white space.
  */
-export function operatorPolicy(place: Place): string {
+export function operatorPolicy(place: PolicyScope): string {
   return policyText(operatorStatements(place), 2);
 }
 
-export function operatorStatements(place: Place): Statement[] {
+export function operatorStatements(place: PolicyScope): PolicyStatement[] {
   const { id: account, region, partition, cluster } = place;
   const names = resourceNames(cluster, account, region);
   const iam = (resource: string) => `arn:${partition}:iam::${account}:${resource}`;
@@ -224,7 +224,7 @@ function allow(
   action: readonly string[],
   resource: readonly string[] = ["*"],
   equals?: Readonly<Record<string, string | readonly string[]>>,
-): Statement {
+): PolicyStatement {
   return {
     Sid: sid,
     Effect: "Allow",
@@ -239,11 +239,11 @@ function oneOrMany(list: readonly string[]): string | readonly string[] {
   return list.length === 1 ? list[0]! : list;
 }
 
-function policyText(statements: readonly Statement[], indent?: number): string {
+function policyText(statements: readonly PolicyStatement[], indent?: number): string {
   return JSON.stringify({ Version: "2012-10-17", Statement: statements }, null, indent);
 }
 
-function arn({ partition, region, id }: Place, service: string, resource: string): string {
+function arn({ partition, region, id }: PolicyScope, service: string, resource: string): string {
   return `arn:${partition}:${service}:${region}:${id}:${resource}`;
 }
 

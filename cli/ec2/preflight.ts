@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
-import type { Cluster } from "./model.ts";
+import type { DeployedCluster } from "./model.ts";
 import { addressOf, instanceOf, isFormerNode } from "./plan.ts";
 import { tryLaunch } from "./trials.ts";
 
@@ -8,7 +8,7 @@ import { tryLaunch } from "./trials.ts";
  * Checks before the first step what would otherwise fail half way, as far as AWS answers without doing it: whether the
  * instances may be started, and whether enough addresses are left. Throws an error of one line.
  */
-export async function preflight(account: Account, cluster: Cluster): Promise<void> {
+export async function preflight(account: Account, cluster: DeployedCluster): Promise<void> {
   const { nodes, instanceType, isPrivate } = cluster.record;
   const lacking = nodes.find(({ id }) => instanceOf(cluster, id) === null);
   if (lacking !== undefined) await tryLaunch(account, { ...lacking, instanceType });

@@ -11,7 +11,7 @@ export interface OutputStream {
   on?(event: "error", listener: () => void): unknown;
 }
 
-interface Running {
+interface RunningTask {
   readonly title: string;
   readonly startedAt: number;
   detail: string;
@@ -31,13 +31,13 @@ const STILL_RUNNING_AFTER_MS = 10_000;
  * Shows tasks and how long they take. On a terminal the running ones are at the bottom, and each moves up when it is
  * done. Elsewhere each gets a plain line when it is done. Lines that were written stay.
  */
-export class Progress {
+export class TaskDisplay {
   readonly #stream: OutputStream;
   readonly #now: () => number;
   readonly #paint: (text: string, color: keyof typeof COLORS) => string;
   readonly #view: LiveView | null;
   readonly #timer: NodeJS.Timeout;
-  readonly #running = new Set<Running>();
+  readonly #running = new Set<RunningTask>();
   #frame = 0;
   #isClosed = false;
 
@@ -59,7 +59,7 @@ export class Progress {
   /** Runs `work` and shows it under `title`, with the newest text given to `note`. Settles as `work` does. */
   async task<T>(title: string, work: (note: (detail: string) => void) => Promise<T>): Promise<T> {
     const startedAt = this.#now();
-    const running: Running = { title, startedAt, detail: "", saidAt: startedAt };
+    const running: RunningTask = { title, startedAt, detail: "", saidAt: startedAt };
     this.#running.add(running);
     this.#draw();
     try {
@@ -87,7 +87,7 @@ export class Progress {
     this.#isClosed = true;
   }
 
-  #end(running: Running, outcome: string): void {
+  #end(running: RunningTask, outcome: string): void {
     if (!this.#running.delete(running)) return;
     const time = this.#paint(this.#elapsed(running), "dim");
     const text = `${outcome}${describe(running)}`;
@@ -135,7 +135,7 @@ export class Progress {
     }
   }
 
-  #elapsed(running: Running): string {
+  #elapsed(running: RunningTask): string {
     return elapsedText(this.#now() - running.startedAt).padStart(TIME_WIDTH);
   }
 }
@@ -143,7 +143,7 @@ export class Progress {
 const COLORS = { red: "\u001b[31m", dim: "\u001b[2m" };
 const PLAIN = "\u001b[0m";
 
-function describe({ title, detail }: Running): string {
+function describe({ title, detail }: RunningTask): string {
   return printable(detail === "" ? title : `${title} (${detail})`);
 }
 

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
-import type { Cluster } from "./model.ts";
-import type { NodeId } from "./names.ts";
+import type { DeployedCluster } from "./model.ts";
+import type { NodeName } from "./names.ts";
 import { CA_FILE, CLIENT_PORT } from "./names.ts";
 import { poll } from "./pace.ts";
 import { instanceOf } from "./plan.ts";
@@ -66,8 +66,8 @@ export async function runRemotely(
  */
 export async function askOnInstance(
   account: Account,
-  cluster: Cluster,
-  id: NodeId,
+  cluster: DeployedCluster,
+  id: NodeName,
   what: string,
   calls: (node: string) => readonly string[],
 ): Promise<string | null> {

@@ -1,6 +1,6 @@
 import type { Account } from "./account.ts";
 import { explain } from "./explain.ts";
-import type { Statement } from "./policies.ts";
+import type { PolicyStatement } from "./policies.ts";
 import { operatorStatements } from "./policies.ts";
 
 /** These services have no dry runs, so IAM is asked what it would decide. */
@@ -28,14 +28,14 @@ export async function simulateOperator(account: Account) {
 }
 
 /** Statements about the cluster's own resources. Other checks cover the rest. IAM cannot resolve a policy variable. */
-function isSimulated({ Action, Resource }: Statement): boolean {
+function isSimulated({ Action, Resource }: PolicyStatement): boolean {
   return (
     many(Action).every((action) => SIMULATED.test(action)) &&
     many(Resource).every((resource) => resource !== "*" && !resource.includes("${"))
   );
 }
 
-async function deniedOf(account: Account, source: string, statement: Statement): Promise<string[]> {
+async function deniedOf(account: Account, source: string, statement: PolicyStatement): Promise<string[]> {
   const { Action, Resource, Condition } = statement;
   const context = Object.entries(Condition?.StringEquals ?? {}).map(([ContextKeyName, values]) => ({
     ContextKeyName,

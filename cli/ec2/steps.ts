@@ -1,5 +1,5 @@
 import type { BundleName, ClusterRecord, FoundInstance, IngressRule } from "./model.ts";
-import type { NodeId, ResourceNames } from "./names.ts";
+import type { NodeName, ResourceNames } from "./names.ts";
 import { CLIENT_PORT, PEER_PORT } from "./names.ts";
 
 /** A rule that this program makes. */
@@ -8,7 +8,7 @@ export type OwnRule = Exclude<IngressRule, { kind: "other" }>;
 type NodeInstance = Pick<FoundInstance, "id" | "node">;
 
 /** One change at AWS. Each may be repeated after a crash in the middle of it. */
-export type Step =
+export type DeployStep =
   | { readonly kind: "write-record"; readonly record: ClusterRecord; readonly isNew: boolean }
   | { readonly kind: "create-secret" | "create-bucket" | "tag-bucket" }
   | { readonly kind: "write-certificate" | "delete-certificate" | "delete-ca" }
@@ -16,83 +16,84 @@ export type Step =
   | { readonly kind: "create-role" | "write-role-policy" | "create-profile" | "add-role-to-profile" }
   | { readonly kind: "create-group"; readonly vpcId: string }
   | { readonly kind: "open-port" | "close-port"; readonly rule: OwnRule }
-  | { readonly kind: "create-interface" | "record-address"; readonly node: NodeId }
-  | { readonly kind: "allocate-address" | "associate-address"; readonly node: NodeId }
+  | { readonly kind: "create-interface" | "record-address"; readonly node: NodeName }
+  | { readonly kind: "allocate-address" | "associate-address"; readonly node: NodeName }
   | { readonly kind: "release-address"; readonly allocationId: string; readonly address: string }
-  | { readonly kind: "retire-volume"; readonly node: NodeId; readonly volumeId: string }
-  | { readonly kind: "create-volume" | "run-instance" | "attach-volume"; readonly node: NodeId }
-  | { readonly kind: "start-instance"; readonly node: NodeId; readonly instanceId: string }
-  | { readonly kind: "begin-replacement"; readonly node: NodeId; readonly instanceId: string }
-  | { readonly kind: "end-replacement"; readonly node: NodeId }
+  | { readonly kind: "retire-volume"; readonly node: NodeName; readonly volumeId: string }
+  | { readonly kind: "create-volume" | "run-instance" | "attach-volume"; readonly node: NodeName }
+  | { readonly kind: "start-instance"; readonly node: NodeName; readonly instanceId: string }
+  | { readonly kind: "begin-replacement"; readonly node: NodeName; readonly instanceId: string }
+  | { readonly kind: "end-replacement"; readonly node: NodeName }
   | { readonly kind: "terminate-instances"; readonly instances: readonly NodeInstance[] }
-  | { readonly kind: "delete-interface"; readonly interfaceId: string; readonly node: NodeId | null }
+  | { readonly kind: "delete-interface"; readonly interfaceId: string; readonly node: NodeName | null }
   | {
       readonly kind: "delete-volume";
       readonly volumeId: string;
-      readonly node: NodeId | null;
+      readonly node: NodeName | null;
       readonly sizeGb: number;
     }
   | { readonly kind: "delete-group"; readonly groupId: string }
   | { readonly kind: "delete-profile" | "delete-role" | "delete-bucket" | "delete-secret" | "delete-record" };
 
-export type StepOf<Kind extends Step["kind"]> = Step & { readonly kind: Kind };
+export type StepOf<Kind extends DeployStep["kind"]> = DeployStep & { readonly kind: Kind };
 
-export interface Plan {
-  readonly steps: readonly Step[];
+export interface DeployPlan {
+  readonly steps: readonly DeployStep[];
   /** What differs from the wishes and is left as it is; a line each. */
   readonly notes: readonly string[];
   /** Nodes whose data is gone. They cannot come back, so no step is for them. */
-  readonly lost: readonly NodeId[];
+  readonly lost: readonly NodeName[];
 }
 
 /** A text for each kind of step: `+` makes something, `-` deletes something, `~` changes something. */
-const TEXTS: { readonly [Kind in Step["kind"]]: (step: StepOf<Kind>, names: ResourceNames) => string } = {
-  "write-record": ({ isNew }, { record }) =>
-    `${isNew ? "+" : "~"} record of the cluster (SSM parameter ${record})`,
-  "create-secret": (_, { secret }) => `+ secret of the cluster (SSM parameter ${secret}, encrypted)`,
-  "write-certificate": (_, { certificate, ca }) =>
-    `+ certificate of the nodes (SSM parameters ${certificate} and ${ca}, encrypted)`,
-  "create-bucket": (_, { bucket }) => `+ bucket ${bucket}, private`,
-  "tag-bucket": (_, { bucket }) => `~ tags of the bucket ${bucket}`,
-  "upload-bundle": ({ bundle }) => `+ bundle ${bundleText(bundle)} in the bucket`,
-  "create-role": (_, { role }) => `+ role ${role} of the instances`,
-  "write-role-policy": (_, { role }) => `~ what ${role} may do: own secret, own bundles, Systems Manager`,
-  "create-profile": (_, { profile }) => `+ instance profile ${profile}`,
-  "add-role-to-profile": (_, { profile }) => `~ role in the instance profile ${profile}`,
-  "create-group": (_, { group }) => `+ security group ${group}`,
-  "open-port": ({ rule }) => `+ ${ruleText(rule)}`,
-  "close-port": ({ rule }) => `- ${ruleText(rule)}`,
-  "create-interface": ({ node }) => `+ network interface of ${node}`,
-  "record-address": ({ node }) => `~ private address of ${node} in the record`,
-  "allocate-address": ({ node }) => `+ public address of ${node} (Elastic IP)`,
-  "associate-address": ({ node }) => `~ public address of ${node} at its network interface`,
-  "release-address": ({ address }) => `- public address ${address}`,
-  "create-volume": ({ node }) => `+ data volume of ${node}, encrypted`,
-  "retire-volume": ({ node, volumeId }) => `~ old data volume of ${node} kept, as no node's (${volumeId})`,
-  "run-instance": ({ node }) => `+ instance of ${node}`,
-  "start-instance": ({ node, instanceId }) => `~ instance of ${node} started again (${instanceId})`,
-  "attach-volume": ({ node }) => `~ data volume of ${node} at its instance`,
-  "begin-replacement": ({ node, instanceId }) => `~ mark of ${instanceId} (${node}) as to be replaced`,
-  "end-replacement": ({ node }) => `~ mark of the replacement of ${node} taken off`,
-  "terminate-instances": ({ instances }) => {
-    const list = instances.map(({ id, node }) => (node === null ? id : `${id} (${node})`));
-    return `- ${list.length === 1 ? "instance" : "instances"} ${list.join(", ")}`;
-  },
-  "delete-interface": ({ node, interfaceId }) => `- network interface${ofNode(node)} (${interfaceId})`,
-  "delete-volume": ({ node, volumeId, sizeGb }) =>
-    `- data volume${ofNode(node)} with all it holds (${volumeId}, ${sizeGb} GB)`,
-  "delete-group": ({ groupId }, { group }) => `- security group ${group} (${groupId})`,
-  "delete-profile": (_, { profile }) => `- instance profile ${profile}`,
-  "delete-role": (_, { role }) => `- role ${role}`,
-  "delete-bucket": (_, { bucket }) => `- bucket ${bucket} with its bundles`,
-  "delete-certificate": (_, { certificate }) => `- certificate of the nodes (SSM parameter ${certificate})`,
-  "delete-ca": (_, { ca }) => `- CA of the cluster (SSM parameter ${ca})`,
-  "delete-secret": (_, { secret }) => `- secret of the cluster (SSM parameter ${secret})`,
-  "delete-record": (_, { record }) => `- record of the cluster (SSM parameter ${record})`,
-};
+const TEXTS: { readonly [Kind in DeployStep["kind"]]: (step: StepOf<Kind>, names: ResourceNames) => string } =
+  {
+    "write-record": ({ isNew }, { record }) =>
+      `${isNew ? "+" : "~"} record of the cluster (SSM parameter ${record})`,
+    "create-secret": (_, { secret }) => `+ secret of the cluster (SSM parameter ${secret}, encrypted)`,
+    "write-certificate": (_, { certificate, ca }) =>
+      `+ certificate of the nodes (SSM parameters ${certificate} and ${ca}, encrypted)`,
+    "create-bucket": (_, { bucket }) => `+ bucket ${bucket}, private`,
+    "tag-bucket": (_, { bucket }) => `~ tags of the bucket ${bucket}`,
+    "upload-bundle": ({ bundle }) => `+ bundle ${bundleText(bundle)} in the bucket`,
+    "create-role": (_, { role }) => `+ role ${role} of the instances`,
+    "write-role-policy": (_, { role }) => `~ what ${role} may do: own secret, own bundles, Systems Manager`,
+    "create-profile": (_, { profile }) => `+ instance profile ${profile}`,
+    "add-role-to-profile": (_, { profile }) => `~ role in the instance profile ${profile}`,
+    "create-group": (_, { group }) => `+ security group ${group}`,
+    "open-port": ({ rule }) => `+ ${ruleText(rule)}`,
+    "close-port": ({ rule }) => `- ${ruleText(rule)}`,
+    "create-interface": ({ node }) => `+ network interface of ${node}`,
+    "record-address": ({ node }) => `~ private address of ${node} in the record`,
+    "allocate-address": ({ node }) => `+ public address of ${node} (Elastic IP)`,
+    "associate-address": ({ node }) => `~ public address of ${node} at its network interface`,
+    "release-address": ({ address }) => `- public address ${address}`,
+    "create-volume": ({ node }) => `+ data volume of ${node}, encrypted`,
+    "retire-volume": ({ node, volumeId }) => `~ old data volume of ${node} kept, as no node's (${volumeId})`,
+    "run-instance": ({ node }) => `+ instance of ${node}`,
+    "start-instance": ({ node, instanceId }) => `~ instance of ${node} started again (${instanceId})`,
+    "attach-volume": ({ node }) => `~ data volume of ${node} at its instance`,
+    "begin-replacement": ({ node, instanceId }) => `~ mark of ${instanceId} (${node}) as to be replaced`,
+    "end-replacement": ({ node }) => `~ mark of the replacement of ${node} taken off`,
+    "terminate-instances": ({ instances }) => {
+      const list = instances.map(({ id, node }) => (node === null ? id : `${id} (${node})`));
+      return `- ${list.length === 1 ? "instance" : "instances"} ${list.join(", ")}`;
+    },
+    "delete-interface": ({ node, interfaceId }) => `- network interface${ofNode(node)} (${interfaceId})`,
+    "delete-volume": ({ node, volumeId, sizeGb }) =>
+      `- data volume${ofNode(node)} with all it holds (${volumeId}, ${sizeGb} GB)`,
+    "delete-group": ({ groupId }, { group }) => `- security group ${group} (${groupId})`,
+    "delete-profile": (_, { profile }) => `- instance profile ${profile}`,
+    "delete-role": (_, { role }) => `- role ${role}`,
+    "delete-bucket": (_, { bucket }) => `- bucket ${bucket} with its bundles`,
+    "delete-certificate": (_, { certificate }) => `- certificate of the nodes (SSM parameter ${certificate})`,
+    "delete-ca": (_, { ca }) => `- CA of the cluster (SSM parameter ${ca})`,
+    "delete-secret": (_, { secret }) => `- secret of the cluster (SSM parameter ${secret})`,
+    "delete-record": (_, { record }) => `- record of the cluster (SSM parameter ${record})`,
+  };
 
-export function stepText(step: Step, names: ResourceNames): string {
-  return (TEXTS[step.kind] as (step: Step, names: ResourceNames) => string)(step, names);
+export function stepText(step: DeployStep, names: ResourceNames): string {
+  return (TEXTS[step.kind] as (step: DeployStep, names: ResourceNames) => string)(step, names);
 }
 
 /** The version, and enough of the hash to tell bundles apart by eye. */
@@ -106,6 +107,6 @@ function ruleText(rule: OwnRule): string {
     : `port ${CLIENT_PORT} open to ${rule.cidr}`;
 }
 
-function ofNode(node: NodeId | null): string {
+function ofNode(node: NodeName | null): string {
   return node === null ? "" : ` of ${node}`;
 }

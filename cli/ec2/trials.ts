@@ -1,7 +1,7 @@
 import type { Account } from "./account.ts";
 import { tagged } from "./apply/work.ts";
 import { findImage } from "./image.ts";
-import type { Network } from "./network.ts";
+import type { VpcChoice } from "./network.ts";
 import type { SubnetChoice } from "./placement.ts";
 
 /**
@@ -26,7 +26,7 @@ async function tryOut(account: Account, send: Trial, subject?: string): Promise<
   return false;
 }
 
-export function tryGroup(account: Account, { vpcId }: Network): Promise<boolean> {
+export function tryGroup(account: Account, { vpcId }: VpcChoice): Promise<boolean> {
   return tryOut(account, async () => {
     const { GroupId } = await account.ec2.createSecurityGroup({
       DryRun: true,

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { PlacedNode } from "./model.ts";
-import type { NodeId } from "./names.ts";
+import type { NodeName } from "./names.ts";
 import { bundleKey, CA_FILE, CERTIFICATE_FILE, CLIENT_PORT, KEEP_ID_FILE, PEER_PORT } from "./names.ts";
 
 /**
@@ -21,12 +21,12 @@ export interface BundleSource {
 export interface NodeLaunch {
   readonly cluster: string;
   readonly region: string;
-  readonly id: NodeId;
+  readonly id: NodeName;
   readonly privateAddress: string;
   /** null: clients use the private one. */
   readonly publicAddress: string | null;
   /** The other nodes, with their private addresses. */
-  readonly peers: readonly { readonly id: NodeId; readonly address: string }[];
+  readonly peers: readonly { readonly id: NodeName; readonly address: string }[];
   /** The others are a cluster already: the node joins it, or goes on as its member. */
   readonly isFounded?: boolean | undefined;
   /** As in the record. */

@@ -1,8 +1,8 @@
 import { randomBytes } from "node:crypto";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Account } from "./account.ts";
-import type { BundleName, ClusterRecord, Found } from "./model.ts";
-import type { NodeId } from "./names.ts";
+import type { BundleName, ClusterRecord, FoundResources } from "./model.ts";
+import type { NodeName } from "./names.ts";
 import { findNetwork, zonesOffering } from "./network.ts";
 import { placeNodes } from "./placement.ts";
 import { volumeOf } from "./plan.ts";
@@ -63,11 +63,11 @@ export function checkWishes(record: ClusterRecord, wishes: Wishes, cluster: stri
 export async function recordOfNew(
   account: Account,
   wishes: Wishes,
-  found: Found,
+  found: FoundResources,
   bundle: BundleName,
   now: number,
 ): Promise<ClusterRecord> {
-  const kept = new Map<NodeId, string>();
+  const kept = new Map<NodeName, string>();
   for (const id of new Set(found.volumes.flatMap(({ node }) => node ?? []).sort())) {
     const volume = volumeOf(found, id);
     if (volume !== null) kept.set(id, volume.zone);

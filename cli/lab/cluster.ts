@@ -1,15 +1,15 @@
 import { randomInt } from "node:crypto";
 import type { CommandAnswer } from "./command-sender.ts";
 import { CommandSender } from "./command-sender.ts";
-import type { Stage } from "./harness/harness.ts";
+import type { LabHarness } from "./harness/harness.ts";
 import { IDS } from "./harness/harness.ts";
 import type { Observer } from "./observer.ts";
-import { LeftOut, Violation } from "./rules.ts";
+import { LeftOut, LabViolation } from "./rules.ts";
 import type { Sample } from "./status.ts";
 import { entriesOf, indexOf, lacks, logEnd } from "./status.ts";
 import { entryText, inTerm, logText, rolesText, seconds } from "./words.ts";
 
-export interface Write {
+export interface LabWrite {
   readonly command: string;
   readonly leader: Sample;
   readonly tookMs: number;
@@ -21,7 +21,7 @@ const PATIENCE_IN_ELECTIONS = 6;
 
 /** The steps of which scenarios are made. Each waits for what a correct program must do, and throws a Violation if it does not. */
 export class LabCluster {
-  readonly stage: Stage;
+  readonly harness: LabHarness;
   readonly observer: Observer;
   /** What the reader of the report should know, above all what could not be judged. */
   readonly notes = new Set<string>();
@@ -30,15 +30,15 @@ export class LabCluster {
   /** A node that was cut off has kept its term. */
   hasPreVote = false;
   /** The first loss of entries or of a term that a restart has shown. */
-  loss: Violation | null = null;
+  loss: LabViolation | null = null;
   readonly #sender = new CommandSender();
-  readonly #written: Write[] = [];
+  readonly #written: LabWrite[] = [];
   #isolated: readonly string[] = [];
   /** Tells this run's keys from those of an earlier one that the program has kept. */
   #keySuffix = "";
 
-  constructor(stage: Stage, observer: Observer) {
-    this.stage = stage;
+  constructor(harness: LabHarness, observer: Observer) {
+    this.harness = harness;
     this.observer = observer;
   }
 
@@ -54,8 +54,8 @@ export class LabCluster {
   /** Starts these nodes, and resolves with their first answers. */
   async start(ids: readonly string[]): Promise<readonly Sample[]> {
     this.did(`starts ${ids.join(", ")}`);
-    await Promise.all(ids.map((id) => this.stage.start(id)));
-    for (const id of ids) this.observer.watch(id, this.stage.urlOf(id));
+    await Promise.all(ids.map((id) => this.harness.start(id)));
+    for (const id of ids) this.observer.watch(id, this.harness.urlOf(id));
     return (await this.observer.until((samples) => samples.filter(({ id }) => ids.includes(id))))!;
   }
 
@@ -72,26 +72,26 @@ export class LabCluster {
   async crash(id: string): Promise<void> {
     this.observer.forget(id);
     this.did(`crashes ${id}`);
-    await this.stage.crash(id);
+    await this.harness.crash(id);
     this.observer.journal.change(id, { state: "Down" });
   }
 
   /** The nodes are cut off until their first answer, so it shows what they have on their own disks. */
   async restart(ids: readonly string[]): Promise<void> {
     const before = new Map(this.observer.last);
-    await this.stage.isolate(ids);
+    await this.harness.isolate(ids);
     for (const after of await this.start(ids)) this.loss ??= this.#lossOf(before.get(after.id)!, after);
-    await this.stage.isolate([]);
+    await this.harness.isolate([]);
   }
 
-  #lossOf(before: Sample, after: Sample): Violation | null {
+  #lossOf(before: Sample, after: Sample): LabViolation | null {
     const back = `in a restart: ${after.id} came back at ${seconds(after.atMs)}`;
-    const isLost = ({ command }: Write) =>
+    const isLost = ({ command }: LabWrite) =>
       (indexOf(before, command) ?? -1) >= after.logStart && indexOf(after, command) === null;
     const lost = this.#written.find(isLost);
     if (lost !== undefined) {
       const how = lost.leader.id === after.id ? "taken as the leader" : "received as a follower";
-      return new Violation(
+      return new LabViolation(
         "survives-restart",
         `committed entries lost ${back} without ${lost.command}, which it had ${how}. Its log is ${logText(after.log ?? [])}`,
       );
@@ -100,12 +100,12 @@ export class LabCluster {
     const term = Math.min(before.term ?? 0, this.#written.at(-1)?.leader.term ?? 0);
     if ((after.term ?? 0) >= term) return null;
     const evidence = `term lost ${back}${inTerm(after.term)}, and was${inTerm(before.term)}`;
-    return new Violation("survives-restart", evidence);
+    return new LabViolation("survives-restart", evidence);
   }
 
   async isolate(ids: readonly string[]): Promise<void> {
     this.did(ids.length === 0 ? "connects all nodes" : `cuts ${ids.join(", ")} off`);
-    await this.stage.isolate(ids);
+    await this.harness.isolate(ids);
     this.#isolated = ids;
     for (const id of IDS) this.observer.journal.change(id, { isCutOff: ids.includes(id) });
   }
@@ -133,7 +133,7 @@ export class LabCluster {
     this.#checkPrintedLeaders(seen[0]?.term ?? null);
     const hasLeader = seen.some(({ role }) => role === "Leader");
     const what = hasLeader ? "no leader that the others follow" : "no leader";
-    throw new Violation(
+    throw new LabViolation(
       "elects-leader",
       `${what} within ${seconds(limitMs)}: at ${seconds(this.now)} ${rolesText(seen)}`,
     );
@@ -148,7 +148,7 @@ export class LabCluster {
     );
     if (claims.length < 2) return;
     const who = claims.map(({ id, atMs }) => `${id} at ${seconds(atMs)}`).join(", ");
-    throw new Violation("one-leader", `two leaders in term ${term}: ${who}`);
+    throw new LabViolation("one-leader", `two leaders in term ${term}: ${who}`);
   }
 
   #connected(samples: readonly Sample[]): Sample[] {
@@ -162,11 +162,11 @@ export class LabCluster {
   /** One attempt at one node. */
   async send(id: string, command: string, query = ""): Promise<CommandAnswer> {
     this.did(`sends ${command} to ${id}`);
-    return await this.#sender.send(this.stage.urlOf(id), command, this.observer.patienceMs / 2, query);
+    return await this.#sender.send(this.harness.urlOf(id), command, this.observer.patienceMs / 2, query);
   }
 
   /** Has the leader commit a write, or the next leader after a change. null: the program has no route for commands. */
-  async write(key: string, value: number): Promise<Write | null> {
+  async write(key: string, value: number): Promise<LabWrite | null> {
     const command = this.command(key, value);
     const { patienceMs } = this.observer;
     for (const endMs = this.now + patienceMs; ; await this.observer.watchFor(RETRY_MS)) {
@@ -184,7 +184,7 @@ export class LabCluster {
       }
       if (this.now < endMs) continue;
       const roles = await this.observer.until((samples) => rolesText(this.#connected(samples)));
-      throw new Violation(
+      throw new LabViolation(
         "serves",
         `${command} was not committed within ${seconds(patienceMs)}, although a majority is connected (${roles}); ${leader.id} gave ${text}`,
       );
@@ -192,7 +192,7 @@ export class LabCluster {
   }
 
   /** As `write`, but leaves the scenario out where the program takes no commands. */
-  async neededWrite(key: string, value: number): Promise<Write> {
+  async neededWrite(key: string, value: number): Promise<LabWrite> {
     const write = await this.write(key, value);
     if (write === null) throw new LeftOut("the program takes no commands");
     return write;
@@ -218,7 +218,7 @@ export class LabCluster {
   async converge(): Promise<Sample> {
     for (let attempt = 1; ; attempt++) {
       await this.leader();
-      let violation: Violation | null = null;
+      let violation: LabViolation | null = null;
       const leader = await this.observer.until((samples) => {
         const nodes = this.#connected(samples);
         const found = leaderOf(nodes);
@@ -228,7 +228,8 @@ export class LabCluster {
       });
       if (leader === null)
         throw (
-          violation ?? new Violation("elects-leader", `no leader stays in office until ${seconds(this.now)}`)
+          violation ??
+          new LabViolation("elects-leader", `no leader stays in office until ${seconds(this.now)}`)
         );
       if (violation === null) return leader;
       await this.write("more", this.#written.length);
@@ -244,12 +245,12 @@ export class LabCluster {
   }
 
   /** What is wrong if things stay as they are. */
-  #difference(leader: Sample, nodes: readonly Sample[]): Violation | null {
+  #difference(leader: Sample, nodes: readonly Sample[]): LabViolation | null {
     const late = `after ${seconds(this.observer.patienceMs)}, at ${seconds(this.now)},`;
     const leaders = `leader ${leader.id} has ${logText(leader.log ?? [])}`;
     for (const { command, leader: by } of leader.log === null ? [] : this.#written) {
       if (indexOf(leader, command) === null) {
-        return new Violation(
+        return new LabViolation(
           "keeps-committed",
           `acknowledged write lost: ${by.id} took ${command} at ${seconds(by.atMs)}, but ${late} ${leaders}`,
         );
@@ -260,21 +261,21 @@ export class LabCluster {
       const missing = entriesOf(leader).find((one) => lacks(node, ...one));
       if (missing === undefined) continue;
       const how = missing[0] < logEnd(node) ? "has another entry in the place of" : "lacks";
-      return new Violation(
+      return new LabViolation(
         "catches-up",
         `${node.id} does not catch up: ${late} it ${how} ${entryText(missing[1])}. It has ${logText(node.log ?? [])}, ${leaders}`,
       );
     }
     const last = this.#written.at(-1)?.command;
     if (last !== undefined && this.callsCommitted(leader, last) === false) {
-      return new Violation(
+      return new LabViolation(
         "serves",
         `${last} is not committed: ${late} ${leaders} and commitIndex ${leader.commitIndex}`,
       );
     }
     const behind = nodes.find(({ commitIndex }) => (commitIndex ?? 0) < (leader.commitIndex ?? 0));
     if (behind === undefined) return null;
-    return new Violation(
+    return new LabViolation(
       "catches-up",
       `${behind.id} does not catch up: ${late} its commitIndex is ${behind.commitIndex}, that of leader ${leader.id} ${leader.commitIndex}`,
     );

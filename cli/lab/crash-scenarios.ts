@@ -1,7 +1,7 @@
 import type { LabCluster } from "./cluster.ts";
 import { electedAt, electionStory } from "./election-story.ts";
 import { IDS } from "./harness/harness.ts";
-import { LeftOut, Violation } from "./rules.ts";
+import { LeftOut, LabViolation } from "./rules.ts";
 import type { Program, Scenario } from "./scenario.ts";
 import { othersThan } from "./scenario.ts";
 import type { Sample } from "./status.ts";
@@ -94,9 +94,14 @@ const followerFailure: Scenario = {
 async function comeBack(cluster: LabCluster, { isInMemory }: Program, id: string): Promise<Sample> {
   await cluster.restart([id]);
   return await cluster.converge().catch((error: unknown) => {
-    if (!(error instanceof Violation) || error.rule !== "catches-up" || isInMemory || cluster.loss === null)
+    if (
+      !(error instanceof LabViolation) ||
+      error.rule !== "catches-up" ||
+      isInMemory ||
+      cluster.loss === null
+    )
       throw error;
-    throw new Violation(cluster.loss.rule, `${cluster.loss.message}; then ${error.message}`);
+    throw new LabViolation(cluster.loss.rule, `${cluster.loss.message}; then ${error.message}`);
   });
 }
 
@@ -111,7 +116,7 @@ const reads: Scenario = {
     for (const id of IDS) {
       const { outcome, result, text } = await cluster.send(id, "GET z");
       if (result !== "20")
-        throw new Violation(
+        throw new LabViolation(
           outcome === "failed" ? "serves" : "keeps-committed",
           `${id} answered GET z with ${text}`,
         );

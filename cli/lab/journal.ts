@@ -4,7 +4,7 @@ import type { RoleName } from "../../shared/raft/types.ts";
 import { shortened } from "./words.ts";
 
 /** What a node is from one moment on. */
-export interface Phase {
+export interface RolePhase {
   readonly id: string;
   readonly atMs: number;
   readonly state: RoleName | "Down" | "Paused" | "No answer";
@@ -26,7 +26,7 @@ const ACCESS_LINE = /"(GET|POST) \S+ HTTP\/[\d.]+" 200/;
 
 /** What happened in a lab, by the lab's clock. */
 export class Journal {
-  readonly phases: Phase[] = [];
+  readonly phases: RolePhase[] = [];
   readonly lines: Line[] = [];
   #beganAt: number | null = null;
 
@@ -36,12 +36,12 @@ export class Journal {
     return Math.round(performance.now() - this.#beganAt);
   }
 
-  phaseOf(id: string): Phase {
+  phaseOf(id: string): RolePhase {
     const last = this.phases.findLast((phase) => phase.id === id);
     return last ?? { id, atMs: 0, state: "Down", term: null, isCutOff: false };
   }
 
-  change(id: string, change: Partial<Pick<Phase, "state" | "term" | "isCutOff">>): void {
+  change(id: string, change: Partial<Pick<RolePhase, "state" | "term" | "isCutOff">>): void {
     const last = this.phaseOf(id);
     const next = { ...last, ...change, atMs: this.now };
     if (next.state !== last.state || next.term !== last.term || next.isCutOff !== last.isCutOff)

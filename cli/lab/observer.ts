@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { replyOrReason } from "../support/http-json.ts";
-import type { StageEvents } from "./harness/harness.ts";
+import type { HarnessEvents } from "./harness/harness.ts";
 import { Journal } from "./journal.ts";
-import { Violation } from "./rules.ts";
-import { Safety } from "./safety.ts";
+import { LabViolation } from "./rules.ts";
+import { SafetyChecker } from "./safety.ts";
 import type { Sample, Status } from "./status.ts";
 import { readLabStatus } from "./status.ts";
 import { seconds, shortened } from "./words.ts";
@@ -12,7 +12,7 @@ export const ASK_EVERY_MS = 50;
 const ASK_TIMEOUT_MS = 3000;
 const CHECK_EVERY_MS = 10;
 
-interface Watch {
+interface NodeWatch {
   readonly url: string;
   readonly sinceMs: number;
   sample: Sample | null;
@@ -23,14 +23,14 @@ interface Watch {
 }
 
 /** Asks the running nodes for their status again and again, and has each answer judged. */
-export class Observer implements StageEvents {
+export class Observer implements HarnessEvents {
   readonly journal = new Journal();
-  readonly safety = new Safety();
+  readonly safety = new SafetyChecker();
   /** Each node's last answer, also of one that is down. */
   readonly last = new Map<string, Sample>();
   /** How long a program gets for anything that it must do. */
   patienceMs: number;
-  readonly #watches = new Map<string, Watch>();
+  readonly #watches = new Map<string, NodeWatch>();
   /** The first reason to end the lab. */
   #failure: unknown = null;
 
@@ -50,7 +50,7 @@ export class Observer implements StageEvents {
       const lines = this.journal.printedBy(id).slice(-30);
       const line = lines.findLast((one) => /error|exception/i.test(one) && !/^\s/.test(one)) ?? lines.at(-1);
       const evidence = `node ${id} exited at ${seconds(atMs)} (${how})${line === undefined ? " without a word" : `: ${line}`}`;
-      this.fail(new Violation(this.last.has(id) ? "answers" : "starts", evidence));
+      this.fail(new LabViolation(this.last.has(id) ? "answers" : "starts", evidence));
     }, 100);
   }
 
@@ -71,7 +71,7 @@ export class Observer implements StageEvents {
     this.#watches.delete(id);
   }
 
-  async #follow(id: string, watch: Watch): Promise<void> {
+  async #follow(id: string, watch: NodeWatch): Promise<void> {
     while (this.#watches.get(id) === watch) {
       const askedMs = this.journal.now;
       const status = await askStatus(watch.url);
@@ -116,13 +116,13 @@ export class Observer implements StageEvents {
     await this.until(() => false, ms);
   }
 
-  #checkAnswers(id: string, { sample, sinceMs, url, problem }: Watch): void {
+  #checkAnswers(id: string, { sample, sinceMs, url, problem }: NodeWatch): void {
     const silentMs = this.journal.now - (sample?.atMs ?? sinceMs);
     // A program may have to be compiled when it starts.
     if (silentMs < (sample === null ? 2 : 1) * this.patienceMs) return;
     const last = this.last.get(id);
     if (last === undefined)
-      throw new Violation(
+      throw new LabViolation(
         "starts",
         `node ${id} does not answer GET ${url} within ${seconds(silentMs)}: ${problem}`,
       );
@@ -130,7 +130,10 @@ export class Observer implements StageEvents {
       sample === null
         ? `since it came back at ${seconds(sinceMs)}`
         : `since ${seconds(last.atMs)}, when it was ${last.role}`;
-    throw new Violation("answers", `node ${id} hangs: it does not answer GET /status ${since} (${problem})`);
+    throw new LabViolation(
+      "answers",
+      `node ${id} hangs: it does not answer GET /status ${since} (${problem})`,
+    );
   }
 }
 

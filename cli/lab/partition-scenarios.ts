@@ -1,7 +1,7 @@
 import type { LabCluster } from "./cluster.ts";
 import type { CommandAnswer } from "./command-sender.ts";
 import { electedAt, electionStory } from "./election-story.ts";
-import { LeftOut, Violation } from "./rules.ts";
+import { LeftOut, LabViolation } from "./rules.ts";
 import type { Scenario } from "./scenario.ts";
 import { othersThan, passesTerm, timeoutMs } from "./scenario.ts";
 import type { Sample } from "./status.ts";
@@ -33,7 +33,7 @@ export const partitionedFollower: Scenario = {
       (one) => one.id !== id && one.term === alone.term,
     );
     if (alone.role === "Leader" && !othersKnowTerm) {
-      throw new Violation(
+      throw new LabViolation(
         "one-leader",
         `leader without a majority: ${id} leads${inTerm(alone.term)} at ${seconds(alone.atMs)}, although it reaches no other node`,
       );
@@ -104,7 +104,7 @@ function checkUncommitted(
     answer?.outcome === "acknowledged" && `answered ${answer.text}`,
   ].filter(Boolean);
   if (claims.length === 0) return false;
-  throw new Violation(
+  throw new LabViolation(
     "majority-commits",
     `commit without a majority: ${old.id} was cut off and alone had ${command}, but by ${seconds(cluster.now)} it had ${claims.join(" and ")}`,
   );

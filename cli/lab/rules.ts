@@ -60,7 +60,7 @@ export const RULES = {
 export type RuleName = keyof typeof RULES;
 
 /** The program has broken a rule. The message is the evidence. */
-export class Violation extends Error {
+export class LabViolation extends Error {
   readonly rule: RuleName;
 
   constructor(rule: RuleName, evidence: string) {

@@ -7,10 +7,10 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import { quoted } from "../support/shell-text.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { LabCluster } from "./cluster.ts";
-import { openEdgeStage } from "./harness/edge-harness.ts";
-import type { Stage } from "./harness/harness.ts";
+import { openEdgeHarness } from "./harness/edge-harness.ts";
+import type { LabHarness } from "./harness/harness.ts";
 import { IDS } from "./harness/harness.ts";
-import { openProcessStage } from "./harness/process-harness.ts";
+import { openProcessHarness } from "./harness/process-harness.ts";
 import type { NodePlace } from "./harness/template.ts";
 import { readTemplate, templateNotes } from "./harness/template.ts";
 import { Observer } from "./observer.ts";
@@ -45,10 +45,12 @@ export async function runLab(
     observer.fail(new RaftLiteError("interrupted", "the lab was interrupted, so there is no report")),
   );
   const scratch = mkdtempSync(join(tmpdir(), "raft-lite-lab-"));
-  let stage: Stage | undefined;
+  let harness: LabHarness | undefined;
   try {
-    stage = await (edge ? openEdgeStage(scratch, observer) : openProcessStage(commandOf, scratch, observer));
-    const cluster = new LabCluster(stage, observer);
+    harness = await (edge
+      ? openEdgeHarness(scratch, observer)
+      : openProcessHarness(commandOf, scratch, observer));
+    const cluster = new LabCluster(harness, observer);
     const scenarios: ScenarioResult[] = [];
     for await (const scenario of runScenarios(cluster, { isOwn: cmd === undefined, isInMemory })) {
       onScenario(scenario, scenarios.push(scenario));
@@ -62,7 +64,7 @@ export async function runLab(
     return result;
   } finally {
     for (const id of IDS) observer.forget(id);
-    await stage?.close();
+    await harness?.close();
     rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
   }
 }

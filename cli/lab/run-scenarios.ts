@@ -3,7 +3,7 @@ import { firstScenarios, powerFailure } from "./crash-scenarios.ts";
 import { IDS } from "./harness/harness.ts";
 import { Bypassed, partitionedFollower, partitionedLeader } from "./partition-scenarios.ts";
 import type { NodeResult, ScenarioResult } from "./report/result.ts";
-import { LeftOut, RULES, Violation } from "./rules.ts";
+import { LeftOut, RULES, LabViolation } from "./rules.ts";
 import type { Program, Scenario } from "./scenario.ts";
 import { entriesOf } from "./status.ts";
 import { staleCandidate, twoCandidates } from "./vote-scenarios.ts";
@@ -18,7 +18,7 @@ export async function* runScenarios(
   cluster: LabCluster,
   program: Program,
 ): AsyncGenerator<ScenarioResult, void> {
-  const { steering } = cluster.stage;
+  const { steering } = cluster.harness;
   const partitions = [
     partitionedFollower,
     partitionedLeader,
@@ -48,7 +48,7 @@ export async function* runScenarios(
       if (error instanceof LeftOut) {
         await cluster.isolate([]);
         yield { ...resultOf("left out"), sentences: [`Left out, because ${error.message}.`] };
-      } else if (error instanceof Violation) {
+      } else if (error instanceof LabViolation) {
         hasFailed = true;
         const failure = { code: error.rule, evidence: error.message, ...RULES[error.rule] };
         yield { ...resultOf("failed"), failure };

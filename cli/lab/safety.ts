@@ -1,6 +1,6 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
-import { Violation } from "./rules.ts";
-import type { Entry, Sample, Status } from "./status.ts";
+import { LabViolation } from "./rules.ts";
+import type { LabEntry, Sample, Status } from "./status.ts";
 import { entriesOf, lacks, logEnd } from "./status.ts";
 import { entryText, inTerm, logText, seconds } from "./words.ts";
 
@@ -8,12 +8,12 @@ import { entryText, inTerm, logText, seconds } from "./words.ts";
  * Holds every answer against all earlier ones, by the properties of the paper's Figure 3. None of them depends on when an answer
  * arrives, so a busy machine cannot make a correct program fail here.
  */
-export class Safety {
+export class SafetyChecker {
   /** The first sample of each term's leader. */
   readonly leaders = new Map<number, Sample>();
   /** By index and term, the first sample with that entry. */
   readonly #entries = new Map<string, Sample>();
-  readonly #committed = new Map<number, { readonly entry: Entry; readonly by: Sample }>();
+  readonly #committed = new Map<number, { readonly entry: LabEntry; readonly by: Sample }>();
   /** What the program's commitIndex calls the first entry: 0 or 1. More: it also counts entries that the log does not show. */
   #firstIndex = 0;
   #judgesCommits = false;
@@ -48,7 +48,7 @@ export class Safety {
     if (sample.role !== "Leader" || sample.term === null) return;
     const first = getOrAdd(this.leaders, sample.term, () => sample);
     if (first.id !== sample.id)
-      throw new Violation(
+      throw new LabViolation(
         "one-leader",
         `two leaders in term ${sample.term}: ${when(first)}, ${when(sample)}`,
       );
@@ -62,7 +62,7 @@ export class Safety {
       // If each entry and the one before it are the same, all are.
       if (!entries.slice(Math.max(0, at - 1), at + 1).some((one) => lacks(other, ...one))) continue;
       const logs = [other, sample].map((one) => `${when(one)} has ${logText(one.log ?? [])}`).join(", ");
-      throw new Violation(
+      throw new LabViolation(
         "logs-match",
         `logs differ although both have an entry of term ${term} at index ${index}: ${logs}`,
       );
@@ -76,18 +76,18 @@ export class Safety {
       const lost = `committed entry lost: ${when(by)} showed ${entryText(entry)} as committed at index ${index}`;
       const log = logText(sample.log ?? []);
       if (sample.role === "Leader" && (sample.term ?? 0) > (by.term ?? 0)) {
-        throw new Violation(
+        throw new LabViolation(
           "leader-is-complete",
           `${lost}, but ${when(sample)} leads${inTerm(sample.term)} with ${log}`,
         );
       }
       if (index < end)
-        throw new Violation(
+        throw new LabViolation(
           "keeps-committed",
           `${lost}, but ${when(sample)} has committed ${entryText(sample.log![index - sample.logStart]!)} there, as ${sample.role}`,
         );
       if (before !== null && index < (this.committedEnd(before) ?? 0)) {
-        throw new Violation("keeps-committed", `${lost}, but ${when(sample)} has removed it: ${log}`);
+        throw new LabViolation("keeps-committed", `${lost}, but ${when(sample)} has removed it: ${log}`);
       }
     }
     for (const [index, entry] of entriesOf(sample))

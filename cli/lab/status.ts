@@ -1,7 +1,7 @@
 import { members } from "../../shared/json.ts";
 import type { RoleName } from "../../shared/raft/types.ts";
 
-export interface Entry {
+export interface LabEntry {
   readonly term: number | null;
   readonly cmd: string;
 }
@@ -10,7 +10,7 @@ export interface Entry {
 export interface Status {
   readonly role: RoleName;
   readonly term: number | null;
-  readonly log: readonly Entry[] | null;
+  readonly log: readonly LabEntry[] | null;
   /** The index of the first entry of `log`. */
   readonly logStart: number;
   readonly commitIndex: number | null;
@@ -43,7 +43,7 @@ export function readLabStatus(body: unknown): Status | null {
   };
 }
 
-function readEntry(entry: unknown): Entry {
+function readEntry(entry: unknown): LabEntry {
   if (typeof entry === "string") return { term: null, cmd: entry };
   const field = fieldsOf(entry);
   const pair = field("key") === undefined ? null : `SET ${field("key")}=${field("value")}`;
@@ -75,12 +75,12 @@ export function logEnd({ log, logStart }: Status): number {
 }
 
 /** The entries with their indexes. */
-export function entriesOf({ log, logStart }: Status): [index: number, entry: Entry][] {
+export function entriesOf({ log, logStart }: Status): [index: number, entry: LabEntry][] {
   return (log ?? []).map((entry, at) => [logStart + at, entry]);
 }
 
 /** Whether a log shows that it does not have this entry at this index. */
-export function lacks({ log, logStart }: Status, index: number, entry: Entry): boolean {
+export function lacks({ log, logStart }: Status, index: number, entry: LabEntry): boolean {
   const own = log?.[index - logStart];
   return log !== null && index >= logStart && (own?.term !== entry.term || own.cmd !== entry.cmd);
 }

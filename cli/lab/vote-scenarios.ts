@@ -45,7 +45,7 @@ async function askTwice(
   steering: Steering,
   votesOnly: boolean,
 ): Promise<{ readonly sentence: string; readonly wasInTime: boolean } | null> {
-  const { observer, stage } = cluster;
+  const { observer, harness } = cluster;
   const { id: voter, term } = await cluster.converge();
   if (term === null) throw new LeftOut("/status shows no term");
   const [first, second] = othersThan(voter);
@@ -62,7 +62,7 @@ async function askTwice(
   await observer.until(() => hasWon() || observer.last.get(first)!.term! > term + 1, 2 * timeoutMs(cluster));
   cluster.did(`lets ${second} go on`);
   steering.pause(second, false);
-  observer.watch(second, stage.urlOf(second));
+  observer.watch(second, harness.urlOf(second));
   if (!hasWon()) return null;
   if (await passesTerm(cluster, second, term, timeoutMs(cluster)))
     await passesTerm(cluster, second, term + 1, VOTE_WITHIN_MS);

@@ -1,5 +1,5 @@
 import { printable } from "../../shared/printable.ts";
-import type { Entry, Sample } from "./status.ts";
+import type { LabEntry, Sample } from "./status.ts";
 
 /** A moment of the lab. */
 export function seconds(ms: number): string {
@@ -23,11 +23,11 @@ export function inTerm(term: number | null): string {
   return term === null ? "" : ` in term ${term}`;
 }
 
-export function entryText({ term, cmd }: Entry): string {
+export function entryText({ term, cmd }: LabEntry): string {
   return shortened(cmd, 60) + (term === null ? "" : ` (term ${term})`);
 }
 
-export function logText(log: readonly Entry[]): string {
+export function logText(log: readonly LabEntry[]): string {
   return `[${log.length > 12 ? "…, " : ""}${log.slice(-12).map(entryText).join(", ")}]`;
 }
 

@@ -1,5 +1,5 @@
 import { followCredentials } from "../../ec2-node/options/credential-files.ts";
-import type { NodeOptions } from "../../ec2-node/options/process-settings.ts";
+import type { ProcessSettings } from "../../ec2-node/options/process-settings.ts";
 import { NodeTls } from "../../ec2-node/tls/node-tls.ts";
 import type { CredentialText } from "../../shared/http/access/credentials.ts";
 import type { NodeTrace } from "../../shared/node/observe/events.ts";
@@ -15,7 +15,7 @@ interface FollowedSettings {
 }
 
 /** A node's certificate, secret and tokens. Their files are read again every second, and at SIGHUP. Throws `bad-tls-file`. */
-export function followFiles(options: NodeOptions, report: (trace: NodeTrace) => void): FollowedSettings {
+export function followFiles(options: ProcessSettings, report: (trace: NodeTrace) => void): FollowedSettings {
   const tell = (message: string) => report({ type: "notice", message });
   const follow = (flag: "--secret-file" | "--token-file", file: string | undefined, first: string | null) =>
     file === undefined || first === null ? undefined : followCredentials(flag, file, first, tell);

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../../ec2-node/defaults.ts";
-import { LastingNode } from "../../ec2-node/disk-full-supervisor.ts";
+import { DiskFullSupervisor } from "../../ec2-node/disk-full-supervisor.ts";
 import { systemClock } from "../../ec2-node/host.ts";
 import { printError } from "../../ec2-node/options/output.ts";
-import type { NodeOptions } from "../../ec2-node/options/process-settings.ts";
+import type { ProcessSettings } from "../../ec2-node/options/process-settings.ts";
 import { packageVersion } from "../../ec2-node/options/version.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { NodeEvent, NodeTrace } from "../../shared/node/observe/events.ts";
@@ -39,7 +39,7 @@ export interface ManagedMachine {
 
 /** Runs one node until it is stopped or fails. Resolves with the exit code; throws when it could not start. */
 export async function runNodeProcess(
-  options: NodeOptions,
+  options: ProcessSettings,
   command: Command,
   machine?: ManagedMachine,
 ): Promise<number> {
@@ -121,7 +121,7 @@ export async function runNodeProcess(
   };
 
   let stopping = false;
-  const node = new LastingNode(settings, {
+  const node = new DiskFullSupervisor(settings, {
     parts: () => ({
       stateMachine: new KeyValueStore(),
       onEvent: (event) => {

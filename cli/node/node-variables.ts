@@ -15,10 +15,10 @@ const NEVER_EMPTY = [...PROTECTIONS, "--id", "--peers", "--join", "--host", "--d
 /** Kubernetes and Docker set RAFT_PORT to such a value beside a service named `raft`. */
 const SERVICE_LINK = /^(tcp|udp|sctp):\/\//;
 
-type Flags = Partial<NodeFlags>;
+type GivenFlags = Partial<NodeFlags>;
 
 /** For each variable: whether the typed flags overrule it. */
-const CONFLICTS: { readonly [Name in keyof Flags]: (typed: Flags, all: Flags) => unknown } = {
+const CONFLICTS: { readonly [Name in keyof GivenFlags]: (typed: GivenFlags, all: GivenFlags) => unknown } = {
   peers: (typed) => typed.join ?? typed.replace ?? typed.learner,
   join: (typed) => typed.peers,
   replace: (typed, all) => typed.peers ?? (typed.learner && all.replace !== all.id),
@@ -51,7 +51,7 @@ function readVariables(command: Command): void {
     if (value === undefined) unset(option);
     else command.setOptionValueWithSource(option.attributeName(), value, "env");
   }
-  const all: Flags = { ...command.opts() };
+  const all: GivenFlags = { ...command.opts() };
   for (const { long, envVar } of empty) {
     // One file for all nodes may have both variables, and fill one.
     const hasOther = (long === "--peers" || long === "--join") && (all.peers ?? all.join);
@@ -62,7 +62,7 @@ function readVariables(command: Command): void {
     Object.entries(all).filter(([name]) => command.getOptionValueSource(name) === "cli"),
   );
   for (const option of fromVariables(command))
-    if (CONFLICTS[option.attributeName() as keyof Flags]?.(typed, all)) unset(option);
+    if (CONFLICTS[option.attributeName() as keyof GivenFlags]?.(typed, all)) unset(option);
   // A Worker's RAFT_LOG takes this word.
   if (all.log === "verbose" && typed.log === undefined)
     command.setOptionValueWithSource("log", "text", "env").setOptionValueWithSource("verbose", true, "env");
@@ -84,7 +84,7 @@ function fromVariables(command: Command): Option[] {
   return command.options.filter((option) => command.getOptionValueSource(option.attributeName()) === "env");
 }
 
-function timingsFit(flags: Flags): boolean {
+function timingsFit(flags: GivenFlags): boolean {
   try {
     parseTimings(flags, defaultTimings, { heartbeat: "", election: "" });
     return true;

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { print } from "../../ec2-node/options/output.ts";
 import { parsePeers } from "../../ec2-node/options/peers.ts";
-import type { NodeOptions } from "../../ec2-node/options/process-settings.ts";
+import type { ProcessSettings } from "../../ec2-node/options/process-settings.ts";
 import type { Joiner } from "../../ec2-node/restored/joiners.ts";
 import { emptyDirectoryFor, hostOf, isLoopback } from "../../ec2-node/restored/joiners.ts";
 import { RestoredStartError } from "../../ec2-node/restored/restored-start.ts";
@@ -12,13 +12,13 @@ import { nodeLine } from "./node-line.ts";
  * Prints why a restored directory does not start with the flags of `command`, and the lines to type. Returns the exit code.
  * Throws any other error again.
  */
-export function explainRestored(error: unknown, command: Command, node: NodeOptions): number {
+export function explainRestored(error: unknown, command: Command, node: ProcessSettings): number {
   if (!(error instanceof RestoredStartError)) throw error;
   print(restoredLines(command, node, error.joiners), process.stderr);
   return 1;
 }
 
-function restoredLines(command: Command, node: NodeOptions, joiners: readonly Joiner[]): string[] {
+function restoredLines(command: Command, node: ProcessSettings, joiners: readonly Joiner[]): string[] {
   const cause = `raft-lite: ${node.dataDirectory} was restored from a backup, and is a cluster of its own`;
   const line = (changes: Changes) => `  ${nodeLine(command, changes)}`;
   const alone = line({ "--peers": null, "--join": null, "--replace": null, "--learner": null });
@@ -42,7 +42,7 @@ function restoredLines(command: Command, node: NodeOptions, joiners: readonly Jo
   ];
 }
 
-function changesFor(joiner: Joiner, command: Command, node: NodeOptions): Changes {
+function changesFor(joiner: Joiner, command: Command, node: ProcessSettings): Changes {
   // A file or directory that is named after this node stands for one that is named after the other.
   const ownName = new RegExp(`(?<![A-Za-z0-9])${node.id}(?![A-Za-z0-9])`, "g");
   const renamed = (path: string | undefined) => path?.replace(ownName, joiner.id) ?? null;

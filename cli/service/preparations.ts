@@ -9,7 +9,7 @@ const READ = 4;
 const WRITE = 2;
 const ENTER = 1;
 
-interface Account {
+interface UnixAccount {
   /** undefined: the user does not exist yet. */
   readonly uid: number | undefined;
   readonly groups: readonly number[];
@@ -25,7 +25,7 @@ export function preparations(service: Service): string[] {
   ];
 }
 
-function* obstacles(service: Service, account: Account): Generator<string, void> {
+function* obstacles(service: Service, account: UnixAccount): Generator<string, void> {
   const { user, node, script, files, directories } = service;
   const bound = Object.values(boundPaths(service)).flat();
   // Above a mounted directory the service sees empty ones, which every user may enter.
@@ -46,7 +46,7 @@ function* obstacles(service: Service, account: Account): Generator<string, void>
   }
 }
 
-function missingSteps({ user, files, directories }: Service, account: Account): string[] {
+function missingSteps({ user, files, directories }: Service, account: UnixAccount): string[] {
   const caller = process.getuid?.();
   const sudo = caller === 0 ? "" : "sudo ";
   const steps: string[] = [];
@@ -70,7 +70,7 @@ function idsOf(flag: "-u" | "-G", user: string): number[] {
 }
 
 /** By the file's mode alone. That holds for root too, because the service has no capabilities. */
-function may(account: Account, right: number, path: string): boolean {
+function may(account: UnixAccount, right: number, path: string): boolean {
   const { mode, uid, gid } = statSync(path);
   const shift = uid === account.uid ? 6 : account.groups.includes(gid) ? 3 : 0;
   return ((mode >> shift) & right) !== 0;

@@ -12,7 +12,7 @@ import type { StartScreen } from "./start-screen.ts";
 /** Time for the answer to leave a process or a port that the request is about to end. */
 const ANSWER_MS = 50;
 
-interface Member {
+interface LocalMember {
   readonly node: LocalNode;
   /** null: its process has ended. */
   child: NodeChild | null;
@@ -25,7 +25,7 @@ interface Member {
 export class LocalCluster {
   readonly #options: StartOptions;
   readonly #screen: StartScreen;
-  readonly #members: readonly Member[];
+  readonly #members: readonly LocalMember[];
   readonly #end = Promise.withResolvers<number>();
   /** Resolves with the exit code. */
   readonly ended: Promise<number> = this.#end.promise;
@@ -52,7 +52,7 @@ export class LocalCluster {
     for (const { child } of this.#members) child?.kill();
   }
 
-  #spawn(member: Member): void {
+  #spawn(member: LocalMember): void {
     const onLine = (line: string) => this.#screen.line(line);
     const child = new NodeChild(member.node, onLine, async ({ number, id, wish }) =>
       child.send({ type: "result", number, result: await this.#carryOut(id, wish, member) }),
@@ -80,7 +80,7 @@ export class LocalCluster {
   }
 
   /** `asker`: the node that took the request; null: a held port did. */
-  async #carryOut(id: string, wish: ChaosWish, asker: Member | null): Promise<ChaosResult> {
+  async #carryOut(id: string, wish: ChaosWish, asker: LocalMember | null): Promise<ChaosResult> {
     const member = this.#members.find(({ node }) => node.id === id);
     const ids = this.#options.nodes.map((node) => node.id);
     if (member === undefined) return { refused: `start runs no node ${id}, only ${ids.join(", ")}` };
@@ -103,7 +103,7 @@ export class LocalCluster {
     return { stopped: member.stopped, cut: member.cut };
   }
 
-  async #crash(member: Member): Promise<void> {
+  async #crash(member: LocalMember): Promise<void> {
     const { child, node } = member;
     if (child === null) return;
     member.stopped = true;
@@ -112,7 +112,7 @@ export class LocalCluster {
     await child.ended;
   }
 
-  async #startAgain(member: Member): Promise<void> {
+  async #startAgain(member: LocalMember): Promise<void> {
     await Promise.all(this.#heldPorts.splice(0).map((server) => server.close(0)));
     if (member.child === null && !this.#isStopping) this.#spawn(member);
   }

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { killWindowsTree } from "./windows-processes.ts";
 
-interface Listed {
+interface ListedProcess {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
@@ -61,7 +61,7 @@ export class ProcessTree {
     return process.platform === "win32" ? send(this.#root, 0) : send(-this.#root, signal);
   }
 
-  #members(): Listed[] {
+  #members(): ListedProcess[] {
     const all = process.platform === "linux" ? readdirSync("/proc").flatMap(listed) : listedByPs();
     for (;;) {
       const known = this.#sessions.size;
@@ -73,7 +73,7 @@ export class ProcessTree {
 }
 
 /** See proc_pid_stat(5). Empty for a process that has ended. */
-function listed(name: string): Listed[] {
+function listed(name: string): ListedProcess[] {
   if (!/^\d+$/.test(name)) return [];
   try {
     const stat = readFileSync(`/proc/${name}/stat`, "latin1");
@@ -87,7 +87,7 @@ function listed(name: string): Listed[] {
 }
 
 /** POSIX `ps` tells no sessions, so groups stand for them. */
-function listedByPs(): Listed[] {
+function listedByPs(): ListedProcess[] {
   const { stdout } = spawnSync("ps", ["-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid="]);
   return String(stdout)
     .split("\n")

@@ -18,7 +18,7 @@ export const FRAME_HEADER_BYTES = 24;
 /** The header's first number, if the checksums read big-endian words. Its lowest bit says so. */
 const BIG_ENDIAN_MAGIC = 0x377f0683;
 
-type Sum = readonly [number, number];
+type WalChecksum = readonly [number, number];
 
 /** Says where the log at `path` is damaged. null: it is not, or there is no log. Nothing may write to it meanwhile. */
 export function findLogDamage(path: string): string | null {
@@ -61,7 +61,7 @@ function findDamage(read: (into: Buffer, at: number) => boolean): string | null 
   return null;
 }
 
-function add([before, beforeThat]: Sum, bytes: Buffer, isBigEndian: boolean): Sum {
+function add([before, beforeThat]: WalChecksum, bytes: Buffer, isBigEndian: boolean): WalChecksum {
   const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const isLittleEndian = !isBigEndian;
   let first = before | 0;
@@ -73,6 +73,6 @@ function add([before, beforeThat]: Sum, bytes: Buffer, isBigEndian: boolean): Su
   return [first >>> 0, second >>> 0];
 }
 
-function isSum([first, second]: Sum, bytes: Buffer, at: number): boolean {
+function isSum([first, second]: WalChecksum, bytes: Buffer, at: number): boolean {
   return bytes.readUInt32BE(at) === first && bytes.readUInt32BE(at + 4) === second;
 }

@@ -28,7 +28,7 @@ const DEFAULT_LIMITS: UnreadLimits = {
   shortPatienceMs: 5_000,
 };
 
-interface Answer {
+interface UnreadResponse {
   readonly content: Content;
   isUrgent: boolean;
 }
@@ -36,7 +36,7 @@ interface Answer {
 /** Answers that clients have yet to read. A client that does not read must not take the memory that others need. */
 export class UnreadAnswers {
   readonly #limits: UnreadLimits;
-  readonly #open = new Map<Socket, Answer>();
+  readonly #open = new Map<Socket, UnreadResponse>();
   #bytes = 0;
   /** Bytes reserved for pieces of lists that are being made. */
   #reserved = 0;

@@ -2,13 +2,13 @@ import { asksForPage, pageUnless } from "../../shared/http/browser/page-reply.ts
 import type { HttpRequest } from "../../shared/http/request.ts";
 import { nodeHttpHost } from "./http-host.ts";
 
-type Handler = (request: HttpRequest) => Promise<Response>;
+type NodeHandler = (request: HttpRequest) => Promise<Response>;
 
 const NOT_BUILT = "The page is not built: run npm ci, and start the node again.";
 
 /** The same handler, which also serves the page. */
-export function withPage(handler: Handler): Handler {
-  const answer: Handler = async (request) => {
+export function withPage(handler: NodeHandler): NodeHandler {
+  const answer: NodeHandler = async (request) => {
     // A checkout that was installed without its devDependencies has no page, and still runs nodes.
     const { PAGE_HTML } = await import("../../shared/http/page-html.ts").catch(() => ({
       PAGE_HTML: NOT_BUILT,

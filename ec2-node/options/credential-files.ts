@@ -15,10 +15,10 @@ const DESCRIBE = {
       .join(", ")}`,
 };
 
-type Flag = keyof typeof DESCRIBE;
+type CredentialFlag = keyof typeof DESCRIBE;
 
 /** The text of a node's file. Throws errors of one line. */
-export function readCredentials(flag: Flag, file: string): string {
+export function readCredentials(flag: CredentialFlag, file: string): string {
   const text = readCredentialFile(flag, file);
   DESCRIBE[flag](`${flag} ${file}`, text);
   return text;
@@ -33,7 +33,7 @@ export interface FollowedFile {
 
 /** Follows the file from the text `first` on. `tell` gets a line for each change, and for each mistake. */
 export function followCredentials(
-  flag: Flag,
+  flag: CredentialFlag,
   file: string,
   first: string,
   tell: (line: string) => void,

@@ -60,7 +60,7 @@ export interface NodeFlags {
 }
 
 /** The checked settings of a node process. */
-export interface NodeOptions extends NodeSettings, Pick<NodeFlags, "secretFile" | "tokenFile"> {
+export interface ProcessSettings extends NodeSettings, Pick<NodeFlags, "secretFile" | "tokenFile"> {
   readonly secret: string | null;
   readonly token: string | null;
   readonly tlsSettings?: TlsSettings | undefined;
@@ -70,7 +70,10 @@ export interface NodeOptions extends NodeSettings, Pick<NodeFlags, "secretFile" 
 }
 
 /** Checks the flags of `node`. Throws usage errors, and errors of the secret files, each of one line. */
-export function readNodeOptions(flags: NodeFlags, env: { readonly RAFT_SECRET?: string }): NodeOptions {
+export function readProcessSettings(
+  flags: NodeFlags,
+  env: { readonly RAFT_SECRET?: string },
+): ProcessSettings {
   const { id, secretFile, tokenFile } = flags;
   checkId(id);
   refuseUnreadVariables(flags, env);

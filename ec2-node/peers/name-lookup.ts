@@ -18,9 +18,9 @@ const MOST_FAILING_LOOKUPS = 1;
 /** An answer serves for this time; after a failure it is at least as long as the lookup took. */
 const FRESH_MS = 1_000;
 
-type Answer = (error: Error | null, addresses: readonly LookupAddress[]) => void;
+type LookupCallback = (error: Error | null, addresses: readonly LookupAddress[]) => void;
 
-interface Name {
+interface CachedName {
   readonly text: string;
   /** The last that were found. They are kept after a failure: the resolver may be down while the peer is up. */
   addresses: readonly LookupAddress[];
@@ -28,17 +28,17 @@ interface Name {
   error: Error | null;
   freshUntil: number;
   isPending: boolean;
-  readonly asked: Answer[];
+  readonly asked: LookupCallback[];
 }
 
 /** @internal for tests */
 export class NameLookup {
   readonly #resolve: Resolve;
   readonly #now: () => number;
-  readonly #names = new Map<string, Name>();
+  readonly #names = new Map<string, CachedName>();
   /** Names whose lookup has not begun, and those whose lookup has. */
-  readonly #waiting: Name[] = [];
-  readonly #underWay = new Set<Name>();
+  readonly #waiting: CachedName[] = [];
+  readonly #underWay = new Set<CachedName>();
 
   constructor(resolve: Resolve, now: () => number = () => performance.now()) {
     this.#resolve = resolve;
@@ -47,13 +47,13 @@ export class NameLookup {
 
   /** `lookup` of a socket's options. */
   readonly lookup: LookupFunction = (text, options, done) => {
-    const answer: Answer = (error, addresses) => {
+    const answer: LookupCallback = (error, addresses) => {
       const [first] = addresses;
       if (first === undefined) done(error as NodeJS.ErrnoException, "", 0);
       else if (options.all) done(null, [...addresses]);
       else done(null, first.address, first.family);
     };
-    const name = getOrAdd(this.#names, text, (): Name => {
+    const name = getOrAdd(this.#names, text, (): CachedName => {
       return { text, addresses: [], error: null, freshUntil: 0, isPending: false, asked: [] };
     });
     if (!name.isPending && this.#now() >= name.freshUntil) this.#begin(name);
@@ -67,7 +67,7 @@ export class NameLookup {
     return this.#names.get(host)?.addresses.length === 0;
   }
 
-  #begin(name: Name): void {
+  #begin(name: CachedName): void {
     name.isPending = true;
     this.#waiting.push(name);
     this.#next();
@@ -83,7 +83,7 @@ export class NameLookup {
     }
   }
 
-  async #look(name: Name): Promise<void> {
+  async #look(name: CachedName): Promise<void> {
     this.#underWay.add(name);
     const begunAt = this.#now();
     let pauseMs = FRESH_MS;

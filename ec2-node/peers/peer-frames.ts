@@ -36,7 +36,7 @@ export interface FrameSink {
 }
 
 /** Puts frames together from what a socket brings. */
-export class FrameReader {
+export class PeerFrameReader {
   readonly #sink: FrameSink;
   readonly #limitBytes: number;
   /** The beginning of a frame that is not whole. */

@@ -5,8 +5,8 @@ import type { SecureContext } from "node:tls";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
 import { peerNames } from "./name-lookup.ts";
-import { encodeFrame, FrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
-import type { Target } from "./transport.ts";
+import { encodeFrame, PeerFrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
+import type { PeerEndpoint } from "./transport.ts";
 import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS, verifiedBy } from "./transport.ts";
 
 export interface StreamHooks {
@@ -16,7 +16,7 @@ export interface StreamHooks {
   readonly onEnd: (stream: PeerStream) => void;
 }
 
-interface Call {
+interface StreamCall {
   resolve(reply: TransportReply): void;
   reject(error: TransportError): void;
   readonly timeoutMs: number;
@@ -33,7 +33,7 @@ export class PeerStream {
   readonly #socket: Socket;
   readonly #address: string;
   readonly #hooks: StreamHooks;
-  #call: Call | null = null;
+  #call: StreamCall | null = null;
   /** Not set anew for each call. When it fires too early, it is set for the deadline of the call under way. */
   #timer: NodeJS.Timeout | null = null;
   #timerAt = 0;
@@ -43,7 +43,7 @@ export class PeerStream {
     this.#socket = socket;
     this.#address = address;
     this.#hooks = hooks;
-    const reader = new FrameReader(REPLY_LIMIT_BYTES, {
+    const reader = new PeerFrameReader(REPLY_LIMIT_BYTES, {
       frame: (status, body) => this.#finish(status, body),
       badText: () => this.#fail("broken", "the reply is not UTF-8"),
       tooLarge: () => this.#fail("broken", `the reply is larger than ${REPLY_LIMIT_BYTES} bytes`),
@@ -118,7 +118,7 @@ export type NoStream = "plain" | "silent";
  * the error of the connection, or with a TransportError where no connection was made in time.
  */
 export function openStream(
-  { address, tls, host, port, path }: Target,
+  { address, tls, host, port, path }: PeerEndpoint,
   credentials: Readonly<Record<string, string>>,
   timeoutMs: number,
   signal: AbortSignal,

@@ -7,7 +7,7 @@ import { bodyTooLarge, RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts
 import type { ExchangeReply } from "../../shared/node/api.ts";
 import { problemReply } from "../../shared/node/peers/transport/problem-reply.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
-import { encodeFrame, FrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
+import { encodeFrame, PeerFrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
 import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
 
 export interface PeerStreamsInOptions {
@@ -90,7 +90,7 @@ export class PeerStreamsIn {
       if (socket.write(encodeFrame(reply.status, reply.body))) free();
       else socket.once("drain", free);
     };
-    const reader = new FrameReader(RAFT_BODY_LIMIT_BYTES, {
+    const reader = new PeerFrameReader(RAFT_BODY_LIMIT_BYTES, {
       frame: (_status, body) => {
         // One call at a time: a caller that sends another one speaks some other protocol.
         if (isBusy || socket.destroyed || isWithdrawn()) {

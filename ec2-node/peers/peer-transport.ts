@@ -4,7 +4,7 @@ import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
 import { openStream, PeerStream } from "./peer-stream.ts";
-import type { HttpTransportOptions, Target } from "./transport.ts";
+import type { HttpTransportOptions, PeerEndpoint } from "./transport.ts";
 import { classify, HttpTransport, parseTarget } from "./transport.ts";
 
 /** A peer that speaks plain HTTP only is asked again for a stream after this time: it may have been replaced. */
@@ -13,7 +13,7 @@ const PLAIN_FOR_MS = 60_000;
 const SILENT_FOR_MS = 5_000;
 
 interface Peer {
-  readonly target: Target;
+  readonly target: PeerEndpoint;
   readonly idle: PeerStream[];
   /** Calls go over plain HTTP until then, by `performance.now()`. */
   plainUntil: number;

@@ -1,4 +1,4 @@
-import type { Probe } from "./probe.ts";
+import type { PortProbe } from "./probe.ts";
 
 /** A peer that still takes connections after so many tries is not ending. */
 const MOST_REDIALS = 3;
@@ -17,7 +17,7 @@ export interface KnownLeader {
  */
 export class PeerWatch {
   readonly #leader: () => KnownLeader | null;
-  readonly #probe: Probe;
+  readonly #probe: PortProbe;
   readonly #onLost: (peer: string) => void;
   readonly #hasTls: boolean;
   readonly #redialling = new Set<string>();
@@ -25,7 +25,7 @@ export class PeerWatch {
   /** `leader` is asked before and after the redial: news of a leader that was replaced meanwhile is dropped. */
   constructor(
     leader: () => KnownLeader | null,
-    probe: Probe,
+    probe: PortProbe,
     onLost: (peer: string) => void,
     hasTls = false,
   ) {

@@ -6,7 +6,7 @@ import { peerNames } from "./name-lookup.ts";
  * at once. `unknown`: no answer in time, or no route.
  */
 export type ProbeOutcome = "refused" | "accepted" | "dropped" | "unknown";
-export type Probe = (address: string) => Promise<ProbeOutcome>;
+export type PortProbe = (address: string) => Promise<ProbeOutcome>;
 
 /**
  * A machine on the same network answers a connect within a millisecond or two, also with a refusal. One that needs

@@ -29,7 +29,7 @@ export interface HttpTransportOptions {
 }
 
 /** Where a peer is called. */
-export interface Target {
+export interface PeerEndpoint {
   /** Base URL. */
   readonly address: string;
   readonly tls: boolean;
@@ -48,7 +48,7 @@ export interface Target {
 export class HttpTransport implements Transport {
   readonly #agent = new Agent({ keepAlive: true, keepAliveMsecs: TCP_KEEP_ALIVE_MS });
   readonly #tlsAgent: TlsAgent;
-  readonly #targets = new Map<string, Target>();
+  readonly #targets = new Map<string, PeerEndpoint>();
   readonly #open = new Set<ClientRequest>();
   readonly #secret: (() => string) | undefined;
   #closed = false;
@@ -134,7 +134,7 @@ export function verifiedBy(secureContext: SecureContext | undefined): {
 }
 
 /** Throws a TransportError for what is no base URL of a node. */
-export function parseTarget(address: string): Target {
+export function parseTarget(address: string): PeerEndpoint {
   const url = URL.parse(address);
   if (url === null || (url.protocol !== "http:" && url.protocol !== "https:")) {
     throw new TransportError("broken", `${address} is not an http address`);

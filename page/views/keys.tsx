@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { FoundKey, KeyPreview } from "../../shared/http/observe/observe-reply.ts";
+import type { KeySearchItem, KeyPreview } from "../../shared/http/observe/observe-reply.ts";
 import { changeKey } from "../actions.ts";
 import { get } from "../requests.ts";
 import type { LiveNode } from "../seen-node.ts";
@@ -69,8 +69,8 @@ export function Keys({ watcher }: { readonly watcher: Watcher }): VNode {
 }
 
 /** Asks again when the search or the store has changed, one request at a time. null: no answer yet. */
-function useKeys(node: LiveNode | undefined, search: string): readonly FoundKey[] | null {
-  const [found, setFound] = useState<readonly FoundKey[] | null>(null);
+function useKeys(node: LiveNode | undefined, search: string): readonly KeySearchItem[] | null {
+  const [found, setFound] = useState<readonly KeySearchItem[] | null>(null);
   const last = useRef({ search, index: -1, at: 0, isOpen: false }).current;
   useEffect(() => {
     const index = node?.look.keysIndex;
@@ -78,12 +78,14 @@ function useKeys(node: LiveNode | undefined, search: string): readonly FoundKey[
     const isBusy = Math.abs(index - last.index) > MANY_CHANGES && Date.now() - last.at < BUSY_EVERY_MS;
     if (search === last.search && (index === last.index || isBusy)) return;
     last.isOpen = true;
-    void get<FoundKey[]>(`${node.url}/v1/observe/keys?${new URLSearchParams({ search })}`).then((answer) => {
-      last.isOpen = false;
-      if (!answer.ok) return;
-      Object.assign(last, { search, index, at: Date.now() });
-      setFound(answer.body);
-    });
+    void get<KeySearchItem[]>(`${node.url}/v1/observe/keys?${new URLSearchParams({ search })}`).then(
+      (answer) => {
+        last.isOpen = false;
+        if (!answer.ok) return;
+        Object.assign(last, { search, index, at: Date.now() });
+        setFound(answer.body);
+      },
+    );
   });
   return found;
 }

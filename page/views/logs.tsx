@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { ChaosAction } from "../../shared/chaos.ts";
-import type { Look } from "../../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../../shared/http/observe/observe-reply.ts";
 import { causeFault } from "../actions.ts";
 import type { SeenNode } from "../seen-node.ts";
 import { isCutOff, isLive, linesOf, logEnd, roleOf } from "../seen-node.ts";
@@ -108,7 +108,7 @@ function FaultButtons({ node, watcher }: NodeProps): VNode {
 }
 
 /** `first`: the index of the first column. A log that ends before it shows its own newest entries. */
-function Log({ look, first }: { readonly look: Look; readonly first: number }): VNode {
+function Log({ look, first }: { readonly look: ObserveReply; readonly first: number }): VNode {
   const from = logEnd(look) > first ? Math.max(first, look.logStart) : look.logStart;
   if (look.log.length === 0)
     return <p class="note">{from === 0 ? "Its log is empty." : "Its older entries were compacted."}</p>;

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { Look } from "../../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../../shared/http/observe/observe-reply.ts";
 import type { PeerStatus } from "../../shared/node/api.ts";
 import { sizeText } from "../../shared/size-text.ts";
 import type { LiveNode, SeenNode } from "../seen-node.ts";
@@ -7,7 +7,7 @@ import { isLive } from "../seen-node.ts";
 import { duration } from "../words.ts";
 
 /** `own`: what the node says, while it answers. `peer`: what the leader says of it. */
-type Cell = (own: Look | null, peer: PeerStatus | undefined) => string | number | null | undefined;
+type Cell = (own: ObserveReply | null, peer: PeerStatus | undefined) => string | number | null | undefined;
 
 const COLUMNS: Readonly<Record<string, Cell>> = {
   Address: (own, peer) => own?.raft.address ?? peer?.address,

@@ -1,12 +1,12 @@
 import type { VNode } from "preact";
-import type { Message } from "../messages.ts";
+import type { DrawnMessage } from "../messages.ts";
 import type { LiveNode, SeenNode } from "../seen-node.ts";
 import { isCutOff, isLive, roleOf } from "../seen-node.ts";
 import type { Watcher } from "../watcher.ts";
 import { shortened } from "../words.ts";
 import { termClass } from "./term-class.ts";
 
-interface Place {
+interface NodePosition {
   readonly node: SeenNode;
   readonly x: number;
   readonly y: number;
@@ -57,7 +57,7 @@ export function Picture({ nodes, messages }: Pick<Watcher, "nodes" | "messages">
   );
 }
 
-function placesOf(nodes: readonly SeenNode[], width: number, height: number): Place[] {
+function placesOf(nodes: readonly SeenNode[], width: number, height: number): NodePosition[] {
   const top = RADIUS + 16;
   if (nodes.length < 3)
     return nodes.map((node, at) => ({ node, x: (width * (at + 0.5)) / nodes.length, y: top }));
@@ -70,13 +70,13 @@ function placesOf(nodes: readonly SeenNode[], width: number, height: number): Pl
   }));
 }
 
-interface Way {
-  readonly from: Place;
-  readonly to: Place;
+interface DrawnLink {
+  readonly from: NodePosition;
+  readonly to: NodePosition;
 }
 
 /** Where a message sets out and where it ends, for picture.css. One that cannot arrive ends on its way. */
-function wayStyle({ from, to }: Way): Record<string, string> {
+function wayStyle({ from, to }: DrawnLink): Record<string, string> {
   const margin = (RADIUS + 14) / Math.hypot(to.x - from.x, to.y - from.y);
   const end = isCutOff(from.node) ? 1.2 * margin : isOpen({ from, to }) ? 1 - margin : 0.55;
   const at = (part: number) =>
@@ -84,11 +84,11 @@ function wayStyle({ from, to }: Way): Record<string, string> {
   return { "--from": at(margin), "--middle": at((2 * margin + end) / 3), "--to": at(end) };
 }
 
-function isOpen({ from, to }: Way): boolean {
+function isOpen({ from, to }: DrawnLink): boolean {
   return isLive(to.node) && !isCutOff(from.node) && !isCutOff(to.node);
 }
 
-function Heartbeat(way: Way): VNode {
+function Heartbeat(way: DrawnLink): VNode {
   const { from, to } = way;
   const { id, look } = from.node as LiveNode;
   return (
@@ -108,7 +108,10 @@ function Heartbeat(way: Way): VNode {
   );
 }
 
-function Letter({ message: { word, term, isReply }, ...way }: Way & { readonly message: Message }): VNode {
+function Letter({
+  message: { word, term, isReply },
+  ...way
+}: DrawnLink & { readonly message: DrawnMessage }): VNode {
   const width = 8 * word.length + 14;
   return (
     <g class={`letter ${termClass(term)}`} data-reply={isReply} style={wayStyle(way)}>
@@ -118,7 +121,13 @@ function Letter({ message: { word, term, isReply }, ...way }: Way & { readonly m
   );
 }
 
-function Disc({ place: { node, x, y }, isTop }: { readonly place: Place; readonly isTop: boolean }): VNode {
+function Disc({
+  place: { node, x, y },
+  isTop,
+}: {
+  readonly place: NodePosition;
+  readonly isTop: boolean;
+}): VNode {
   const role = roleOf(node);
   const term = isLive(node) ? node.look.term : 0;
   const name = node.id.length > 4 ? `${shortened(node.id, 12)}: ` : "";

@@ -1,12 +1,12 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Happening } from "../story.ts";
+import type { TimelineEvent } from "../story.ts";
 import { clockTime } from "../words.ts";
 import { termClass } from "./term-class.ts";
 
 const AT_ONCE = 8;
 
-export function StoryList({ happenings }: { readonly happenings: readonly Happening[] }): VNode {
+export function StoryList({ happenings }: { readonly happenings: readonly TimelineEvent[] }): VNode {
   const [count, setCount] = useState(AT_ONCE);
   return (
     <section class="story" aria-labelledby="story">

@@ -4,12 +4,12 @@ import type { Send } from "./exchange.ts";
 import type { Lock } from "./held-lock.ts";
 import { checkCount, checkFetch, checkGuards, checkMs, checkToken, nodeUrls } from "./input.ts";
 import type { LockOptions } from "./lock.ts";
-import { Acquisition, elect } from "./lock.ts";
+import { LockAttempts, elect } from "./lock.ts";
 import type { KnownNode } from "./nodes.ts";
 import { Nodes } from "./nodes.ts";
 import type { CommandResult, Executed, Health, NodeStatus, TypedCommand } from "./observe.ts";
 import { commandCall, executeCall, healthCall, leaderCall, membersCall, statusCall } from "./observe.ts";
-import type { Call, Caller } from "./perform.ts";
+import type { ClientCall, Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 import { getCall, keysCall, listCall } from "./reads.ts";
 import type { TxnOperation, TxnResult } from "./txn.ts";
@@ -196,12 +196,12 @@ export class Client {
    * `lock-taken` when the lock is still taken after `timeoutMs`.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    return await new Acquisition(this.#caller, name, options).wait(false);
+    return await new LockAttempts(this.#caller, name, options).wait(false);
   }
 
   /** As `lock`, but resolves with null when the lock is taken. */
   async tryLock(name: string, options: LockOptions = {}): Promise<Lock | null> {
-    return await new Acquisition(this.#caller, name, options).once();
+    return await new LockAttempts(this.#caller, name, options).once();
   }
 
   /**
@@ -268,7 +268,7 @@ export class Client {
     return found;
   }
 
-  #perform<Value>(call: Call<Value>, options: WriteOptions): Promise<Value> {
+  #perform<Value>(call: ClientCall<Value>, options: WriteOptions): Promise<Value> {
     const retryUnknown = options.retryUnknown ?? this.#retryUnknown;
     return perform({ ...this.#callerFor(options), retryUnknown }, call, options.signal);
   }

@@ -14,7 +14,7 @@ export interface Connection {
 }
 
 /** One request, before a node is chosen for it. */
-export interface Message {
+export interface ClientRequest {
   readonly method: "GET" | "POST" | "PUT";
   /** Path and query below the node's URL, percent-encoded. */
   readonly target: string;
@@ -52,7 +52,7 @@ const NOT_CACHED: RequestInit = "cache" in Request.prototype ? { cache: "no-stor
 export async function exchange(
   connection: Connection,
   url: string,
-  { method, target, headers, body }: Message,
+  { method, target, headers, body }: ClientRequest,
   patienceMs: number,
   limit: Limit,
 ): Promise<Exchanged> {

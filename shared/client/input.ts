@@ -2,7 +2,7 @@ import { isCount, members } from "../json.ts";
 import type { GuardPlace } from "../stray-guard.ts";
 import { strayGuard } from "../stray-guard.ts";
 import { badInput } from "./errors.ts";
-import type { Message } from "./exchange.ts";
+import type { ClientRequest } from "./exchange.ts";
 import { LONGEST_TIMER_MS } from "./limit.ts";
 
 /** Checks of input before a request is sent. All functions throw ClientError with outcome `none`. */
@@ -51,7 +51,7 @@ export function bytesOf(value: unknown): Uint8Array<ArrayBuffer> {
   return new Uint8Array(typeof value === "string" ? encoder.encode(value) : value);
 }
 
-export function jsonMessage(method: Message["method"], target: string, body: string): Message {
+export function jsonMessage(method: ClientRequest["method"], target: string, body: string): ClientRequest {
   const size = encoder.encode(body).length;
   if (size > LARGEST_BODY_BYTES) {
     throw badInput("body-too-large", `the request is ${size} bytes, more than ${LARGEST_BODY_BYTES}`, 413);

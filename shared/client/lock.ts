@@ -7,7 +7,7 @@ import { backoffMs, Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
 import type { Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 import { getCall } from "./reads.ts";
-import type { SessionTerms } from "./session.ts";
+import type { SessionRequest } from "./session.ts";
 import {
   createSession,
   LONGEST_TTL_MS,
@@ -53,13 +53,13 @@ function refuseOtherNames(options: LockOptions): void {
 }
 
 /** One call's attempts to get a lock. */
-export class Acquisition {
+export class LockAttempts {
   /** The controller of the lock's signal `lost`. */
   readonly end = new AbortController();
   readonly #caller: Caller;
   readonly #name: string;
   readonly #options: LockOptions;
-  readonly #terms: SessionTerms;
+  readonly #terms: SessionRequest;
   readonly #limit: Limit;
   #lease: Lease | null = null;
   /** The key that the last answered attempt could not get. */
@@ -197,7 +197,7 @@ export async function elect<Result>(
   if (typeof lead !== "function") throw badInput("bad-lead", "lead is not a function");
   const { signal } = options;
   for (;;) {
-    const acquisition = new Acquisition(caller, name, options);
+    const acquisition = new LockAttempts(caller, name, options);
     const lock = await acquisition.wait(true);
     const resign = (): void => acquisition.end.abort(signal?.reason);
     signal?.addEventListener("abort", resign);

@@ -3,7 +3,7 @@ import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { jsonMessage } from "./input.ts";
 import type { KnownNode } from "./nodes.ts";
-import type { Answer, Call } from "./perform.ts";
+import type { CallResponse, ClientCall } from "./perform.ts";
 
 /** POST /command, and the routes that show the state of the cluster, as calls. */
 
@@ -70,7 +70,10 @@ export interface CommandResult {
 }
 
 /** `logLimit`: how many of the newest commands to show; undefined: the node's default. */
-export function statusCall(ask: KnownNode | null, logLimit: number | "all" | undefined): Call<NodeStatus> {
+export function statusCall(
+  ask: KnownNode | null,
+  logLimit: number | "all" | undefined,
+): ClientCall<NodeStatus> {
   const query = logLimit === undefined ? "" : `?log=${logLimit}`;
   return observeCall(`/status${query}`, ask, ({ status, body }) => {
     const said = members(parseJson(body));
@@ -80,7 +83,7 @@ export function statusCall(ask: KnownNode | null, logLimit: number | "all" | und
   });
 }
 
-export function healthCall(ask: KnownNode | null): Call<Health> {
+export function healthCall(ask: KnownNode | null): ClientCall<Health> {
   return observeCall<Health>("/health", ask, ({ status, body }) => {
     const { ok, node, reason, code, quiet = false } = members(parseJson(body));
     if (typeof node !== "string") return null;
@@ -94,7 +97,7 @@ export function healthCall(ask: KnownNode | null): Call<Health> {
 }
 
 /** The leader's address within the cluster, without the scheme; null when none is known. */
-export function leaderCall(): Call<string | null> {
+export function leaderCall(): ClientCall<string | null> {
   return observeCall("/v1/status/leader", null, ({ status, body }) => {
     const address = parseJson(body);
     return status === 200 && typeof address === "string" ? { value: address === "" ? null : address } : null;
@@ -102,7 +105,7 @@ export function leaderCall(): Call<string | null> {
 }
 
 /** The addresses of all members within the cluster, without the scheme. */
-export function membersCall(): Call<readonly string[]> {
+export function membersCall(): ClientCall<readonly string[]> {
   return observeCall("/v1/status/peers", null, ({ status, body }) => {
     const addresses = parseJson(body);
     const isList = Array.isArray(addresses) && addresses.every((address) => typeof address === "string");
@@ -110,12 +113,16 @@ export function membersCall(): Call<readonly string[]> {
   });
 }
 
-function observeCall<Value>(target: string, ask: KnownNode | null, read: Call<Value>["read"]): Call<Value> {
+function observeCall<Value>(
+  target: string,
+  ask: KnownNode | null,
+  read: ClientCall<Value>["read"],
+): ClientCall<Value> {
   return { message: { method: "GET", target }, safety: "read", ask: ask ?? "anyone", read };
 }
 
 /** A text command. Only GET may be repeated freely. A CAS may not, because it compares values, which can come back. */
-export function commandCall(cmd: string): Call<CommandResult> {
+export function commandCall(cmd: string): ClientCall<CommandResult> {
   if (typeof cmd !== "string") throw badInput("bad-command", "a command is a string, e.g. SET x=5");
   return {
     message: jsonMessage("POST", "/command", JSON.stringify({ cmd })),
@@ -146,7 +153,7 @@ export interface Executed<Result> extends Omit<CommandResult, "result"> {
 }
 
 /** A handler may have any name and result: here `get` is no read, and false is no refusal. */
-export function executeCall<Result>(command: TypedCommand<Result>): Call<Executed<Result>> {
+export function executeCall<Result>(command: TypedCommand<Result>): ClientCall<Executed<Result>> {
   const { name } = members(command);
   if (typeof name !== "string")
     throw badInput(
@@ -154,7 +161,7 @@ export function executeCall<Result>(command: TypedCommand<Result>): Call<Execute
       "execute takes a command of defineStateMachine, e.g. counter.commands.add(5)",
     );
   const call = commandCall(name);
-  const read = (reply: Reply): Answer<Executed<Result>> | null => {
+  const read = (reply: Reply): CallResponse<Executed<Result>> | null => {
     const answer = call.read(reply);
     return answer && { ...answer, value: answer.value as Executed<Result>, refused: false };
   };

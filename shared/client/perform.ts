@@ -1,15 +1,15 @@
 import type { Attempt } from "./errors.ts";
 import { ClientError, UnknownOutcomeError } from "./errors.ts";
-import type { Connection, Message, Reply } from "./exchange.ts";
+import type { Connection, ClientRequest, Reply } from "./exchange.ts";
 import { exchange } from "./exchange.ts";
 import { backoffMs, Limit, sleep } from "./limit.ts";
 import type { KnownNode, Preference } from "./nodes.ts";
 import { searchLeader } from "./search.ts";
-import type { Safety, Verdict } from "./verdict.ts";
+import type { RetrySafety, RetryVerdict } from "./verdict.ts";
 import { judge } from "./verdict.ts";
 
 /** The content of a reply that answers the call. */
-export interface Answer<Value> {
+export interface CallResponse<Value> {
   readonly value: Value;
   /** The write's `cas` did not match. */
   readonly refused?: boolean;
@@ -18,9 +18,9 @@ export interface Answer<Value> {
 }
 
 /** One call of the client, which may take several requests. */
-export interface Call<Value> {
-  readonly message: Message;
-  readonly safety: Safety;
+export interface ClientCall<Value> {
+  readonly message: ClientRequest;
+  readonly safety: RetrySafety;
   readonly ask: Preference | KnownNode;
   /** How long the node is asked to wait for a change before it answers. */
   readonly holdMs?: number;
@@ -29,7 +29,7 @@ export interface Call<Value> {
   /** Send one request only. */
   readonly isOnce?: boolean;
   /** null for a reply that does not answer this call. */
-  readonly read: (reply: Reply) => Answer<Value> | null;
+  readonly read: (reply: Reply) => CallResponse<Value> | null;
 }
 
 /** A client's connection, and the terms for each single call. */
@@ -54,7 +54,7 @@ const KEPT_ATTEMPTS = 20;
  */
 export async function perform<Value>(
   caller: Caller,
-  call: Call<Value>,
+  call: ClientCall<Value>,
   signal?: AbortSignal,
 ): Promise<Value> {
   signal?.throwIfAborted();
@@ -66,7 +66,7 @@ export async function perform<Value>(
   let rounds = 0;
   /** Some request of this call may have been carried out, or may yet be. */
   let isUnknown = false;
-  let last: Verdict | null = null;
+  let last: RetryVerdict | null = null;
 
   try {
     if (call.ask === "leader" && nodes.beginSearch(performance.now())) await searchLeader(caller, limit);
@@ -98,13 +98,13 @@ export async function perform<Value>(
     return limit.reason === null ? node : null;
   }
 
-  function pick({ ask }: Call<Value>): KnownNode | null {
+  function pick({ ask }: ClientCall<Value>): KnownNode | null {
     if (typeof ask === "string") return nodes.pick(tried, ask, performance.now());
     return tried.has(ask) ? null : ask;
   }
 
   /** Resolves with null when there is no answer and another request may be sent. */
-  async function ask(node: KnownNode): Promise<Answer<Value> | null> {
+  async function ask(node: KnownNode): Promise<CallResponse<Value> | null> {
     const { message, safety, holdMs = 0, read } = call;
     // Half of the time that is left, so that a node without a majority leaves time for the others.
     const longestMs = safety === "read" ? READ_PATIENCE_MS : LONGEST_NODE_WAIT_MS;
@@ -144,7 +144,7 @@ export async function perform<Value>(
   }
 
   /** The error when the time is over or the call was aborted. `last`: the verdict before the pause when it ended. */
-  function ended(last: Verdict | null): unknown {
+  function ended(last: RetryVerdict | null): unknown {
     if (limit.reason === "aborted") {
       if (!isUnknown) return signal?.reason;
       return error(": the call was aborted", { code: "aborted", cause: signal?.reason });
@@ -152,7 +152,7 @@ export async function perform<Value>(
     return error(`: no answer within ${timeoutMs} ms`, last ?? { code: "timeout" });
   }
 
-  function error(why: string, found: Pick<Verdict, "code"> & Partial<Verdict>): ClientError {
+  function error(why: string, found: Pick<RetryVerdict, "code"> & Partial<RetryVerdict>): ClientError {
     const { code, status = 503, details = {}, cause, pauseMs = 0 } = found;
     const options = { status, details, cause, attempts, retryAfterMs: pauseMs };
     const said = new Map(attempts.map((attempt) => [attempt.node, attempt.said]));

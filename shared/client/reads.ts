@@ -3,12 +3,12 @@ import type { Entry } from "./entry.ts";
 import { readEntries } from "./entry.ts";
 import { parseRows } from "./flags.ts";
 import { checkKey, checkPrefix, checkText } from "./input.ts";
-import type { Call } from "./perform.ts";
+import type { ClientCall } from "./perform.ts";
 
 /** GET /v1/kv as calls. */
 
 /** A read's result, and the store's index then (X-Consul-Index). */
-export interface Found<Row> {
+export interface IndexedResult<Row> {
   readonly rows: readonly Row[];
   readonly index: number;
 }
@@ -23,7 +23,7 @@ export interface Hold {
 type Parse<Row> = (body: unknown) => readonly Row[] | null;
 
 /** Finds one entry, or none. */
-export function getCall(key: string, stale = false, hold?: Hold): Call<Found<Entry>> {
+export function getCall(key: string, stale = false, hold?: Hold): ClientCall<IndexedResult<Entry>> {
   checkKey(key);
   const parse: Parse<Entry> = (body) => {
     const entry = readEntries(body)?.[0];
@@ -32,12 +32,12 @@ export function getCall(key: string, stale = false, hold?: Hold): Call<Found<Ent
   return readCall(key, [], parse, stale, hold);
 }
 
-export function listCall(prefix: string, stale = false, hold?: Hold): Call<Found<Entry>> {
+export function listCall(prefix: string, stale = false, hold?: Hold): ClientCall<IndexedResult<Entry>> {
   checkPrefix(prefix);
   return readCall(prefix, ["recurse"], readEntries, stale, hold);
 }
 
-export function keysCall(prefix: string, separator = "", stale = false): Call<Found<string>> {
+export function keysCall(prefix: string, separator = "", stale = false): ClientCall<IndexedResult<string>> {
   checkPrefix(prefix);
   checkText(separator, "separator");
   const parameters = separator === "" ? ["keys"] : ["keys", `separator=${encodeURIComponent(separator)}`];
@@ -52,7 +52,7 @@ function readCall<Row>(
   parse: Parse<Row>,
   stale: boolean,
   hold?: Hold,
-): Call<Found<Row>> {
+): ClientCall<IndexedResult<Row>> {
   const query = [...parameters];
   if (stale) query.push("stale");
   if (hold) query.push(`index=${hold.index}`, `wait=${Math.round(hold.holdMs)}ms`);

@@ -1,5 +1,5 @@
 import { members, parseJson } from "../json.ts";
-import type { Call, Caller } from "./perform.ts";
+import type { ClientCall, Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 
 /** Sessions, on which locks and updates stand. The keys of a session are deleted when it ends. */
@@ -10,14 +10,14 @@ export const LONGEST_TTL_MS = 86_400_000;
 /** How long a call that is over may go on, so that it leaves no session behind. */
 export const TIDY_MS = 2_000;
 
-export interface SessionTerms {
+export interface SessionRequest {
   readonly name: string;
   readonly ttlMs: number;
   readonly lockDelayMs: number;
 }
 
 /** A write that is sent again like a read, because further copies do no harm. */
-export function repeatable<Value>(call: Call<Value>, failure: string): Call<Value> {
+export function repeatable<Value>(call: ClientCall<Value>, failure: string): ClientCall<Value> {
   return { ...call, safety: "read", failure };
 }
 
@@ -27,7 +27,7 @@ export function repeatable<Value>(call: Call<Value>, failure: string): Call<Valu
  */
 export async function createSession(
   caller: Caller,
-  terms: SessionTerms,
+  terms: SessionRequest,
   signal: AbortSignal,
 ): Promise<string> {
   const body = JSON.stringify({
@@ -70,7 +70,7 @@ export async function destroySession(caller: Caller, id: string): Promise<void> 
   await perform({ ...caller, timeoutMs: TIDY_MS }, call).catch(() => undefined);
 }
 
-function sessionCall<Value>(path: string, body: string, read: Call<Value>["read"]): Call<Value> {
+function sessionCall<Value>(path: string, body: string, read: ClientCall<Value>["read"]): ClientCall<Value> {
   const message = { method: "PUT", target: `/v1/session/${path}`, body } as const;
   const failure = `could not ${path.split("/")[0]} a session`;
   return repeatable({ message, safety: "write", ask: "leader", read }, failure);

@@ -6,11 +6,11 @@ import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { flagDigits, parseRows } from "./flags.ts";
 import { bytesOf, checkCount, checkGuards, checkKey, checkPrefix, jsonMessage } from "./input.ts";
-import type { Answer, Call } from "./perform.ts";
+import type { CallResponse, ClientCall } from "./perform.ts";
 
 /** PUT /v1/txn as a call. */
 
-interface Stored {
+interface TxnRow {
   readonly value: string | Uint8Array;
   readonly flags?: number | bigint | undefined;
 }
@@ -20,9 +20,9 @@ export type TxnOperation = { readonly key: string } & (
   | { readonly verb: "get" | "get-or-empty" | "get-tree" | "check-not-exists" | "delete" | "delete-tree" }
   | { readonly verb: "check-index" | "delete-cas"; readonly index: number }
   | { readonly verb: "check-session"; readonly session: string }
-  | ({ readonly verb: "set" } & Stored)
-  | ({ readonly verb: "cas"; readonly index: number } & Stored)
-  | ({ readonly verb: "lock" | "unlock"; readonly session: string } & Stored)
+  | ({ readonly verb: "set" } & TxnRow)
+  | ({ readonly verb: "cas"; readonly index: number } & TxnRow)
+  | ({ readonly verb: "lock" | "unlock"; readonly session: string } & TxnRow)
 );
 
 export interface TxnResult {
@@ -38,7 +38,7 @@ export interface TxnResult {
 
 const MOST_OPERATIONS = 128;
 
-export function txnCall(operations: readonly TxnOperation[]): Call<TxnResult> {
+export function txnCall(operations: readonly TxnOperation[]): ClientCall<TxnResult> {
   if (!Array.isArray(operations) || operations.length === 0 || operations.length > MOST_OPERATIONS)
     throw badInput("bad-txn", `a transaction is an array of 1 to ${MOST_OPERATIONS} operations`);
   return {
@@ -68,7 +68,7 @@ function encode(operation: TxnOperation): object {
   return { KV: { Verb: verb, Key: key, Value, Flags: flagDigits(flags), Index: index, Session: session } };
 }
 
-function readResult({ status, headers, body }: Reply): Answer<TxnResult> | null {
+function readResult({ status, headers, body }: Reply): CallResponse<TxnResult> | null {
   const { Results, Errors } = members(parseRows(body));
   if (status === 409 && Array.isArray(Errors)) {
     const errors = Errors.map(members).map(({ OpIndex, What }) => ({

@@ -13,10 +13,10 @@ import { networkReason } from "./never-sent.ts";
  *   copy changes nothing that the first has not changed. But its refusal proves nothing, because the first copy may
  *   have changed the index.
  */
-export type Safety = "read" | "write" | "guarded-write";
+export type RetrySafety = "read" | "write" | "guarded-write";
 
 /** What a request without an answer means for the call. */
-export interface Verdict {
+export interface RetryVerdict {
   readonly outcome: Outcome;
   /** The same request may be sent again, and may succeed. */
   readonly again: boolean;
@@ -42,10 +42,10 @@ export type Unanswered = Exclude<Exchanged, { type: "over" }>;
  */
 export function judge(
   exchanged: Unanswered,
-  safety: Safety,
+  safety: RetrySafety,
   retryUnknown: boolean,
   patienceMs: number,
-): Verdict {
+): RetryVerdict {
   const found =
     exchanged.type === "reply" ? judgeReply(exchanged.reply) : judgeSilence(exchanged, patienceMs);
   // A read may be `applied` too, because it may be a command of the program's own state machine.
@@ -54,7 +54,7 @@ export function judge(
   return { ...found, outcome, again: found.again && mayRepeat };
 }
 
-function judgeSilence(exchanged: Exclude<Unanswered, { type: "reply" }>, patienceMs: number): Verdict {
+function judgeSilence(exchanged: Exclude<Unanswered, { type: "reply" }>, patienceMs: number): RetryVerdict {
   const silence = { again: true, pauseMs: 0, nodeFailed: true, status: 503, replyStatus: null, details: {} };
   if (exchanged.type === "late") {
     const said = `no answer within ${Math.round(patienceMs)} ms`;
@@ -65,7 +65,7 @@ function judgeSilence(exchanged: Exclude<Unanswered, { type: "reply" }>, patienc
   return { ...silence, outcome, code: "unreachable", said: networkReason(cause), cause };
 }
 
-function judgeReply({ status, headers, body }: Reply): Verdict {
+function judgeReply({ status, headers, body }: Reply): RetryVerdict {
   const said = textProblem(headers, body) ?? members(parseJson(body));
   const { code, detail } = said;
   const isNode = typeof code === "string";

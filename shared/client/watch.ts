@@ -5,7 +5,7 @@ import { backoffMs, sleep } from "./limit.ts";
 import type { KnownNode } from "./nodes.ts";
 import type { Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
-import type { Found } from "./reads.ts";
+import type { IndexedResult } from "./reads.ts";
 import { getCall, listCall } from "./reads.ts";
 
 export interface WatchOptions {
@@ -57,7 +57,7 @@ const STOPPED = Symbol("stopped");
 
 /** A node's answer, and how long it took. */
 interface Heard {
-  readonly found: Found<Entry>;
+  readonly found: IndexedResult<Entry>;
   /** The node was asked to wait for a change. */
   readonly wasHeld: boolean;
   /** It was, and answered before the wait was over. */
@@ -85,7 +85,7 @@ function watch<Shown>(
   options: WatchOptions,
   callFor: typeof listCall,
   path: string,
-  show: (found: Found<Entry>) => Shown,
+  show: (found: IndexedResult<Entry>) => Shown,
 ): Watch<Shown> {
   const stop = new AbortController();
   const holdMs = options.waitMs ?? DEFAULT_WAIT_MS;

@@ -4,8 +4,8 @@ import { badInput } from "./errors.ts";
 import type { Reply } from "./exchange.ts";
 import { flagDigits, withNumericFlags } from "./flags.ts";
 import { checkCount, checkGuards, checkKey, checkPrefix, checkValue, jsonMessage } from "./input.ts";
-import type { Answer, Call } from "./perform.ts";
-import type { Safety } from "./verdict.ts";
+import type { CallResponse, ClientCall } from "./perform.ts";
+import type { RetrySafety } from "./verdict.ts";
 
 /**
  * POST /v1/kv as calls. Single writes use it too, not PUT and DELETE. HTTP calls those two idempotent, so a proxy may
@@ -56,16 +56,16 @@ export interface BatchResult {
 
 const MOST_OPERATIONS = 4096;
 
-export function writeCall(operation: Operation): Call<WriteResult> {
+export function writeCall(operation: Operation): ClientCall<WriteResult> {
   const call = batchCall([operation], false);
-  const read = (reply: Reply): Answer<WriteResult> | null => {
+  const read = (reply: Reply): CallResponse<WriteResult> | null => {
     const result = call.read(reply)?.value.results[0];
     return result === undefined ? null : { value: result, refused: !result.ok };
   };
   return { ...call, read };
 }
 
-export function batchCall(operations: readonly Operation[], atomic = false): Call<BatchResult> {
+export function batchCall(operations: readonly Operation[], atomic = false): ClientCall<BatchResult> {
   if (!Array.isArray(operations) || operations.length === 0 || operations.length > MOST_OPERATIONS) {
     throw badInput("bad-batch", `a batch is an array of 1 to ${MOST_OPERATIONS} operations`);
   }
@@ -107,14 +107,14 @@ function encode(operation: Operation): object {
  * A `cas` of 0 does not protect: after another client has deleted the new key, the key is absent again. One put with a
  * `cas` protects a whole atomic batch. A delete does not, because its `cas` also matches an absent key.
  */
-function safetyOf(operations: readonly Operation[], atomic: boolean): Safety {
+function safetyOf(operations: readonly Operation[], atomic: boolean): RetrySafety {
   const guarded = operations.filter(({ cas }) => cas !== undefined && cas > 0);
   const isSafe =
     operations.length === 1 ? guarded.length === 1 : atomic && guarded.some((one) => "put" in one);
   return isSafe ? "guarded-write" : "write";
 }
 
-function readResults({ status, body }: Reply, count: number): Answer<BatchResult> | null {
+function readResults({ status, body }: Reply, count: number): CallResponse<BatchResult> | null {
   // 409: an operation of an atomic batch was refused.
   if (status !== 200 && status !== 409) return null;
   const { ok = false, results } = members(parseJson(body));

@@ -7,7 +7,7 @@ import { usageError } from "./usage-error.ts";
 export const LONGEST_MS = 600_000;
 export const LONGEST_HEARTBEAT_MS = LONGEST_MS / 10;
 
-interface Range {
+interface TimeoutRange {
   readonly min: number;
   readonly max: number;
 }
@@ -39,7 +39,7 @@ export function parseTimings(
 export function chooseTimings(
   base: Timings,
   heartbeatMs: number | null,
-  electionTimeout: Range | null,
+  electionTimeout: TimeoutRange | null,
   names: TimingNames,
 ): Timings {
   if (electionTimeout === null) {
@@ -71,7 +71,7 @@ export function chooseTimings(
   };
 }
 
-function readRange(text: string, name: string): Range {
+function readRange(text: string, name: string): TimeoutRange {
   const [, min, max] = /^(\d+)-(\d+)$/.exec(text) ?? [];
   if (min === undefined || max === undefined) {
     throw usageError(`${name}: "${text}" is not MIN-MAX in milliseconds, as in 500-1000`);

@@ -33,7 +33,7 @@ type LockReader = Pick<
 >;
 
 /** What the routes of any node work with. */
-export interface NodeContext {
+export interface RouteContext {
   readonly node: NodeApi;
   readonly host: HttpHost;
   readonly onPeerRequest: (request: Request, peer: string) => void;
@@ -44,7 +44,7 @@ export interface NodeContext {
 }
 
 /** What the routes of the key-value store work with. */
-export interface HttpContext extends NodeContext {
+export interface HttpContext extends RouteContext {
   readonly store: StoreReader;
 }
 
@@ -72,7 +72,7 @@ export type RouteHandler = (request: RoutedRequest) => Response | Promise<Respon
 
 /** The body's bytes, refused with 413 as early as its size can be known. */
 export function readBody(
-  context: NodeContext,
+  context: RouteContext,
   request: RoutedRequest,
   limitBytes: number,
 ): Uint8Array | Promise<Uint8Array> {
@@ -82,7 +82,7 @@ export function readBody(
 
 /** What `use` makes of a client's whole body: at once where the body is there. */
 export function withBody<Result>(
-  context: NodeContext,
+  context: RouteContext,
   request: RoutedRequest,
   use: (body: Uint8Array) => Result,
 ): Result | Promise<Result> {

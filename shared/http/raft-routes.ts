@@ -1,6 +1,6 @@
 import { decodeUtf8 } from "../decode-text.ts";
 import type { ExchangeReply, SingleMessageType } from "../node/api.ts";
-import type { NodeContext, RoutedRequest, RouteHandler } from "./context.ts";
+import type { RouteContext, RoutedRequest, RouteHandler } from "./context.ts";
 import { readBody } from "./context.ts";
 import { wholeRequest } from "./host.ts";
 import { httpError } from "./http-error.ts";
@@ -9,13 +9,13 @@ import { RAFT_BODY_LIMIT_BYTES } from "./limits.ts";
 import { PROBLEM_TYPE } from "./reply.ts";
 
 /** POST /raft: the nodes' exchange, a batch of messages each way. */
-export function exchangeRoute(context: NodeContext): RouteHandler {
+export function exchangeRoute(context: RouteContext): RouteHandler {
   const { node, host } = context;
   return (request) => take(context, request, (body) => node.exchange(body, host.callerOf?.(request)));
 }
 
 /** POST /requestVote and its like: one message by the paper's name, for curl and for learning. */
-export function singleRoute(context: NodeContext, type: SingleMessageType): RouteHandler {
+export function singleRoute(context: RouteContext, type: SingleMessageType): RouteHandler {
   return (request) => take(context, request, (body) => context.node.single(type, body));
 }
 
@@ -29,7 +29,7 @@ export function snapshotRoute(): RouteHandler {
 }
 
 async function take(
-  context: NodeContext,
+  context: RouteContext,
   request: RoutedRequest,
   hand: (body: string) => Promise<ExchangeReply>,
 ): Promise<Response> {

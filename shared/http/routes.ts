@@ -7,7 +7,7 @@ import { membersRoute, removeMemberRoute } from "./admin/member-routes.ts";
 import { isMarked } from "./browser/browser-request.ts";
 import { commandRoute, textCommandRoute } from "./command/command-route.ts";
 import { consulRoutes } from "./consul/consul-routes.ts";
-import type { NodeContext, RoutedRequest, RouteHandler, StoreReader } from "./context.ts";
+import type { RouteContext, RoutedRequest, RouteHandler, StoreReader } from "./context.ts";
 import { servesLocks } from "./context.ts";
 import type { HandlerOptions } from "./handler-options.ts";
 import { httpError } from "./http-error.ts";
@@ -16,7 +16,7 @@ import { keySearchRoute } from "./kv/key-search-route.ts";
 import { kvReadRoute } from "./kv/read-route.ts";
 import { kvBatchRoute, kvDeleteRoute, kvPutRoute } from "./kv/write-routes.ts";
 import { metricsRoute } from "./observe/metrics-route.ts";
-import { lookRoute } from "./observe/observe-route.ts";
+import { observeRoute } from "./observe/observe-route.ts";
 import { healthRoute, leaderRoute, peersRoute, statusRoute } from "./observe/status-routes.ts";
 import { parametersOf } from "./parameters.ts";
 import { exchangeRoute, singleRoute, snapshotRoute } from "./raft-routes.ts";
@@ -34,7 +34,7 @@ export interface Route {
 
 /** All routes of a node; without a store there are none for keys and values. */
 export function routesOf(
-  context: NodeContext,
+  context: RouteContext,
   store: StoreReader | null,
   guard: Guards,
   { acceptText, facts, checkPeer, certificateEndsAt, clientsOnly = false }: HandlerOptions,
@@ -55,7 +55,7 @@ export function routesOf(
       path: "/v1/members/:id",
       handle: guarded(withAllRights, removeMemberRoute(context)),
     },
-    ...get("/v1/observe", guard.client, lookRoute(context, store, facts)),
+    ...get("/v1/observe", guard.client, observeRoute(context, store, facts)),
     ...(store === null ? [] : get("/v1/observe/keys", guard.client, keySearchRoute({ ...context, store }))),
     // Load balancers and Prometheus carry no tokens of ours, and neither route shows clients' data.
     ...get("/health", open, healthRoute(context, certificateEndsAt)),
@@ -67,7 +67,7 @@ export function routesOf(
     ...raft(snapshotRoute(), "/installSnapshot", "/install_snapshot"),
   ];
 
-  function backupOf(context: NodeContext): Route {
+  function backupOf(context: RouteContext): Route {
     const handle = guarded(readingAll, backupRoute(context));
     return { method: "GET", path: "/v1/backup", handle };
   }

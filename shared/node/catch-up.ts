@@ -16,7 +16,7 @@ import type { LogTail } from "./log-tail.ts";
 import type { Clock } from "./ports.ts";
 
 /** The parts of a node's context that are read here. */
-interface Replica {
+interface CatchUpContext {
   readonly id: NodeId;
   readonly clock: Clock;
   readonly log: LogStore;
@@ -35,7 +35,7 @@ interface Replica {
  * becoming quiet, so it is asked only when its messages suggest that it has more.
  */
 export class CatchUp {
-  readonly #context: Replica;
+  readonly #context: CatchUpContext;
   readonly #history: CommitHistory;
   readonly #lastIndexAtStart: LogIndex;
   readonly #commitAtStart: LogIndex;
@@ -51,7 +51,7 @@ export class CatchUp {
   /** No client's command has reached the state, and the cluster was not restored from a backup. */
   #isEmpty = true;
 
-  constructor(context: Replica) {
+  constructor(context: CatchUpContext) {
     this.#context = context;
     this.#lastIndexAtStart = context.log.lastIndex;
     this.#commitAtStart = context.view.commitIndex;

@@ -7,7 +7,7 @@ import { LogRetention } from "./log-retention.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { Backups } from "./snapshots/backups.ts";
-import type { ServedSnapshots } from "./snapshots/snapshot-sender.ts";
+import type { SnapshotSender } from "./snapshots/snapshot-sender.ts";
 
 /** The first level at which logs are shortened: every release that knows it can take in a snapshot. */
 const LEVEL_WITH_SNAPSHOTS = 2;
@@ -32,18 +32,18 @@ const LOG_SHARE_OF_DATABASE = 1 / 64;
 const KEPT_SHARE = 1 / 8;
 
 /** Why a round begins: the log has grown, or space is to be freed. */
-type Cause = "growth" | "space";
+type CompactionCause = "growth" | "space";
 
-type Phase =
+type CompactionPhase =
   | { readonly name: "idle" }
-  | { readonly name: "due"; readonly cause: Cause }
+  | { readonly name: "due"; readonly cause: CompactionCause }
   | { readonly name: "release"; readonly steps: Iterator<void> }
   | { readonly name: "search"; readonly steps: Generator<void, NeededEntries> }
   | { readonly name: "sweep"; readonly needed: NeededEntries; reached: LogIndex }
   | { readonly name: "forget" }
   | { readonly name: "shrink" };
 
-const IDLE: Phase = { name: "idle" };
+const IDLE: CompactionPhase = { name: "idle" };
 
 /**
  * Shortens the log, so that disk and start-up time follow the data that is there and not its history. Each node does that by
@@ -62,11 +62,11 @@ const IDLE: Phase = { name: "idle" };
 export class Compaction {
   readonly #context: NodeContext;
   readonly #peers: Peers;
-  readonly #served: ServedSnapshots;
+  readonly #served: SnapshotSender;
   readonly #backups: Backups;
   readonly #limits: CompactionLimits;
   readonly #retention: LogRetention;
-  #phase: Phase = IDLE;
+  #phase: CompactionPhase = IDLE;
   /** No round begins before this entry is applied: the state machine did not tell which entries it needs. */
   #notBefore: LogIndex = 0;
   /** The steps of the last search. Batches put many keys into few entries, so the log does not tell how many there are. */
@@ -80,7 +80,7 @@ export class Compaction {
   /** That round left work undone. The next one begins when the entries up to here may be removed. null: it left none. */
   #unfinished: LogIndex | null = null;
 
-  constructor(context: NodeContext, peers: Peers, served: ServedSnapshots, backups: Backups) {
+  constructor(context: NodeContext, peers: Peers, served: SnapshotSender, backups: Backups) {
     this.#context = context;
     this.#peers = peers;
     this.#served = served;
@@ -107,7 +107,7 @@ export class Compaction {
    *
    * @internal
    */
-  get phase(): Phase["name"] {
+  get phase(): CompactionPhase["name"] {
     return this.#phase.name;
   }
 
@@ -135,7 +135,7 @@ export class Compaction {
     return level >= LEVEL_WITH_SNAPSHOTS && raft.configurationIndex <= log.applied;
   }
 
-  #cause(now: number): Cause | null {
+  #cause(now: number): CompactionCause | null {
     const { log, raft, room, applier } = this.#context;
     const { applied, pauseUntil } = this.#forSpace;
     const hasChanged = log.applied > applied;
@@ -194,14 +194,14 @@ export class Compaction {
   }
 
   /** The last entry that a round may remove now. */
-  #removable(cause: Cause, now: number): LogIndex {
+  #removable(cause: CompactionCause, now: number): LogIndex {
     const { log, applier } = this.#context;
     const held = Math.min(this.#retention.limit(now, cause === "space"), applier.replayFrom);
     return held <= log.start.index ? log.start.index : Math.min(held, this.#beforeNewest(cause));
   }
 
   /** The last entry before the newest ones, which stay. */
-  #beforeNewest(cause: Cause): LogIndex {
+  #beforeNewest(cause: CompactionCause): LogIndex {
     const { log, room } = this.#context;
     const { keptEntries, keptBytes } = this.#limits;
     const bytes = cause === "growth" ? keptBytes : KEPT_SHARE * Math.min(keptBytes, room.left);

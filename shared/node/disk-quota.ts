@@ -24,7 +24,7 @@ export function lackingSpaceText(bytes: number): string {
 }
 
 /** Whether this node's disk has room for clients' commands. It has to be known before a command is in any log. */
-export class DiskRoom {
+export class DiskQuota {
   /** The bytes that the file system lacks for the snapshot that this node needs (fetched-snapshot.ts). */
   lackingForSnapshot = 0;
   readonly #look: (() => DiskSpace) | undefined;

@@ -17,7 +17,7 @@ export class DiskWatch {
     this.#peers = peers;
   }
 
-  /** To be called only while all commands that were taken are written. `hasSecondCopy`: see `DiskRoom.poll`. */
+  /** To be called only while all commands that were taken are written. `hasSecondCopy`: see `DiskQuota.poll`. */
   poll(now: number, hasSecondCopy: boolean): void {
     const { room, reporter, raft, log } = this.#context;
     // A quiet follower does not say when it has room again. It tells when it is awake.

@@ -1,6 +1,6 @@
-import type { Writer } from "./group-commit.ts";
+import type { GroupCommit } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { Clients } from "./requests/client-requests.ts";
+import type { ClientRequests } from "./requests/client-requests.ts";
 
 /** A stopping leader waits this long for a successor, and then for what its clients still wait for. */
 const handOverMs = 1000;
@@ -9,14 +9,14 @@ const drainMs = 500;
 const lastWriteMs = 1000;
 
 /** The waits of a node that stops. Each ends when its condition holds after a turn, or when its time is over. */
-export class Leaving {
+export class GracefulShutdown {
   readonly #context: NodeContext;
-  readonly #clients: Clients;
-  readonly #writer: Writer;
+  readonly #clients: ClientRequests;
+  readonly #writer: GroupCommit;
   #deadline = Number.POSITIVE_INFINITY;
   #waiting: (() => void)[] = [];
 
-  constructor(context: NodeContext, clients: Clients, writer: Writer) {
+  constructor(context: NodeContext, clients: ClientRequests, writer: GroupCommit) {
     this.#context = context;
     this.#clients = clients;
     this.#writer = writer;

@@ -4,7 +4,7 @@ import type { LogStore } from "../storage/log-store.ts";
 import type { DurableStorage } from "../storage/port.ts";
 
 /** One of the core's writes, with the entries as they are stored. */
-export interface Write {
+export interface QueuedWrite {
   readonly number: number;
   readonly hardState?: HardState;
   readonly entries: readonly LogEntry[];
@@ -14,13 +14,13 @@ export interface Write {
  * Group commit: everything that came while one write was under way goes into the next, as one transaction and one
  * sync. What was applied meanwhile rides along when it is due, with the applied index.
  */
-export class Writer {
+export class GroupCommit {
   readonly #storage: DurableStorage;
   readonly #log: LogStore;
   readonly #flushApplied: (all: boolean) => void;
   readonly #written: (number: number, startedAt: number) => void;
   readonly #failed: (error: unknown) => void;
-  #queue: Write[] = [];
+  #queue: QueuedWrite[] = [];
   #startedAt: number | null = null;
   #groups = 0;
 
@@ -64,7 +64,7 @@ export class Writer {
     return this.#groups;
   }
 
-  add(write: Write): void {
+  add(write: QueuedWrite): void {
     this.#queue.push(write);
   }
 

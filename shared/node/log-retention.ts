@@ -2,7 +2,7 @@ import type { LogIndex, NodeId } from "../raft/types.ts";
 import type { CompactionLimits } from "./defaults.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers/peers.ts";
-import type { ServedSnapshots } from "./snapshots/snapshot-sender.ts";
+import type { SnapshotSender } from "./snapshots/snapshot-sender.ts";
 
 const LOOK_EVERY_MS = 1000;
 /** Where space is wanted, a follower that has acknowledged nothing for so long counts as absent even if it answers. */
@@ -12,13 +12,13 @@ const STUCK_MS = 30_000;
 export class LogRetention {
   readonly #context: NodeContext;
   readonly #peers: Peers;
-  readonly #served: ServedSnapshots;
+  readonly #served: SnapshotSender;
   readonly #limits: CompactionLimits;
   /** The last entry that each follower has, and when it last lacked nothing or got further. A pause of the leader resets nothing. */
   #progress = new Map<NodeId, { readonly last: LogIndex; readonly at: number }>();
   #lookedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(context: NodeContext, peers: Peers, served: ServedSnapshots, limits: CompactionLimits) {
+  constructor(context: NodeContext, peers: Peers, served: SnapshotSender, limits: CompactionLimits) {
     this.#context = context;
     this.#peers = peers;
     this.#served = served;

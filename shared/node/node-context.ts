@@ -3,10 +3,10 @@ import { hashText } from "../raft/encoding.ts";
 import { Raft } from "../raft/raft.ts";
 import { commitAtStart } from "../raft/start-commit.ts";
 import type { LogIndex, NodeId, RaftEvent, RaftView } from "../raft/types.ts";
-import type { RunHistory } from "../storage/incarnation-history.ts";
+import type { IncarnationHistory } from "../storage/incarnation-history.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import { CatchUp } from "./catch-up.ts";
-import { DiskRoom } from "./disk-quota.ts";
+import { DiskQuota } from "./disk-quota.ts";
 import { LogTail } from "./log-tail.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { NodeReporter } from "./observe/node-reporter.ts";
@@ -28,7 +28,7 @@ export interface CallFailed {
   readonly neverArrived: boolean;
 }
 
-export type NodeEvent = RaftEvent | NodeMessage | CallFailed;
+export type LoopEvent = RaftEvent | NodeMessage | CallFailed;
 
 /** What the loop does when it is called: it runs one turn, or ends the node. */
 interface Loop {
@@ -44,12 +44,12 @@ export class NodeContext {
   readonly options: NodeOptions;
   readonly clock: Clock;
   readonly log: LogStore;
-  readonly runs: RunHistory;
+  readonly runs: IncarnationHistory;
   readonly reporter: NodeReporter;
   readonly tail: LogTail;
   readonly applier: Applier;
   readonly raft: Raft;
-  readonly room: DiskRoom;
+  readonly room: DiskQuota;
   readonly catchUp: CatchUp;
   /** The core as it would be found after a crash: not moved while a term or a vote is on its way to the disk. */
   view: RaftView;
@@ -61,10 +61,10 @@ export class NodeContext {
    */
   wallTime = 0;
   readonly #loop: Loop;
-  #events: NodeEvent[] = [];
+  #events: LoopEvent[] = [];
   #isScheduled = false;
 
-  constructor(options: NodeOptions, log: LogStore, runs: RunHistory, loop: Loop) {
+  constructor(options: NodeOptions, log: LogStore, runs: IncarnationHistory, loop: Loop) {
     this.options = options;
     this.clock = options.host.clock;
     this.log = log;
@@ -86,7 +86,7 @@ export class NodeContext {
       options,
     );
     this.raft = restoreRaft(options, log);
-    this.room = new DiskRoom(options.host.diskSpace);
+    this.room = new DiskQuota(options.host.diskSpace);
     this.view = this.raft.view();
     this.applier.commitTo(this.view.commitIndex);
     this.catchUp = new CatchUp(this);
@@ -127,12 +127,12 @@ export class NodeContext {
   }
 
   /** Has the next turn take in an event. */
-  enqueue(event: NodeEvent): void {
+  enqueue(event: LoopEvent): void {
     this.#events.push(event);
     this.schedule();
   }
 
-  takeEvents(): readonly NodeEvent[] {
+  takeEvents(): readonly LoopEvent[] {
     const events = this.#events;
     this.#events = [];
     return events;

@@ -1,30 +1,30 @@
 import type { LogIndex, Message, RaftTrace, Work } from "../raft/types.ts";
-import { inTurns } from "../run-steps.ts";
+import { runYielding } from "../run-steps.ts";
 import type { LogEntry } from "../storage/entry.ts";
-import { RunHistory } from "../storage/incarnation-history.ts";
+import { IncarnationHistory } from "../storage/incarnation-history.ts";
 import { LogStore } from "../storage/log-store.ts";
 import { Compaction } from "./compaction.ts";
 import { DiskWatch } from "./disk-watch.ts";
-import { Leaving } from "./graceful-shutdown.ts";
-import { Writer } from "./group-commit.ts";
-import type { CallFailed, NodeEvent } from "./node-context.ts";
+import { GracefulShutdown } from "./graceful-shutdown.ts";
+import { GroupCommit } from "./group-commit.ts";
+import type { CallFailed, LoopEvent } from "./node-context.ts";
 import { NodeContext } from "./node-context.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { Peers } from "./peers/peers.ts";
-import { WriteFlow } from "./persist-and-send.ts";
+import { PersistAndSend } from "./persist-and-send.ts";
 import { mintId } from "./ports.ts";
-import { Clients } from "./requests/client-requests.ts";
+import { ClientRequests } from "./requests/client-requests.ts";
 import { notAMemberError, oldProgramError, unavailableError } from "./requests/refusals.ts";
 import { Backups } from "./snapshots/backups.ts";
-import { FetchedSnapshot } from "./snapshots/snapshot-receiver.ts";
-import { ServedSnapshots } from "./snapshots/snapshot-sender.ts";
+import { SnapshotReceiver } from "./snapshots/snapshot-receiver.ts";
+import { SnapshotSender } from "./snapshots/snapshot-sender.ts";
 import { StatusReader } from "./status-reader.ts";
 
 /**
- * The node is to end this loop, call `takeOver` in a transaction, and start again from its storage, which then holds another
+ * The node is to end this loop, call `installSnapshot` in a transaction, and start again from its storage, which then holds another
  * node's snapshot.
  */
-type StartFrom = (takeOver: () => void) => void;
+type StartFrom = (installSnapshot: () => void) => void;
 
 /**
  * The loop of a node, from one opening of its storage to the next: core, storage, transport, timer and state machine tied
@@ -34,16 +34,16 @@ type StartFrom = (takeOver: () => void) => void;
 export class NodeLoop {
   readonly context: NodeContext;
   readonly peers: Peers;
-  readonly clients: Clients;
+  readonly clients: ClientRequests;
   readonly status: StatusReader;
   readonly backups: Backups;
-  readonly #writer: Writer;
-  readonly #writes: WriteFlow;
+  readonly #writer: GroupCommit;
+  readonly #writes: PersistAndSend;
   readonly #compaction: Compaction;
-  readonly #served: ServedSnapshots;
-  readonly #fetched: FetchedSnapshot;
+  readonly #served: SnapshotSender;
+  readonly #fetched: SnapshotReceiver;
   readonly #startFrom: StartFrom;
-  readonly #leaving: Leaving;
+  readonly #leaving: GracefulShutdown;
   readonly #disk: DiskWatch;
   #deadline = 0;
   #provisionalKey = "";
@@ -51,16 +51,16 @@ export class NodeLoop {
   #isTooOld = false;
   readonly #lookedAround = Promise.withResolvers<void>();
 
-  private constructor(options: NodeOptions, log: LogStore, runs: RunHistory, startFrom: StartFrom) {
+  private constructor(options: NodeOptions, log: LogStore, runs: IncarnationHistory, startFrom: StartFrom) {
     this.#startFrom = startFrom;
     const context = new NodeContext(options, log, runs, {
-      turn: () => this.#turn(),
+      turn: () => this.#runOnce(),
       fail: (error) => this.#fail(error),
     });
     this.context = context;
     this.peers = new Peers(context);
-    this.clients = new Clients(context, this.peers);
-    this.#writer = new Writer(options.storage, log, {
+    this.clients = new ClientRequests(context, this.peers);
+    this.#writer = new GroupCommit(options.storage, log, {
       flushApplied: (all) => this.#flush(all),
       written: (number, startedAt) => {
         context.reporter.syncTimes.add(context.clock.now() - startedAt);
@@ -68,13 +68,13 @@ export class NodeLoop {
       },
       failed: (error) => this.#fail(error),
     });
-    this.#writes = new WriteFlow(context, this.#writer, this.peers.exchanges);
-    this.#served = new ServedSnapshots(context, this.peers.exchanges);
-    this.#fetched = new FetchedSnapshot(context, this.peers.exchanges);
+    this.#writes = new PersistAndSend(context, this.#writer, this.peers.exchanges);
+    this.#served = new SnapshotSender(context, this.peers.exchanges);
+    this.#fetched = new SnapshotReceiver(context, this.peers.exchanges);
     this.backups = new Backups(context);
     this.#compaction = new Compaction(context, this.peers, this.#served, this.backups);
     this.status = new StatusReader(context, this.peers, this.clients, this.#writer);
-    this.#leaving = new Leaving(context, this.clients, this.#writer);
+    this.#leaving = new GracefulShutdown(context, this.clients, this.#writer);
     this.#disk = new DiskWatch(context, this.peers);
   }
 
@@ -82,10 +82,10 @@ export class NodeLoop {
   static async open(options: NodeOptions, startFrom: StartFrom): Promise<NodeLoop> {
     const mintStoreId = () => mintId(options.host);
     const { storage, whileOpening } = options;
-    const log = await inTurns(LogStore.opening(storage, { id: options.id, mintStoreId }), whileOpening);
-    const runs = RunHistory.begin(storage, log.boot, mintId(options.host));
+    const log = await runYielding(LogStore.opening(storage, { id: options.id, mintStoreId }), whileOpening);
+    const runs = IncarnationHistory.begin(storage, log.boot, mintId(options.host));
     const loop = new NodeLoop(options, log, runs, startFrom);
-    await inTurns(loop.context.applier.opening(), whileOpening);
+    await runYielding(loop.context.applier.opening(), whileOpening);
     log.saveChecked(storage);
     // Number and id of this start name commands and calls: they must not be used again after a crash.
     await storage.sync();
@@ -152,7 +152,7 @@ export class NodeLoop {
     this.#end("stopping");
   }
 
-  #turn(): void {
+  #runOnce(): void {
     const context = this.context;
     const { clock, raft, reporter, applier, tail } = context;
     const { recorder } = context.options;
@@ -189,9 +189,9 @@ export class NodeLoop {
     this.#fetched.poll(now);
     // Before the write: the others write the same entries meanwhile.
     exchanges.flush();
-    const takeOver = this.#writer.startedAt === null ? this.#fetched.finish() : null;
-    if (takeOver !== null) {
-      this.#startFrom(takeOver);
+    const installSnapshot = this.#writer.startedAt === null ? this.#fetched.finish() : null;
+    if (installSnapshot !== null) {
+      this.#startFrom(installSnapshot);
       return;
     }
     const becomesQuiet = this.#becomesQuiet();
@@ -250,7 +250,7 @@ export class NodeLoop {
     return raft.quiet ? applier.isDirty : now >= applier.flushAt;
   }
 
-  #take(event: NodeEvent, now: number): void {
+  #take(event: LoopEvent, now: number): void {
     const { raft, reporter, options } = this.context;
     switch (event.type) {
       case "Forward":

@@ -52,10 +52,10 @@ export class RaftNode implements NodeApi {
   }
 
   #open(options: NodeOptions): Promise<NodeLoop> {
-    return NodeLoop.open(options, (takeOver) => {
+    return NodeLoop.open(options, (installSnapshot) => {
       const picture = this.#loop.status.status(0);
       this.#loop.halt();
-      const done = this.#startAgain(takeOver).finally(() => {
+      const done = this.#startAgain(installSnapshot).finally(() => {
         this.#starting = null;
       });
       this.#starting = { done, picture };
@@ -63,7 +63,7 @@ export class RaftNode implements NodeApi {
   }
 
   /** Starts from a snapshot that the loop has read, as after a crash. Waiting clients have been told to ask again. */
-  async #startAgain(takeOver: () => void): Promise<void> {
+  async #startAgain(installSnapshot: () => void): Promise<void> {
     const { storage, stateMachine, onFatal, host } = this.#options;
     const { whileOpening: others = () => new Promise<void>((resolve) => host.defer(resolve)) } =
       this.#options;
@@ -75,7 +75,7 @@ export class RaftNode implements NodeApi {
     };
     try {
       stateMachine.close?.();
-      storage.transactionSync(takeOver);
+      storage.transactionSync(installSnapshot);
       const loop = await this.#open({ ...this.#options, quiet: false, whileOpening });
       if (this.#isStopped) return;
       this.#loop = loop;

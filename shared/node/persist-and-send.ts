@@ -1,8 +1,8 @@
 import type { HardState, LogIndex, OutgoingMessage, Persist, Work } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
-import type { Writer } from "./group-commit.ts";
+import type { GroupCommit } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
-import type { Exchanges } from "./peers/transport/peer-rpc.ts";
+import type { PeerRpc } from "./peers/transport/peer-rpc.ts";
 import type { NodeMessage } from "./wire/messages.ts";
 
 /** A write of the core with its entries as they are stored. */
@@ -25,10 +25,10 @@ const NOTHING: Filled = { first: 0, last: 0, limit: 0, entries: [] };
  * Brings the core's writes to the disk and its messages out, in the order that durability demands: what may leave at
  * once leaves beside the write, what promises something waits for the write that makes it true.
  */
-export class WriteFlow {
+export class PersistAndSend {
   readonly #context: NodeContext;
-  readonly #writer: Writer;
-  readonly #exchanges: Exchanges;
+  readonly #writer: GroupCommit;
+  readonly #exchanges: PeerRpc;
   /** Messages that wait for a write, by its number. */
   #waiting: { readonly number: number; readonly messages: readonly NodeMessage[] }[] = [];
   #issued = 0;
@@ -37,7 +37,7 @@ export class WriteFlow {
   /** The entries of the last message, for the next follower that is sent the same. */
   #filled: Filled = NOTHING;
 
-  constructor(context: NodeContext, writer: Writer, exchanges: Exchanges) {
+  constructor(context: NodeContext, writer: GroupCommit, exchanges: PeerRpc) {
     this.#context = context;
     this.#writer = writer;
     this.#exchanges = exchanges;

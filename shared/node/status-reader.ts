@@ -5,24 +5,24 @@ import { RELEASE } from "../release.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import type { Health, LogLine, Metric, MetricFamily, PeerStatus, StatusPicture } from "./api.ts";
 import { bytesLeft, lackingSpaceText } from "./disk-quota.ts";
-import type { Writer } from "./group-commit.ts";
+import type { GroupCommit } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
 import { contradictionText, logProblem, oldProgramText } from "./observe/log-problem.ts";
 import { counter, gauge } from "./observe/metrics.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { Peers } from "./peers/peers.ts";
 import type { DiskSpace } from "./ports.ts";
-import type { Clients } from "./requests/client-requests.ts";
+import type { ClientRequests } from "./requests/client-requests.ts";
 import { isLogChanged } from "./requests/refusals.ts";
 
 /** What a running node shows of itself to people and their tools. */
 export class StatusReader {
   readonly #context: NodeContext;
   readonly #peers: Peers;
-  readonly #clients: Clients;
-  readonly #writer: Writer;
+  readonly #clients: ClientRequests;
+  readonly #writer: GroupCommit;
 
-  constructor(context: NodeContext, peers: Peers, clients: Clients, writer: Writer) {
+  constructor(context: NodeContext, peers: Peers, clients: ClientRequests, writer: GroupCommit) {
     this.#context = context;
     this.#peers = peers;
     this.#clients = clients;

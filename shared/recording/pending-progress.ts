@@ -2,13 +2,13 @@ import type { LogIndex } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import type { ContentHash } from "./content-hash.ts";
 import { isBlockEnd } from "./content-hash.ts";
-import type { Progress, RecordedConfiguration, RecordedRun } from "./records.ts";
+import type { ProgressRecord, RecordedConfiguration, RecordedRun } from "./records.ts";
 import { recordedConfiguration } from "./records.ts";
 
 /** A record names so many blocks at most: readers keep a whole record in memory. */
 const mostBlocks = 1024;
 
-/** Added entries, in the words of `Progress`. */
+/** Added entries, in the words of `ProgressRecord`. */
 interface AddedEntries {
   readonly first: LogIndex;
   last: LogIndex;
@@ -21,7 +21,7 @@ interface AddedEntries {
 export class PendingProgress {
   readonly #hash: ContentHash;
   #entries: AddedEntries | null = null;
-  #indexes: { -readonly [Name in keyof Progress]?: Progress[Name] } = {};
+  #indexes: { -readonly [Name in keyof ProgressRecord]?: ProgressRecord[Name] } = {};
 
   /** `hash`: that of the log. Entries are added to it here. */
   constructor(hash: ContentHash) {
@@ -55,7 +55,7 @@ export class PendingProgress {
   }
 
   /** Returns what was gathered as a record, and begins anew. null when there is nothing. */
-  take(): Progress | null {
+  take(): ProgressRecord | null {
     const [added, indexes] = [this.#entries, this.#indexes];
     if (added === null && Object.keys(indexes).length === 0) return null;
     this.#entries = null;

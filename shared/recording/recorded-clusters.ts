@@ -1,7 +1,7 @@
 import { getOrAdd } from "../get-or-add.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Findings } from "./findings.ts";
-import type { Electorate, RecordedVotes } from "./recorded-elections.ts";
+import type { RecordedElectorate, RecordedVotes } from "./recorded-elections.ts";
 import { RecordedElections } from "./recorded-elections.ts";
 import { RecordedLog } from "./recorded-log.ts";
 import type { RecordedConfiguration } from "./records.ts";
@@ -48,7 +48,7 @@ export class RecordedClusters {
     }
   }
 
-  conclude(votes: RecordedVotes, electorates: readonly Electorate[]): void {
+  conclude(votes: RecordedVotes, electorates: readonly RecordedElectorate[]): void {
     for (const { log, elections } of this.all) {
       elections.conclude(votes, electorates);
       log.conclude(elections.all);

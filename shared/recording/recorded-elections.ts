@@ -19,7 +19,7 @@ interface Following {
 }
 
 /** What one recording tells of votes. */
-export interface Electorate {
+export interface RecordedElectorate {
   readonly store: string;
   /** Whether it has every vote that its node gave in `term`. */
   knows(term: Term): boolean;
@@ -70,7 +70,7 @@ export class RecordedElections {
     this.#findings.add("election-safety", `${problem} term ${term}`, known.where, where);
   }
 
-  conclude(votes: RecordedVotes, electorates: readonly Electorate[]): void {
+  conclude(votes: RecordedVotes, electorates: readonly RecordedElectorate[]): void {
     this.#judgeFollowers();
     for (const leadership of this.leaders.values()) this.#judgeMajority(leadership, votes, electorates);
   }
@@ -93,7 +93,11 @@ export class RecordedElections {
   }
 
   /** A finding only where enough recordings have the whole term, and no vote for the leader. */
-  #judgeMajority(leadership: Leadership, votes: RecordedVotes, electorates: readonly Electorate[]): void {
+  #judgeMajority(
+    leadership: Leadership,
+    votes: RecordedVotes,
+    electorates: readonly RecordedElectorate[],
+  ): void {
     const { term, node, voters, where } = leadership;
     const lacking = voters.filter((voter) => {
       if (voter === null) return true;

@@ -37,7 +37,7 @@ interface Removal {
 }
 
 /** A range of the log, both ends included. */
-export interface Range {
+export interface LogRange {
   readonly first: LogIndex;
   readonly last: LogIndex;
 }
@@ -46,9 +46,9 @@ export interface Range {
 interface Holdings {
   readonly store: string;
   /** By term: in every log, entries of one term follow each other. */
-  readonly held: ReadonlyMap<Term, Range>;
+  readonly held: ReadonlyMap<Term, LogRange>;
   /** Entries that the recording does not tell of. */
-  readonly unknown: readonly Range[];
+  readonly unknown: readonly LogRange[];
   /** The recording has all that the node acknowledged in terms before this one. */
   readonly reachesTerm: Term;
 }
@@ -258,7 +258,7 @@ export class RecordedLog {
   }
 }
 
-function isWithin(index: LogIndex, range: Range | undefined): boolean {
+function isWithin(index: LogIndex, range: LogRange | undefined): boolean {
   return range !== undefined && range.first <= index && index <= range.last;
 }
 

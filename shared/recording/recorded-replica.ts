@@ -1,7 +1,7 @@
 import type { NodeId, Term } from "../raft/types.ts";
 import type { Evidence } from "./evidence.ts";
 import type { Where } from "./findings.ts";
-import type { Electorate } from "./recorded-elections.ts";
+import type { RecordedElectorate } from "./recorded-elections.ts";
 import type { FlightRecord, Opener, RecordedState } from "./records.ts";
 import { isOpener } from "./records.ts";
 import { RecordedNode, ReplicaLog } from "./replica-log.ts";
@@ -14,7 +14,7 @@ type Election = Pick<Taken<"leader">, "term" | "clusterId" | "voters">;
  * One node, record by record, from its whole recording: terms, votes and leadership here, the log in replica-log.ts. Rules
  * that need several nodes are applied to the evidence of all.
  */
-export class RecordedReplica implements Electorate {
+export class RecordedReplica implements RecordedElectorate {
   readonly #first: FlightRecord & Opener;
   readonly #node: RecordedNode;
   readonly #log: ReplicaLog;

@@ -9,8 +9,8 @@ import { PendingProgress } from "./pending-progress.ts";
 import type { Promised } from "./pending-writes.ts";
 import { PendingWrites, promiseOf } from "./pending-writes.ts";
 import type {
-  Happening,
-  Progress,
+  RecordedEvent,
+  ProgressRecord,
   RecordedConfiguration,
   RecordedState,
   Unnumbered,
@@ -122,7 +122,7 @@ export class Recorder implements NodeRecorder {
     });
   }
 
-  #record(happening: Happening): void {
+  #record(happening: RecordedEvent): void {
     this.#flush();
     this.#push(happening);
     this.#news = "urgent";
@@ -133,7 +133,7 @@ export class Recorder implements NodeRecorder {
     if (progress !== null) this.#push(progress);
   }
 
-  #push(record: UnplacedOpener | Progress | Happening): void {
+  #push(record: UnplacedOpener | ProgressRecord | RecordedEvent): void {
     if (this.isPaused) {
       this.dropped++;
       return;
@@ -256,7 +256,7 @@ export class Recorder implements NodeRecorder {
         break;
     }
     const { type, ...rest } = trace;
-    this.#record({ event: type, ...rest } as Happening);
+    this.#record({ event: type, ...rest } as RecordedEvent);
   }
 
   /** The first election of a cluster takes place before its configuration is in the log. */

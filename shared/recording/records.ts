@@ -120,7 +120,7 @@ const progress = {
   /** The highest index at which they were answered. */
   readIndex: optional(count),
 };
-export interface Progress extends Shaped<typeof progress> {
+export interface ProgressRecord extends Shaped<typeof progress> {
   readonly event: "progress";
 }
 
@@ -155,19 +155,23 @@ const happenings = {
   stopped: {},
   failed: { code: text },
 };
-type Happenings = typeof happenings;
-export type Happening = {
-  [Event in keyof Happenings]: { readonly event: Event } & Shaped<Happenings[Event]>;
-}[keyof Happenings];
+type RecordedEvents = typeof happenings;
+export type RecordedEvent = {
+  [Event in keyof RecordedEvents]: { readonly event: Event } & Shaped<RecordedEvents[Event]>;
+}[keyof RecordedEvents];
 
 /** `wall`: milliseconds since the epoch. `at`: milliseconds by a clock that never goes back. */
 const stamp = { wall: time, at: time };
 
 /** A record before it is numbered. */
-export type Unnumbered = Shaped<typeof stamp> & (UnplacedOpener | Progress | Happening);
+export type Unnumbered = Shaped<typeof stamp> & (UnplacedOpener | ProgressRecord | RecordedEvent);
 
 /** A record as it is read. `seq` rises by one from record to record, over all files of a node. */
-export type FlightRecord = Shaped<typeof stamp> & { readonly seq: number } & (Opener | Progress | Happening);
+export type FlightRecord = Shaped<typeof stamp> & { readonly seq: number } & (
+    | Opener
+    | ProgressRecord
+    | RecordedEvent
+  );
 
 export function isOpener(record: FlightRecord): record is FlightRecord & Opener {
   return record.event === "started" || record.event === "rotated" || record.event === "resumed";
@@ -193,13 +197,13 @@ export function recordProblem(value: unknown): string | null {
   }
   const wrong = misfit(record, { seq: count, ...stamp, ...shape });
   if (wrong !== null) return `its "${wrong}" is not what it should be`;
-  if (event === "progress" && !entriesAreWhole(value as Progress))
+  if (event === "progress" && !entriesAreWhole(value as ProgressRecord))
     return "it tells half of what entries came";
   return null;
 }
 
 /** `first`, `last` and `runs` are there together, and fit each other. */
-function entriesAreWhole({ first, last, runs: terms }: Progress): boolean {
+function entriesAreWhole({ first, last, runs: terms }: ProgressRecord): boolean {
   if (first === undefined) return last === undefined && terms === undefined;
   return last !== undefined && last >= first && terms?.[0]?.[0] === first;
 }

@@ -3,8 +3,8 @@ import type { LogIndex, NodeId, Term } from "../raft/types.ts";
 import { BLOCK_ENTRIES, blockStart } from "./content-hash.ts";
 import type { Evidence, GapKind } from "./evidence.ts";
 import type { Rule, Where } from "./findings.ts";
-import type { Range, RecordedLog } from "./recorded-log.ts";
-import type { Progress, RecordedConfiguration, RecordedState } from "./records.ts";
+import type { LogRange, RecordedLog } from "./recorded-log.ts";
+import type { ProgressRecord, RecordedConfiguration, RecordedState } from "./records.ts";
 import { TermRuns } from "./term-runs.ts";
 
 /** The node whose recording is judged, as of the present record. */
@@ -42,9 +42,9 @@ export class ReplicaLog {
   /** How far the log is durable, acknowledged, committed and applied. */
   readonly #reached = { durable: 0, acknowledged: 0, commit: 0, applied: 0 };
   #configurations: RecordedConfiguration[] = [];
-  readonly #unknown: Range[] = [];
+  readonly #unknown: LogRange[] = [];
   /** Entries that were ever durable, by cluster and term. */
-  readonly #held = new Map<string, Map<Term, Range>>();
+  readonly #held = new Map<string, Map<Term, LogRange>>();
 
   constructor(node: RecordedNode) {
     this.#node = node;
@@ -168,7 +168,7 @@ export class ReplicaLog {
     this.#configurations = [{ ...newest, index: 1 }];
   }
 
-  progress(progress: Progress): void {
+  progress(progress: ProgressRecord): void {
     if (progress.first !== undefined) this.#append(progress);
     const { durable, acknowledged, commit, applied, readIndex } = progress;
     if (durable !== undefined) this.#setDurable(durable);
@@ -181,7 +181,7 @@ export class ReplicaLog {
     }
   }
 
-  #append(progress: Progress): void {
+  #append(progress: ProgressRecord): void {
     const { first = 0, last = 0, runs = [], configurations = [] } = progress;
     const lastRun = runs.at(-1);
     const what = `appends entries ${first} to ${last}`;
@@ -204,7 +204,7 @@ export class ReplicaLog {
     this.#compareHashes(progress);
   }
 
-  #compareHashes({ first = 0, last = 0, blocks = [], hash = null }: Progress): void {
+  #compareHashes({ first = 0, last = 0, blocks = [], hash = null }: ProgressRecord): void {
     const log = this.#log;
     if (log === null) return;
     const { where } = this.#node;
@@ -229,7 +229,7 @@ export class ReplicaLog {
   }
 
   #hold(clusterId: string, from: LogIndex, to: LogIndex): void {
-    const held = getOrAdd(this.#held, clusterId, () => new Map<Term, Range>());
+    const held = getOrAdd(this.#held, clusterId, () => new Map<Term, LogRange>());
     for (const { term, first, last } of this.runs.stretches(from, to)) {
       const known = held.get(term) ?? { first, last };
       held.set(term, { first: Math.min(known.first, first), last: Math.max(known.last, last) });

@@ -3,12 +3,12 @@ import { isCount, members } from "../json.ts";
 /** Descriptions of JSON, from which its types follow and by which it is checked. */
 
 /** Whether a member of a JSON object is what it should be. `undefined`: it is not there. */
-type Check<Value> = (value: unknown) => value is Value;
+type FieldCheck<Value> = (value: unknown) => value is Value;
 
 /** The members of an object. */
-type Shape = Readonly<Record<string, Check<unknown>>>;
+type Shape = Readonly<Record<string, FieldCheck<unknown>>>;
 
-type ValueOf<Member> = Member extends Check<infer Value> ? Value : never;
+type ValueOf<Member> = Member extends FieldCheck<infer Value> ? Value : never;
 type OptionalIn<Members extends Shape> = {
   [Name in keyof Members]: undefined extends ValueOf<Members[Name]> ? Name : never;
 }[keyof Members];
@@ -20,36 +20,37 @@ export type Shaped<Members extends Shape> = {
   readonly [Name in OptionalIn<Members>]?: Exclude<ValueOf<Members[Name]>, undefined>;
 };
 
-export const count: Check<number> = isCount;
-export const index: Check<number> = (value): value is number => isCount(value) && value >= 1;
-export const time: Check<number> = (value): value is number => Number.isFinite(value);
-export const text: Check<string> = (value) => typeof value === "string";
-export const flag: Check<boolean> = (value) => typeof value === "boolean";
-export const hash: Check<string> = (value): value is string => text(value) && /^[0-9a-f]{8}$/.test(value);
+export const count: FieldCheck<number> = isCount;
+export const index: FieldCheck<number> = (value): value is number => isCount(value) && value >= 1;
+export const time: FieldCheck<number> = (value): value is number => Number.isFinite(value);
+export const text: FieldCheck<string> = (value) => typeof value === "string";
+export const flag: FieldCheck<boolean> = (value) => typeof value === "boolean";
+export const hash: FieldCheck<string> = (value): value is string =>
+  text(value) && /^[0-9a-f]{8}$/.test(value);
 
-export function only<Value>(wanted: Value): Check<Value> {
+export function only<Value>(wanted: Value): FieldCheck<Value> {
   return (value): value is Value => value === wanted;
 }
 
-export function orNull<Value>(check: Check<Value>): Check<Value | null> {
+export function orNull<Value>(check: FieldCheck<Value>): FieldCheck<Value | null> {
   return (value): value is Value | null => value === null || check(value);
 }
 
-export function optional<Value>(check: Check<Value>): Check<Value | undefined> {
+export function optional<Value>(check: FieldCheck<Value>): FieldCheck<Value | undefined> {
   return (value): value is Value | undefined => value === undefined || check(value);
 }
 
-export function listOf<Value>(check: Check<Value>, isRight = (_list: readonly Value[]) => true) {
+export function listOf<Value>(check: FieldCheck<Value>, isRight = (_list: readonly Value[]) => true) {
   return (value: unknown): value is readonly Value[] =>
     Array.isArray(value) && value.every(check) && isRight(value);
 }
 
-export function pairOf<First, Second>(first: Check<First>, second: Check<Second>) {
+export function pairOf<First, Second>(first: FieldCheck<First>, second: FieldCheck<Second>) {
   return (value: unknown): value is readonly [First, Second] =>
     Array.isArray(value) && value.length === 2 && first(value[0]) && second(value[1]);
 }
 
-export function object<Members extends Shape>(shape: Members): Check<Shaped<Members>> {
+export function object<Members extends Shape>(shape: Members): FieldCheck<Shaped<Members>> {
   return (value): value is Shaped<Members> => misfit(members(value), shape) === null;
 }
 

@@ -13,18 +13,18 @@ export interface Stretch {
  * leads to an earlier run, so that every run is found in logarithmically many steps (Myers, "An applicative random-access
  * stack", 1983).
  */
-interface Run {
+interface LinkedTermRun {
   readonly first: LogIndex;
   readonly term: Term;
-  readonly before: Run | null;
-  readonly jump: Run | null;
+  readonly before: LinkedTermRun | null;
+  readonly jump: LinkedTermRun | null;
   /** How many runs are before it. */
   readonly depth: number;
 }
 
 /** The terms of a log, as far as they are known: from `first` to `last`. */
 export class TermRuns {
-  #newest: Run | null = null;
+  #newest: LinkedTermRun | null = null;
   /** The first entry whose term is known. */
   first: LogIndex;
   last: LogIndex;
@@ -90,7 +90,7 @@ export class TermRuns {
   }
 
   /** The run that holds `index`; null when `index` is before the first run. */
-  #runAt(index: LogIndex): Run | null {
+  #runAt(index: LogIndex): LinkedTermRun | null {
     let run = this.#newest;
     while (run !== null && run.first > index) {
       run = run.jump !== null && run.jump.first > index ? run.jump : run.before;
@@ -99,7 +99,7 @@ export class TermRuns {
   }
 }
 
-function runAfter(before: Run | null, first: LogIndex, term: Term): Run {
+function runAfter(before: LinkedTermRun | null, first: LogIndex, term: Term): LinkedTermRun {
   const far = before?.jump;
   const isEven =
     before != null && far != null && before.depth - far.depth === far.depth - (far.jump?.depth ?? 0);

@@ -43,9 +43,9 @@ export const TEXT_SCHEMA = 1;
  * Schema number of commands that /status and the log lines neither show nor count: those of sessions and timers. It is far from
  * the numbers that programs choose. Levels below 3 would count them.
  */
-export const UNLISTED_SCHEMA = 0x3e55_1045;
+export const SESSION_SCHEMA = 0x3e55_1045;
 
 /** Whether the entry is a command that users see, and that takes an ordinal. */
 export function isListed({ kind, data }: Pick<LogEntry, "kind" | "data">): boolean {
-  return kind === "command" && data.schema !== UNLISTED_SCHEMA;
+  return kind === "command" && data.schema !== SESSION_SCHEMA;
 }

@@ -16,7 +16,7 @@ const NEWEST_OF = "WHERE run = ? ORDER BY boot DESC LIMIT 1";
 
 type RunRow = { boot: number; run: string; checksum: number };
 
-export class RunHistory {
+export class IncarnationHistory {
   /** Random id of this start. */
   readonly run: string;
   readonly #sql: SqlStorage;
@@ -27,7 +27,7 @@ export class RunHistory {
   }
 
   /** Records a start. The node may send `run` to others only after a `sync` has resolved. */
-  static begin(storage: DurableStorage, boot: number, run: string): RunHistory {
+  static begin(storage: DurableStorage, boot: number, run: string): IncarnationHistory {
     const { sql } = storage;
     return storage.transactionSync(() => {
       sql.exec(TABLE);
@@ -37,7 +37,7 @@ export class RunHistory {
         run,
         rowChecksum(boot, run),
       );
-      return new RunHistory(sql, run);
+      return new IncarnationHistory(sql, run);
     });
   }
 

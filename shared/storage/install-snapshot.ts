@@ -6,7 +6,7 @@ import type { SqlStorage } from "./port.ts";
 import { schemaVersionOf } from "./schema.ts";
 
 /** What is known of the tables of another node that have taken the place of this node's. */
-export interface TakenOver {
+export interface InstalledSnapshot {
   readonly start: Pick<LogStart, "index" | "time" | "commands">;
   /** The last entry of the log, which is applied, and its term. */
   readonly index: LogIndex;
@@ -21,7 +21,10 @@ const LEVEL = 2;
  * Makes the rows of `meta` and `hard_state` fit tables that were taken over from another node, in the caller's transaction.
  * The next `LogStore.open` counts and verifies them.
  */
-export function recordTakenOver(sql: SqlStorage, { start, index, term, clusterId }: TakenOver): void {
+export function recordInstalledSnapshot(
+  sql: SqlStorage,
+  { start, index, term, clusterId }: InstalledSnapshot,
+): void {
   const meta = readMeta(sql);
   writeMeta(sql, "schemaVersion", Math.max(meta.schemaVersion, schemaVersionOf(LEVEL)));
   writeMeta(sql, "clusterId", clusterId);

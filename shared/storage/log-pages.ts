@@ -95,7 +95,7 @@ export function rowsAfter(sql: SqlStorage, after: LogIndex, upTo: LogIndex, maxB
 }
 
 /** A range of entries and the bytes of their bodies. */
-interface Page {
+interface LogPage {
   readonly first: LogIndex;
   readonly last: LogIndex;
   readonly bytes: number;
@@ -105,7 +105,7 @@ interface Page {
  * The entries from `first` on that fit into `maxBytes`, at least one. The sizes are read before the bodies, because 512
  * large entries would not fit into a Durable Object's 128 MB.
  */
-export function pageOf(sql: SqlStorage, first: LogIndex, last: LogIndex, maxBytes: number): Page {
+export function pageOf(sql: SqlStorage, first: LogIndex, last: LogIndex, maxBytes: number): LogPage {
   const end = Math.min(last, first + PAGE_ROWS - 1);
   const whole = sql
     .exec<{ rows: number; bytes: number }>(
@@ -137,7 +137,7 @@ export function pageOf(sql: SqlStorage, first: LogIndex, last: LogIndex, maxByte
   return { first, last: end, bytes };
 }
 
-export function readPage(sql: SqlStorage, { first, last }: Page): LogEntry[] {
+export function readPage(sql: SqlStorage, { first, last }: LogPage): LogEntry[] {
   const indexes = () => Array.from({ length: last - first + 1 }, (_, at) => first + at);
   return readRows(sql, SELECT_RANGE, [first, last], indexes);
 }

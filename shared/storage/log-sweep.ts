@@ -1,5 +1,5 @@
 import type { LogIndex } from "../raft/types.ts";
-import { UNLISTED_SCHEMA } from "./entry.ts";
+import { SESSION_SCHEMA } from "./entry.ts";
 import { bindEntry, COMMAND_KIND, ENTRY_COLUMN_COUNT, ENTRY_COLUMNS } from "./entry-row.ts";
 import { entryAt } from "./log-pages.ts";
 import type { LogStart } from "./log-start.ts";
@@ -23,7 +23,7 @@ const READ = `
     SELECT idx, kind, length(body) AS size, checksum FROM entries
     WHERE idx > ? AND idx <= ? ORDER BY idx LIMIT ${STEP_ROWS})`;
 const READ_START = `
-  SELECT idx AS "index", time, ordinal + (kind = ${COMMAND_KIND} AND schema != ${UNLISTED_SCHEMA}) AS commands
+  SELECT idx AS "index", time, ordinal + (kind = ${COMMAND_KIND} AND schema != ${SESSION_SCHEMA}) AS commands
   FROM entries WHERE idx = ?`;
 const DELETE = "DELETE FROM entries WHERE idx BETWEEN ? AND ?";
 
@@ -41,7 +41,7 @@ export interface NeededEntries {
   readonly hasMoreSparse?: boolean;
 }
 
-type Row = readonly [idx: LogIndex, kind: number, size: number, checksum: number];
+type SweptRow = readonly [idx: LogIndex, kind: number, size: number, checksum: number];
 
 export interface SweepStep {
   readonly start: LogStart;
@@ -62,7 +62,7 @@ export function sweepStep(
   upTo: LogIndex,
   isNeeded: NeededEntries,
 ): SweepStep {
-  const rows = JSON.parse(sql.exec<{ rows: string }>(READ, from, upTo).one().rows) as Row[];
+  const rows = JSON.parse(sql.exec<{ rows: string }>(READ, from, upTo).one().rows) as SweptRow[];
   // SQLite promises no order within an aggregate.
   rows.sort((a, b) => a[0] - b[0]);
   const next = { ...start };

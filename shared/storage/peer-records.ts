@@ -16,7 +16,7 @@ export interface KnownStore {
 const TABLE = `CREATE TABLE IF NOT EXISTS raft_peers (
   id INTEGER PRIMARY KEY CHECK (id = 1), records TEXT NOT NULL, checksum INTEGER NOT NULL)`;
 
-interface Stored {
+interface StoredPeers {
   readonly stores: readonly KnownStore[];
   readonly problem: string | null;
   /** The node was removed from its cluster. */
@@ -32,7 +32,7 @@ export class PeerRecords {
   isRemoved: boolean;
   readonly #sql: SqlStorage;
 
-  private constructor(sql: SqlStorage, { stores, problem, isRemoved }: Stored) {
+  private constructor(sql: SqlStorage, { stores, problem, isRemoved }: StoredPeers) {
     this.#sql = sql;
     this.stores = new Map(stores.map((known) => [known.storeId, known]));
     this.problem = problem;
@@ -50,7 +50,7 @@ export class PeerRecords {
     if (rowChecksum(row.records) !== row.checksum) {
       throw damaged("raft_peers", "id=1", "the records do not match their checksum");
     }
-    return new PeerRecords(sql, JSON.parse(row.records) as Stored);
+    return new PeerRecords(sql, JSON.parse(row.records) as StoredPeers);
   }
 
   /** Writes the records, in the caller's transaction. */
@@ -59,7 +59,7 @@ export class PeerRecords {
       stores: [...this.stores.values()],
       problem: this.problem,
       ...(this.isRemoved && { isRemoved: true as const }),
-    } satisfies Stored);
+    } satisfies StoredPeers);
     this.#sql.exec(
       "INSERT OR REPLACE INTO raft_peers (id, records, checksum) VALUES (1, ?, ?)",
       records,

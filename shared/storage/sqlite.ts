@@ -33,7 +33,7 @@ const LEADING_BLANKS = /^(?:\s+|--[^\n]*(?:\n|$)|\/\*[\s\S]*?\*\/)+/;
 /** Quoted strings and names, comments, and everything else character by character. */
 const TOKENS = /'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?\*\/|[\s\S]/g;
 
-interface Prepared {
+interface PreparedStatement {
   /** null: several statements, which SQLite runs but does not prepare. */
   readonly statement: SqliteStatement | null;
   readonly writes: boolean;
@@ -53,7 +53,7 @@ const ALARM_TABLE =
 export abstract class SqliteStorage implements DurableStorage {
   readonly sql: SqlStorage;
   readonly #database: SqliteDatabase;
-  readonly #prepared = new Map<string, Prepared>();
+  readonly #prepared = new Map<string, PreparedStatement>();
   #inTransaction = false;
 
   constructor(database: SqliteDatabase) {
@@ -166,14 +166,14 @@ export abstract class SqliteStorage implements DurableStorage {
     return toPort(rows);
   }
 
-  #prepare(query: string): Prepared {
+  #prepare(query: string): PreparedStatement {
     const known = this.#prepared.get(query);
     if (known !== undefined) return known;
     const text = query.replace(LEADING_BLANKS, "");
     if (RESERVED.test(text) && !READS.test(text))
       throw new Error(`not to be run through this port: ${text.slice(0, 40)}`);
     const several = isSeveral(text);
-    const prepared: Prepared = {
+    const prepared: PreparedStatement = {
       statement: several ? null : this.#guard(() => this.#database.prepare(query)),
       writes: several || !READS.test(text),
     };

@@ -16,10 +16,10 @@ export const PART_OVERHEAD_BYTES = 8;
 /** Parts of an entry's original body that do not overlap: the length of each, by its offset. */
 export type BodyParts = ReadonlyMap<number, number>;
 
-export type Body = Pick<Payload, "schema" | "bytes">;
+export type EntryBody = Pick<Payload, "schema" | "bytes">;
 
 /** A body with these parts alone. `body` may be trimmed already. null: it lacks one of them. */
-export function trim(body: Body, parts: BodyParts): Body | null {
+export function trim(body: EntryBody, parts: BodyParts): EntryBody | null {
   const sorted = [...parts].filter(([, length]) => length > 0).sort(([a], [b]) => a - b);
   let end = placeOf(sorted.length);
   const bytes = new Uint8Array(sorted.reduce((sum, [, length]) => sum + length, end));
@@ -37,7 +37,7 @@ export function trim(body: Body, parts: BodyParts): Body | null {
 }
 
 /** A view of the `length` bytes that were at `offset` in the original body. null: the body does not hold them. */
-export function partOf({ schema, bytes }: Body, offset: number, length: number): Uint8Array | null {
+export function partOf({ schema, bytes }: EntryBody, offset: number, length: number): Uint8Array | null {
   if (schema !== TRIMMED_SCHEMA) {
     return offset + length <= bytes.length ? bytes.subarray(offset, offset + length) : null;
   }

@@ -22,8 +22,8 @@ import { KeyTables } from "./tables/key-tables.ts";
 import { KeysWritten } from "./tables/keys-written.ts";
 import { verifyKeys } from "./tables/verify-keys.ts";
 import { DeletionSweep } from "./tombstones/deletion-sweep.ts";
-import { PendingDeletions } from "./tombstones/range-tombstones.ts";
-import { ForgottenDeletions } from "./tombstones/tombstone-gc.ts";
+import { RangeTombstones } from "./tombstones/range-tombstones.ts";
+import { TombstoneGc } from "./tombstones/tombstone-gc.ts";
 
 /** After a deletion of a prefix, so many subscriptions are checked for whether their keys changed. The rest is always woken. */
 const MOST_CHECKED_SUBSCRIPTIONS = 256;
@@ -42,9 +42,9 @@ interface KeySpaceParts {
   readonly log: ChangeLog;
   readonly cache: KeyCache;
   readonly written: KeysWritten;
-  readonly deletions: PendingDeletions;
+  readonly deletions: RangeTombstones;
   readonly limits: KeySpaceLimits;
-  /** See `ForgottenDeletions.upTo`. */
+  /** See `TombstoneGc.upTo`. */
   readonly forgotten: number;
 }
 
@@ -63,9 +63,9 @@ export class KeySpace {
   readonly #cache: KeyCache;
   readonly #written: KeysWritten;
   readonly #scans: OpenScans;
-  readonly #deletions: PendingDeletions;
+  readonly #deletions: RangeTombstones;
   readonly #sweep: DeletionSweep;
-  readonly #forgotten: ForgottenDeletions;
+  readonly #forgotten: TombstoneGc;
   readonly #freed = new FreedBytes();
   readonly values: EntryValues;
   /** Copies for other nodes. */
@@ -105,7 +105,7 @@ export class KeySpace {
     const scans = new OpenScans();
     this.#scans = scans;
     this.#sweep = new DeletionSweep(deletions, tables, cache, scans, this.#freed, limits.deletionsWaiting);
-    this.#forgotten = new ForgottenDeletions(tables, log, cache, scans, forgotten);
+    this.#forgotten = new TombstoneGc(tables, log, cache, scans, forgotten);
     this.copies = new StateCopies(sql, log, cache, deletions, this.#forgotten);
     this.staged = new StagedChanges({ tables, cache, scans, deletions, limits, freed: this.#freed });
   }
@@ -123,7 +123,7 @@ export class KeySpace {
     const limits = { ...DEFAULT_LIMITS, ...given };
     const { tables, written, deletions } = storage.transactionSync(() => {
       ChangeLog.create(sql);
-      const deletions = new PendingDeletions(sql);
+      const deletions = new RangeTombstones(sql);
       return { tables: new KeyTables(sql), written: new KeysWritten(sql), deletions };
     });
     const { segment, forgotten, sums } = written.read(checksumsAreKept(sql));

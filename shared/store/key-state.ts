@@ -30,7 +30,7 @@ export interface KeyValue extends KeyState {
 }
 
 /** A state in the log of changes. */
-export interface Change extends KeyState {
+export interface KeyChange extends KeyState {
   /** The revision of the key's state before this entry, a deletion included; 0: there was none. */
   readonly previousRevision: number;
 }

@@ -5,7 +5,7 @@ import type { Refusal } from "../refusal.ts";
 import { refusal } from "../refusal.ts";
 import { runSteps } from "../run-steps.ts";
 import type { LogEntry } from "../storage/entry.ts";
-import { TEXT_SCHEMA, UNLISTED_SCHEMA } from "../storage/entry.ts";
+import { TEXT_SCHEMA, SESSION_SCHEMA } from "../storage/entry.ts";
 import type { NeededEntries } from "../storage/log-sweep.ts";
 import type { DurableStorage } from "../storage/port.ts";
 import type { CommandResult } from "./commands/apply-command.ts";
@@ -23,7 +23,7 @@ import { checkKey } from "./keys.ts";
 import type { Session } from "./locks/lock-sessions.ts";
 import type { TakenKey } from "./locks/locks.ts";
 import { Locks } from "./locks/locks.ts";
-import type { Step, TransactionResult } from "./locks/transaction.ts";
+import type { TransactionStep, TransactionResult } from "./locks/transaction.ts";
 import { TRANSACTION_SCHEMA } from "./locks/transaction.ts";
 import type { KeySpaceLimits } from "./memory/key-cache.ts";
 import type { Wake } from "./memory/subscriptions.ts";
@@ -116,7 +116,7 @@ export class KeyValueStore implements StateMachine {
 
   levelOf(schema: number, bytes: Uint8Array): number {
     const isWide = schema === OPERATIONS_SCHEMA && ((bytes[0] ?? 0) & WIDE_FLAGS) !== 0;
-    return isWide || schema === TRANSACTION_SCHEMA || schema === UNLISTED_SCHEMA
+    return isWide || schema === TRANSACTION_SCHEMA || schema === SESSION_SCHEMA
       ? LEVEL_WITH_LOCKS
       : FIRST_LEVEL;
   }
@@ -144,7 +144,7 @@ export class KeyValueStore implements StateMachine {
         if (schema === OPERATIONS_SCHEMA)
           return applyOperations(this.#space, entry.index, bytes, this.hasLocks);
         if (schema === TRANSACTION_SCHEMA) return this.#locks.applyTransaction(entry.index, bytes);
-        if (schema === UNLISTED_SCHEMA) return this.#applySessionCommand(entry.index, bytes);
+        if (schema === SESSION_SCHEMA) return this.#applySessionCommand(entry.index, bytes);
       }
       throw new RaftLiteError("unknown-schema", `no command has schema ${schema}`, { status: 400 });
     } catch (error) {
@@ -338,7 +338,7 @@ export class KeyValueStore implements StateMachine {
   }
 
   /** Carries out steps that only read. Gives null while it reads ahead, and then the result as of one moment in between. */
-  readTransaction(steps: readonly Step[]): Generator<TransactionResult | null, void> {
+  readTransaction(steps: readonly TransactionStep[]): Generator<TransactionResult | null, void> {
     return this.#reading(this.#space, this.#locks.readTransaction(steps));
   }
 }

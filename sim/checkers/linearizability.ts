@@ -34,7 +34,7 @@ export interface Call<Input, Output> {
 }
 
 /** One possible state of the history so far, with the calls that have taken effect and are not answered yet, ascending. */
-interface Configuration {
+interface SearchState {
   readonly state: string;
   /** Calls that may change something, those without an answer included. */
   readonly done: readonly number[];
@@ -78,7 +78,7 @@ const attempts: readonly { readonly back: number; readonly effort: Effort }[] = 
 const mostConfigurations = 300_000;
 
 /** The invocation or the answer of a call. */
-interface Moment {
+interface CallEvent {
   /** The call's number. */
   readonly at: number;
   readonly isReturn: boolean;
@@ -87,7 +87,7 @@ interface Moment {
 
 /** The search before a moment. */
 interface Standing {
-  readonly configurations: readonly Configuration[];
+  readonly configurations: readonly SearchState[];
   /** Calls that may change something, from their invocation to their answer. */
   readonly open: readonly number[];
   readonly openReads: readonly number[];
@@ -153,7 +153,7 @@ export function refute<Input, Output>(
     return looked > mostConfigurations;
   }
 
-  function pass(standing: Standing, moment: Moment, effort: Effort): Standing {
+  function pass(standing: Standing, moment: CallEvent, effort: Effort): Standing {
     const { at, isReturn } = moment;
     const { open, openReads } = standing;
     const isRead = areReads[at];
@@ -173,9 +173,9 @@ export function refute<Input, Output>(
    */
   function justInTime(
     standing: Standing,
-    moment: Moment,
+    moment: CallEvent,
     { spare, takesFirst, ways }: Effort,
-  ): Configuration[] {
+  ): SearchState[] {
     const { at: due } = moment;
     const reached = new Frontier(calls, ways);
     const visited = new Frontier(calls, ways);
@@ -184,8 +184,8 @@ export function refute<Input, Output>(
       let found = false;
       for (let spared = 0; wave.length > 0 && spared <= spare; spared += found ? 1 : 0) {
         if (found && isSpent()) break;
-        const explored: Configuration[] = [];
-        const take = (each: Configuration) => {
+        const explored: SearchState[] = [];
+        const take = (each: SearchState) => {
           looked++;
           if (each.done.includes(due) || each.read.includes(due)) {
             found = true;
@@ -203,10 +203,10 @@ export function refute<Input, Output>(
 
   /** The configurations after each of the open calls that were answered. */
   function answered(
-    configuration: Configuration,
+    configuration: SearchState,
     { open, openReads }: Standing,
-    moment: Moment,
-  ): Configuration[] {
+    moment: CallEvent,
+  ): SearchState[] {
     return open.flatMap((at) => {
       if (calls[at]?.output === undefined) return [];
       return ledBy(at, configuration, moment).map((led) => withReads(led, openReads, moment));
@@ -215,11 +215,11 @@ export function refute<Input, Output>(
 
   /** The configurations after each of the open calls that were never answered. */
   function unanswered(
-    configuration: Configuration,
+    configuration: SearchState,
     { open, openReads }: Standing,
-    moment: Moment,
+    moment: CallEvent,
     takesFirst: boolean,
-  ): Configuration[] {
+  ): SearchState[] {
     const texts = new Set<string>();
     const states = new Set<string>();
     return open.flatMap((at) => {
@@ -234,7 +234,7 @@ export function refute<Input, Output>(
     });
   }
 
-  function ledBy(at: number, { state, done, read }: Configuration, moment: Moment): Configuration[] {
+  function ledBy(at: number, { state, done, read }: SearchState, moment: CallEvent): SearchState[] {
     const { input, output, after } = calls[at] as Call<Input, Output>;
     if (done.includes(at)) return [];
     const isTooEarly = after?.some((call) => {
@@ -247,7 +247,7 @@ export function refute<Input, Output>(
   }
 
   /** The configuration after those of `reads` whose answers fit its state. */
-  function withReads(configuration: Configuration, reads: readonly number[], moment: Moment): Configuration {
+  function withReads(configuration: SearchState, reads: readonly number[], moment: CallEvent): SearchState {
     let { read } = configuration;
     for (const at of reads) {
       if (read.includes(at)) continue;
@@ -260,8 +260,8 @@ export function refute<Input, Output>(
 }
 
 /** The invocations and answers of a history. */
-function inOrder(calls: readonly Call<unknown, unknown>[]): Moment[] {
-  const moments: Moment[] = [];
+function inOrder(calls: readonly Call<unknown, unknown>[]): CallEvent[] {
+  const moments: CallEvent[] = [];
   calls.forEach(({ invokedAt, returnedAt }, at) => {
     moments.push({ at, isReturn: false, position: invokedAt });
     if (returnedAt !== Number.POSITIVE_INFINITY) moments.push({ at, isReturn: true, position: returnedAt });
@@ -277,7 +277,7 @@ function inOrder(calls: readonly Call<unknown, unknown>[]): Moment[] {
 class Frontier {
   readonly #calls: readonly Call<unknown, unknown>[];
   readonly #limit: number;
-  readonly #byState = new Map<string, Configuration[]>();
+  readonly #byState = new Map<string, SearchState[]>();
 
   /** Keeps at most `limit` for each state. */
   constructor(calls: readonly Call<unknown, unknown>[], limit: number) {
@@ -286,7 +286,7 @@ class Frontier {
   }
 
   /** Returns false when a kept configuration is as good, or when there are enough of this state. */
-  add(configuration: Configuration): boolean {
+  add(configuration: SearchState): boolean {
     const known = this.#byState.get(configuration.state) ?? [];
     if (known.some((other) => this.#isAsGood(other, configuration))) return false;
     const kept = known.filter((other) => !this.#isAsGood(configuration, other));
@@ -296,12 +296,12 @@ class Frontier {
     return true;
   }
 
-  configurations(): Configuration[] {
+  configurations(): SearchState[] {
     return [...this.#byState.values()].flat();
   }
 
   /** Whether `a` has the same calls as `b`, except for calls without an answer that only `b` has used. */
-  #isAsGood(a: Configuration, b: Configuration): boolean {
+  #isAsGood(a: SearchState, b: SearchState): boolean {
     let at = 0;
     for (const call of b.done) {
       if (a.done[at] === call) at++;
@@ -315,7 +315,7 @@ function isNew(known: Set<string>, text: string): boolean {
   return known.size < known.add(text).size;
 }
 
-function without({ state, done, read }: Configuration, at: number): Configuration {
+function without({ state, done, read }: SearchState, at: number): SearchState {
   return { state, done: done.filter((call) => call !== at), read: read.filter((call) => call !== at) };
 }
 

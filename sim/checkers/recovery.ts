@@ -1,7 +1,7 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { NodeStatus } from "../../shared/node/api.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
-import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
 import { isUpToDate } from "../invariants/logs.ts";
 import { hasMajority, roleIn } from "../invariants/members.ts";
@@ -12,7 +12,7 @@ import type { HistoryRecord } from "./history.ts";
 /** Liveness: after the faults have ended, the cluster must recover and serve. */
 
 export interface Recovery {
-  readonly cluster: Pick<Cluster, "machines" | "monitor" | "scheduler">;
+  readonly cluster: Pick<SimulatedCluster, "machines" | "monitor" | "scheduler">;
   /** Lets virtual time go on until `isDone`. Resolves with false when that takes longer than `withinMs`. */
   readonly runUntil: (isDone: () => boolean, withinMs: number) => Promise<boolean>;
   /** Sends one more request to this machine, with a long timeout. */

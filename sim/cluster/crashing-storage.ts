@@ -17,7 +17,7 @@ export interface CrashingStorageOptions {
 /** What a crash leaves of the transactions that were not synced: a random prefix, none, or all. */
 type Survival = "random" | "none" | "all";
 
-interface Statement {
+interface LoggedStatement {
   readonly query: string;
   readonly bindings: readonly SqliteBinding[];
 }
@@ -38,12 +38,12 @@ export class CrashingStorage extends SqliteStorage {
   /** The database before the first transaction of the journal. */
   readonly #image: DatabaseSync;
   /** The later transactions, oldest first. The first `#durable` of them are durable. */
-  readonly #journal: Statement[][];
+  readonly #journal: LoggedStatement[][];
   #durable: number;
   readonly #copies: "bytes" | "statements";
   /** Transactions that were moved from the journal into the image. */
   #moved = 0;
-  #open: Statement[] = [];
+  #open: LoggedStatement[] = [];
   #failure: RaftLiteError | null = null;
   #usedBytes = 0;
   #failsNextWrite = false;
@@ -54,7 +54,7 @@ export class CrashingStorage extends SqliteStorage {
   constructor(
     options: CrashingStorageOptions = {},
     content: Uint8Array | null = null,
-    journal: readonly Statement[][] = [],
+    journal: readonly LoggedStatement[][] = [],
   ) {
     const live = databaseOf(content);
     if (journal.length > 0) replay(live, journal);
@@ -136,7 +136,7 @@ export class CrashingStorage extends SqliteStorage {
   }
 
   /** When no transaction is lost, the live database remains as it is. */
-  #bytesAfter(left: readonly Statement[][]): Uint8Array {
+  #bytesAfter(left: readonly LoggedStatement[][]): Uint8Array {
     if (left.length === this.#journal.length) return this.#live.serialize();
     replay(this.#image, left);
     return this.#image.serialize();
@@ -215,7 +215,7 @@ function databaseOf(content: Uint8Array | null): DatabaseSync {
   return database;
 }
 
-function replay(database: DatabaseSync, transactions: readonly (readonly Statement[])[]): void {
+function replay(database: DatabaseSync, transactions: readonly (readonly LoggedStatement[])[]): void {
   const prepared = new Map<string, ReturnType<DatabaseSync["prepare"]>>();
   database.exec("BEGIN");
   for (const { query, bindings } of transactions.flat()) {

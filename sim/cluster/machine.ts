@@ -45,7 +45,7 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
 }
 
 /** The machines of a simulation, and what they share. */
-export interface Cluster<Machine extends StateMachine = StateMachine> extends World {
+export interface SimulatedCluster<Machine extends StateMachine = StateMachine> extends World {
   /** Machines that join are added; none is taken out. */
   readonly machines: SimulatedMachine<Machine>[];
 }

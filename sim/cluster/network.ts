@@ -16,7 +16,7 @@ export interface Endpoint {
 }
 
 /** How a call ends. At most one of these is called; none when no answer comes. */
-interface CallEnd {
+interface CallCallbacks {
   replied(reply: TransportReply): void;
   /** `refused`: the call did not arrive, and never will. */
   failed(failure: "refused" | "broken"): void;
@@ -41,12 +41,12 @@ const meanRetryMs = [10, 200];
 /** For so long a proxy repeats a request whose connection breaks. */
 const longestRetryMs = 1000;
 
-interface Call {
+interface SimulatedCall {
   readonly from: Endpoint;
   readonly to: Endpoint;
   readonly body: ExchangeBody;
   readonly sentAt: number;
-  readonly end: CallEnd;
+  readonly end: CallCallbacks;
   /** It was sent twice: if one copy is refused, the other may still arrive. */
   readonly duplicated: boolean;
   arrived: boolean;
@@ -55,7 +55,7 @@ interface Call {
 }
 
 /** Carries requests and replies between machines. Each may be delayed, lost or repeated. */
-export class Network {
+export class SimulatedNetwork {
   readonly #scheduler: Scheduler;
   readonly #random: Random;
   readonly #counts: Counts;
@@ -63,7 +63,7 @@ export class Network {
   /** Addresses without a machine. */
   readonly #vacant = new Map<string, "closed" | "silent">();
   /** Those that have not ended. */
-  readonly #calls = new Set<Call>();
+  readonly #calls = new Set<SimulatedCall>();
   /** By sender and receiver: when the newest message that has arrived was sent. */
   readonly #newest = new Map<string, number>();
   profile: NetworkProfile;
@@ -114,7 +114,7 @@ export class Network {
     return false;
   }
 
-  post(from: Endpoint, address: string, body: ExchangeBody, end: CallEnd): void {
+  post(from: Endpoint, address: string, body: ExchangeBody, end: CallCallbacks): void {
     const to = this.#endpoints.get(address);
     if (to === undefined) {
       const port = this.#vacant.get(address);
@@ -123,7 +123,7 @@ export class Network {
       return;
     }
     const duplicated = this.#draws(from, to, this.profile.duplicateRate);
-    const call: Call = {
+    const call: SimulatedCall = {
       from,
       to,
       body,
@@ -141,7 +141,7 @@ export class Network {
     this.#request(call);
   }
 
-  #repeat(call: Call): void {
+  #repeat(call: SimulatedCall): void {
     const afterMs = this.#random.exponential(this.#random.pick(meanRetryMs));
     this.#scheduler.after(afterMs, () => this.#request(call));
   }
@@ -159,7 +159,7 @@ export class Network {
   }
 
   /** The receiver ended before its reply arrived. */
-  #break(call: Call): void {
+  #break(call: SimulatedCall): void {
     if (!this.repeatsBroken || this.#scheduler.now > call.sentAt + longestRetryMs) {
       this.#fail(call, "broken");
       return;
@@ -179,7 +179,7 @@ export class Network {
     });
   }
 
-  #request(call: Call): void {
+  #request(call: SimulatedCall): void {
     const { from, to } = call;
     if (this.#loses(call, from, to, "requests")) return;
     this.#scheduler.after(this.#delay(from, to), () => {
@@ -203,7 +203,7 @@ export class Network {
     });
   }
 
-  #reply(call: Call, reply: TransportReply): void {
+  #reply(call: SimulatedCall, reply: TransportReply): void {
     const { from, to, breaks } = call;
     if (!this.#calls.has(call)) return;
     if (this.#loses(call, to, from, "replies")) return;
@@ -214,7 +214,7 @@ export class Network {
     });
   }
 
-  #fail(call: Call, failure: "refused" | "broken"): void {
+  #fail(call: SimulatedCall, failure: "refused" | "broken"): void {
     const { from, to } = call;
     if (this.isCut(to.id, from.id)) return;
     this.#scheduler.after(this.#delay(to, from), () => {
@@ -222,14 +222,14 @@ export class Network {
     });
   }
 
-  #noteArrival({ from, to, sentAt }: Call): void {
+  #noteArrival({ from, to, sentAt }: SimulatedCall): void {
     const way = `${from.id} ${to.id}`;
     const newest = this.#newest.get(way) ?? 0;
     if (sentAt < newest) this.#counts.add("reordered");
     this.#newest.set(way, Math.max(newest, sentAt));
   }
 
-  #loses(call: Call, from: Endpoint, to: Endpoint, what: "requests" | "replies"): boolean {
+  #loses(call: SimulatedCall, from: Endpoint, to: Endpoint, what: "requests" | "replies"): boolean {
     if (!this.isCut(from.id, to.id) && !this.#draws(from, to, this.profile.lossRate)) return false;
     this.#counts.add(`lost ${what}`);
     if (this.#random.chance(0.2)) this.#fail(call, "broken");

@@ -41,7 +41,9 @@ interface DiskObserver {
   failed(): void;
 }
 
-type EntryRow = Record<"idx" | "term" | "time" | "checksum", number> & { configuration: string | null };
+type ObservedEntryRow = Record<"idx" | "term" | "time" | "checksum", number> & {
+  configuration: string | null;
+};
 
 const ENTRIES_FROM = `SELECT idx, term, time, checksum, CASE kind WHEN 2 THEN CAST(body AS TEXT) END AS configuration
   FROM entries WHERE idx >= ? ORDER BY idx`;
@@ -149,7 +151,7 @@ export class ObservedDisk implements DurableStorage {
     const known = this.written.log;
     for (let back = 1; ; back *= 4) {
       const from = Math.max(start + 1, known.length + 1 - back);
-      const rows = this.sql.exec<EntryRow>(ENTRIES_FROM, from).toArray();
+      const rows = this.sql.exec<ObservedEntryRow>(ENTRIES_FROM, from).toArray();
       const first = rows[0];
       const isKnown = first !== undefined && first.idx === from && isEqual(known[from - 1], first);
       if (isKnown && rows.length === 1 && from === known.length) return known;
@@ -158,7 +160,7 @@ export class ObservedDisk implements DurableStorage {
     }
   }
 
-  #extended(log: StoredEntry[], rows: readonly EntryRow[]): StoredEntry[] {
+  #extended(log: StoredEntry[], rows: readonly ObservedEntryRow[]): StoredEntry[] {
     for (const { term, time, checksum, configuration: text } of rows) {
       const configuration =
         text === null ? log.at(-1)?.configuration : this.#observer.named(JSON.parse(text));

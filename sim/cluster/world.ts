@@ -2,13 +2,13 @@ import type { Recordings } from "../checkers/recordings.ts";
 import type { Counts } from "../counts.ts";
 import type { Monitor } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
-import type { Network } from "./network.ts";
+import type { SimulatedNetwork } from "./network.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** What the machines of a simulation share. */
 export interface World {
   readonly scheduler: Scheduler;
-  readonly network: Network;
+  readonly network: SimulatedNetwork;
   readonly monitor: Monitor;
   readonly counts: Counts;
   /** null: nothing is recorded. */

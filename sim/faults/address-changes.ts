@@ -1,5 +1,5 @@
 import { nodesOf } from "../../shared/raft/configuration.ts";
-import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { Random } from "../random.ts";
 
 const wrongChance = 0.2;
@@ -15,12 +15,12 @@ const farRoundTrip = { low: 0.25, high: 0.6 };
  * What is promised: a join ends all the same, and at last every stored address leads to its member.
  */
 export class AddressChanges {
-  readonly #cluster: Cluster;
+  readonly #cluster: SimulatedCluster;
   readonly #random: Random;
   #used = 0;
   #hasMoved = false;
 
-  constructor(seed: number, cluster: Cluster) {
+  constructor(seed: number, cluster: SimulatedCluster) {
     this.#cluster = cluster;
     this.#random = new Random(seed, "address changes");
   }

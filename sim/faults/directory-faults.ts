@@ -1,4 +1,4 @@
-import type { Cluster } from "../cluster/machine.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
 import { pickMachine } from "../cluster/machine.ts";
 import { Random } from "../random.ts";
 import type { Faults } from "./faults.ts";
@@ -14,7 +14,7 @@ const refusedShare = 0.06;
  *
  * Returns what tells whether members may change now: not before a refused directory is told, for which its peers must stay.
  */
-export function startDirectoryFaults(seed: number, cluster: Cluster, faults: Faults): () => boolean {
+export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, faults: Faults): () => boolean {
   const lost = new Random(seed, "directory faults");
   const refused = new Random(seed, "copied directories");
   if (cluster.machines.length < 3) return () => true;
@@ -40,7 +40,7 @@ const meanAfterFoundingMs = [0.5, 5, 40, 300];
  *
  * A machine that stays away can break no promise, so the invariants still count what its disk held.
  */
-function loseDisks(random: Random, cluster: Cluster): void {
+function loseDisks(random: Random, cluster: SimulatedCluster): void {
   const { machines, scheduler, monitor, counts } = cluster;
   const losses = random.int(1, Math.floor((machines.length - 1) / 2));
   for (let loss = 0; loss < losses; loss++) {

@@ -1,5 +1,5 @@
 import type { NodeId } from "../../shared/raft/types.ts";
-import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { pickMachine } from "../cluster/machine.ts";
 import type { Cut, NetworkProfile } from "../cluster/network.ts";
 import { duringFaults } from "../cluster/world.ts";
@@ -7,12 +7,12 @@ import type { Random } from "../random.ts";
 import { bridged, isolated, oneWay, split } from "./partitions.ts";
 
 /** Causes a fault at `machine`, or at others with it. Returns false when it was not possible. */
-type Cause = (faults: Faults, machine: SimulatedMachine, random: Random) => unknown;
+type FaultInjector = (faults: Faults, machine: SimulatedMachine, random: Random) => unknown;
 
 /** Causes faults of machines, disks and the network, several at a time, until `end`. */
 export class Faults {
   /** The kinds of faults, by the names under which they are counted. */
-  static readonly kinds: Readonly<Record<string, Cause>> = {
+  static readonly kinds: Readonly<Record<string, FaultInjector>> = {
     crash: (faults, machine) => faults.#crash(machine, false),
     "power loss": (faults, machine) => faults.#crash(machine, true),
     "crash at sync": (faults, machine, random) => {
@@ -40,7 +40,7 @@ export class Faults {
     "clock step": (_, { options }, random) => options.clock.stepWallTime(random.between(-5000, 5000)),
   };
 
-  readonly #cluster: Cluster;
+  readonly #cluster: SimulatedCluster;
   readonly #random: Random;
   readonly #enabled: readonly string[];
   /** Mean time between two faults. */
@@ -51,7 +51,7 @@ export class Faults {
   #held = false;
 
   /** `rate`: see `SimulationOptions.faultRate`. */
-  constructor(cluster: Cluster, random: Random, rate = 1) {
+  constructor(cluster: SimulatedCluster, random: Random, rate = 1) {
     this.#cluster = cluster;
     this.#random = random;
     this.#calm = cluster.network.profile;

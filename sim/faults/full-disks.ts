@@ -1,4 +1,4 @@
-import type { Cluster } from "../cluster/machine.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
 import { LARGE_QUOTA } from "../cluster/machine.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
@@ -16,7 +16,7 @@ const noticedWithinMs = 500;
  * In a quarter of the runs quotas are too small for a while: one of them, some or all. The returned function ends that, and returns the
  * time until which nodes may still refuse values.
  */
-export function fillDisks(seed: number, cluster: Cluster): () => number {
+export function fillDisks(seed: number, cluster: SimulatedCluster): () => number {
   const random = new Random(seed, "full disks");
   const { machines, scheduler, counts } = cluster;
   let fullUntil = Number.NEGATIVE_INFINITY;

@@ -1,5 +1,5 @@
 import type { RaftLimits } from "../../shared/raft/core.ts";
-import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import type { Cut } from "../cluster/network.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
@@ -25,14 +25,14 @@ export function hasLulls(seed: number): boolean {
  */
 export class Lulls {
   readonly #random: Random;
-  readonly #cluster: Cluster;
+  readonly #cluster: SimulatedCluster;
   readonly #mayBeQuiet: boolean;
   readonly #afterMs: number;
   readonly #awayAfterMs: number;
   readonly #cuts = new Set<Cut>();
   #until = 0;
 
-  constructor(seed: number, cluster: Cluster) {
+  constructor(seed: number, cluster: SimulatedCluster) {
     this.#random = new Random(seed, "lulls");
     this.#cluster = cluster;
     this.#mayBeQuiet = this.#random.chance(lullChance);

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { JoinWish } from "../../shared/node/wire/messages.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
-import type { Cluster } from "../cluster/machine.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
 import { pickMachine, SimulatedMachine } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
@@ -21,7 +21,7 @@ const lookEveryMs = 500;
 /** A fault may follow a leader's change of the configuration so soon that the entry is not committed yet. */
 const meanUntilFaultMs = [0.2, 3, 30];
 
-interface Place {
+interface JoinPlan {
   readonly id?: string;
   readonly old?: SimulatedMachine;
   readonly inPlace?: boolean;
@@ -37,7 +37,7 @@ interface Place {
  */
 export class MemberChanges {
   readonly addresses: AddressChanges;
-  readonly #cluster: Cluster;
+  readonly #cluster: SimulatedCluster;
   readonly #faults: Faults;
   readonly #random: Random;
   readonly #added: SimulatedMachine[] = [];
@@ -50,7 +50,7 @@ export class MemberChanges {
   /** The machines that a request or a replacement may have meant. No other is ever removed. */
   readonly #mayGo = new Set<NodeId>();
 
-  constructor(seed: number, cluster: Cluster, faults: Faults) {
+  constructor(seed: number, cluster: SimulatedCluster, faults: Faults) {
     this.#cluster = cluster;
     this.#faults = faults;
     this.#random = new Random(seed, "member changes");
@@ -214,7 +214,7 @@ export class MemberChanges {
   #add(
     kinds: string[],
     wish: JoinWish,
-    { id = newNames[this.#added.length]!, old, inPlace }: Place = {},
+    { id = newNames[this.#added.length]!, old, inPlace }: JoinPlan = {},
   ): void {
     const { machines, monitor, network, scheduler } = this.#cluster;
     const random = this.#random;

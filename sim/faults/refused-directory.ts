@@ -1,5 +1,5 @@
 import { CrashingStorage } from "../cluster/crashing-storage.ts";
-import type { Cluster } from "../cluster/machine.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
 import { SimulatedMachine } from "../cluster/machine.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { RefusedWitness } from "../invariants/refused-witness.ts";
@@ -39,7 +39,7 @@ const meanReadGapMs = 300;
 export function refuseDirectory(
   kind: RefusedKind,
   random: Random,
-  cluster: Cluster,
+  cluster: SimulatedCluster,
   faults: Faults,
 ): () => boolean {
   const { machines, scheduler, network, monitor, counts } = cluster;

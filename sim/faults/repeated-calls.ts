@@ -1,5 +1,5 @@
 import type { NodeId } from "../../shared/raft/types.ts";
-import type { Cluster } from "../cluster/machine.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
@@ -23,7 +23,7 @@ export function repeatsCalls(seed: number): boolean {
  * telling the caller. There, leaders crash just after a request has reached them, and soon start again. The answer to the
  * second copy must not count as the answer to the first.
  */
-export function repeatCalls(seed: number, cluster: Cluster): void {
+export function repeatCalls(seed: number, cluster: SimulatedCluster): void {
   const { machines, network, scheduler, monitor, counts } = cluster;
   const random = new Random(seed, "repeated calls");
   if (machines.length === 1 || !random.chance(share)) return;

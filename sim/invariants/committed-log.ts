@@ -13,7 +13,7 @@ export interface CommittedCommand {
   readonly result: unknown;
 }
 
-interface Run {
+interface ProcessProgress {
   /** Applied when it started. */
   readonly since: LogIndex;
   /** The newest committed entry in its log when it started. */
@@ -27,7 +27,7 @@ export class CommittedLog {
   readonly commands: CommittedCommand[] = [];
   /** Called with each command when the first node applies it. */
   onCommand: ((command: CommittedCommand) => void) | null = null;
-  readonly #runs = new Map<NodeId, Run[]>();
+  readonly #runs = new Map<NodeId, ProcessProgress[]>();
 
   started(id: NodeId, applied: LogIndex, held: LogIndex): void {
     getOrAdd(this.#runs, id, () => []).push({ since: applied, held, appliedMs: new Map() });

@@ -1,7 +1,7 @@
 import type { LogIndex } from "../../shared/raft/types.ts";
 import type { SessionTerms } from "../../shared/store/locks/session-command.ts";
 import { delayTimer } from "../../shared/store/locks/session-timers.ts";
-import type { Step, TransactionResult } from "../../shared/store/locks/transaction.ts";
+import type { TransactionStep, TransactionResult } from "../../shared/store/locks/transaction.ts";
 import type { Stage } from "../checkers/history.ts";
 import { readCommand } from "../workloads/locks/operation.ts";
 import type { CommittedCommand } from "./committed-log.ts";
@@ -15,7 +15,7 @@ interface Life extends SessionTerms {
   hasEnded: boolean;
 }
 
-interface Acquisition {
+interface GrantedLock {
   readonly key: string;
   readonly session: string;
   readonly index: LogIndex;
@@ -28,12 +28,12 @@ export class LockInvariants {
   readonly #stage: Stage;
   readonly #sessions = new Map<string, Life>();
   /** These four are by key. */
-  readonly #held = new Map<string, Acquisition>();
+  readonly #held = new Map<string, GrantedLock>();
   readonly #highestToken = new Map<string, number>();
   readonly #delayedUntilMs = new Map<string, number>();
-  readonly #lastAccepted = new Map<string, Acquisition>();
+  readonly #lastAccepted = new Map<string, GrantedLock>();
   /** By the entry whose result told the token. */
-  readonly #told = new Map<LogIndex, Acquisition>();
+  readonly #told = new Map<LogIndex, GrantedLock>();
   /** The TTLs and lock-delays that have yet to end. */
   readonly timers = new Set<string>();
 
@@ -106,10 +106,10 @@ export class LockInvariants {
     this.#stage.report("ttl-is-kept", `session ${id} with a TTL of ${ttlMs} ms ${times}`);
   }
 
-  #transaction(steps: readonly Step[], { index, result }: CommittedCommand): void {
+  #transaction(steps: readonly TransactionStep[], { index, result }: CommittedCommand): void {
     const { errors, token = 0 } = result as Partial<TransactionResult>;
     if (errors?.length !== 0) return;
-    let last: Acquisition | undefined;
+    let last: GrantedLock | undefined;
     for (const { verb, key, session } of steps) {
       if (verb === "lock") last = this.#acquire({ key, session, index });
       else if (verb === "delete-tree") this.#deleteUnder(key);
@@ -123,7 +123,7 @@ export class LockInvariants {
     for (const key of this.#held.keys()) if (key.startsWith(prefix)) this.#held.delete(key);
   }
 
-  #acquire(next: Acquisition): Acquisition {
+  #acquire(next: GrantedLock): GrantedLock {
     const { counts, now, report } = this.#stage;
     const { key, session, index } = next;
     const held = this.#held.get(key);
@@ -140,7 +140,7 @@ export class LockInvariants {
     return next;
   }
 
-  #tell(index: LogIndex, acquisition: Acquisition, token: number): void {
+  #tell(index: LogIndex, acquisition: GrantedLock, token: number): void {
     const { key, token: known } = acquisition;
     const highest = this.#highestToken.get(key) ?? 0;
     if (known === undefined ? token <= highest : token !== known) {

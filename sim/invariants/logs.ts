@@ -7,7 +7,7 @@ import { electorateOf, electorateOfSlots, hasMajority, majoritiesOverlap, roleIn
 import type { Report } from "./violation.ts";
 
 /** The log of one node. It outlives the node's processes. */
-interface Replica {
+interface ObservedLog {
   readonly id: NodeId;
   written: DiskContent;
   durable: DiskContent;
@@ -30,7 +30,7 @@ export class LogInvariants {
   readonly #report: Report;
   /** Counts for a log that has no configuration. */
   readonly #founders: Electorate;
-  readonly #replicas = new Map<NodeId, Replica>();
+  readonly #replicas = new Map<NodeId, ObservedLog>();
   /** Every entry that was ever written, by index and term, with the term of the entry before it. */
   readonly #known = new Map<string, { readonly checksum: number; readonly previousTerm: Term }>();
   /** The committed entries, in their order. */
@@ -193,17 +193,17 @@ export class LogInvariants {
     this.#report("acknowledgement-is-durable", problem);
   }
 
-  of(id: NodeId): Readonly<Replica> {
+  of(id: NodeId): Readonly<ObservedLog> {
     return this.#replica(id);
   }
 
-  #replica(id: NodeId): Replica {
+  #replica(id: NodeId): ObservedLog {
     const replica = this.#replicas.get(id);
     if (replica === undefined) throw new Error(`no node ${id}`);
     return replica;
   }
 
-  #checkRemoval(replica: Replica, before: DiskContent, from: LogIndex): void {
+  #checkRemoval(replica: ObservedLog, before: DiskContent, from: LogIndex): void {
     const { id, leads } = replica;
     if (leads !== null) {
       this.#report("leader-append-only", `${id} leads term ${leads} and replaces its log from ${from} on`);
@@ -220,7 +220,7 @@ export class LogInvariants {
   }
 
   /** Log matching: an entry with the same index and term is the same in all logs, and so are all entries before it. */
-  #checkEntry({ id, written }: Replica, index: LogIndex): void {
+  #checkEntry({ id, written }: ObservedLog, index: LogIndex): void {
     const entry = written.log[index - 1] as StoredEntry;
     const previous = written.log[index - 2];
     const previousTerm = previous?.term ?? 0;
@@ -238,7 +238,7 @@ export class LogInvariants {
   }
 
   /** Updates `matched`. Entries before `from` have not changed. */
-  #match(replica: Replica, from: LogIndex): void {
+  #match(replica: ObservedLog, from: LogIndex): void {
     replica.matched = Math.min(replica.matched, from - 1);
     const { log } = replica.written;
     const last = Math.min(log.length, this.committedLog.length);
@@ -249,7 +249,7 @@ export class LogInvariants {
   }
 
   /** The entries that a node calls committed are the committed ones. */
-  #checkCommitted({ id, written, commit, matched, dropped }: Replica): void {
+  #checkCommitted({ id, written, commit, matched, dropped }: ObservedLog): void {
     const due = Math.min(commit, written.log.length, this.committedLog.length, dropped - 1);
     if (matched >= due) return;
     const problem = `${id} calls its entry ${matched + 1} of term ${written.log[matched]?.term} committed, which is ${this.#describe(matched + 1)}`;

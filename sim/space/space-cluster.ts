@@ -5,7 +5,7 @@ import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/commands
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { SimulatedMachine } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
-import { Network } from "../cluster/network.ts";
+import { SimulatedNetwork } from "../cluster/network.ts";
 import { Scheduler } from "../cluster/scheduler.ts";
 import { Counts } from "../counts.ts";
 import { Monitor } from "../invariants/monitor.ts";
@@ -36,7 +36,7 @@ export class SpaceCluster {
     const text = (details: unknown) => (typeof details === "string" ? details : JSON.stringify(details));
     // The events of this cluster are counted apart from those of the seed's run with faults.
     const counts = new Counts();
-    const network = new Network(scheduler, random.fork("network"), counts, {
+    const network = new SimulatedNetwork(scheduler, random.fork("network"), counts, {
       ...{ minDelayMs: 0.1, maxDelayMs: random.between(0.5, 5) },
       ...{ lossRate: 0, duplicateRate: random.pick([0, 0.05]), longDelayRate: 0, longDelayMs: 0 },
     });

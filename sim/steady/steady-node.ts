@@ -7,7 +7,7 @@ import type { NodeId } from "../../shared/raft/types.ts";
 import { SqliteStorage } from "../../shared/storage/sqlite.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
-import type { Endpoint, Network } from "../cluster/network.ts";
+import type { Endpoint, SimulatedNetwork } from "../cluster/network.ts";
 import type { Scheduler } from "../cluster/scheduler.ts";
 import { createSimulatedHost } from "../cluster/simulated-host.ts";
 import { SimulatedProcess } from "../cluster/simulated-process.ts";
@@ -18,7 +18,7 @@ import { clockDrift, syncMs } from "./conditions.ts";
 /** What the nodes of a steady cluster share. */
 interface SteadyGround {
   readonly scheduler: Scheduler;
-  readonly network: Network;
+  readonly network: SimulatedNetwork;
   readonly conditions: Conditions;
   readonly addresses: ReadonlyMap<NodeId, string>;
   readonly onEvent: NodeEventSink;

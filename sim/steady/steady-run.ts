@@ -1,7 +1,7 @@
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { NodeEvent } from "../../shared/node/observe/events.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
-import { Network } from "../cluster/network.ts";
+import { SimulatedNetwork } from "../cluster/network.ts";
 import { Scheduler } from "../cluster/scheduler.ts";
 import { Counts } from "../counts.ts";
 import { Random } from "../random.ts";
@@ -53,7 +53,7 @@ export async function runSteady(
   /** How many answers took so many milliseconds. The last element also counts all longer ones. */
   const latencies = new Array<number>(2000).fill(0);
 
-  const network = new Network(scheduler, random.fork("network"), new Counts(), profile);
+  const network = new SimulatedNetwork(scheduler, random.fork("network"), new Counts(), profile);
   const ids = ["A", "B", "C", "D", "E", "F", "G"].slice(0, count);
   const addresses = new Map(ids.map((id, at) => [id, `http://10.0.0.${1 + at}:8000`]));
   const nodes = ids.map((id) => {

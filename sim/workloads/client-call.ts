@@ -8,7 +8,7 @@ import type { World } from "../cluster/world.ts";
 import type { OriginName } from "../invariants/effects.ts";
 import type { Monitor } from "../invariants/monitor.ts";
 
-type ReadOperation<Machine extends StateMachine> = Operation<Machine> & { readonly type: "read" };
+type ClientRead<Machine extends StateMachine> = Operation<Machine> & { readonly type: "read" };
 type CommandOperation = Operation<never> & { readonly type: "command" };
 
 /**
@@ -46,7 +46,7 @@ export function callMachine<Machine extends StateMachine>(
       return { type: "ok", result: operation.read(stateMachine), index: null };
     }
 
-    async function settle(node: RaftNode, operation: ReadOperation<Machine>): Promise<void> {
+    async function settle(node: RaftNode, operation: ClientRead<Machine>): Promise<void> {
       let fromMs = scheduler.now;
       const reading: ReadingNode = {
         async read(readOptions) {

@@ -1,6 +1,6 @@
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { Clients, History, HistoryRecord, Operation, Outcome } from "../checkers/history.ts";
-import type { Cluster, SimulatedMachine } from "../cluster/machine.ts";
+import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import type { Lulls } from "../faults/lulls.ts";
 import type { Random } from "../random.ts";
 import { callMachine } from "./client-call.ts";
@@ -14,7 +14,7 @@ const patienceMs = 300;
 /** What all clients of a simulation share. */
 export interface ClientGround<Machine extends StateMachine, Op extends Operation<Machine>> {
   readonly clients: Clients<Machine, Op>;
-  readonly cluster: Cluster<Machine>;
+  readonly cluster: SimulatedCluster<Machine>;
   readonly history: History<Op>;
   readonly lulls: Lulls;
 }

@@ -6,7 +6,7 @@ import { webHost } from "../../shared/http/host.ts";
 import { PAGE_HTML } from "../../shared/http/page-html.ts";
 import { RecentEvents } from "../../shared/node/observe/recent-events.ts";
 import { LEVEL_WITH_LOCKS } from "../../shared/raft/level.ts";
-import { UNLISTED_SCHEMA } from "../../shared/storage/entry.ts";
+import { SESSION_SCHEMA } from "../../shared/storage/entry.ts";
 import { encodeSessionCommand } from "../../shared/store/locks/session-command.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../shared/store/locks/transaction.ts";
 import { step } from "../../sim/workloads/locks/operation.ts";
@@ -113,7 +113,7 @@ test("a limited token sees its lock behind hundreds of others, and nothing of th
       lockDelayMs: 0,
       behavior: "release",
     } as const;
-    bench.execute({ schema: UNLISTED_SCHEMA, bytes: encodeSessionCommand({ type: "create", session }) });
+    bench.execute({ schema: SESSION_SCHEMA, bytes: encodeSessionCommand({ type: "create", session }) });
     const steps = keys.map((key) => step("lock", key, { session: id }));
     bench.execute({ schema: TRANSACTION_SCHEMA, bytes: encodeTransaction(steps) });
   };

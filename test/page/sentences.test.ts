@@ -4,7 +4,7 @@ import { messagesBetween } from "../../page/messages.ts";
 import type { SeenNode } from "../../page/seen-node.ts";
 import { situationOf } from "../../page/situation.ts";
 import { Story } from "../../page/story.ts";
-import type { Look } from "../../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../../shared/http/observe/observe-reply.ts";
 import { STATUS } from "../shared/http/support.ts";
 import type { Machine } from "../shared/node/support/machine.ts";
 import { cluster } from "../shared/node/support/world.ts";
@@ -26,7 +26,7 @@ async function seen(machine: Machine): Promise<SeenNode> {
   };
 }
 
-const since = ({ observed }: Look) => `run=${observed!.run}&after=${observed!.events.at(-1)!.number}`;
+const since = ({ observed }: ObserveReply) => `run=${observed!.run}&after=${observed!.events.at(-1)!.number}`;
 
 test("the margin falls with every loss, also by a partition that no user has made", async () => {
   const world = await cluster([..."ABCDE"]);

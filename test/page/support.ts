@@ -1,7 +1,7 @@
 import { createHandler } from "../../shared/http/handler.ts";
-import type { Look } from "../../shared/http/observe/observe-reply.ts";
+import type { ObserveReply } from "../../shared/http/observe/observe-reply.ts";
 import type { Machine } from "../shared/node/support/machine.ts";
 
-export async function lookAt({ node, store }: Machine, query = ""): Promise<Look> {
+export async function lookAt({ node, store }: Machine, query = ""): Promise<ObserveReply> {
   return await (await createHandler(node, store)(new Request(`http://node/v1/observe?${query}`))).json();
 }

@@ -6,7 +6,7 @@ import { KNOWN_LEVEL } from "../../shared/raft/level.ts";
 import { Addresses } from "../../worker/addresses.ts";
 import { readConfig } from "../../worker/config.ts";
 import type { PeerObject } from "../../worker/peer-transport.ts";
-import { PeerTransport } from "../../worker/peer-transport.ts";
+import { ObjectTransport } from "../../worker/peer-transport.ts";
 import { leaderOf, statusOf, stubOf } from "./support/cluster.ts";
 
 const config = readConfig({});
@@ -21,7 +21,7 @@ function transportTo(exchange: PeerObject["exchange"]) {
     made.push(id);
     return { exchange };
   };
-  return { made, transport: new PeerTransport({ addresses, stubOf, secret: undefined }) };
+  return { made, transport: new ObjectTransport({ addresses, stubOf, secret: undefined }) };
 }
 
 describe("calls between objects", () => {
@@ -100,7 +100,7 @@ describe("calls to nodes elsewhere", () => {
       return promise;
     });
     try {
-      const transport = new PeerTransport({ addresses: mixed, stubOf, secret: "s" });
+      const transport = new ObjectTransport({ addresses: mixed, stubOf, secret: "s" });
       const first = Array.from({ length: 6 }, (_, at) => transport.post(C, String(at), LONG_MS));
       const givenUp = transport.post(C, "given up", 5);
       const last = transport.post(C, "last", LONG_MS);

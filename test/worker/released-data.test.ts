@@ -2,7 +2,7 @@ import { runInDurableObject } from "cloudflare:test";
 import { expect, inject, it } from "vitest";
 import { fromBase64 } from "../../shared/base64.ts";
 import type { Frame } from "../../shared/node/snapshots/frames.ts";
-import { FrameReader } from "../../shared/node/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../shared/node/snapshots/frames.ts";
 import { restoreBackup } from "../../shared/node/snapshots/restore.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { Addresses } from "../../worker/addresses.ts";
@@ -41,7 +41,7 @@ function unpacked(name: string): Response {
 }
 
 async function* framesOf(backup: Response): AsyncGenerator<Frame, void> {
-  yield* new FrameReader().read(await backup.bytes());
+  yield* new SnapshotFrameReader().read(await backup.bytes());
 }
 
 /** Opens node B, and returns a function that asks it. */

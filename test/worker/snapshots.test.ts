@@ -1,14 +1,14 @@
 import { runInDurableObject } from "cloudflare:test";
 import { expect, test } from "vitest";
 import type { Frame, SnapshotEnd, SnapshotHead } from "../../shared/node/snapshots/frames.ts";
-import { FrameReader } from "../../shared/node/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../shared/node/snapshots/frames.ts";
 import { IncomingTables } from "../../shared/node/snapshots/incoming-tables.ts";
 import { applyAll, openApplier } from "../../shared/node/snapshots/offline.ts";
 import { readSnapshot } from "../../shared/node/snapshots/snapshot.ts";
 import { decodeRows, encodeRows } from "../../shared/node/wire/packed-rows.ts";
 import type { UncountedEntry } from "../../shared/storage/entry.ts";
 import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
-import { recordTakenOver } from "../../shared/storage/install-snapshot.ts";
+import { recordInstalledSnapshot } from "../../shared/storage/install-snapshot.ts";
 import { LogStore } from "../../shared/storage/log-store.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
@@ -54,7 +54,7 @@ test("an object takes over the tables of another, and removes its own", async ()
   await runInDurableObject(testEnv.PLAIN.getByName("receiver"), (_, { storage }) => {
     fill(storage, "receiver", 1500);
     const tables = new IncomingTables(storage.sql);
-    const reader = new FrameReader();
+    const reader = new SnapshotFrameReader();
     const frames: Frame[] = sent.parts.flatMap((bytes) => [...reader.read(bytes)]);
     for (const frame of frames) {
       if (frame.kind === "rows") storage.transactionSync(() => tables.add(frame.rows));
@@ -63,7 +63,7 @@ test("an object takes over the tables of another, and removes its own", async ()
     const { end } = frames.at(-1) as { end: SnapshotEnd };
     storage.transactionSync(() => {
       tables.replaceOwn(end.tables);
-      recordTakenOver(storage.sql, { ...end, start });
+      recordInstalledSnapshot(storage.sql, { ...end, start });
     });
     const { log, store } = open(storage, "receiver");
     expect(log).toMatchObject({ applied: 3000, clusterId: "cluster", storeId: "store of receiver" });

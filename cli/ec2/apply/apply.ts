@@ -1,15 +1,15 @@
-import type { Step, StepOf } from "../steps.ts";
+import type { DeployStep, StepOf } from "../steps.ts";
 import { writeCertificate } from "./certificate.ts";
 import * as deletion from "./deletion.ts";
 import * as identity from "./identity.ts";
 import * as instances from "./instances.ts";
 import * as network from "./network.ts";
 import * as storage from "./storage.ts";
-import type { Work } from "./work.ts";
+import type { ApplyContext } from "./work.ts";
 
 /** An action that makes a resource may resolve with its id or address. */
 const ACTIONS: {
-  readonly [Kind in Step["kind"]]: (work: Work, step: StepOf<Kind>) => Promise<unknown>;
+  readonly [Kind in DeployStep["kind"]]: (work: ApplyContext, step: StepOf<Kind>) => Promise<unknown>;
 } = {
   "write-record": identity.writeRecord,
   "create-secret": identity.createSecret,
@@ -53,8 +53,8 @@ const ACTIONS: {
  * Carries out one step, and resolves with the id or address that it has made, or "". May be repeated after a crash at
  * any point. Throws RaftLiteErrors of one line each.
  */
-export async function applyStep(work: Work, step: Step): Promise<string> {
-  const action = ACTIONS[step.kind] as (work: Work, step: Step) => Promise<unknown>;
+export async function applyStep(work: ApplyContext, step: DeployStep): Promise<string> {
+  const action = ACTIONS[step.kind] as (work: ApplyContext, step: DeployStep) => Promise<unknown>;
   const brought = await action(work, step);
   return typeof brought === "string" ? brought : "";
 }

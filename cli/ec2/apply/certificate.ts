@@ -7,7 +7,7 @@ import { hostsOfNode, instanceOf, isCertified } from "../plan.ts";
 import { runRemotely } from "../remote.ts";
 import { FETCH_SECRET_LINE } from "../user-data.ts";
 import { changedMeanwhile, createEncrypted } from "./identity.ts";
-import type { Work } from "./work.ts";
+import type { ApplyContext } from "./work.ts";
 
 /** For scripts on the instance, and for tunnels. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
@@ -16,7 +16,7 @@ const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
  * Makes one certificate for all nodes: they share a role, so each could read the keys of the others anyway. A running node is
  * told to fetch it only where the one before did not cover it, or ends soon.
  */
-export async function writeCertificate(work: Work): Promise<string> {
+export async function writeCertificate(work: ApplyContext): Promise<string> {
   const { account, found } = work;
   const ids = found.record?.nodes.map(({ id }) => id) ?? [];
   // Another run at the same time may have given the nodes other addresses, or started them.
@@ -43,7 +43,7 @@ export async function writeCertificate(work: Work): Promise<string> {
   return missed.length === 0 ? "" : `not fetched by ${missed.join(", ")}: reboot them one after the other`;
 }
 
-async function writeCa({ account, issuer }: Work): Promise<Issued> {
+async function writeCa({ account, issuer }: ApplyContext): Promise<Issued> {
   const made = await issuer.createCa();
   if (await createEncrypted(account, account.names.ca, made.key + made.cert)) return made;
   const other = await findIssued(account, "ca");

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { awsCode } from "../explain.ts";
 import { poll } from "../pace.ts";
-import type { Work } from "./work.ts";
+import type { ApplyContext } from "./work.ts";
 
 /** How long a new resource may stay invisible. */
 export const SEEN_WITHIN_MS = 60_000;
@@ -24,7 +24,7 @@ export interface Creation<T> {
  * it twice. AWS answers a known token with the first resource made for it, even when that one was deleted since. So a
  * resource that does not appear in time is made with the next token.
  */
-export async function createOnce<T>(work: Work, creation: Creation<T>): Promise<T> {
+export async function createOnce<T>(work: ApplyContext, creation: Creation<T>): Promise<T> {
   const { account } = work;
   const uid = work.found.record?.uid ?? "";
   for (let attempt = 0; attempt < TOKENS; attempt++) {

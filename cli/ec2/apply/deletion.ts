@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { StepOf } from "../steps.ts";
-import type { Work } from "./work.ts";
+import type { ApplyContext } from "./work.ts";
 
 /** A resource may stay in use for moments after its user has ended. EC2 has two answers for an interface in use. */
 const IN_USE = {
@@ -9,7 +9,7 @@ const IN_USE = {
 };
 
 export async function deleteInterface(
-  { account }: Work,
+  { account }: ApplyContext,
   { interfaceId }: StepOf<"delete-interface">,
 ): Promise<void> {
   await account.ask(
@@ -19,14 +19,20 @@ export async function deleteInterface(
   );
 }
 
-export async function deleteVolume({ account }: Work, { volumeId }: StepOf<"delete-volume">): Promise<void> {
+export async function deleteVolume(
+  { account }: ApplyContext,
+  { volumeId }: StepOf<"delete-volume">,
+): Promise<void> {
   await account.ask(/^InvalidVolume\.NotFound$/, () => account.ec2.deleteVolume({ VolumeId: volumeId }), {
     ...IN_USE,
     subject: `the volume ${volumeId}`,
   });
 }
 
-export async function deleteGroup({ account }: Work, { groupId }: StepOf<"delete-group">): Promise<void> {
+export async function deleteGroup(
+  { account }: ApplyContext,
+  { groupId }: StepOf<"delete-group">,
+): Promise<void> {
   await account.ask(
     /^InvalidGroup(Id)?\.NotFound$/,
     () => account.ec2.deleteSecurityGroup({ GroupId: groupId }),
@@ -34,7 +40,7 @@ export async function deleteGroup({ account }: Work, { groupId }: StepOf<"delete
   );
 }
 
-export async function deleteProfile({ account }: Work): Promise<void> {
+export async function deleteProfile({ account }: ApplyContext): Promise<void> {
   const { profile, role } = account.names;
   await account.ask(/^NoSuchEntity/, () =>
     account.iam.removeRoleFromInstanceProfile({ InstanceProfileName: profile, RoleName: role }),
@@ -46,7 +52,7 @@ export async function deleteProfile({ account }: Work): Promise<void> {
   );
 }
 
-export async function deleteRole({ account }: Work): Promise<void> {
+export async function deleteRole({ account }: ApplyContext): Promise<void> {
   const { role } = account.names;
   const found = await account.ask(/^NoSuchEntity/, () => account.iam.listRolePolicies({ RoleName: role }));
   for (const name of found?.PolicyNames ?? []) {
@@ -60,7 +66,7 @@ export async function deleteRole({ account }: Work): Promise<void> {
 }
 
 /** Deletes all versions of all objects too, because a user may have turned versioning on. */
-export async function deleteBucket({ account }: Work): Promise<void> {
+export async function deleteBucket({ account }: ApplyContext): Promise<void> {
   const { bucket } = account;
   for (;;) {
     const page = await account.ask(/^NoSuchBucket$/, () => account.s3.listObjectVersions(bucket));
@@ -86,7 +92,7 @@ export async function deleteBucket({ account }: Work): Promise<void> {
 }
 
 export async function deleteParameter(
-  { account }: Work,
+  { account }: ApplyContext,
   which: "secret" | "record" | "ca" | "certificate",
 ): Promise<void> {
   await account.ask(/^ParameterNotFound$/, () => account.ssm.deleteParameter({ Name: account.names[which] }));

@@ -8,7 +8,7 @@ import { bundleKey, CLUSTER_TAG, nameTaken } from "../names.ts";
 import { instancePolicy, trustPolicy } from "../policies.ts";
 import type { StepOf } from "../steps.ts";
 import { bundleText } from "../steps.ts";
-import type { Work } from "./work.ts";
+import type { ApplyContext } from "./work.ts";
 import { tags } from "./work.ts";
 
 /** Bytes of the cluster's secret, before it is written in hexadecimal. */
@@ -21,7 +21,10 @@ export const CHANGED_MEANWHILE = "changed-meanwhile";
 const IAM_NOT_YET = { notYet: /^NoSuchEntity/ };
 const BUCKET_NOT_YET = { notYet: /^NoSuchBucket$/ };
 
-export async function writeRecord(work: Work, { record, isNew }: StepOf<"write-record">): Promise<void> {
+export async function writeRecord(
+  work: ApplyContext,
+  { record, isNew }: StepOf<"write-record">,
+): Promise<void> {
   const { account } = work;
   if (!isNew) await requireUnchanged(work);
   const parameter = { Name: account.names.record, Value: JSON.stringify(record), Type: "String" as const };
@@ -36,7 +39,7 @@ export async function writeRecord(work: Work, { record, isNew }: StepOf<"write-r
  * AWS cannot make a write conditional. A change in the moment between this check and the write is lost, but not one in
  * the minutes between a plan and its steps.
  */
-async function requireUnchanged({ account, found }: Work): Promise<void> {
+async function requireUnchanged({ account, found }: ApplyContext): Promise<void> {
   const record = await findRecord(account).catch(() => null);
   if (record !== null && JSON.stringify(record) !== JSON.stringify(found.record)) {
     throw changedMeanwhile(account);
@@ -50,7 +53,7 @@ export function changedMeanwhile({ cluster }: Account): RaftLiteError {
   );
 }
 
-export async function createSecret({ account }: Work): Promise<void> {
+export async function createSecret({ account }: ApplyContext): Promise<void> {
   await createEncrypted(account, account.names.secret, randomBytes(SECRET_BYTES).toString("hex"));
 }
 
@@ -60,7 +63,7 @@ export async function createEncrypted(account: Account, Name: string, Value: str
   return (await account.ask(/^ParameterAlreadyExists$/, put)) !== undefined;
 }
 
-export async function createBucket({ account }: Work): Promise<void> {
+export async function createBucket({ account }: ApplyContext): Promise<void> {
   const Bucket = account.names.bucket;
   // S3 wants a location for every region but the first.
   const location =
@@ -85,12 +88,12 @@ export async function createBucket({ account }: Work): Promise<void> {
   await account.call(() => account.s3.putPublicAccessBlock(block), BUCKET_NOT_YET);
 }
 
-export async function tagBucket({ account }: Work): Promise<void> {
+export async function tagBucket({ account }: ApplyContext): Promise<void> {
   const tagging = { ...account.bucket, Tagging: { TagSet: tags(account) } };
   await account.call(() => account.s3.putBucketTagging(tagging), BUCKET_NOT_YET);
 }
 
-export async function uploadBundle(work: Work, { bundle }: StepOf<"upload-bundle">): Promise<void> {
+export async function uploadBundle(work: ApplyContext, { bundle }: StepOf<"upload-bundle">): Promise<void> {
   const { account } = work;
   const own = await work.loadBundle();
   if (own.sha256 !== bundle.sha256) {
@@ -111,7 +114,7 @@ export async function uploadBundle(work: Work, { bundle }: StepOf<"upload-bundle
   await account.call(() => account.s3.putObject(object), BUCKET_NOT_YET);
 }
 
-export async function createRole({ account }: Work): Promise<void> {
+export async function createRole({ account }: ApplyContext): Promise<void> {
   const RoleName = account.names.role;
   const role = {
     RoleName,
@@ -126,13 +129,13 @@ export async function createRole({ account }: Work): Promise<void> {
   }
 }
 
-export async function writeRolePolicy({ account }: Work): Promise<void> {
+export async function writeRolePolicy({ account }: ApplyContext): Promise<void> {
   const { role, policy } = account.names;
   const inline = { RoleName: role, PolicyName: policy, PolicyDocument: instancePolicy(account) };
   await account.call(() => account.iam.putRolePolicy(inline), IAM_NOT_YET);
 }
 
-export async function createProfile({ account }: Work): Promise<void> {
+export async function createProfile({ account }: ApplyContext): Promise<void> {
   const InstanceProfileName = account.names.profile;
   const made = await account.ask(/^EntityAlreadyExists/, () =>
     account.iam.createInstanceProfile({ InstanceProfileName, Tags: tags(account) }),
@@ -143,7 +146,7 @@ export async function createProfile({ account }: Work): Promise<void> {
   }
 }
 
-export async function addRoleToProfile({ account }: Work): Promise<void> {
+export async function addRoleToProfile({ account }: ApplyContext): Promise<void> {
   const { profile, role } = account.names;
   await account.call(async () => {
     try {

@@ -6,7 +6,7 @@ import { findInstances, readInstance } from "../discover.ts";
 import { awsCode } from "../explain.ts";
 import { findImage } from "../image.ts";
 import type { ClusterRecord, FoundInstance, FoundInterface } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import type { NodeName } from "../names.ts";
 import { BUNDLE_TAG, GENERATION_TAG, REPLACED_TAG } from "../names.ts";
 import { poll } from "../pace.ts";
 import { addressOf, instanceOf, interfaceOf, volumeOf, withoutInstances } from "../plan.ts";
@@ -14,7 +14,7 @@ import type { StepOf } from "../steps.ts";
 import { userData } from "../user-data.ts";
 import { SEEN_WITHIN_MS } from "./create-once.ts";
 import { placedNode } from "./network.ts";
-import type { Work } from "./work.ts";
+import type { ApplyContext } from "./work.ts";
 import { changed, tagged } from "./work.ts";
 
 const STATE_WITHIN_MS = 300_000;
@@ -22,9 +22,9 @@ const STATE_WITHIN_MS = 300_000;
 const LAUNCHES = 3;
 
 /** One attempt to give a node an instance on its own interface. */
-type Launch = Readonly<{ record: ClusterRecord; own: FoundInterface; node: NodeId; generation: number }>;
+type Launch = Readonly<{ record: ClusterRecord; own: FoundInterface; node: NodeName; generation: number }>;
 
-export async function runInstance(work: Work, { node }: StepOf<"run-instance">): Promise<string> {
+export async function runInstance(work: ApplyContext, { node }: StepOf<"run-instance">): Promise<string> {
   const leaving = instanceOf(work.found, node);
   if (leaving !== null) await waitUntilGone(work, [leaving.id]);
   const { record } = work.found;
@@ -47,7 +47,7 @@ export async function runInstance(work: Work, { node }: StepOf<"run-instance">):
 }
 
 /** Null where the instance made with this generation's token is gone. An earlier run that died may have made it. */
-async function launchOnce(work: Work, launch: Launch): Promise<FoundInstance | null> {
+async function launchOnce(work: ApplyContext, launch: Launch): Promise<FoundInstance | null> {
   const { account } = work;
   const { record, own, node } = launch;
   const input = await launchInput(work, launch);
@@ -78,11 +78,14 @@ async function launchOnce(work: Work, launch: Launch): Promise<FoundInstance | n
 const TOO_EARLY =
   /^(InvalidNetworkInterfaceID|InvalidGroup)\.NotFound$|^InvalidNetworkInterface\.InUse$|^InvalidIamInstanceProfile|^InvalidParameterValue: .*instance ?profile/i;
 
-async function launchInput({ account, found }: Work, launch: Launch): Promise<RunInstancesCommandInput> {
+async function launchInput(
+  { account, found }: ApplyContext,
+  launch: Launch,
+): Promise<RunInstancesCommandInput> {
   const { record, own, node, generation } = launch;
   const image = await findImage(account, record.instanceType);
   const marks = { [GENERATION_TAG]: String(generation), [BUNDLE_TAG]: record.bundle.sha256 };
-  const privateAddressOf = (id: NodeId): string => interfaceOf(found, id)?.privateAddress ?? "";
+  const privateAddressOf = (id: NodeName): string => interfaceOf(found, id)?.privateAddress ?? "";
   const { joins, rejoin } = placedNode(found, node);
   const text = userData({
     cluster: account.cluster,
@@ -122,7 +125,10 @@ async function launchInput({ account, found }: Work, launch: Launch): Promise<Ru
   };
 }
 
-export async function startInstance(work: Work, { instanceId }: StepOf<"start-instance">): Promise<void> {
+export async function startInstance(
+  work: ApplyContext,
+  { instanceId }: StepOf<"start-instance">,
+): Promise<void> {
   const { account } = work;
   await waitForInstance(account, instanceId, ["stopped", "running", "pending"]);
   await account.call(() => account.ec2.startInstances({ InstanceIds: [instanceId] }), {
@@ -132,14 +138,17 @@ export async function startInstance(work: Work, { instanceId }: StepOf<"start-in
 }
 
 /** Waits until the instances are terminated, because their interfaces and volumes are free only then. */
-export async function terminateInstances(work: Work, step: StepOf<"terminate-instances">): Promise<void> {
+export async function terminateInstances(
+  work: ApplyContext,
+  step: StepOf<"terminate-instances">,
+): Promise<void> {
   const { account } = work;
   const InstanceIds = step.instances.map(({ id }) => id);
   await account.ask(/^InvalidInstanceID\.NotFound$/, () => account.ec2.terminateInstances({ InstanceIds }));
   await waitUntilGone(work, InstanceIds);
 }
 
-async function waitUntilGone(work: Work, ids: readonly string[]): Promise<void> {
+async function waitUntilGone(work: ApplyContext, ids: readonly string[]): Promise<void> {
   for (const id of ids) await waitForInstance(work.account, id, ["terminated"]);
   work.found = withoutInstances(work.found, ids);
 }
@@ -178,7 +187,7 @@ export async function waitForInstance(
 
 /** Marks the node's interface with the instance that is being replaced, or takes the mark off. */
 export async function markReplacement(
-  work: Work,
+  work: ApplyContext,
   step: StepOf<"begin-replacement" | "end-replacement">,
 ): Promise<void> {
   const own = interfaceOf(work.found, step.node);

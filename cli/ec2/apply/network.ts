@@ -3,18 +3,18 @@ import type { SecurityGroup } from "@aws-sdk/client-ec2";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { findInterfaces, findRecord, isOwn, readGroup, readInterface } from "../discover.ts";
 import { awsCode } from "../explain.ts";
-import type { Found, FoundGroup, FoundInterface, PlacedNode } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import type { FoundResources, FoundGroup, FoundInterface, PlacedNode } from "../model.ts";
+import type { NodeName } from "../names.ts";
 import { CLIENT_PORT, nameTaken, PEER_PORT } from "../names.ts";
 import { poll } from "../pace.ts";
 import { addressOf, interfaceOf } from "../plan.ts";
 import type { OwnRule, StepOf } from "../steps.ts";
 import { createOnce, SEEN_WITHIN_MS } from "./create-once.ts";
 import { writeRecord } from "./identity.ts";
-import type { Work } from "./work.ts";
+import type { ApplyContext } from "./work.ts";
 import { tagged } from "./work.ts";
 
-export async function createGroup(work: Work, { vpcId }: StepOf<"create-group">): Promise<string> {
+export async function createGroup(work: ApplyContext, { vpcId }: StepOf<"create-group">): Promise<string> {
   const { account } = work;
   const { group } = account.names;
   const made = await account.ask(/^InvalidGroup\.Duplicate$/, () =>
@@ -31,7 +31,7 @@ export async function createGroup(work: Work, { vpcId }: StepOf<"create-group">)
 }
 
 /** The group with the cluster's name, once AWS shows its tags. A new group is first shown without them. */
-async function existingGroup({ account }: Work, vpcId: string): Promise<FoundGroup> {
+async function existingGroup({ account }: ApplyContext, vpcId: string): Promise<FoundGroup> {
   const { group } = account.names;
   const Filters = [
     { Name: "group-name", Values: [group] },
@@ -46,7 +46,7 @@ async function existingGroup({ account }: Work, vpcId: string): Promise<FoundGro
   throw nameTaken(`the security group ${group} in ${vpcId}`);
 }
 
-export async function openPort(work: Work, { rule }: StepOf<"open-port">): Promise<void> {
+export async function openPort(work: ApplyContext, { rule }: StepOf<"open-port">): Promise<void> {
   const { account } = work;
   const group = requireGroup(work.found);
   await account.ask(
@@ -61,7 +61,7 @@ export async function openPort(work: Work, { rule }: StepOf<"open-port">): Promi
   work.found.group = { ...group, rules: [...group.rules, rule] };
 }
 
-export async function closePort(work: Work, { rule }: StepOf<"close-port">): Promise<void> {
+export async function closePort(work: ApplyContext, { rule }: StepOf<"close-port">): Promise<void> {
   const { account } = work;
   const group = requireGroup(work.found);
   await account.ask(/^InvalidPermission\.NotFound$/, () =>
@@ -80,7 +80,10 @@ function permission(rule: OwnRule, GroupId: string): { GroupId: string; IpPermis
   return { GroupId, IpPermissions: [{ IpProtocol: "tcp", FromPort: port, ToPort: port, ...from }] };
 }
 
-export async function createInterface(work: Work, { node }: StepOf<"create-interface">): Promise<string> {
+export async function createInterface(
+  work: ApplyContext,
+  { node }: StepOf<"create-interface">,
+): Promise<string> {
   const made = await makeInterface(work, node).catch(async (refused: unknown) => {
     if (awsCode(refused) !== "InvalidIPAddress.InUse") throw refused;
     // The recorded address is in use. Most likely the node's own interface has it, made by a run that died a moment ago,
@@ -96,7 +99,7 @@ export async function createInterface(work: Work, { node }: StepOf<"create-inter
   return `${made.id}, ${made.privateAddress}`;
 }
 
-async function makeInterface(work: Work, node: NodeId): Promise<FoundInterface> {
+async function makeInterface(work: ApplyContext, node: NodeName): Promise<FoundInterface> {
   const { account } = work;
   const { subnetId, privateAddress } = placedNode(work.found, node);
   const group = requireGroup(work.found);
@@ -129,7 +132,7 @@ async function makeInterface(work: Work, node: NodeId): Promise<FoundInterface> 
 }
 
 /** Writes the interface's address into the record, from which a new interface of the node would take it. */
-export async function recordAddress(work: Work, { node }: StepOf<"record-address">): Promise<void> {
+export async function recordAddress(work: ApplyContext, { node }: StepOf<"record-address">): Promise<void> {
   // Read anew, because another run may be recording the addresses of other nodes.
   const record = (await findRecord(work.account)) ?? work.found.record;
   if (record === null) throw new RaftLiteError("record-missing", "the cluster has no record: run `up` again");
@@ -139,7 +142,10 @@ export async function recordAddress(work: Work, { node }: StepOf<"record-address
   await writeRecord(work, { kind: "write-record", record: { ...record, nodes }, isNew: false });
 }
 
-export async function allocateAddress(work: Work, { node }: StepOf<"allocate-address">): Promise<string> {
+export async function allocateAddress(
+  work: ApplyContext,
+  { node }: StepOf<"allocate-address">,
+): Promise<string> {
   const { account } = work;
   const input = { Domain: "vpc" as const, TagSpecifications: [tagged("elastic-ip", account, node)] };
   const { AllocationId = "", PublicIp: address = "" } = await account.ec2.allocateAddress(input);
@@ -148,7 +154,10 @@ export async function allocateAddress(work: Work, { node }: StepOf<"allocate-add
   return address;
 }
 
-export async function associateAddress(work: Work, { node }: StepOf<"associate-address">): Promise<void> {
+export async function associateAddress(
+  work: ApplyContext,
+  { node }: StepOf<"associate-address">,
+): Promise<void> {
   const { account, found } = work;
   const interfaceId = interfaceOf(found, node)?.id ?? "";
   const address = addressOf(found, node);
@@ -166,7 +175,10 @@ export async function associateAddress(work: Work, { node }: StepOf<"associate-a
 }
 
 /** Disassociates the address first: EC2 releases no associated one, even where no instance uses the interface. */
-export async function releaseAddress(work: Work, { allocationId }: StepOf<"release-address">): Promise<void> {
+export async function releaseAddress(
+  work: ApplyContext,
+  { allocationId }: StepOf<"release-address">,
+): Promise<void> {
   const { account } = work;
   const AssociationId = work.found.addresses.find((one) => one.allocationId === allocationId)?.associationId;
   if (AssociationId != null) {
@@ -182,13 +194,13 @@ export async function releaseAddress(work: Work, { allocationId }: StepOf<"relea
   work.found.addresses = work.found.addresses.filter((one) => one.allocationId !== allocationId);
 }
 
-export function placedNode({ record }: Found, node: NodeId): PlacedNode {
+export function placedNode({ record }: FoundResources, node: NodeName): PlacedNode {
   const placed = record?.nodes.find(({ id }) => id === node);
   if (placed === undefined) throw new RaftLiteError("node-unknown", `the cluster has no node ${node}`);
   return placed;
 }
 
-function requireGroup({ group }: Found): FoundGroup {
+function requireGroup({ group }: FoundResources): FoundGroup {
   if (group !== null) return group;
   throw new RaftLiteError("group-missing", "the cluster's security group is gone: run `up`");
 }

@@ -7,14 +7,14 @@ import type { StepOf } from "../steps.ts";
 import { createOnce } from "./create-once.ts";
 import { setTag, waitForInstance } from "./instances.ts";
 import { placedNode } from "./network.ts";
-import type { Work } from "./work.ts";
+import type { ApplyContext } from "./work.ts";
 import { changed, tagged } from "./work.ts";
 
 /** AWS needs a device name. On the instance the volume is an NVMe device, found by the volume's id. */
 const DATA_DEVICE = "/dev/sdf";
 const ATTACHED_WITHIN_MS = 120_000;
 
-export async function createVolume(work: Work, { node }: StepOf<"create-volume">): Promise<string> {
+export async function createVolume(work: ApplyContext, { node }: StepOf<"create-volume">): Promise<string> {
   const { account } = work;
   const { zone, rejoin } = placedNode(work.found, node);
   const sizeGb = work.found.record?.dataGb ?? 0;
@@ -49,13 +49,16 @@ export async function createVolume(work: Work, { node }: StepOf<"create-volume">
 }
 
 /** The node that the volume belonged to was replaced, so no later cluster is to take the volume up again. */
-export async function retireVolume(work: Work, { node, volumeId }: StepOf<"retire-volume">): Promise<void> {
+export async function retireVolume(
+  work: ApplyContext,
+  { node, volumeId }: StepOf<"retire-volume">,
+): Promise<void> {
   await setTag(work.account, volumeId, REPLACED_TAG, node);
   work.found.volumes = changed(work.found.volumes, volumeId, { node: null });
 }
 
 /** Waits until the instance can take a volume and the volume is free. */
-export async function attachVolume(work: Work, { node }: StepOf<"attach-volume">): Promise<void> {
+export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-volume">): Promise<void> {
   const { account } = work;
   const volume = volumeOf(work.found, node);
   const instance = instanceOf(work.found, node);

@@ -3,15 +3,15 @@ import type { Tag } from "@aws-sdk/client-iam";
 import type { Issuer } from "../../certs/issue.ts";
 import type { Account } from "../account.ts";
 import type { Bundle } from "../bundle/load-bundle.ts";
-import type { Found } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import type { FoundResources } from "../model.ts";
+import type { NodeName } from "../names.ts";
 import { CLUSTER_TAG, NODE_TAG } from "../names.ts";
 
 /** What the steps of a plan share. */
-export interface Work {
+export interface ApplyContext {
   readonly account: Account;
   /** Steps add the record, addresses and ids that later steps need. */
-  found: { -readonly [Part in keyof Found]: Found[Part] };
+  found: { -readonly [Part in keyof FoundResources]: FoundResources[Part] };
   /** Called only where a bundle must be uploaded. */
   readonly loadBundle: () => Promise<Bundle>;
   readonly issuer: Issuer;
@@ -23,7 +23,7 @@ export function changed<T extends { id: string }>(all: readonly T[], id: string,
 }
 
 /** The tags of a resource: the cluster's, the node's where it belongs to one, and a name for AWS's console. */
-export function tags(account: Account, node?: NodeId, more: Readonly<Record<string, string>> = {}): Tag[] {
+export function tags(account: Account, node?: NodeName, more: Readonly<Record<string, string>> = {}): Tag[] {
   return Object.entries({
     [CLUSTER_TAG]: account.cluster,
     ...(node && { [NODE_TAG]: node }),

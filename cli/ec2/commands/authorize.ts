@@ -1,6 +1,6 @@
 import { isOpenToAll, readCidrs } from "../client-cidr.ts";
 import type { CommonOptions } from "../deploy-context.ts";
-import { Session } from "../deploy-context.ts";
+import { DeployContext } from "../deploy-context.ts";
 import { planAuthorize } from "../plan.ts";
 import type { Tools } from "../tools.ts";
 
@@ -14,14 +14,14 @@ export interface AuthorizeOptions extends CommonOptions {
 /** `raft-lite ec2 authorize`: changes which addresses may reach the clients' port. */
 export function authorize(options: AuthorizeOptions, tools: Tools): Promise<number> {
   const given = givenCidrs(options.clientCidr);
-  return Session.run(options, tools, async (session) => {
-    const found = await session.existing();
-    const cidrs = given ?? (await ownCidrs(session));
-    warnIfOpen(session, cidrs);
+  return DeployContext.run(options, tools, async (context) => {
+    const found = await context.existing();
+    const cidrs = given ?? (await ownCidrs(context));
+    warnIfOpen(context, cidrs);
     const steps = planAuthorize(cidrs, options.add ?? false, found);
-    await session.apply(found, steps, "Run the same line again.");
-    if (steps.length === 0) session.say("nothing to do");
-    session.document({ clientCidrs: cidrs, steps: session.stepsDocument(steps) });
+    await context.apply(found, steps, "Run the same line again.");
+    if (steps.length === 0) context.say("nothing to do");
+    context.document({ clientCidrs: cidrs, steps: context.stepsDocument(steps) });
     return 0;
   });
 }
@@ -32,12 +32,12 @@ export function givenCidrs(text = "auto"): string[] | null {
 }
 
 /** The address of the user's machine, as a list of one block. */
-export async function ownCidrs(session: Session): Promise<string[]> {
-  return [await session.progress.task("find your own address", () => session.tools.operatorCidr())];
+export async function ownCidrs(context: DeployContext): Promise<string[]> {
+  return [await context.progress.task("find your own address", () => context.tools.operatorCidr())];
 }
 
 /** To be called before the clients' port is opened. */
-export function warnIfOpen(session: Session, cidrs: readonly string[]): void {
+export function warnIfOpen(context: DeployContext, cidrs: readonly string[]): void {
   if (!isOpenToAll(cidrs)) return;
-  session.say("note: the clients' port will be open to every address, and each caller can read and write");
+  context.say("note: the clients' port will be open to every address, and each caller can read and write");
 }

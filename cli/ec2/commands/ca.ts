@@ -1,17 +1,17 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { CommonOptions } from "../deploy-context.ts";
-import { Session } from "../deploy-context.ts";
+import { DeployContext } from "../deploy-context.ts";
 import type { Tools } from "../tools.ts";
 
 /** `raft-lite ec2 ca`: prints the certificate of the cluster's CA, which clients need. */
 export function ca(options: CommonOptions, tools: Tools): Promise<number> {
-  return Session.run({ ...options, quiet: true }, tools, async (session) => {
-    const { record, tls } = await session.existing();
+  return DeployContext.run({ ...options, quiet: true }, tools, async (context) => {
+    const { record, tls } = await context.existing();
     if (tls?.ca == null) {
-      const why = record.hasTls ? `\`${session.commandLine("up")}\` makes one` : "it was made without TLS";
+      const why = record.hasTls ? `\`${context.commandLine("up")}\` makes one` : "it was made without TLS";
       throw new RaftLiteError("no-ca", `the cluster ${options.name} has no CA: ${why}`);
     }
-    if (options.json) session.document({ ca: tls.ca });
+    if (options.json) context.document({ ca: tls.ca });
     else tools.stdout.write(tls.ca);
     return 0;
   });

@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { CommonOptions } from "../deploy-context.ts";
-import { Session } from "../deploy-context.ts";
+import { DeployContext } from "../deploy-context.ts";
 import { showHealth } from "../health.ts";
 import type { Tools } from "../tools.ts";
 
@@ -11,15 +11,15 @@ export interface CommandOptions extends CommonOptions {
 /** `raft-lite ec2 command "SET x=5"`: sends one command to the leader, or to any node that answers. */
 export function command(options: CommandOptions, tools: Tools): Promise<number> {
   // The JSON document is the node's own answer, so the session writes none.
-  return Session.run({ ...options, json: false, quiet: true }, tools, async (session) => {
-    const { nodes, view } = await showHealth(session, await session.existing());
+  return DeployContext.run({ ...options, json: false, quiet: true }, tools, async (context) => {
+    const { nodes, view } = await showHealth(context, await context.existing());
     const answering = nodes.filter(({ status }) => status !== null);
     const chosen = answering.find(({ id }) => id === view.leader?.node) ?? answering[0];
     if (chosen?.url == null) {
       throw new RaftLiteError(
         "unreachable",
         `no node answers here (${nodes.map(({ id, reason }) => `${id}: ${reason}`).join(", ")}): ` +
-          `if your own address has changed, \`${session.commandLine("authorize")}\` lets it in`,
+          `if your own address has changed, \`${context.commandLine("authorize")}\` lets it in`,
       );
     }
     await tools.sendCommand(chosen.url, options.words.join(" "), {

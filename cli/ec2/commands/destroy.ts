@@ -1,7 +1,7 @@
 import type { CommonOptions } from "../deploy-context.ts";
-import { Session } from "../deploy-context.ts";
+import { DeployContext } from "../deploy-context.ts";
 import { discover } from "../discover.ts";
-import type { Found } from "../model.ts";
+import type { FoundResources } from "../model.ts";
 import { CLUSTER_TAG } from "../names.ts";
 import { poll } from "../pace.ts";
 import { planDestroy } from "../plan.ts";
@@ -17,41 +17,41 @@ export interface DestroyOptions extends CommonOptions {
 /** `raft-lite ec2 destroy`: deletes all resources with the cluster's tag; data volumes only with `deleteData`. */
 export function destroy(options: DestroyOptions, tools: Tools): Promise<number> {
   const { deleteData = false } = options;
-  return Session.run(options, tools, async (session) => {
-    const { account } = session;
-    const found = await session.look();
+  return DeployContext.run(options, tools, async (context) => {
+    const { account } = context;
+    const found = await context.look();
     const steps = planDestroy(found, deleteData);
     if (steps.length > 0) {
-      session.say(`Of the cluster ${account.cluster} in ${account.region}, account ${account.id}:`);
-      session.show(steps);
+      context.say(`Of the cluster ${account.cluster} in ${account.region}, account ${account.id}:`);
+      context.show(steps);
       if (!deleteData && found.volumes.length > 0) {
-        session.say(`    ${found.volumes.length} data volumes are kept (--delete-data takes them too)`);
+        context.say(`    ${found.volumes.length} data volumes are kept (--delete-data takes them too)`);
       }
-      if (!(await session.mayGoOn("Take all of this away?", options.yes))) return 1;
-      const again = session.commandLine(deleteData ? "destroy --delete-data" : "destroy");
-      await session.apply(found, steps, `\`${again}\` goes on from there.`);
+      if (!(await context.mayGoOn("Take all of this away?", options.yes))) return 1;
+      const again = context.commandLine(deleteData ? "destroy --delete-data" : "destroy");
+      await context.apply(found, steps, `\`${again}\` goes on from there.`);
     }
     // AWS may list deleted resources for a while, so this looks until nothing is left, or that takes too long.
-    const until = (left: Found): boolean => planDestroy(left, deleteData).length === 0;
+    const until = (left: FoundResources): boolean => planDestroy(left, deleteData).length === 0;
     const look = () => poll(account.pace, () => discover(account), { withinMs: GONE_WITHIN_MS, until });
-    const left = await session.progress.task("look at what is left", look);
+    const left = await context.progress.task("look at what is left", look);
     const volumes = left.volumes.map(({ id, node, zone, sizeGb }) => ({ id, node, zone, sizeGb }));
     const kept = deleteData ? [] : volumes;
     const remaining = planDestroy(left, deleteData);
     for (const { id, node, zone, sizeGb } of kept) {
-      session.say(
-        `kept: data volume ${id} (${node ?? "of no node"}, ${sizeGb} GB, ${zone}); \`${session.commandLine("up")}\` takes it up again`,
+      context.say(
+        `kept: data volume ${id} (${node ?? "of no node"}, ${sizeGb} GB, ${zone}); \`${context.commandLine("up")}\` takes it up again`,
       );
     }
-    session.show(remaining);
+    context.show(remaining);
     const isLeft = `nothing tagged ${CLUSTER_TAG}=${account.cluster} is left${kept.length > 0 ? " but the data volumes" : ""}`;
-    if (remaining.length > 0) session.say("The above is still there: run the same line again.");
-    else session.say(steps.length === 0 ? `nothing to do: ${isLeft}` : isLeft);
-    session.document({
+    if (remaining.length > 0) context.say("The above is still there: run the same line again.");
+    else context.say(steps.length === 0 ? `nothing to do: ${isLeft}` : isLeft);
+    context.document({
       region: account.region,
-      steps: session.stepsDocument(steps),
+      steps: context.stepsDocument(steps),
       kept: volumes,
-      left: session.stepsDocument(remaining),
+      left: context.stepsDocument(remaining),
     });
     return remaining.length === 0 ? 0 : 1;
   });

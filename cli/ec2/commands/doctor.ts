@@ -3,7 +3,7 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/printable.ts";
 import { Account } from "../account.ts";
 import type { CommonOptions } from "../deploy-context.ts";
-import type { Check } from "../doctor.ts";
+import type { DoctorCheck } from "../doctor.ts";
 import { examine } from "../doctor.ts";
 import { operatorPolicy } from "../policies.ts";
 import type { Tools } from "../tools.ts";
@@ -24,9 +24,9 @@ const INTRODUCTION =
  */
 export async function doctor(options: DoctorOptions, tools: Tools): Promise<number> {
   const { name: cluster, wishes } = options;
-  const checks: Check[] = [];
+  const checks: DoctorCheck[] = [];
   const people = options.json || options.policy ? tools.stderr : tools.stdout;
-  const tell = (check: Check): void => {
+  const tell = (check: DoctorCheck): void => {
     checks.push(check);
     if (!options.policy) people.write(`${checkLine(check)}\n`);
   };
@@ -62,7 +62,7 @@ export async function doctor(options: DoctorOptions, tools: Tools): Promise<numb
 const VERDICT_WIDTH = "unknown".length;
 const NAME_WIDTH = "ec2:CreateSecurityGroup".length;
 
-function checkLine({ name, verdict, text }: Check): string {
+function checkLine({ name, verdict, text }: DoctorCheck): string {
   const shown = verdict === "failed" ? "FAILED" : verdict;
   return printable(`${shown.padEnd(VERDICT_WIDTH)}  ${name.padEnd(NAME_WIDTH)}  ${text}`);
 }

@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/printable.ts";
 import type { CommonOptions } from "../deploy-context.ts";
-import { Session } from "../deploy-context.ts";
-import type { Cluster } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import { DeployContext } from "../deploy-context.ts";
+import type { DeployedCluster } from "../model.ts";
+import type { NodeName } from "../names.ts";
 import { instanceOf } from "../plan.ts";
 import { runRemotely } from "../remote.ts";
 import type { Tools } from "../tools.ts";
@@ -25,20 +25,25 @@ const LONGEST_ANSWER = 23_000;
 
 /** `raft-lite ec2 logs`: the journals of the nodes, through Systems Manager. */
 export function logs(options: LogsOptions, tools: Tools): Promise<number> {
-  return Session.run(options, tools, async (session) => {
-    const cluster = await session.existing();
+  return DeployContext.run(options, tools, async (context) => {
+    const cluster = await context.existing();
     const all = cluster.record.nodes.map(({ id }) => id);
     const ids = options.node === undefined ? all : [requireNode(options.node, cluster)];
-    const outcomes = await Promise.allSettled(ids.map((id) => readNode(session, cluster, id, options)));
+    const outcomes = await Promise.allSettled(ids.map((id) => readNode(context, cluster, id, options)));
     const failures = outcomes.filter((outcome) => outcome.status === "rejected");
     if (failures.length === 0) return 0;
-    for (const { reason } of failures.slice(1)) session.say(String((reason as Error).message));
+    for (const { reason } of failures.slice(1)) context.say(String((reason as Error).message));
     throw failures[0]?.reason;
   });
 }
 
-async function readNode(session: Session, cluster: Cluster, id: NodeId, options: LogsOptions): Promise<void> {
-  const { tools } = session;
+async function readNode(
+  context: DeployContext,
+  cluster: DeployedCluster,
+  id: NodeName,
+  options: LogsOptions,
+): Promise<void> {
+  const { tools } = context;
   const { follow, lines } = options;
   const prefix = options.node === undefined ? `${id}  ` : "";
   const instance = instanceOf(cluster, id);
@@ -48,7 +53,7 @@ async function readNode(session: Session, cluster: Cluster, id: NodeId, options:
   let from = `-n ${lines}`;
   do {
     const journal = `journalctl ${UNITS} --no-pager --no-hostname -o short-iso --show-cursor ${from}`;
-    const { status, stdout, stderr } = await runRemotely(session.account, instance.id, {
+    const { status, stdout, stderr } = await runRemotely(context.account, instance.id, {
       what: "logs",
       lines: [`${journal} | tail -c ${LONGEST_ANSWER}`],
       withinSeconds: READ_WITHIN_SECONDS,
@@ -65,7 +70,7 @@ async function readNode(session: Session, cluster: Cluster, id: NodeId, options:
       read.pop();
       from = `--after-cursor='${cursor}'`;
     }
-    for (const line of read) session.say(`${prefix}${printable(line)}`);
+    for (const line of read) context.say(`${prefix}${printable(line)}`);
     if (follow && !tools.stop.aborted) await tools.pace.sleep(ASK_AGAIN_MS);
   } while (follow && !tools.stop.aborted);
 }

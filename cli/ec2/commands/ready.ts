@@ -2,11 +2,11 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/printable.ts";
 import { textTable } from "../../support/text-table.ts";
 import type { Account } from "../account.ts";
-import type { Session } from "../deploy-context.ts";
+import type { DeployContext } from "../deploy-context.ts";
 import { askCluster, badVolumeText, missing, urlOf } from "../health.ts";
 import { lackingMembers } from "../members.ts";
-import type { Cluster } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import type { DeployedCluster } from "../model.ts";
+import type { NodeName } from "../names.ts";
 import { poll } from "../pace.ts";
 import { instanceOf, interfaceOf } from "../plan.ts";
 
@@ -14,7 +14,7 @@ const CONSOLE_LINES = 25;
 const ASK_EVERY_MS = 2_000;
 
 /** The nodes as they stand in the document. `nodeLines` shows the same values in the same order. */
-export function describeNodes(cluster: Cluster): Record<string, string | null>[] {
+export function describeNodes(cluster: DeployedCluster): Record<string, string | null>[] {
   return cluster.record.nodes.map(({ id, zone }) => ({
     id,
     zone,
@@ -24,7 +24,7 @@ export function describeNodes(cluster: Cluster): Record<string, string | null>[]
   }));
 }
 
-export function nodeLines(cluster: Cluster): string[] {
+export function nodeLines(cluster: DeployedCluster): string[] {
   const rows = describeNodes(cluster).map((node) => Object.values(node).map((value) => value ?? "-"));
   return textTable([["node", "zone", "instance", "private address", "for clients"], ...rows]);
 }
@@ -35,36 +35,36 @@ export function nodeLines(cluster: Cluster): string[] {
  * and throws `not-ready`.
  */
 export async function awaitHealth(
-  session: Session,
-  cluster: Cluster,
-  ids: readonly NodeId[],
+  context: DeployContext,
+  cluster: DeployedCluster,
+  ids: readonly NodeName[],
   waitSeconds: number,
 ): Promise<true | null> {
   if (waitSeconds === 0) return null;
   const pauses = { withinMs: waitSeconds * 1000, firstMs: ASK_EVERY_MS, longestMs: ASK_EVERY_MS };
   const title = ids.length === 1 ? `wait for ${ids[0]}` : "wait for a leader and for all nodes";
-  const { health, lacking } = await session.progress.task(title, (note) => {
+  const { health, lacking } = await context.progress.task(title, (note) => {
     const ask = async () => {
-      const health = await askCluster(session, cluster);
-      const lacking = missing(health, ids) || (await lackingMembers(session, cluster, ids, health));
+      const health = await askCluster(context, cluster);
+      const lacking = missing(health, ids) || (await lackingMembers(context, cluster, ids, health));
       note(lacking || `${health.view.leader?.node ?? "a quiet cluster"} leads`);
       return { health, lacking };
     };
-    return poll(session.tools.pace, ask, { ...pauses, until: ({ lacking }) => lacking === "" });
+    return poll(context.tools.pace, ask, { ...pauses, until: ({ lacking }) => lacking === "" });
   });
   if (lacking === "") return true;
   const failing = health.nodes.find(({ id, status }) => ids.includes(id) && status === null)?.id ?? ids[0];
   const instance = failing === undefined ? null : instanceOf(cluster, failing);
   if (instance !== null) {
-    session.say(`The last lines of ${failing}'s console (${instance.id}):`);
-    for (const line of await consoleTail(session.account, instance.id)) session.say(`    ${line}`);
+    context.say(`The last lines of ${failing}'s console (${instance.id}):`);
+    for (const line of await consoleTail(context.account, instance.id)) context.say(`    ${line}`);
   }
-  for (const text of ids.flatMap((id) => badVolumeText(session, cluster, health, id) ?? []))
-    session.say(text);
+  for (const text of ids.flatMap((id) => badVolumeText(context, cluster, health, id) ?? []))
+    context.say(text);
   throw new RaftLiteError(
     "not-ready",
-    `after ${waitSeconds} s: ${lacking}. Everything is kept: \`${session.commandLine("status")}\` shows the nodes, ` +
-      `\`${session.commandLine(`logs --node ${failing}`)}\` what they say, and \`${session.commandLine("authorize")}\` lets this machine in if its address has changed`,
+    `after ${waitSeconds} s: ${lacking}. Everything is kept: \`${context.commandLine("status")}\` shows the nodes, ` +
+      `\`${context.commandLine(`logs --node ${failing}`)}\` what they say, and \`${context.commandLine("authorize")}\` lets this machine in if its address has changed`,
   );
 }
 

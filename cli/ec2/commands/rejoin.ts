@@ -1,15 +1,15 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { FIRST_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../shared/raft/level.ts";
-import type { Session } from "../deploy-context.ts";
+import type { DeployContext } from "../deploy-context.ts";
 import { discover } from "../discover.ts";
 import type { ClusterHealth } from "../health.ts";
 import { isRefusedForItsData, othersBehind, showHealth } from "../health.ts";
 import { requireMembers } from "../members.ts";
-import type { Cluster, ClusterRecord, Found, Rejoin } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import type { DeployedCluster, ClusterRecord, FoundResources, Rejoin } from "../model.ts";
+import type { NodeName } from "../names.ts";
 import { hasLostData, instanceOf, rejoinOf, volumeOf, withoutInstances } from "../plan.ts";
 import { preflight } from "../preflight.ts";
-import type { Step } from "../steps.ts";
+import type { DeployStep } from "../steps.ts";
 import { awaitHealth, nodeLines } from "./ready.ts";
 import type { ReplaceOptions } from "./replacing.ts";
 import { refuseSecondReplacement, stepsFor, USUAL_WAIT_SECONDS, withInstanceType } from "./replacing.ts";
@@ -26,86 +26,86 @@ type Asked = Extract<Rejoin, { stage: "asked" }>;
  * holds the stage (model.ts, `Rejoin`), so that the same line goes on after an interruption.
  */
 export async function rejoin(
-  session: Session,
+  context: DeployContext,
   options: ReplaceOptions,
-  found: Cluster,
-  node: NodeId,
+  found: DeployedCluster,
+  node: NodeName,
 ): Promise<number> {
-  const health = await showHealth(session, found);
+  const health = await showHealth(context, found);
   const last = rejoinOf(found, node);
-  if (last?.stage === "launched" && isUnderWay(session, found, health, node, last.instance)) {
-    session.say(`An earlier run has started ${last.instance} for ${node}. This one goes on with it.`);
-    const steps = stepsFor(session, found.record, found, [node], node);
-    await session.apply(found, steps, goOn(session, node));
-    return finish(session, options, found.record, node, steps);
+  if (last?.stage === "launched" && isUnderWay(context, found, health, node, last.instance)) {
+    context.say(`An earlier run has started ${last.instance} for ${node}. This one goes on with it.`);
+    const steps = stepsFor(context, found.record, found, [node], node);
+    await context.apply(found, steps, goOn(context, node));
+    return finish(context, options, found.record, node, steps);
   }
   if (last?.stage === "done" && takesPart(health, node) && !options.force) {
-    session.say(
+    context.say(
       `${node} has come back already, and is well. Add --force to give it an empty volume once more.`,
     );
-    return finish(session, options, found.record, node, []);
+    return finish(context, options, found.record, node, []);
   }
-  await requirePossible(session, found, health, node, options.force || last?.stage === "asked");
+  await requirePossible(context, found, health, node, options.force || last?.stage === "asked");
   if (!options.force) refuseSecondReplacement(node, found);
   const asked: Asked = last?.stage === "asked" ? last : newRequest(found, node);
-  const typed = await withInstanceType(session, found.record, node, options.instanceType);
+  const typed = await withInstanceType(context, found.record, node, options.instanceType);
   const record = withRejoin({ ...typed, isFounded: true }, node, asked);
   const freed = withoutOld(found, asked);
-  const steps = plan(session, record, found, node, asked);
-  await preflight(session.account, { ...freed, record });
-  session.say(
+  const steps = plan(context, record, found, node, asked);
+  await preflight(context.account, { ...freed, record });
+  context.say(
     `${node} comes back with its id, its addresses and an empty data volume (${record.instanceType}):`,
   );
-  session.show(steps);
+  context.show(steps);
   if (
-    !(await session.mayGoOn(`Give up the data of ${node}, and fetch it anew from the others?`, options.yes))
+    !(await context.mayGoOn(`Give up the data of ${node}, and fetch it anew from the others?`, options.yes))
   )
     return 1;
   // The volume is attached only after the record names the instance. Until then the node cannot have data.
   const attaching = steps.filter(({ kind }) => kind === "attach-volume");
   const before = steps.filter((step) => !attaching.includes(step));
-  const started = await session.apply({ ...found, volumes: freed.volumes }, before, goOn(session, node));
+  const started = await context.apply({ ...found, volumes: freed.volumes }, before, goOn(context, node));
   const instance = instanceOf(started, node)!.id;
   const launched = withRejoin(started.record!, node, { count: asked.count, stage: "launched", instance });
-  await session.apply(started, [writing(launched), ...attaching], goOn(session, node));
-  return finish(session, options, launched, node, steps);
+  await context.apply(started, [writing(launched), ...attaching], goOn(context, node));
+  return finish(context, options, launched, node, steps);
 }
 
 /** Waits until the new node is a voter, and notes that in the record. */
 async function finish(
-  session: Session,
+  context: DeployContext,
   options: ReplaceOptions,
   record: ClusterRecord,
-  node: NodeId,
-  steps: readonly Step[],
+  node: NodeName,
+  steps: readonly DeployStep[],
 ): Promise<number> {
-  const after = { ...(await discover(session.account)), record };
-  for (const line of nodeLines(after)) session.say(line);
-  const ready = await awaitHealth(session, after, [node], options.wait ?? USUAL_WAIT_SECONDS);
+  const after = { ...(await discover(context.account)), record };
+  for (const line of nodeLines(after)) context.say(line);
+  const ready = await awaitHealth(context, after, [node], options.wait ?? USUAL_WAIT_SECONDS);
   const { count, stage } = rejoinOf(after, node)!;
   if (ready && stage !== "done") {
-    await session.apply(
+    await context.apply(
       after,
       [writing(withRejoin(record, node, { count, stage: "done" }))],
-      goOn(session, node),
+      goOn(context, node),
     );
   }
-  session.say(
+  context.say(
     ready === null
-      ? `Not waited for: \`${session.commandLine("status")}\` says when ${node} is back.`
+      ? `Not waited for: \`${context.commandLine("status")}\` says when ${node} is back.`
       : `${node} is a voter again.`,
   );
   const instance = instanceOf(after, node)?.id ?? null;
-  session.document({ node, replaces: node, instance, ready, steps: session.stepsDocument(steps) });
+  context.document({ node, replaces: node, instance, ready, steps: context.stepsDocument(steps) });
   return 0;
 }
 
 /** Whether the instance that an earlier run has launched has brought the node back, or still may. */
 function isUnderWay(
-  session: Session,
-  found: Cluster,
+  context: DeployContext,
+  found: DeployedCluster,
   health: ClusterHealth,
-  node: NodeId,
+  node: NodeName,
   launched: string,
 ): boolean {
   const instance = instanceOf(found, node);
@@ -113,30 +113,30 @@ function isUnderWay(
     return false;
   if (volumeOf(found, node)?.instanceId === null) return true;
   if (statusOf(health, node) !== null) return !isRefusedForItsData(health, node);
-  return session.tools.wallTime() - Date.parse(instance.launchedAt ?? "") < STARTS_WITHIN_MS;
+  return context.tools.wallTime() - Date.parse(instance.launchedAt ?? "") < STARTS_WITHIN_MS;
 }
 
-function statusOf({ nodes }: ClusterHealth, node: NodeId) {
+function statusOf({ nodes }: ClusterHealth, node: NodeName) {
   return nodes.find(({ id }) => id === node)?.status ?? null;
 }
 
 /** The node has a cluster's log, and nothing keeps it from serving. It may be behind. */
-function takesPart(health: ClusterHealth, node: NodeId): boolean {
+function takesPart(health: ClusterHealth, node: NodeName): boolean {
   const status = statusOf(health, node);
   return status?.clusterId !== undefined && status.problem === null;
 }
 
 /** Throws the reason why the cluster would not take the node back, or why that looks like a mistake. */
 async function requirePossible(
-  session: Session,
-  found: Cluster,
+  context: DeployContext,
+  found: DeployedCluster,
   health: ClusterHealth,
-  node: NodeId,
+  node: NodeName,
   evenIfWell: boolean,
 ): Promise<void> {
-  const line = (words: string): string => `\`${session.commandLine(words)}\``;
-  requireMajority(session, health, node);
-  const members = await requireMembers(session, found, node);
+  const line = (words: string): string => `\`${context.commandLine(words)}\``;
+  requireMajority(context, health, node);
+  const members = await requireMembers(context, found, node);
   const member = members.find(({ id }) => id === node);
   if (member === undefined && rejoinOf(found, node) === undefined) {
     throw new RaftLiteError(
@@ -167,12 +167,12 @@ async function requirePossible(
 }
 
 /** The earlier member is removed by a majority of the others. No flag can do without it. */
-function requireMajority(session: Session, health: ClusterHealth, node: NodeId): void {
+function requireMajority(context: DeployContext, health: ClusterHealth, node: NodeName): void {
   const ill = othersBehind(health, node);
   if ((health.nodes.length - 1 - ill.length) * 2 > health.nodes.length && health.view.quorum) return;
   const why = health.isBlind
-    ? `no node answers here. If your own address has changed, \`${session.commandLine("authorize")}\` lets it in`
-    : `${ill.join(", ") || health.view.summary}. Mend those first: \`${session.commandLine("up")}\` brings back every node that has its volume`;
+    ? `no node answers here. If your own address has changed, \`${context.commandLine("authorize")}\` lets it in`
+    : `${ill.join(", ") || health.view.summary}. Mend those first: \`${context.commandLine("up")}\` brings back every node that has its volume`;
   throw new RaftLiteError(
     "majority-in-danger",
     `${node} can come back only while the others have a majority, and ${why}`,
@@ -180,7 +180,7 @@ function requireMajority(session: Session, health: ClusterHealth, node: NodeId):
 }
 
 /** All volumes with the node's id are given up: a copy from a snapshot may have it too. */
-function newRequest(found: Cluster, node: NodeId): Asked {
+function newRequest(found: DeployedCluster, node: NodeName): Asked {
   return {
     count: (rejoinOf(found, node)?.count ?? 0) + 1,
     stage: "asked",
@@ -189,32 +189,38 @@ function newRequest(found: Cluster, node: NodeId): Asked {
   };
 }
 
-function withoutOld(found: Found, { oldInstance, oldVolumes }: Asked): Found {
+function withoutOld(found: FoundResources, { oldInstance, oldVolumes }: Asked): FoundResources {
   const volumes = found.volumes.filter(({ id }) => !oldVolumes.includes(id));
   return withoutInstances({ ...found, volumes }, [oldInstance ?? ""]);
 }
 
 /** The request is in the record before anything is ended, so that no later run takes a new resource for an old one. */
-function plan(session: Session, record: ClusterRecord, found: Found, node: NodeId, asked: Asked): Step[] {
+function plan(
+  context: DeployContext,
+  record: ClusterRecord,
+  found: FoundResources,
+  node: NodeName,
+  asked: Asked,
+): DeployStep[] {
   const instances = found.instances.filter(({ id }) => id === asked.oldInstance);
   const volumes = found.volumes.filter((one) => one.node === node && asked.oldVolumes.includes(one.id));
-  const making = stepsFor(session, record, withoutOld(found, asked), [node], node);
+  const making = stepsFor(context, record, withoutOld(found, asked), [node], node);
   return [
     ...making.filter(({ kind }) => kind === "write-record"),
     ...(instances.length > 0 ? [{ kind: "terminate-instances" as const, instances }] : []),
-    ...volumes.map(({ id: volumeId }): Step => ({ kind: "retire-volume", node, volumeId })),
+    ...volumes.map(({ id: volumeId }): DeployStep => ({ kind: "retire-volume", node, volumeId })),
     ...making.filter(({ kind }) => kind !== "write-record"),
   ];
 }
 
-function withRejoin(record: ClusterRecord, node: NodeId, rejoin: Rejoin): ClusterRecord {
+function withRejoin(record: ClusterRecord, node: NodeName, rejoin: Rejoin): ClusterRecord {
   return { ...record, nodes: record.nodes.map((one) => (one.id === node ? { ...one, rejoin } : one)) };
 }
 
-function writing(record: ClusterRecord): Step {
+function writing(record: ClusterRecord): DeployStep {
   return { kind: "write-record", record, isNew: false };
 }
 
-function goOn(session: Session, node: NodeId): string {
-  return `\`${session.commandLine(`replace ${node} --keep-id`)}\` goes on from there.`;
+function goOn(context: DeployContext, node: NodeName): string {
+  return `\`${context.commandLine(`replace ${node} --keep-id`)}\` goes on from there.`;
 }

@@ -1,13 +1,13 @@
 import { usageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
-import { Session } from "../deploy-context.ts";
+import { DeployContext } from "../deploy-context.ts";
 import { discover } from "../discover.ts";
 import type { ClusterHealth } from "../health.ts";
 import { othersBehind, showHealth } from "../health.ts";
 import type { Replacement } from "../members.ts";
 import { markFounded, withNewNode } from "../members.ts";
-import type { Cluster } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import type { DeployedCluster } from "../model.ts";
+import type { NodeName } from "../names.ts";
 import { hasLostData, instanceOf, planReplace, withoutInstances } from "../plan.ts";
 import { preflight } from "../preflight.ts";
 import type { Tools } from "../tools.ts";
@@ -21,93 +21,93 @@ import { refuseSecondReplacement, stepsFor, USUAL_WAIT_SECONDS, withInstanceType
  * node with an id of its own, or with `keepId` the same node with an empty volume.
  */
 export function replace(options: ReplaceOptions, tools: Tools): Promise<number> {
-  return Session.run(options, tools, async (session) => {
-    const found = await session.existing();
-    if (options.keepId) return rejoin(session, options, found, requireNode(options.node, found));
+  return DeployContext.run(options, tools, async (context) => {
+    const found = await context.existing();
+    if (options.keepId) return rejoin(context, options, found, requireNode(options.node, found));
     const former = options.node.toUpperCase();
     const successor = found.record.nodes.find(({ joins }) => joins?.replaces === former);
     // An interrupted run goes on.
     if (successor !== undefined) {
-      return startInPlaceOf(session, options, found, { record: found.record, node: successor.id }, former);
+      return startInPlaceOf(context, options, found, { record: found.record, node: successor.id }, former);
     }
     const node = requireNode(options.node, found);
-    const typed = await withInstanceType(session, found.record, node, options.instanceType);
-    const health = await showHealth(session, found);
-    judgeOthers(session, health, node, options.force ?? false);
+    const typed = await withInstanceType(context, found.record, node, options.instanceType);
+    const health = await showHealth(context, found);
+    judgeOthers(context, health, node, options.force ?? false);
     if (!options.force) refuseSecondReplacement(node, found);
     if (options.newNode || hasLostData(node, found)) {
-      const change = await withNewNode(session, { ...found, record: typed }, node);
-      return startInPlaceOf(session, options, found, change, node);
+      const change = await withNewNode(context, { ...found, record: typed }, node);
+      return startInPlaceOf(context, options, found, change, node);
     }
-    const record = await markFounded(session, { ...found, record: typed });
+    const record = await markFounded(context, { ...found, record: typed });
     const ending = planReplace(node, found);
     // The steps after the old instance is gone are planned and checked now, so that they are not refused half way.
     const freed = withoutInstances(found, [instanceOf(found, node)?.id ?? ""]);
-    const steps = [...ending, ...stepsFor(session, record, freed, [node])];
-    await preflight(session.account, { ...freed, record });
-    session.say(
+    const steps = [...ending, ...stepsFor(context, record, freed, [node])];
+    await preflight(context.account, { ...freed, record });
+    context.say(
       `${node} gets a new instance (${record.instanceType}) with the same addresses and the same data volume:`,
     );
-    session.show(steps);
-    if (!(await session.mayGoOn(`Replace the instance of ${node}?`, options.yes))) return 1;
-    const goOn = `\`${session.commandLine(`replace ${node}`)}\` goes on from there.`;
-    const ended = await session.apply(found, ending, goOn);
-    await session.apply(ended, stepsFor(session, record, ended, [node]), goOn);
-    const after = { ...(await discover(session.account)), record };
-    for (const line of nodeLines(after)) session.say(line);
+    context.show(steps);
+    if (!(await context.mayGoOn(`Replace the instance of ${node}?`, options.yes))) return 1;
+    const goOn = `\`${context.commandLine(`replace ${node}`)}\` goes on from there.`;
+    const ended = await context.apply(found, ending, goOn);
+    await context.apply(ended, stepsFor(context, record, ended, [node]), goOn);
+    const after = { ...(await discover(context.account)), record };
+    for (const line of nodeLines(after)) context.say(line);
     const waitSeconds = options.wait ?? (health.isBlind ? 0 : USUAL_WAIT_SECONDS);
-    const ready = await awaitHealth(session, after, [node], waitSeconds);
+    const ready = await awaitHealth(context, after, [node], waitSeconds);
     if (ready === null) {
-      session.say(`Not waited for: \`${session.commandLine("status")}\` says when ${node} is back.`);
+      context.say(`Not waited for: \`${context.commandLine("status")}\` says when ${node} is back.`);
     }
     const instance = instanceOf(after, node)?.id ?? null;
-    session.document({ node, instance, ready, steps: session.stepsDocument(steps) });
+    context.document({ node, instance, ready, steps: context.stepsDocument(steps) });
     return 0;
   });
 }
 
 /** Starts a new node in the place of `lost`, whose data is gone, and waits until it is a member. */
 async function startInPlaceOf(
-  session: Session,
+  context: DeployContext,
   options: ReplaceOptions,
-  found: Cluster,
+  found: DeployedCluster,
   { record, node }: Replacement,
-  lost: NodeId,
+  lost: NodeName,
 ): Promise<number> {
-  const steps = stepsFor(session, record, found, [node, lost]);
+  const steps = stepsFor(context, record, found, [node, lost]);
   if (steps.length > 0) {
-    await preflight(session.account, { ...found, record });
-    session.say(
+    await preflight(context.account, { ...found, record });
+    context.say(
       `The data of ${lost} is lost. ${node}, a new node, takes its place (${record.instanceType}):`,
     );
-    session.show(steps);
-    if (!(await session.mayGoOn(`Replace ${lost} by ${node}?`, options.yes))) return 1;
-    await session.apply(found, steps, `\`${session.commandLine(`replace ${lost}`)}\` goes on from there.`);
+    context.show(steps);
+    if (!(await context.mayGoOn(`Replace ${lost} by ${node}?`, options.yes))) return 1;
+    await context.apply(found, steps, `\`${context.commandLine(`replace ${lost}`)}\` goes on from there.`);
   }
-  const after = { ...(await discover(session.account)), record };
-  for (const line of nodeLines(after)) session.say(line);
-  const ready = await awaitHealth(session, after, [node], options.wait ?? USUAL_WAIT_SECONDS);
-  session.say(
+  const after = { ...(await discover(context.account)), record };
+  for (const line of nodeLines(after)) context.say(line);
+  const ready = await awaitHealth(context, after, [node], options.wait ?? USUAL_WAIT_SECONDS);
+  context.say(
     ready === null
-      ? `Not waited for: \`${session.commandLine("status")}\` says when ${node} has joined.`
+      ? `Not waited for: \`${context.commandLine("status")}\` says when ${node} has joined.`
       : `${node} is a member of the cluster, in the place of ${lost}.`,
   );
   const instance = instanceOf(after, node)?.id ?? null;
-  session.document({ node, replaces: lost, instance, ready, steps: session.stepsDocument(steps) });
+  context.document({ node, replaces: lost, instance, ready, steps: context.stepsDocument(steps) });
   return 0;
 }
 
 /** Finds a node by its id, in upper or lower case. Throws a usage error that lists the nodes. */
-export function requireNode(text: string, { record: { nodes } }: Cluster): NodeId {
+export function requireNode(text: string, { record: { nodes } }: DeployedCluster): NodeName {
   const found = nodes.find(({ id }) => id === text.toUpperCase());
   if (found !== undefined) return found.id;
   throw usageError(`"${text}" is no node of the cluster: it has ${nodes.map(({ id }) => id).join(", ")}`);
 }
 
 /** Throws where the other nodes have no majority without this one. Where no node answers, it only says so. */
-function judgeOthers(session: Session, health: ClusterHealth, node: NodeId, force: boolean): void {
+function judgeOthers(context: DeployContext, health: ClusterHealth, node: NodeName, force: boolean): void {
   if (health.isBlind) {
-    session.say(
+    context.say(
       "note: no node answers here, so it cannot be told whether the others have a majority meanwhile",
     );
     return;

@@ -1,11 +1,11 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
-import type { CommonOptions, Session } from "../deploy-context.ts";
-import type { Cluster, ClusterRecord, Found } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import type { CommonOptions, DeployContext } from "../deploy-context.ts";
+import type { DeployedCluster, ClusterRecord, FoundResources } from "../model.ts";
+import type { NodeName } from "../names.ts";
 import { architectureOf, zonesOffering } from "../network.ts";
 import { planUp } from "../plan.ts";
 import { instancePolicy } from "../policies.ts";
-import type { Step } from "../steps.ts";
+import type { DeployStep } from "../steps.ts";
 
 /** What `replace` with and without `--keep-id` have in common. */
 
@@ -27,12 +27,12 @@ export const USUAL_WAIT_SECONDS = 300;
 
 /** The steps of `up` for these nodes and for the cluster as a whole. Steps for the other nodes are left to `up`. */
 export function stepsFor(
-  { account }: Session,
+  { account }: DeployContext,
   record: ClusterRecord,
-  found: Found,
-  nodes: NodeId[],
-  rejoining?: NodeId,
-): Step[] {
+  found: FoundResources,
+  nodes: NodeName[],
+  rejoining?: NodeName,
+): DeployStep[] {
   const { steps } = planUp(
     { record, clientCidrs: null, rolePolicy: instancePolicy(account), rejoining },
     found,
@@ -41,13 +41,13 @@ export function stepsFor(
 }
 
 export async function withInstanceType(
-  session: Session,
+  context: DeployContext,
   record: ClusterRecord,
-  node: NodeId,
+  node: NodeName,
   instanceType: string | undefined,
 ): Promise<ClusterRecord> {
   if (instanceType === undefined || instanceType === record.instanceType) return record;
-  const { account } = session;
+  const { account } = context;
   await architectureOf(account, instanceType);
   const zones = await zonesOffering(account, instanceType);
   const refused = record.nodes.filter(({ zone }) => !zones.has(zone));
@@ -57,14 +57,14 @@ export async function withInstanceType(
       `${instanceType} is not offered in ${refused.map(({ zone, id }) => `${zone} (${id})`).join(", ")}, where the cluster lives: take another --instance-type`,
     );
   }
-  session.say(
+  context.say(
     `note: the cluster's instance type becomes ${instanceType}; the others get it when they are replaced after ${node}`,
   );
   return { ...record, instanceType };
 }
 
 /** Two replacements at once, perhaps by two users, could leave no majority. */
-export function refuseSecondReplacement(node: NodeId, { interfaces, record }: Cluster): void {
+export function refuseSecondReplacement(node: NodeName, { interfaces, record }: DeployedCluster): void {
   const marked = interfaces.filter(({ replaced }) => replaced !== null).map((one) => one.node);
   const other = record.nodes.find(
     ({ id, rejoin }) => id !== node && (marked.includes(id) || rejoin?.stage === "asked"),

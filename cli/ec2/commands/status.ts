@@ -1,9 +1,9 @@
 import { textTable } from "../../support/text-table.ts";
 import type { CommonOptions } from "../deploy-context.ts";
-import { Session } from "../deploy-context.ts";
+import { DeployContext } from "../deploy-context.ts";
 import type { NodeHealth } from "../health.ts";
 import { badVolumeText, showHealth } from "../health.ts";
-import type { Cluster, ClusterRecord } from "../model.ts";
+import type { DeployedCluster, ClusterRecord } from "../model.ts";
 import { hasLostData, instanceOf, lostDataText } from "../plan.ts";
 import { costSoFar, dollars } from "../prices.ts";
 import type { Tools } from "../tools.ts";
@@ -12,40 +12,40 @@ const HEADING = "node,zone,instance,state,address,role,term,commit,lag,version,u
 
 /** `raft-lite ec2 status`: shows instances and nodes in one table. Exit code 1 without a quorum. */
 export function status(options: CommonOptions, tools: Tools): Promise<number> {
-  return Session.run(options, tools, async (session) => {
-    const cluster = await session.existing();
-    const health = await showHealth(session, cluster);
+  return DeployContext.run(options, tools, async (context) => {
+    const cluster = await context.existing();
+    const health = await showHealth(context, cluster);
     const { nodes, view, isBlind } = health;
     const now = tools.wallTime();
     const rows = nodes.map((node) => describe(node, cluster, now));
-    for (const line of textTable([HEADING, ...rows.map(cellsOf)])) session.say(line);
+    for (const line of textTable([HEADING, ...rows.map(cellsOf)])) context.say(line);
     for (const { id, reason, status } of nodes) {
-      if (reason !== "") session.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
+      if (reason !== "") context.say(`${id}: ${status === null ? "no answer: " : ""}${reason}`);
       // Which of several volumes is the node's may be unclear. That must not fail this command.
       const hasSeveral = cluster.volumes.filter(({ node }) => node === id).length > 1;
       const advice =
         !hasSeveral && hasLostData(id, cluster)
-          ? lostDataText(id, cluster, (words) => session.commandLine(words))
-          : badVolumeText(session, cluster, health, id);
-      if (advice !== null) session.say(advice);
+          ? lostDataText(id, cluster, (words) => context.commandLine(words))
+          : badVolumeText(context, cluster, health, id);
+      if (advice !== null) context.say(advice);
     }
     if (isBlind) {
-      session.say(
-        `No node answers here. Has your own address changed? \`${session.commandLine("authorize")}\` lets it in.`,
+      context.say(
+        `No node answers here. Has your own address changed? \`${context.commandLine("authorize")}\` lets it in.`,
       );
     }
-    session.remindOfRenewal(cluster);
-    session.say(view.summary);
+    context.remindOfRenewal(cluster);
+    context.say(view.summary);
     const leader = view.leader?.node ?? null;
-    session.document({ region: session.account.region, quorum: view.quorum, leader, nodes: rows });
+    context.document({ region: context.account.region, quorum: view.quorum, leader, nodes: rows });
     return view.quorum ? 0 : 1;
   });
 }
 
-type Row = Readonly<Record<string, string | number | null>>;
+type StatusRow = Readonly<Record<string, string | number | null>>;
 
 /** A node as it stands in the document. The table has the same values in the same order. */
-function describe(node: NodeHealth, cluster: Cluster, now: number): Row {
+function describe(node: NodeHealth, cluster: DeployedCluster, now: number): StatusRow {
   const { record } = cluster;
   const instance = instanceOf(cluster, node.id);
   const launched = instance?.launchedAt ?? null;
@@ -75,7 +75,7 @@ function versionOf(sha256: string | null, { bundle, previousBundle }: ClusterRec
   return `${known ? `${known.version} ` : ""}${sha256.slice(0, 12)}`;
 }
 
-function cellsOf(row: Row): string[] {
+function cellsOf(row: StatusRow): string[] {
   return Object.entries(row).map(([name, value]) => {
     if (value === null) return "-";
     if (name === "uptimeSeconds") return durationText(Number(value));

@@ -2,16 +2,16 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { printable } from "../../../shared/printable.ts";
 import { setTag } from "../apply/instances.ts";
 import type { CommonOptions } from "../deploy-context.ts";
-import { Session } from "../deploy-context.ts";
+import { DeployContext } from "../deploy-context.ts";
 import type { ClusterHealth } from "../health.ts";
 import { askCluster, othersBehind, showHealth } from "../health.ts";
-import type { BundleName, Cluster, ClusterRecord } from "../model.ts";
-import type { NodeId } from "../names.ts";
+import type { BundleName, DeployedCluster, ClusterRecord } from "../model.ts";
+import type { NodeName } from "../names.ts";
 import { BUNDLE_TAG } from "../names.ts";
 import { poll } from "../pace.ts";
 import { instanceOf } from "../plan.ts";
 import { runRemotely } from "../remote.ts";
-import type { Step } from "../steps.ts";
+import type { DeployStep } from "../steps.ts";
 import { bundleText } from "../steps.ts";
 import type { Tools } from "../tools.ts";
 import { installLine } from "../user-data.ts";
@@ -31,55 +31,55 @@ const OTHERS_WITHIN_MS = 30_000;
 
 /** `raft-lite ec2 update`: gives the nodes this version one after the other, the leader last. Stops at a failure. */
 export function update(options: UpdateOptions, tools: Tools): Promise<number> {
-  return Session.run(options, tools, async (session) => {
-    const found = await session.existing();
-    session.remindOfRenewal(found);
+  return DeployContext.run(options, tools, async (context) => {
+    const found = await context.existing();
+    context.remindOfRenewal(found);
     const { record } = found;
-    const wanted = options.rollback ? rolledBack(record) : await updated(session, found);
+    const wanted = options.rollback ? rolledBack(record) : await updated(context, found);
     const outdated = record.nodes
       .map(({ id }) => id)
       .filter((id) => instanceOf(found, id)?.bundle !== wanted.bundle.sha256);
     const steps = preparation(found, wanted);
     if (outdated.length === 0 && steps.length === 0) {
-      session.say("nothing to do");
-      session.document({ bundle: wanted.bundle, updated: [] });
+      context.say("nothing to do");
+      context.document({ bundle: wanted.bundle, updated: [] });
       return 0;
     }
-    const order = leaderLast(outdated, await showHealth(session, found));
+    const order = leaderLast(outdated, await showHealth(context, found));
     requireInstances(order, found);
-    session.say(
+    context.say(
       `${bundleText(wanted.bundle)} for ${order.join(", then ")}` +
         `${order.length > 1 ? "; the leader hands over before it stops" : ""}:`,
     );
-    session.show(steps);
+    context.show(steps);
     const question = `Update ${order.length} of ${record.nodes.length} nodes?`;
-    if (!(await session.mayGoOn(question, options.yes))) return 1;
-    await session.apply(found, steps, `\`${session.commandLine("update")}\` goes on from there.`);
-    const done: NodeId[] = [];
+    if (!(await context.mayGoOn(question, options.yes))) return 1;
+    await context.apply(found, steps, `\`${context.commandLine("update")}\` goes on from there.`);
+    const done: NodeName[] = [];
     for (const id of order) {
       try {
-        await updateNode(session, { ...found, record: wanted }, id, options.wait);
+        await updateNode(context, { ...found, record: wanted }, id, options.wait);
       } catch (error) {
-        throw stopped(session, id, done, error);
+        throw stopped(context, id, done, error);
       }
       done.push(id);
     }
-    session.say(`${done.length === 1 ? "It runs" : "They run"} ${bundleText(wanted.bundle)}.`);
-    session.document({ bundle: wanted.bundle, updated: done });
+    context.say(`${done.length === 1 ? "It runs" : "They run"} ${bundleText(wanted.bundle)}.`);
+    context.document({ bundle: wanted.bundle, updated: done });
     return 0;
   });
 }
 
-async function updated(session: Session, cluster: Cluster): Promise<ClusterRecord> {
+async function updated(context: DeployContext, cluster: DeployedCluster): Promise<ClusterRecord> {
   const { record } = cluster;
-  const { sha256, version } = await session.progress.task("make the bundle", session.tools.loadBundle);
+  const { sha256, version } = await context.progress.task("make the bundle", context.tools.loadBundle);
   if (sha256 === record.bundle.sha256) return record;
   const previousBundle = bundleBefore(cluster, sha256);
   return { ...record, bundle: { sha256, version }, previousBundle, isRolledBack: false };
 }
 
 /** The bundle for a rollback: the one that most nodes run, and not one whose update stopped at the first node. */
-function bundleBefore(cluster: Cluster, next: string): BundleName {
+function bundleBefore(cluster: DeployedCluster, next: string): BundleName {
   const { nodes, bundle, previousBundle } = cluster.record;
   if (previousBundle === null || previousBundle.sha256 === next) return bundle;
   const running = ({ sha256 }: BundleName): number =>
@@ -99,8 +99,8 @@ function rolledBack(record: ClusterRecord): ClusterRecord {
 }
 
 /** Uploads the bundle before the record names it. */
-function preparation({ record, bucket }: Cluster, wanted: ClusterRecord): Step[] {
-  const steps: Step[] = [];
+function preparation({ record, bucket }: DeployedCluster, wanted: ClusterRecord): DeployStep[] {
+  const steps: DeployStep[] = [];
   if (!bucket?.bundles.includes(wanted.bundle.sha256)) {
     steps.push({ kind: "upload-bundle", bundle: wanted.bundle });
   }
@@ -109,52 +109,52 @@ function preparation({ record, bucket }: Cluster, wanted: ClusterRecord): Step[]
 }
 
 /** Nodes that are down come first: stopping them costs nothing, and the new version may be what repairs them. */
-function leaderLast(nodes: readonly NodeId[], { nodes: health, view }: ClusterHealth): NodeId[] {
-  const rank = (id: NodeId): number => {
+function leaderLast(nodes: readonly NodeName[], { nodes: health, view }: ClusterHealth): NodeName[] {
+  const rank = (id: NodeName): number => {
     if (id === view.leader?.node) return 2;
     return health.some((node) => node.id === id && node.status === null) ? 0 : 1;
   };
   return nodes.toSorted((a, b) => rank(a) - rank(b));
 }
 
-function requireInstances(nodes: readonly NodeId[], found: Cluster): void {
+function requireInstances(nodes: readonly NodeName[], found: DeployedCluster): void {
   const id = nodes.find((one) => instanceOf(found, one)?.state !== "running");
   if (id === undefined) return;
   throw new RaftLiteError("node-incomplete", `${id} has no running instance: run \`raft-lite ec2 up\` first`);
 }
 
 async function updateNode(
-  session: Session,
-  cluster: Cluster,
-  id: NodeId,
+  context: DeployContext,
+  cluster: DeployedCluster,
+  id: NodeName,
   waitSeconds: number,
 ): Promise<void> {
   const { bundle } = cluster.record;
   const instance = instanceOf(cluster, id)!;
-  await session.progress.task(`~ ${bundle.version} on ${id}`, async (note) => {
+  await context.progress.task(`~ ${bundle.version} on ${id}`, async (note) => {
     note("ask the others");
-    await requireOthers(session, cluster, id);
+    await requireOthers(context, cluster, id);
     note("install");
-    await install(session, instance.id, bundle);
-    await setTag(session.account, instance.id, BUNDLE_TAG, bundle.sha256);
+    await install(context, instance.id, bundle);
+    await setTag(context.account, instance.id, BUNDLE_TAG, bundle.sha256);
   });
-  await awaitHealth(session, cluster, [id], waitSeconds);
+  await awaitHealth(context, cluster, [id], waitSeconds);
 }
 
 /** Throws unless all other nodes have caught up, so that two are never down at once. */
-async function requireOthers(session: Session, cluster: Cluster, id: NodeId): Promise<void> {
+async function requireOthers(context: DeployContext, cluster: DeployedCluster, id: NodeName): Promise<void> {
   const findBehind = async (): Promise<string> => {
-    const health = await askCluster(session, cluster);
+    const health = await askCluster(context, cluster);
     return health.isBlind ? "" : othersBehind(health, id).join(", ");
   };
   const until = (behind: string): boolean => behind === "";
-  const behind = await poll(session.tools.pace, findBehind, { withinMs: OTHERS_WITHIN_MS, until });
+  const behind = await poll(context.tools.pace, findBehind, { withinMs: OTHERS_WITHIN_MS, until });
   if (behind !== "")
     throw new RaftLiteError("others-not-ready", `${behind}, and never two nodes are to be down`);
 }
 
-async function install(session: Session, instanceId: string, bundle: BundleName): Promise<void> {
-  const { account } = session;
+async function install(context: DeployContext, instanceId: string, bundle: BundleName): Promise<void> {
+  const { account } = context;
   const source = { bucket: account.names.bucket, sha256: bundle.sha256 };
   const result = await runRemotely(account, instanceId, {
     what: bundle.version,
@@ -164,20 +164,25 @@ async function install(session: Session, instanceId: string, bundle: BundleName)
   if (result.status === "Success") return;
   const lines = `${result.stdout}\n${result.stderr}`.split(/\r?\n/);
   const said = lines.filter((line) => line.trim() !== "").slice(-5);
-  for (const line of said) session.say(`    ${printable(line)}`);
+  for (const line of said) context.say(`    ${printable(line)}`);
   throw new RaftLiteError(
     "install-failed",
     `${result.status}: ${printable(said.at(-1) ?? "it said nothing")}`,
   );
 }
 
-function stopped(session: Session, id: NodeId, done: readonly NodeId[], error: unknown): RaftLiteError {
+function stopped(
+  context: DeployContext,
+  id: NodeName,
+  done: readonly NodeName[],
+  error: unknown,
+): RaftLiteError {
   const message = error instanceof Error ? error.message : String(error);
   const before = done.length === 0 ? "no node was changed before it" : `${done.join(", ")} had been updated`;
   return new RaftLiteError(
     "update-stopped",
-    `stopped at ${id} (${before}): ${message}. \`${session.commandLine("update")}\` goes on with it, ` +
-      `\`${session.commandLine("update --rollback")}\` goes back`,
+    `stopped at ${id} (${before}): ${message}. \`${context.commandLine("update")}\` goes on with it, ` +
+      `\`${context.commandLine("update --rollback")}\` goes back`,
     { cause: error },
   );
 }

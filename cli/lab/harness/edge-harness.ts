@@ -8,7 +8,7 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { failure } from "../../commands/command-command.ts";
 import { requestJson } from "../../support/http-json.ts";
 import { quoted } from "../../support/shell-text.ts";
-import type { Stage, StageEvents } from "./harness.ts";
+import type { LabHarness, HarnessEvents } from "./harness.ts";
 import { IDS } from "./harness.ts";
 import { reservePorts } from "./ports.ts";
 import type { ShellRun } from "./shell-run.ts";
@@ -46,7 +46,7 @@ const ENVIRONMENT = {
 };
 
 /** Nodes as Durable Objects under `wrangler dev`. Throws `no-wrangler` where it is not installed or does not start. */
-export async function openEdgeStage(scratch: string, events: StageEvents): Promise<Stage> {
+export async function openEdgeHarness(scratch: string, events: HarnessEvents): Promise<LabHarness> {
   const { ports, release } = await reservePorts(1);
   const port = ports[0]!;
   writeProject(scratch);
@@ -85,7 +85,7 @@ function writeProject(directory: string): void {
   writeFileSync(join(directory, "wrangler.json"), JSON.stringify(CONFIGURATION));
 }
 
-async function startWrangler(cwd: string, port: number, events: StageEvents): Promise<ShellRun> {
+async function startWrangler(cwd: string, port: number, events: HarnessEvents): Promise<ShellRun> {
   const program = [process.execPath, findWrangler()].map(quoted).join(" ");
   const ready = Promise.withResolvers<null>();
   let complaint = "";

@@ -2,16 +2,16 @@
 export const IDS: readonly string[] = ["A", "B", "C"];
 
 /** The calls of one node to another, with their replies. */
-export type Way = readonly [from: string, to: string];
+export type CallDirection = readonly [from: string, to: string];
 
-export interface StageEvents {
+export interface HarnessEvents {
   printed(id: string, line: string): void;
   /** A node has ended that the lab did not crash. `how`: its exit code or signal. */
   ended(id: string, how: string): void;
 }
 
 /** Where the nodes run, and what can be done to them from outside. */
-export interface Stage {
+export interface LabHarness {
   urlOf(id: string): string;
   /** Does not wait until the node answers. */
   start(id: string): Promise<void>;
@@ -26,9 +26,9 @@ export interface Stage {
 /** Lets the lab decide the order of events in an election. */
 export interface Steering {
   /** Until the next `isolate`, calls pass on these ways alone. */
-  openOnly(ways: readonly Way[]): void;
+  openOnly(ways: readonly CallDirection[]): void;
   /** Lets no further call pass on a way once a reply has come back on it, and tells that moment. */
-  closeAfterReply(way: Way, onReply: () => void): void;
+  closeAfterReply(way: CallDirection, onReply: () => void): void;
   /** Stops a node's processes, or lets them go on. */
   pause(id: string, isPaused: boolean): void;
 }

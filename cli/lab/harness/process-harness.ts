@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
-import type { Stage, StageEvents, Steering, Way } from "./harness.ts";
+import type { LabHarness, HarnessEvents, Steering, CallDirection } from "./harness.ts";
 import { IDS } from "./harness.ts";
 import { Link } from "./link.ts";
 import { reservePorts } from "./ports.ts";
@@ -18,16 +18,16 @@ const ENVIRONMENT = {
 };
 
 /** Nodes as processes of any program. Each calls each other one through a link that the lab can cut. */
-export async function openProcessStage(
+export async function openProcessHarness(
   commandOf: (place: NodePlace) => string,
   scratch: string,
-  events: StageEvents,
-): Promise<Stage> {
+  events: HarnessEvents,
+): Promise<LabHarness> {
   const { ports, release } = await reservePorts(IDS.length ** 2);
   const portOf = (id: string) => ports[IDS.indexOf(id)]!;
   const pairs = IDS.flatMap((from) => IDS.filter((to) => to !== from).map((to) => ({ from, to })));
   const links = pairs.map((way, at) => ({ ...way, link: new Link(ports[IDS.length + at]!, portOf(way.to)) }));
-  const linkOf = (way: Way) => links.find(({ from, to }) => from === way[0] && to === way[1])!.link;
+  const linkOf = (way: CallDirection) => links.find(({ from, to }) => from === way[0] && to === way[1])!.link;
   const running = new Map<string, ShellRun>();
 
   async function start(id: string): Promise<void> {

@@ -5,18 +5,18 @@ import { logsPicture, timelinePicture } from "./pictures.ts";
 import type { Failure, LabResult, ScenarioResult } from "./result.ts";
 
 /** A part of the report, which becomes HTML and Markdown (formats.ts). All texts are plain. */
-export type Block =
+export type ReportBlock =
   | { readonly type: "heading"; readonly level: 1 | 2; readonly text: string }
   | { readonly type: "text"; readonly text: string; readonly label?: string }
   | { readonly type: "table"; readonly rows: readonly (readonly string[])[] }
   | { readonly type: "picture"; readonly svg: string }
   | { readonly type: "lines"; readonly lines: readonly string[]; readonly isOpen: boolean };
 
-const text = (sentence: string): Block => ({ type: "text", text: sentence });
-const labelled = ([label, part]: [string, string]): Block => ({ type: "text", label, text: part });
-const table = (head: string[], rows: string[][]): Block => ({ type: "table", rows: [head, ...rows] });
+const text = (sentence: string): ReportBlock => ({ type: "text", text: sentence });
+const labelled = ([label, part]: [string, string]): ReportBlock => ({ type: "text", label, text: part });
+const table = (head: string[], rows: string[][]): ReportBlock => ({ type: "table", rows: [head, ...rows] });
 
-export function reportBlocks(lab: LabResult): Block[] {
+export function reportBlocks(lab: LabResult): ReportBlock[] {
   const { program, date, summary, notes, leaders, scenarios, timeline } = lab;
   return [
     { type: "heading", level: 1, text: "Raft lab report" },
@@ -42,9 +42,13 @@ export function reportBlocks(lab: LabResult): Block[] {
   ];
 }
 
-function scenarioBlocks(scenario: ScenarioResult, number: number, timeline: LabResult["timeline"]): Block[] {
+function scenarioBlocks(
+  scenario: ScenarioResult,
+  number: number,
+  timeline: LabResult["timeline"],
+): ReportBlock[] {
   const { title, result, question, sentences, failure, nodes, lines, fromMs, toMs } = scenario;
-  const told: Block[] = [
+  const told: ReportBlock[] = [
     { type: "heading", level: 2, text: `${number}. ${title}: ${result}` },
     text(question),
     ...sentences.map(text),
@@ -60,7 +64,7 @@ function scenarioBlocks(scenario: ScenarioResult, number: number, timeline: LabR
   return [
     ...told,
     ...failureParts(failure).map(labelled),
-    ...pictures.map((svg): Block => ({ type: "picture", svg })),
+    ...pictures.map((svg): ReportBlock => ({ type: "picture", svg })),
     table(["Node", "State", "Term", "commitIndex", "Log"], rows),
     { type: "lines", isOpen: failure !== null, lines: lines.map(lineText) },
   ];

@@ -1,6 +1,6 @@
 import { printable } from "../../../shared/printable.ts";
 import { escapeHtml } from "../words.ts";
-import type { Block } from "./blocks.ts";
+import type { ReportBlock } from "./blocks.ts";
 
 const LINES_TITLE = "What the lab did, and what the nodes printed";
 
@@ -17,7 +17,7 @@ pre { overflow-x: auto; font-size: 12px; }
 `;
 
 /** A self-contained page. */
-export function toHtml(blocks: readonly Block[]): string {
+export function toHtml(blocks: readonly ReportBlock[]): string {
   return `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
@@ -29,7 +29,7 @@ ${blocks.map(blockHtml).join("\n")}
 `;
 }
 
-function blockHtml(block: Block): string {
+function blockHtml(block: ReportBlock): string {
   const tag = (name: string, text: string) => `<${name}>${escapeHtml(text)}</${name}>`;
   switch (block.type) {
     case "heading":
@@ -46,11 +46,11 @@ function blockHtml(block: Block): string {
 }
 
 /** The report without its pictures. */
-export function toMarkdown(blocks: readonly Block[]): string {
+export function toMarkdown(blocks: readonly ReportBlock[]): string {
   return `${blocks.flatMap(blockMarkdown).join("\n\n")}\n`;
 }
 
-function blockMarkdown(block: Block): string[] {
+function blockMarkdown(block: ReportBlock): string[] {
   switch (block.type) {
     case "heading":
       return [`${"#".repeat(block.level)} ${escapeMarkdown(block.text)}`];

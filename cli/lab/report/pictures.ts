@@ -1,5 +1,5 @@
 import { IDS } from "../harness/harness.ts";
-import type { Phase } from "../journal.ts";
+import type { RolePhase } from "../journal.ts";
 import { escapeHtml, shortened } from "../words.ts";
 import type { NodeResult } from "./result.ts";
 
@@ -14,10 +14,10 @@ const CHARACTER = 7;
 const LOG_COLUMNS = 9;
 const TICKS = 6;
 
-type Look = "solid" | "outlined" | "dashed";
+type LineStyle = "solid" | "outlined" | "dashed";
 
 /** A row for each node, with what it was at each moment. */
-export function timelinePicture(timeline: readonly Phase[], fromMs: number, toMs: number): string {
+export function timelinePicture(timeline: readonly RolePhase[], fromMs: number, toMs: number): string {
   const spanMs = Math.max(1, toMs - fromMs);
   const xOf = (ms: number) =>
     Math.round(LEFT + (WIDTH - LEFT - 1) * Math.min(1, Math.max(0, (ms - fromMs) / spanMs)));
@@ -69,7 +69,7 @@ function box(
   row: number,
   width: number,
   term: number | null,
-  look: Look,
+  look: LineStyle,
   names: readonly string[],
 ): string {
   const colour = (term && TERM_COLOURS[term % TERM_COLOURS.length]) || GREY;

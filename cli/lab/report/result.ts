@@ -1,6 +1,6 @@
-import type { Line, Phase } from "../journal.ts";
+import type { Line, RolePhase } from "../journal.ts";
 import type { RuleName } from "../rules.ts";
-import type { Entry } from "../status.ts";
+import type { LabEntry } from "../status.ts";
 
 /** The result of a lab as plain data, which `--json` prints. Times are milliseconds since the nodes were started. */
 export interface LabResult {
@@ -13,7 +13,7 @@ export interface LabResult {
   readonly notes: readonly string[];
   readonly leaders: readonly { readonly term: number; readonly node: string; readonly atMs: number }[];
   readonly scenarios: readonly ScenarioResult[];
-  readonly timeline: readonly Phase[];
+  readonly timeline: readonly RolePhase[];
 }
 
 export interface ScenarioResult {
@@ -39,7 +39,7 @@ export interface Failure {
   readonly hint: string;
 }
 
-export interface NodeResult extends Pick<Phase, "id" | "state" | "term"> {
+export interface NodeResult extends Pick<RolePhase, "id" | "state" | "term"> {
   readonly commitIndex: number | null;
-  readonly log: readonly (Entry & { readonly index: number; readonly isCommitted: boolean })[] | null;
+  readonly log: readonly (LabEntry & { readonly index: number; readonly isCommitted: boolean })[] | null;
 }

@@ -1,7 +1,7 @@
 import { RECEIPT_KEYS } from "../../own-keys.ts";
 import type { Session } from "../../store/locks/lock-sessions.ts";
 import { isSessionId } from "../../store/locks/session-command.ts";
-import type { Step } from "../../store/locks/transaction.ts";
+import type { TransactionStep } from "../../store/locks/transaction.ts";
 import { isOfPrefix, isRead } from "../../store/locks/transaction.ts";
 import type { HttpContext, RoutedRequest } from "../context.ts";
 import { requestOptions } from "../parameters.ts";
@@ -26,7 +26,7 @@ export async function ownSession(
 export async function checkRights(
   context: HttpContext,
   request: RoutedRequest,
-  steps: readonly Pick<Step, "verb" | "key" | "session">[],
+  steps: readonly Pick<TransactionStep, "verb" | "key" | "session">[],
 ): Promise<void> {
   const { access } = request;
   if (access.rights.hasAll) return;

@@ -1,6 +1,6 @@
 import { joinBytes } from "../../join-bytes.ts";
 import type { Backup } from "../../node/api.ts";
-import type { NodeContext, RouteHandler } from "../context.ts";
+import type { RouteContext, RouteHandler } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import type { Pacer } from "../pacer.ts";
 import { flag, requestOptions } from "../parameters.ts";
@@ -13,7 +13,7 @@ const PIECE_BYTES = 128 << 10;
 const BYTES_PER_STEP = 4 << 10;
 
 /** GET /v1/backup: a consistent copy of the node's data, made as the client takes it. For nodes that give one. */
-export function backupRoute({ node, host, pacer }: NodeContext): RouteHandler {
+export function backupRoute({ node, host, pacer }: RouteContext): RouteHandler {
   return async (request) => {
     const options = { ...requestOptions(request), stale: flag(request, "stale") };
     const backup = await node.backup!(options);

@@ -1,19 +1,19 @@
-import type { NodeContext, RoutedRequest, RouteHandler } from "../context.ts";
+import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { requestOptions } from "../parameters.ts";
 import { jsonReply } from "../reply.ts";
 
 /** GET /v1/members: all members, as the leader sees them. Any node answers. */
-export function membersRoute(context: NodeContext): RouteHandler {
+export function membersRoute(context: RouteContext): RouteHandler {
   return (request) => answer(context, request, null);
 }
 
 /** DELETE /v1/members/ID: answers once the member has been removed, with those that are left. */
-export function removeMemberRoute(context: NodeContext): RouteHandler {
+export function removeMemberRoute(context: RouteContext): RouteHandler {
   return (request) => answer(context, request, request.params.id ?? "");
 }
 
-async function answer({ node, host }: NodeContext, request: RoutedRequest, remove: string | null) {
+async function answer({ node, host }: RouteContext, request: RoutedRequest, remove: string | null) {
   if (node.members === undefined) throw httpError(501, "no-members", "this node does not tell its members");
   return jsonReply(host, await node.members(remove, requestOptions(request).timeoutMs));
 }

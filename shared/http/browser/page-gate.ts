@@ -3,7 +3,7 @@ import type { HttpRequest } from "../request.ts";
 import type { PageRules } from "./page-rules.ts";
 import { admitPage } from "./page-rules.ts";
 
-type Handler<Asked extends HttpRequest> = (request: Asked) => Promise<Response>;
+type GatedHandler<Asked extends HttpRequest> = (request: Asked) => Promise<Response>;
 
 /**
  * Puts the rules for web pages in front of a handler. Nothing of a refused request is carried out; `refuse` answers it,
@@ -12,9 +12,9 @@ type Handler<Asked extends HttpRequest> = (request: Asked) => Promise<Response>;
 export function behindPageRules<Asked extends HttpRequest>(
   host: HttpHost,
   rules: PageRules,
-  handler: Handler<Asked>,
+  handler: GatedHandler<Asked>,
   refuse: (request: Asked, error: unknown) => Response | Promise<Response>,
-): Handler<Asked> {
+): GatedHandler<Asked> {
   return async (request) => {
     let origin: string | null;
     try {

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { CommandOutcome, RequestOptions } from "../../node/api.ts";
 import { isRefusal, refusalError } from "../../refusal.ts";
-import type { NodeContext, RoutedRequest, RouteHandler } from "../context.ts";
+import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { requestOptions } from "../parameters.ts";
 import { publicError } from "../reply.ts";
 
@@ -9,23 +9,23 @@ import { publicError } from "../reply.ts";
  * Whether a failed command may have been carried out. `none`: certainly not, it may be sent again as it is. `unknown`:
  * it may have been, or may yet be.
  */
-type Outcome = "none" | "unknown";
+type WriteOutcome = "none" | "unknown";
 
 /** The bytes of the command that a request asks for, or the answer to a request that needs none. */
-type Prepared = Uint8Array | Response;
+type PreparedCommand = Uint8Array | Response;
 
 /**
  * A route whose requests are one command each, and so one entry of the log. `answer` tells what came of it. Every error
  * says whether the command may have been carried out.
  */
 export function clientCommand(
-  { node }: NodeContext,
+  { node }: RouteContext,
   schema: number,
-  prepare: (request: RoutedRequest, options: RequestOptions) => Prepared | Promise<Prepared>,
+  prepare: (request: RoutedRequest, options: RequestOptions) => PreparedCommand | Promise<PreparedCommand>,
   answer: (outcome: CommandOutcome) => Response | Promise<Response>,
 ): RouteHandler {
   return async (request) => {
-    let outcome: Outcome = "none";
+    let outcome: WriteOutcome = "none";
     try {
       const options = requestOptions(request);
       const prepared = prepare(request, options);
@@ -43,7 +43,7 @@ export function clientCommand(
 }
 
 /** Every 5xx says whether the command may have been carried out; what the node itself says of it goes first. */
-function withOutcome(error: unknown, outcome: Outcome): RaftLiteError {
+function withOutcome(error: unknown, outcome: WriteOutcome): RaftLiteError {
   const known = publicError(error);
   if (known.status < 500 || "outcome" in known.details) return known;
   const details = { ...known.details, outcome };

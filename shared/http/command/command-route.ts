@@ -3,14 +3,14 @@ import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { showValue } from "../../store/commands/results.ts";
 import { acceptCommand } from "../../store/commands/text-commands.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
-import type { HttpContext, NodeContext, RoutedRequest, RouteHandler } from "../context.ts";
+import type { HttpContext, RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
 import { badField, bodyText, kindOf, parseObject } from "../json.ts";
 import { refuseStrayFields, refuseStrayParameters } from "../kv/write-guards.ts";
 import { jsonReply } from "../reply.ts";
 import { clientCommand } from "./client-command.ts";
 
-type Body = Readonly<Record<string, unknown>>;
+type CommandBody = Readonly<Record<string, unknown>>;
 
 const COMMAND: GuardPlace = { reads: [], advice: "a command's condition is in its text, as in CAS x 5 6" };
 
@@ -31,7 +31,7 @@ export function commandRoute(context: HttpContext): RouteHandler {
 
 /** POST /command where the state machine is another one than the key-value store: every text is a command to commit. */
 export function textCommandRoute(
-  context: NodeContext,
+  context: RouteContext,
   acceptText: (text: string) => Uint8Array,
 ): RouteHandler {
   return textRoute(context, async (request) => {
@@ -41,17 +41,17 @@ export function textCommandRoute(
   });
 }
 
-function refuseGuards(request: RoutedRequest, body: Body): void {
+function refuseGuards(request: RoutedRequest, body: CommandBody): void {
   refuseStrayParameters(request, COMMAND);
   refuseStrayFields(body, COMMAND);
 }
 
-function textRoute(context: NodeContext, prepare: Parameters<typeof clientCommand>[2]): RouteHandler {
+function textRoute(context: RouteContext, prepare: Parameters<typeof clientCommand>[2]): RouteHandler {
   return clientCommand(context, TEXT_SCHEMA, prepare, (outcome) => answer(context, outcome));
 }
 
 function answer(
-  { host }: NodeContext,
+  { host }: RouteContext,
   { ordinal, term, leader, result = null }: ReadPoint & { readonly result: unknown },
 ): Response {
   return jsonReply(host, { ok: true, index: ordinal, term, leader, result });
@@ -59,10 +59,10 @@ function answer(
 
 /** The one command in the body, under either of its names. `example`: a right body, shown in the error. */
 async function readCommand(
-  context: NodeContext,
+  context: RouteContext,
   request: RoutedRequest,
   example: string,
-): Promise<{ readonly text: string; readonly body: Body }> {
+): Promise<{ readonly text: string; readonly body: CommandBody }> {
   const body = parseObject(await withBody(context, request, bodyText), example);
   const names = ["cmd", "command"].filter((name) => Object.hasOwn(body, name));
   const name = names[0];

@@ -1,4 +1,4 @@
-import type { Step, TransactionResult } from "../../store/locks/transaction.ts";
+import type { TransactionStep, TransactionResult } from "../../store/locks/transaction.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../store/locks/transaction.ts";
 import { checkRights } from "../access/session-access.ts";
 import { clientCommand } from "../command/client-command.ts";
@@ -30,7 +30,7 @@ export function conditionalPutRoute(context: HttpContext): RouteHandler {
   });
 }
 
-function conditionOf(request: RoutedRequest): Pick<Step, "verb" | "session"> {
+function conditionOf(request: RoutedRequest): Pick<TransactionStep, "verb" | "session"> {
   const given = ["cas", "acquire", "release"].filter((name) => parameter(request, name) !== undefined);
   const [name = "cas"] = given;
   if (given.length > 1) throw badParameter(name, `Conflicting flags: ${given.join(" and ")}`);

@@ -1,5 +1,5 @@
 import { commitUnknownError } from "../../node/requests/refusals.ts";
-import { UNLISTED_SCHEMA } from "../../storage/entry.ts";
+import { SESSION_SCHEMA } from "../../storage/entry.ts";
 import type { Session } from "../../store/locks/lock-sessions.ts";
 import { encodeSessionCommand, isSessionId } from "../../store/locks/session-command.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
@@ -33,7 +33,7 @@ export function createSessionRoute(context: LockContext): RouteHandler {
       return encodeSessionCommand({ type: "create", session });
     };
     const prepare = () => withBody(context, request, encode);
-    return clientCommand(context, UNLISTED_SCHEMA, prepare, () => jsonReply(context.host, { ID: id }))(
+    return clientCommand(context, SESSION_SCHEMA, prepare, () => jsonReply(context.host, { ID: id }))(
       request,
     );
   };
@@ -49,7 +49,7 @@ export function destroySessionRoute(context: LockContext): RouteHandler {
       return answer();
     return isSessionId(id) ? encodeSessionCommand({ type: "destroy", id }) : answer();
   };
-  return clientCommand(context, UNLISTED_SCHEMA, prepare, answer);
+  return clientCommand(context, SESSION_SCHEMA, prepare, answer);
 }
 
 /** PUT /v1/session/renew/ID. It puts nothing into the log. */

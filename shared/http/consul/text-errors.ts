@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { printable } from "../../printable.ts";
-import type { NodeContext, RouteHandler } from "../context.ts";
+import type { RouteContext, RouteHandler } from "../context.ts";
 import { headersOf } from "../reply.ts";
 import { withRetryStatus } from "./retry-status.ts";
 
@@ -15,7 +15,7 @@ const CONSUL_WORDS: Readonly<Record<string, string>> = {
  * Answers a route's errors in text, as Consul does: its clients know an error by its status and first words. `code` and
  * `outcome` are in the headers `raft-code` and `raft-outcome`.
  */
-export function withTextErrors({ node, host }: NodeContext, route: RouteHandler): RouteHandler {
+export function withTextErrors({ node, host }: RouteContext, route: RouteHandler): RouteHandler {
   return async (request) => {
     try {
       return await route(request);

@@ -2,7 +2,7 @@ import { fromBase64 } from "../../base64.ts";
 import type { RequestOptions } from "../../node/api.ts";
 import { quote } from "../../store/commands/quote.ts";
 import { FLAGS_RANGE, parseFlags } from "../../store/flags.ts";
-import type { Step, TransactionResult } from "../../store/locks/transaction.ts";
+import type { TransactionStep, TransactionResult } from "../../store/locks/transaction.ts";
 import {
   checkSteps,
   encodeTransaction,
@@ -60,7 +60,7 @@ export function transactionRoute(context: LockContext): RouteHandler {
   );
 }
 
-interface Outcome {
+interface TransactionOutcome {
   readonly result: TransactionResult;
   /** A client that waits for changes after this index misses none. */
   readonly index: number;
@@ -68,7 +68,7 @@ interface Outcome {
   readonly isStale?: boolean;
 }
 
-async function read(context: LockContext, steps: readonly Step[]): Promise<Outcome> {
+async function read(context: LockContext, steps: readonly TransactionStep[]): Promise<TransactionOutcome> {
   const { store, pacer } = context;
   // The result is of some moment from now on.
   const index = currentIndex(context);
@@ -88,7 +88,7 @@ async function read(context: LockContext, steps: readonly Step[]): Promise<Outco
 
 async function answer(
   context: LockContext,
-  { result: { rows, errors, token }, index, isWrite, isStale }: Outcome,
+  { result: { rows, errors, token }, index, isWrite, isStale }: TransactionOutcome,
 ): Promise<Response> {
   const { host, pacer } = context;
   const headers = { "content-type": JSON_TYPE, ...readHeaders(context, index, isStale) };
@@ -111,7 +111,7 @@ async function answer(
   return host.respond(body, { status: 200, headers: done });
 }
 
-function parseSteps(text: string): Step[] {
+function parseSteps(text: string): TransactionStep[] {
   const list = parseArray(text, EXAMPLE);
   if (list.length > MAX_STEPS) {
     const message = `Transaction contains too many operations (${list.length} > ${MAX_STEPS})`;
@@ -122,7 +122,7 @@ function parseSteps(text: string): Step[] {
   return steps;
 }
 
-function parseStep(operation: unknown, position: number): Step {
+function parseStep(operation: unknown, position: number): TransactionStep {
   const what = `operation ${position}`;
   const outer = new AnyCase(operation, what);
   const kv = outer.get("KV");

@@ -9,14 +9,14 @@ import type { ReadRequest } from "./kv-parameters.ts";
 import { isList } from "./kv-parameters.ts";
 import { kvProblem, kvReply, rawReply, readHeaders, rowText } from "./kv-reply.ts";
 
-type Body = Uint8Array | ReadableStream<Uint8Array>;
+type ResponseBody = Uint8Array | ReadableStream<Uint8Array>;
 
 const encoder = new TextEncoder();
 
 /** What the store holds for a read. */
-interface Found {
+interface FoundKeys {
   /** null: there is nothing to show. */
-  readonly body: Body | string | null;
+  readonly body: ResponseBody | string | null;
   /** Of the one key that was found. */
   readonly modifyIndex?: number;
 }
@@ -30,7 +30,7 @@ export function answerOne(context: HttpContext, asked: ReadRequest): Response {
 export function pacedAnswers(context: HttpContext): (asked: ReadRequest) => Promise<Response> {
   const { store, pacer } = context;
   /** A change wakes all readers of a key or a prefix, and all of them ask for the same: they get the same bytes. */
-  let newest: { readonly what: string; readonly found: Found } | null = null;
+  let newest: { readonly what: string; readonly found: FoundKeys } | null = null;
 
   return async (asked) => {
     await pacer.turn();
@@ -39,7 +39,7 @@ export function pacedAnswers(context: HttpContext): (asked: ReadRequest) => Prom
   };
 
   /** Ends the pacer's turn, also when the store throws. */
-  function find(asked: ReadRequest): Found {
+  function find(asked: ReadRequest): FoundKeys {
     const { key, form } = asked;
     let what: string;
     let items: JsonItems | undefined;
@@ -55,25 +55,27 @@ export function pacedAnswers(context: HttpContext): (asked: ReadRequest) => Prom
     return keep(what, { body: jsonArrayBody(items, pacer) });
   }
 
-  function keep(what: string, made: Found): Found {
+  function keep(what: string, made: FoundKeys): FoundKeys {
     const found = typeof made.body === "string" ? { ...made, body: encoder.encode(made.body) } : made;
     if (!(found.body instanceof ReadableStream)) newest = { what, found };
     return found;
   }
 }
 
-function findOne({ store }: HttpContext, { key, form }: ReadRequest): Found {
+function findOne({ store }: HttpContext, { key, form }: ReadRequest): FoundKeys {
   const found = store.get(key);
   if (found === null) return { body: null };
   const body = form.type === "raw" ? found.value : `[${rowText({ key, ...found }, store.hasLocks)}]`;
   return { body, modifyIndex: found.modifyRevision };
 }
 
-function reply(context: HttpContext, asked: ReadRequest, { body, modifyIndex }: Found): Response {
+function reply(context: HttpContext, asked: ReadRequest, { body, modifyIndex }: FoundKeys): Response {
   const { key, form, isStale } = asked;
   const headers = readHeaders(context, readIndex(context, asked, modifyIndex), isStale);
   if (body !== null)
-    return form.type === "raw" ? rawReply(context, body as Body, headers) : kvReply(context, body, headers);
+    return form.type === "raw"
+      ? rawReply(context, body as ResponseBody, headers)
+      : kvReply(context, body, headers);
   // As in Consul the empty prefix always has a list of keys.
   if (form.type === "keys" && key === "") return kvReply(context, "[]", headers);
   const ofList = key === "" ? "there are no keys" : `no key begins with ${quote(key)}`;
@@ -82,7 +84,7 @@ function reply(context: HttpContext, asked: ReadRequest, { body, modifyIndex }: 
 }
 
 /** Sending finished text is work, too. */
-function stepsToSend(body: Found["body"] | undefined): number {
+function stepsToSend(body: FoundKeys["body"] | undefined): number {
   return 8 + (body instanceof Uint8Array ? Math.floor(body.length / 2048) : 0);
 }
 

@@ -14,14 +14,14 @@ export const BATCH_QUERY: GuardPlace = { reads: [], isBatch: true, advice };
 const BATCH: GuardPlace = { ...BATCH_QUERY, reads: ["atomic"] };
 const OPERATION: GuardPlace = { ...BATCH_QUERY, reads: ["cas"] };
 
-type ReadOperation = Operation | TextPut;
-type Fields = Readonly<Record<string, unknown>>;
+type ParsedOperation = Operation | TextPut;
+type OperationFields = Readonly<Record<string, unknown>>;
 
 /**
  * Reads the body of POST /v1/kv. Throws `bad-json` and `bad-field` 400; for a fault in one operation,
  * `details.operation` is its position, from 0. `encodeOperations` checks the limits of keys, numbers and counts.
  */
-export function parseBatch(text: string): Batch<ReadOperation> {
+export function parseBatch(text: string): Batch<ParsedOperation> {
   const body = parseObject(text, EXAMPLE);
   refuseStrayFields(body, BATCH);
   const { ops, atomic } = body;
@@ -33,11 +33,11 @@ export function parseBatch(text: string): Batch<ReadOperation> {
   return { atomic: atomic === true, operations: ops.map(parseOperation) };
 }
 
-function parseOperation(op: unknown, position: number): ReadOperation {
+function parseOperation(op: unknown, position: number): ParsedOperation {
   if (typeof op !== "object" || op === null || Array.isArray(op)) {
     throw bad(`operation ${position} must be an object, not ${kindOf(op)}; send e.g. ${EXAMPLE}`, position);
   }
-  const fields = op as Fields;
+  const fields = op as OperationFields;
   const isPut = fields.put !== undefined;
   if (isPut === (fields.delete !== undefined)) {
     const found = isPut ? "both" : "neither";
@@ -48,20 +48,20 @@ function parseOperation(op: unknown, position: number): ReadOperation {
   return isPut ? parsePut(fields, position) : parseDelete(fields, position);
 }
 
-function parsePut(fields: Fields, position: number): ReadOperation {
+function parsePut(fields: OperationFields, position: number): ParsedOperation {
   refuse(fields, ["recurse"], "put", position);
   const key = text(fields, "put", position);
   const cas = number(fields, "cas", position);
   if (typeof fields.flags !== "bigint") {
     const flags = number(fields, "flags", position) ?? 0;
-    return { type: "put", key, value: value(fields, position), flags, cas } as ReadOperation;
+    return { type: "put", key, value: value(fields, position), flags, cas } as ParsedOperation;
   }
   const wide = parseFlags(String(fields.flags));
   if (wide === null) throw bad(`operation ${position}: "flags" is not ${FLAGS_RANGE}`, position);
-  return { type: "put", key, value: value(fields, position), ...wide, cas } as ReadOperation;
+  return { type: "put", key, value: value(fields, position), ...wide, cas } as ParsedOperation;
 }
 
-function parseDelete(fields: Fields, position: number): Operation {
+function parseDelete(fields: OperationFields, position: number): Operation {
   refuse(fields, ["value", "base64", "flags"], "delete", position);
   const key = text(fields, "delete", position);
   const cas = number(fields, "cas", position);
@@ -72,7 +72,7 @@ function parseDelete(fields: Fields, position: number): Operation {
   return { type: "delete", key, recurse: recurse === true, cas };
 }
 
-function value(fields: Fields, position: number): string | Uint8Array {
+function value(fields: OperationFields, position: number): string | Uint8Array {
   const hasText = fields.value !== undefined;
   if (hasText === (fields.base64 !== undefined)) {
     const found = hasText ? "both" : "neither";
@@ -89,7 +89,7 @@ function value(fields: Fields, position: number): string | Uint8Array {
 }
 
 /** Refuses fields of the other kind of operation. To ignore one would do something that the client did not mean. */
-function refuse(fields: Fields, names: readonly string[], type: string, position: number): void {
+function refuse(fields: OperationFields, names: readonly string[], type: string, position: number): void {
   for (const name of names) {
     if (fields[name] !== undefined) {
       throw bad(`operation ${position}: "${name}" does not belong to a ${type}`, position);
@@ -97,14 +97,14 @@ function refuse(fields: Fields, names: readonly string[], type: string, position
   }
 }
 
-function text(fields: Fields, name: string, position: number): string {
+function text(fields: OperationFields, name: string, position: number): string {
   const own = fields[name];
   if (typeof own === "string") return own;
   throw wrongKind(position, name, "a string", own);
 }
 
 /** null when it is not there. Its range is judged where the operation is encoded. */
-function number(fields: Fields, name: string, position: number): number | null {
+function number(fields: OperationFields, name: string, position: number): number | null {
   const own = fields[name];
   if (own === undefined) return null;
   if (typeof own === "number") return own;

@@ -3,7 +3,7 @@ import { checkKey } from "../../store/keys.ts";
 import type { Access } from "../access/access.ts";
 import type { HttpContext, RouteHandler, StoreReader } from "../context.ts";
 import { idleSteps, jsonArrayBody } from "../json-array.ts";
-import type { FoundKey } from "../observe/observe-reply.ts";
+import type { KeySearchItem } from "../observe/observe-reply.ts";
 import { parameter } from "../parameters.ts";
 import { freshReply, jsonText } from "../reply.ts";
 
@@ -29,7 +29,7 @@ function* previews(store: StoreReader, search: string, access: Access): Generato
   let searched = 0;
   for (const key of candidates(store, search, access)) {
     if (++searched > MOST_SEARCHED || (key !== null && ++found > MOST_FOUND)) {
-      yield jsonText("more" satisfies FoundKey);
+      yield jsonText("more" satisfies KeySearchItem);
       return;
     }
     const stored = key === null ? null : store.get(key);
@@ -40,7 +40,7 @@ function* previews(store: StoreReader, search: string, access: Access): Generato
     const { value, flags, exactFlags, modifyRevision: modifyIndex } = stored;
     const shown = value.length > MOST_VALUE_BYTES ? null : showValue(value);
     const text = typeof shown === "string" ? shown : null;
-    const preview: FoundKey = { key, value: text, bytes: value.length, flags, exactFlags, modifyIndex };
+    const preview: KeySearchItem = { key, value: text, bytes: value.length, flags, exactFlags, modifyIndex };
     yield jsonText(preview);
     yield* idleSteps(STEPS_PER_VALUE);
   }

@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { Metric, MetricFamily } from "../../node/api.ts";
 import { gauge } from "../../node/observe/metrics.ts";
-import type { NodeContext, RouteHandler, StoreReader } from "../context.ts";
+import type { RouteContext, RouteHandler, StoreReader } from "../context.ts";
 import type { Pacer } from "../pacer.ts";
 
 const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
@@ -9,7 +9,7 @@ const LOCKS_PER_TURN = 256;
 
 /** GET /metrics. */
 export function metricsRoute(
-  { node, host, pacer }: NodeContext,
+  { node, host, pacer }: RouteContext,
   store: StoreReader | null,
   certificateEndsAt?: () => number,
 ): RouteHandler {

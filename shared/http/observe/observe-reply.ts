@@ -14,7 +14,7 @@ export interface HostFacts {
 }
 
 /** GET /v1/observe. A node of the first release gives its status alone. */
-export interface Look extends NodeStatus, HostFacts {
+export interface ObserveReply extends NodeStatus, HostFacts {
   readonly observed?: Observation;
   /** Changes whenever `log` does. A caller that sends it back gets an empty `log` as long as it is the same. */
   readonly logMark?: string;
@@ -41,7 +41,7 @@ export interface SeenLock {
 }
 
 /** An item of GET /v1/observe/keys. The list ends with `"more"` where not all keys were looked at. */
-export type FoundKey = KeyPreview | "more";
+export type KeySearchItem = KeyPreview | "more";
 
 export interface KeyPreview {
   readonly key: string;

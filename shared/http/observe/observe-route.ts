@@ -1,12 +1,12 @@
 import type { LogLine } from "../../node/api.ts";
 import { quote } from "../../store/commands/quote.ts";
-import type { NodeContext, RoutedRequest, RouteHandler, StoreReader } from "../context.ts";
+import type { RouteContext, RoutedRequest, RouteHandler, StoreReader } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { idleSteps, jsonArrayBody } from "../json-array.ts";
 import { badValue, parameter } from "../parameters.ts";
 import { freshReply, jsonText } from "../reply.ts";
 import { seenLocks } from "./observe-locks.ts";
-import type { HostFacts, Look } from "./observe-reply.ts";
+import type { HostFacts, ObserveReply } from "./observe-reply.ts";
 
 /** The page asks five times a second, so an answer stays small even when clients write long commands. */
 const LOG_LINES = 50;
@@ -15,8 +15,8 @@ const STEPS_PER_LINE = 32;
 const RELAY_TIMEOUT_MS = 1500;
 
 /** GET /v1/observe: all that the page shows of one node. It wakes no quiet cluster. */
-export function lookRoute(
-  context: NodeContext,
+export function observeRoute(
+  context: RouteContext,
   store: StoreReader | null,
   facts: HostFacts = {},
 ): RouteHandler {
@@ -34,7 +34,7 @@ export function lookRoute(
     const logMark = marks.join(".");
     const locks =
       status.state === "Leader" && store?.hasLocks ? seenLocks(node, store, request.access) : null;
-    const look: Omit<Look, "log"> = {
+    const look: Omit<ObserveReply, "log"> = {
       ...status,
       ...facts,
       ...(!request.access.rights.hasAll && { chaos: [] }),
@@ -62,7 +62,7 @@ function* shortLines(log: Iterable<LogLine>): Generator<string | null, void> {
  * Asks another member for a browser that does not reach it, as on EC2 or through a tunnel. Only members' addresses are called,
  * and with the caller's own token.
  */
-async function relay({ node, host }: NodeContext, id: string, request: RoutedRequest): Promise<Response> {
+async function relay({ node, host }: RouteContext, id: string, request: RoutedRequest): Promise<Response> {
   const peer = node.status(0).raft.peers.find((one) => one.id === id);
   if (peer === undefined) throw httpError(404, "unknown-member", `there is no member ${quote(id)}`);
   const query = new URLSearchParams(request.parameters);

@@ -1,12 +1,12 @@
 import type { LogLine } from "../../node/api.ts";
-import type { NodeContext, RouteHandler } from "../context.ts";
+import type { RouteContext, RouteHandler } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { jsonArrayBody } from "../json-array.ts";
 import { logLimit } from "../parameters.ts";
 import { JSON_TYPE, jsonReply, jsonText } from "../reply.ts";
 
 /** GET /status: one snapshot, the lab's seven fields first and in the lab's order. */
-export function statusRoute({ node, host, pacer }: NodeContext): RouteHandler {
+export function statusRoute({ node, host, pacer }: RouteContext): RouteHandler {
   return async (request) => {
     const limit = logLimit(request);
     const status = node.picture?.(limit) ?? node.status(limit);
@@ -27,7 +27,7 @@ function* lines(log: Iterable<LogLine>): Generator<string | null, void> {
 }
 
 /** GET /v1/status/leader, as Consul: the leader's address, "" when none is known. */
-export function leaderRoute({ node, host }: NodeContext): RouteHandler {
+export function leaderRoute({ node, host }: RouteContext): RouteHandler {
   return () => {
     const { leader } = node.addresses();
     return jsonReply(host, leader === null ? "" : withoutScheme(leader));
@@ -35,7 +35,7 @@ export function leaderRoute({ node, host }: NodeContext): RouteHandler {
 }
 
 /** GET /v1/status/peers, as Consul: every member's address, this node's too. */
-export function peersRoute({ node, host }: NodeContext): RouteHandler {
+export function peersRoute({ node, host }: RouteContext): RouteHandler {
   return () => jsonReply(host, node.addresses().peers.map(withoutScheme));
 }
 
@@ -48,7 +48,7 @@ function certificateWarning(endsAt: number | undefined): { readonly certificateE
 }
 
 /** GET /health: for load balancers, and for tools that replace machines. */
-export function healthRoute({ node, host }: NodeContext, certificateEndsAt?: () => number): RouteHandler {
+export function healthRoute({ node, host }: RouteContext, certificateEndsAt?: () => number): RouteHandler {
   return () => {
     const health = node.health();
     const warning = certificateWarning(certificateEndsAt?.());

@@ -4,9 +4,9 @@ import { sizeText } from "../../size-text.ts";
 import type { AwaitedPeer, NodeEvent } from "./events.ts";
 import { contradictionText, lostEntriesText, oldProgramText } from "./log-problem.ts";
 
-type Trace = NodeEvent["trace"];
+type LoggedTrace = NodeEvent["trace"];
 
-const DETAILS: ReadonlySet<Trace["type"]> = new Set([
+const DETAILS: ReadonlySet<LoggedTrace["type"]> = new Set([
   "appended",
   "committed",
   "configuration",
@@ -18,7 +18,7 @@ const DETAILS: ReadonlySet<Trace["type"]> = new Set([
 ]);
 
 /** Whether an event is shown with `--verbose` only. */
-export function isDetail(trace: Trace): boolean {
+export function isDetail(trace: LoggedTrace): boolean {
   // The lab's followers say nothing here: their line is the one that follows at once, "Apply".
   if (trace.type === "entry-committed") return !trace.leader;
   return trace.type === "vote-received" ? trace.preVote : DETAILS.has(trace.type);
@@ -38,11 +38,11 @@ const STEP_DOWN_CAUSES: Readonly<Record<StepDownCause, string>> = {
  * The line for one event at node `id`. The lab's words to the letter where the lab has a line for it; what a pre-vote
  * does never reads like an election.
  */
-export function logText(id: string, trace: Trace): string {
+export function logText(id: string, trace: LoggedTrace): string {
   return printable(rawText(id, trace));
 }
 
-function rawText(id: string, trace: Trace): string {
+function rawText(id: string, trace: LoggedTrace): string {
   const node = `[Node ${id}]`;
   const leader = `[Leader ${id}]`;
   switch (trace.type) {
@@ -148,7 +148,7 @@ export function shorten(cmd: string): string {
   return cmd.length <= LONGEST_COMMAND ? cmd : `${cmd.slice(0, LONGEST_COMMAND)}… (${cmd.length} characters)`;
 }
 
-function candidacyCause({ cause, leader }: Extract<Trace, { type: "candidacy-cause" }>): string {
+function candidacyCause({ cause, leader }: Extract<LoggedTrace, { type: "candidacy-cause" }>): string {
   const name = leader === null ? "The leader" : `Leader ${leader}`;
   switch (cause) {
     case "peer-lost":
@@ -160,14 +160,14 @@ function candidacyCause({ cause, leader }: Extract<Trace, { type: "candidacy-cau
   }
 }
 
-function diskText({ isFull, used, quota, free }: Extract<Trace, { type: "disk" }>): string {
+function diskText({ isFull, used, quota, free }: Extract<LoggedTrace, { type: "disk" }>): string {
   const sizes = `${sizeText(used)} of ${sizeText(quota)} used, ${sizeText(free)} free`;
   return isFull
     ? `The disk is nearly full (${sizes}): new values are refused`
     : `The disk has room for new values again (${sizes})`;
 }
 
-function portsText({ port, clientPort }: Extract<Trace, { readonly type: "started" }>): string {
+function portsText({ port, clientPort }: Extract<LoggedTrace, { readonly type: "started" }>): string {
   if (port === null) return "";
   return ` on port ${port}${clientPort === undefined ? "" : `, for clients on port ${clientPort}`}`;
 }

@@ -3,10 +3,10 @@ import type { Clock } from "../ports.ts";
 import type { NodeEvent } from "./events.ts";
 import { logText } from "./log-text.ts";
 
-type Trace = NodeEvent["trace"];
+type RecentTrace = NodeEvent["trace"];
 
 /** An event as GET /v1/observe tells it. */
-export type ToldEvent = Trace & {
+export type ToldEvent = RecentTrace & {
   /** From 1 in each start of the node. */
   readonly number: number;
   /** Milliseconds since the epoch, by the node's clock. */
@@ -18,7 +18,7 @@ export type ToldEvent = Trace & {
 const MOST_EVENTS = 300;
 
 /** These come with every command, or again and again while a fault lasts. They would push all others out. */
-const FREQUENT: ReadonlySet<Trace["type"]> = new Set([
+const FREQUENT: ReadonlySet<RecentTrace["type"]> = new Set([
   "appended",
   "committed",
   "entry-appended",

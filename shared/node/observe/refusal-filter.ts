@@ -1,6 +1,6 @@
 import type { NodeTrace } from "./events.ts";
 
-type Refusal = Extract<NodeTrace, { type: "refused" }>;
+type RefusedTrace = Extract<NodeTrace, { type: "refused" }>;
 
 /** A peer that is refused goes on asking; once a minute is enough to say so. */
 const SAY_AGAIN_AFTER_MS = 60_000;
@@ -12,7 +12,7 @@ export class RefusalFilter {
   /** When a refusal was last let through; oldest first. */
   readonly #saidAt = new Map<string, number>();
 
-  admit(refusal: Refusal, now: number): boolean {
+  admit(refusal: RefusedTrace, now: number): boolean {
     const key = JSON.stringify([refusal.code, refusal.peer, refusal.address]);
     const saidAt = this.#saidAt.get(key);
     if (saidAt !== undefined && now - saidAt < SAY_AGAIN_AFTER_MS) return false;

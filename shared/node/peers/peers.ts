@@ -7,20 +7,20 @@ import { logProblem } from "../observe/log-problem.ts";
 import { mintId } from "../ports.ts";
 import { PeerDirectory } from "./discovery/peer-directory.ts";
 import { FOREIGN_CLUSTER } from "./identity/peer-refusals.ts";
-import { PeerHistory } from "./identity/rollback-detector.ts";
+import { RollbackDetector } from "./identity/rollback-detector.ts";
 import { CommitWatch } from "./transport/commit-watch.ts";
 import { MajorityWatch } from "./transport/majority-watch.ts";
-import { PeerReach } from "./transport/peer-health.ts";
-import { Exchanges } from "./transport/peer-rpc.ts";
+import { PeerHealth } from "./transport/peer-health.ts";
+import { PeerRpc } from "./transport/peer-rpc.ts";
 
 /** What a node knows of its peers, and its exchanges with them. */
 export class Peers {
   readonly directory: PeerDirectory;
-  readonly history: PeerHistory;
-  readonly reach: PeerReach;
+  readonly history: RollbackDetector;
+  readonly reach: PeerHealth;
   readonly majority: MajorityWatch;
   readonly commits: CommitWatch;
-  readonly exchanges: Exchanges;
+  readonly exchanges: PeerRpc;
   readonly #context: NodeContext;
   /** The node was told to join, has data of a cluster, and does not know yet whether that is the same cluster. */
   #checksCluster: boolean;
@@ -28,12 +28,12 @@ export class Peers {
   constructor(context: NodeContext) {
     this.#context = context;
     this.#checksCluster = context.options.neverFounds === true && context.log.clusterId !== null;
-    this.history = new PeerHistory(context);
+    this.history = new RollbackDetector(context);
     this.directory = createDirectory(context, this.history);
-    this.reach = new PeerReach(context, this.directory);
+    this.reach = new PeerHealth(context, this.directory);
     this.majority = new MajorityWatch(context, this.directory, this.reach, this.history);
     this.commits = new CommitWatch(context, this.directory, this.reach);
-    this.exchanges = new Exchanges(context, this.directory, this.reach, this.history, this.commits);
+    this.exchanges = new PeerRpc(context, this.directory, this.reach, this.history, this.commits);
   }
 
   /** Throws `foreign-cluster` if this node was told to join another cluster than that of its data. */
@@ -96,7 +96,7 @@ function hasLeader({ raft, clock }: NodeContext): boolean {
   return contactAt !== null && contactAt + SILENT_TIMEOUTS * raft.electionTimeoutMs() > clock.now();
 }
 
-function createDirectory(context: NodeContext, history: PeerHistory): PeerDirectory {
+function createDirectory(context: NodeContext, history: RollbackDetector): PeerDirectory {
   const { options, log, runs, room } = context;
   // The first entry that is applied binds the store, and both are written together.
   if (log.applied > 0 && log.clusterId === null) throw damaged("meta", "key=clusterId", "the row is missing");

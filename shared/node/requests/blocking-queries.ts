@@ -18,7 +18,7 @@ interface Wait extends Due {
  *
  * A wait ends at once, but its client's code runs when the turn is over, which applies entries in one piece.
  */
-export class Waits {
+export class BlockingQueries {
   readonly #limit: number;
   readonly #waits = new DeadlineQueue<Wait>();
   readonly #counters = { started: 0, woken: 0 };

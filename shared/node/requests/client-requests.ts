@@ -12,12 +12,12 @@ import { DEFAULT_MAX_WAITS } from "../defaults.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import { unknownCommandError } from "../state-machine/common-version.ts";
-import { Waits } from "./blocking-queries.ts";
+import { BlockingQueries } from "./blocking-queries.ts";
 import { CommandRouter } from "./command-router.ts";
 import { LeaderTimers } from "./leader-timers.ts";
 import { MemberRequests } from "./member-requests.ts";
-import { Commands } from "./pending-proposals.ts";
-import { ClientReads } from "./read-index-queue.ts";
+import { PendingProposals } from "./pending-proposals.ts";
+import { ReadIndexQueue } from "./read-index-queue.ts";
 import {
   noDataError,
   notAMemberError,
@@ -29,7 +29,7 @@ import {
 } from "./refusals.ts";
 import { Renewals } from "./renewals.ts";
 import { UndecidedCommands } from "./undecided-commands.ts";
-import { NewerCommands } from "./version-gate.ts";
+import { VersionGate } from "./version-gate.ts";
 
 /** Commands and reads that may wait at one node at a time; more are refused with 429. */
 const MAX_WAITING = 10_000;
@@ -38,16 +38,16 @@ const DEFAULT_MAX_WAITING_BYTES = 64 << 20;
 const MAX_COMMAND_BYTES = (1 << 20) + (64 << 10);
 
 /** Takes in clients' requests, or refuses them at once. The loop's turns answer what was taken in. */
-export class Clients {
-  readonly commands: Commands;
-  readonly reads: ClientReads;
-  readonly waits: Waits;
+export class ClientRequests {
+  readonly commands: PendingProposals;
+  readonly reads: ReadIndexQueue;
+  readonly waits: BlockingQueries;
   readonly members: MemberRequests;
   readonly timers: LeaderTimers;
   readonly renewals: Renewals;
   readonly router: CommandRouter;
   readonly undecidedCommands: UndecidedCommands;
-  readonly newerCommands: NewerCommands;
+  readonly newerCommands: VersionGate;
   readonly #context: NodeContext;
   readonly #peers: Peers;
 
@@ -56,14 +56,14 @@ export class Clients {
     this.#peers = peers;
     const { id, options } = context;
     const whyNoLeader = () => peers.whyNoLeader();
-    this.commands = new Commands(id, null, whyNoLeader);
-    this.reads = new ClientReads(context.callBase, whyNoLeader);
-    this.waits = new Waits(options.maxWaits ?? DEFAULT_MAX_WAITS);
+    this.commands = new PendingProposals(id, null, whyNoLeader);
+    this.reads = new ReadIndexQueue(context.callBase, whyNoLeader);
+    this.waits = new BlockingQueries(options.maxWaits ?? DEFAULT_MAX_WAITS);
     this.members = new MemberRequests(context, peers);
     this.timers = new LeaderTimers(context, this.reads);
     this.renewals = new Renewals(context, peers, this.timers);
     this.router = new CommandRouter(context, peers, this);
-    this.newerCommands = new NewerCommands(context, this, peers);
+    this.newerCommands = new VersionGate(context, this, peers);
     this.undecidedCommands = new UndecidedCommands(context.tail, () => context.applier.applied);
   }
 

@@ -5,20 +5,20 @@ import type { Origin, Payload } from "../../storage/entry.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Forward, ForwardResult } from "../wire/messages.ts";
-import type { Waits } from "./blocking-queries.ts";
+import type { BlockingQueries } from "./blocking-queries.ts";
 import { outcomeOf } from "./open-calls.ts";
-import type { Commands } from "./pending-proposals.ts";
-import { Gathering } from "./proposal-batcher.ts";
-import type { ClientReads } from "./read-index-queue.ts";
+import type { PendingProposals } from "./pending-proposals.ts";
+import { ProposalBatcher } from "./proposal-batcher.ts";
+import type { ReadIndexQueue } from "./read-index-queue.ts";
 import { deposedError, overloadedError, STORAGE_FULL } from "./refusals.ts";
 import { UnappliedCommands } from "./unapplied-commands.ts";
 
 const BOOTS_PER_GENERATION = 2 ** 32;
 
 interface WaitingClients {
-  readonly commands: Commands;
-  readonly reads: ClientReads;
-  readonly waits: Waits;
+  readonly commands: PendingProposals;
+  readonly reads: ReadIndexQueue;
+  readonly waits: BlockingQueries;
 }
 
 type Proposed =
@@ -34,7 +34,7 @@ export class CommandRouter {
   readonly #context: NodeContext;
   readonly #peers: Peers;
   readonly #clients: WaitingClients;
-  readonly #gathering: Gathering;
+  readonly #gathering: ProposalBatcher;
   #routedAt = 0;
   #noticed: { readonly term: Term; readonly leader: NodeId | null; readonly leads: boolean } | null = null;
   #served: { readonly term: Term; readonly leader: NodeId } = { term: 0, leader: "" };
@@ -47,7 +47,7 @@ export class CommandRouter {
     this.#context = context;
     this.#peers = peers;
     this.#clients = clients;
-    this.#gathering = new Gathering(context, clients.commands);
+    this.#gathering = new ProposalBatcher(context, clients.commands);
   }
 
   /** When the commands that the last turn held back are to be sent. That time may have passed during the turn. */

@@ -1,13 +1,13 @@
 import type { LogIndex, Term } from "../../raft/types.ts";
 import type { Payload } from "../../storage/entry.ts";
-import { UNLISTED_SCHEMA } from "../../storage/entry.ts";
+import { SESSION_SCHEMA } from "../../storage/entry.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Timers } from "../state-machine/state-machine.ts";
 import type { Due } from "./deadline-queue.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
-import type { ClientReads } from "./read-index-queue.ts";
+import type { ReadIndexQueue } from "./read-index-queue.ts";
 
-interface Running extends Due {
+interface RunningTimer extends Due {
   readonly name: string;
 }
 
@@ -30,17 +30,17 @@ const PROPOSE_AGAIN_MS = 100;
  */
 export class LeaderTimers {
   readonly #context: NodeContext;
-  readonly #reads: ClientReads;
+  readonly #reads: ReadIndexQueue;
   /** The term in which this node runs them; 0: it does not. */
   #term: Term = 0;
   /** Without those whose expiry is in the log. */
-  readonly #running = new Map<string, Running>();
-  readonly #queue = new DeadlineQueue<Running>();
+  readonly #running = new Map<string, RunningTimer>();
+  readonly #queue = new DeadlineQueue<RunningTimer>();
   /** The last expiry. The next one waits until it is applied, so that thousands do not fall into one turn. */
   #proposed: LogIndex = 0;
   #confirmed: Confirmed[] = [];
 
-  constructor(context: NodeContext, reads: ClientReads) {
+  constructor(context: NodeContext, reads: ReadIndexQueue) {
     this.#context = context;
     this.#reads = reads;
   }
@@ -128,7 +128,7 @@ export class LeaderTimers {
     const { raft, tail, wallTime } = this.#context;
     const taken: string[] = [];
     const bytes = this.#timers!.expiry(this.#takeDue(now, taken));
-    const data: Payload = { time: tail.nextTime(wallTime), origin: null, schema: UNLISTED_SCHEMA, bytes };
+    const data: Payload = { time: tail.nextTime(wallTime), origin: null, schema: SESSION_SCHEMA, bytes };
     const result = raft.step({ type: "propose", proposals: [{ size: bytes.length, data }] }, now);
     if (result.accepted) this.#proposed = result.first;
     else for (const name of taken) this.#restart(name, PROPOSE_AGAIN_MS);

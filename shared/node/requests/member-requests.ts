@@ -13,7 +13,7 @@ import { noLeaderError } from "./refusals.ts";
 const ASK_EVERY_MS = 200;
 const CALLS_PER_START = 2 ** 24;
 
-interface Waiting {
+interface MemberRequest {
   /** The member that is to be removed; null: only the list is asked for. */
   readonly remove: NodeId | null;
   /** Its data directory, as the first answer has named it. */
@@ -25,7 +25,7 @@ interface Waiting {
 }
 
 /** What the leader says: the members, once what was asked for is done; or why it is not. */
-interface Answer {
+interface MembersAnswer {
   readonly members?: readonly MemberStatus[];
   /** The data directory that a repeated request is to name. */
   readonly storeId?: string;
@@ -41,7 +41,7 @@ interface Answer {
 export class MemberRequests {
   readonly #context: NodeContext;
   readonly #peers: Peers;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, MemberRequest>();
   #last: number;
 
   constructor(context: NodeContext, peers: Peers) {
@@ -103,7 +103,7 @@ export class MemberRequests {
     this.#settle(response.call, response, now);
   }
 
-  #settle(call: number, { members, storeId, problem }: Answer, now: number): void {
+  #settle(call: number, { members, storeId, problem }: MembersAnswer, now: number): void {
     const waiting = this.#waiting.get(call);
     if (waiting === undefined) return;
     const { remove, deadline, resolve, reject } = waiting;
@@ -119,7 +119,7 @@ export class MemberRequests {
     this.#waiting.delete(call);
   }
 
-  #decide({ remove, storeId }: Pick<Waiting, "remove" | "storeId">, now: number): Answer {
+  #decide({ remove, storeId }: Pick<MemberRequest, "remove" | "storeId">, now: number): MembersAnswer {
     const { raft } = this.#context;
     const { configuration } = raft;
     if (configuration === null) return { problem: null };

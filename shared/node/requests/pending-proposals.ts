@@ -14,7 +14,7 @@ import { SequenceMap } from "./sequence-map.ts";
  */
 
 /** Where the newest attempt stands. */
-type Attempt =
+type ProposalAttempt =
   | { readonly type: "none" }
   /** On its way to a leader, or taken by one that has not answered yet. */
   | { readonly type: "sent"; readonly call: number; readonly at: number }
@@ -28,7 +28,7 @@ export interface PendingCommand {
   readonly deadline: number;
   /** false: it is answered by a leader or not at all, never sent on. */
   readonly forward: boolean;
-  attempt: Attempt;
+  attempt: ProposalAttempt;
   /** Calls that may have brought it into a log, or may yet. */
   openCalls: readonly OpenCall[];
   /** It has been in this node's own log as leader. */
@@ -47,7 +47,7 @@ const refusalPauseMs = 20;
 /** `#unsent` is cleaned when it holds this many more answered commands than waiting ones. */
 const mostStale = 64;
 
-export class Commands {
+export class PendingProposals {
   readonly #node: NodeId;
   /** Of the origin of all commands. null: not known yet, so none may be sent (command-router.ts). */
   boot: number | null;

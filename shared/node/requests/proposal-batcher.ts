@@ -1,6 +1,6 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
-import type { Commands } from "./pending-proposals.ts";
+import type { PendingProposals } from "./pending-proposals.ts";
 
 /** With more commands or bytes waiting, groups are large anyway, and it is faster to have several under way. */
 const MOST_COMMANDS = 128;
@@ -18,16 +18,16 @@ const GATHER_MS = 5;
  * So new commands wait until the group before is applied, and then for as long as every turn brings more of them. The first
  * wait costs little, because a follower is sent one call with entries at a time. During the second one the leader is never idle.
  */
-export class Gathering {
+export class ProposalBatcher {
   readonly #context: NodeContext;
-  readonly #commands: Commands;
+  readonly #commands: PendingProposals;
   /** The last entry of the group before. null: it is applied, or no command has to wait for it. */
   #awaited: LogIndex | null = null;
   #until = Number.NEGATIVE_INFINITY;
   /** How many commands waited in the last turn. */
   #seen = 0;
 
-  constructor(context: NodeContext, commands: Commands) {
+  constructor(context: NodeContext, commands: PendingProposals) {
     this.#context = context;
     this.#commands = commands;
   }

@@ -9,14 +9,14 @@ import { noLeaderError } from "./refusals.ts";
  * late it is, and never for later ones.
  */
 
-interface PendingRead {
+interface QueuedRead {
   readonly deadline: number;
   readonly resolve: () => void;
   readonly reject: (error: RaftLiteError) => void;
 }
 
-interface Batch {
-  readonly reads: readonly PendingRead[];
+interface ReadBatch {
+  readonly reads: readonly QueuedRead[];
   /** null until the leader has confirmed. */
   readIndex: LogIndex | null;
 }
@@ -24,10 +24,10 @@ interface Batch {
 /** A leader that does not confirm within this time is asked again. */
 const confirmationPatienceMs = 500;
 
-export class ClientReads {
-  #waiting: PendingRead[] = [];
+export class ReadIndexQueue {
+  #waiting: QueuedRead[] = [];
   /** By the ids of their attempts, which rise. */
-  readonly #batches = new Map<number, Batch>();
+  readonly #batches = new Map<number, ReadBatch>();
   #nextId: number;
   #nextDeadline = Number.POSITIVE_INFINITY;
   #count = 0;
@@ -64,7 +64,7 @@ export class ClientReads {
     return Math.min(this.#nextDeadline, this.#askAgainAt);
   }
 
-  add(read: PendingRead): void {
+  add(read: QueuedRead): void {
     this.#waiting.push(read);
     this.#count++;
     this.#nextDeadline = Math.min(this.#nextDeadline, read.deadline);
@@ -125,13 +125,13 @@ export class ClientReads {
     for (const read of reads) read.reject(error);
   }
 
-  #putBack(readId: number, { reads }: Batch): void {
+  #putBack(readId: number, { reads }: ReadBatch): void {
     this.#batches.delete(readId);
     this.#waiting.push(...reads);
   }
 
-  #expireIn(reads: readonly PendingRead[], now: number, leader: NodeId | null): PendingRead[] {
-    const left: PendingRead[] = [];
+  #expireIn(reads: readonly QueuedRead[], now: number, leader: NodeId | null): QueuedRead[] {
+    const left: QueuedRead[] = [];
     for (const read of reads) {
       if (read.deadline > now) {
         left.push(read);

@@ -26,7 +26,7 @@ interface Pending extends Renewal, Due {
   readonly group: Set<Pending>;
 }
 
-interface Call {
+interface RenewalCall {
   readonly group: Set<Pending>;
   askAt: number;
   asked: NodeId | null;
@@ -40,7 +40,7 @@ export class Renewals {
   readonly #pending = new DeadlineQueue<Pending>();
   #unsent = new Set<Pending>();
   /** Those without an answer, by their numbers. */
-  readonly #calls = new Map<number, Call>();
+  readonly #calls = new Map<number, RenewalCall>();
   /** Each group is done when this entry is applied here. */
   readonly #answered = new Map<Set<Pending>, LogIndex>();
   #last: number;
@@ -98,7 +98,7 @@ export class Renewals {
     for (const [number, { group }] of this.#calls) if (group.size === 0) this.#calls.delete(number);
   }
 
-  #ask(leader: NodeId, call: number, { group }: Call): void {
+  #ask(leader: NodeId, call: number, { group }: RenewalCall): void {
     const { id } = this.#context;
     const timers = Array.from(group, ({ name }) => name);
     if (leader === id) this.#timers.renew(timers, (index) => this.recordAnswer(call, index));

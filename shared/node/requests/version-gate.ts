@@ -16,7 +16,7 @@ type Requests = Pick<NodeApi, "wait" | "execute">;
  * Clients' commands that came with a later level, or a later version of the state machine, than all members are known to run. If all do run it,
  * a new leader finds that out within moments: the commands wait for that, and are refused then.
  */
-export class NewerCommands {
+export class VersionGate {
   readonly #context: NodeContext;
   readonly #requests: Requests;
   readonly #peers: Peers;

@@ -7,7 +7,7 @@ import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import { readSnapshot } from "./snapshot.ts";
 
 /** A copy that begins once everything up to `index` is written. */
-interface Waiting {
+interface PendingBackup {
   readonly index: LogIndex;
   readonly term: Term;
   readonly resolve: (backup: Backup) => void;
@@ -17,7 +17,7 @@ interface Waiting {
 /** Gives copies of this node's data to clients. Each client reads one of its own, at its own pace. */
 export class Backups {
   readonly #context: NodeContext;
-  #waiting: Waiting[] = [];
+  #waiting: PendingBackup[] = [];
   readonly #open = new Set<Backup>();
 
   constructor(context: NodeContext) {
@@ -59,7 +59,7 @@ export class Backups {
   }
 
   /** An entry can be applied before this node has written it. Until then the stored log may have another one in its place. */
-  #isWritten({ index, term }: Waiting): boolean {
+  #isWritten({ index, term }: PendingBackup): boolean {
     const { log } = this.#context;
     return index <= log.applied || (index <= log.lastIndex && log.termAt(index) === term);
   }

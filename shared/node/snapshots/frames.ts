@@ -5,7 +5,7 @@ import { crc32c } from "../../storage/crc32c.ts";
 import type { LogStart } from "../../storage/log-start.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
-import { Fields, parseObject } from "../wire/fields.ts";
+import { MessageFields, parseObject } from "../wire/fields.ts";
 import { PackedReader, PackedWriter } from "../wire/packed.ts";
 import { readRows, writeRows } from "../wire/packed-rows.ts";
 
@@ -80,7 +80,7 @@ export class FrameWriter {
 }
 
 /** Puts frames together again from any parts of the bytes. Throws `snapshot-damaged`. */
-export class FrameReader {
+export class SnapshotFrameReader {
   #checksum = 0;
   /** The bytes of a frame that is not complete yet. */
   #parts: Uint8Array[] = [];
@@ -139,7 +139,7 @@ function readFrame(content: Uint8Array): Frame {
   throw damagedSnapshot("it has a part that this release does not know");
 }
 
-function readHead(fields: Fields): SnapshotHead {
+function readHead(fields: MessageFields): SnapshotHead {
   const format = fields.count("format");
   // Another format may have other fields. The caller refuses it by its number.
   if (format !== SNAPSHOT_FORMAT)
@@ -154,7 +154,7 @@ function readHead(fields: Fields): SnapshotHead {
   };
 }
 
-function readEnd(fields: Fields): SnapshotEnd {
+function readEnd(fields: MessageFields): SnapshotEnd {
   return {
     index: fields.count("index"),
     contained: fields.count("contained"),
@@ -166,7 +166,7 @@ function readEnd(fields: Fields): SnapshotEnd {
 }
 
 function readSchemaObject(value: unknown): SchemaObject {
-  const fields = Fields.of(value, "schema");
+  const fields = MessageFields.of(value, "schema");
   return {
     type: fields.text("type"),
     name: fields.text("name"),

@@ -5,7 +5,7 @@ import type { Configuration, LogIndex, NodeId } from "../../raft/types.ts";
 import { runSteps } from "../../run-steps.ts";
 import type { UncountedEntry } from "../../storage/entry.ts";
 import { COMMAND_KIND, entryOf } from "../../storage/entry-row.ts";
-import { recordTakenOver } from "../../storage/install-snapshot.ts";
+import { recordInstalledSnapshot } from "../../storage/install-snapshot.ts";
 import { rowsAfter } from "../../storage/log-pages.ts";
 import { NOT_COUNTED } from "../../storage/log-start.ts";
 import { LogStore } from "../../storage/log-store.ts";
@@ -60,7 +60,7 @@ export async function restoreBackup(
   // Makes all tables.
   openApplier(storage, LogStore.open(storage, identity), stateMachine);
   stateMachine.close?.();
-  await takeOver(storage, frames, cluster.clusterId, stateMachine);
+  await installSnapshot(storage, frames, cluster.clusterId, stateMachine);
   const log = LogStore.open(storage, identity);
   checkLevel(log);
   const applier = openApplier(storage, log, stateMachine);
@@ -73,7 +73,7 @@ export async function restoreBackup(
   await storage.sync();
 }
 
-async function takeOver(
+async function installSnapshot(
   storage: DurableStorage,
   frames: AsyncIterable<Frame>,
   clusterId: string,
@@ -101,7 +101,7 @@ async function takeOver(
     tables.replaceOwn(end!.tables, end!.schema);
     // With entries that are not applied there may be a later term than that of the last applied one.
     const { term } = sql.exec<{ term: number }>("SELECT max(term) AS term FROM entries").one();
-    recordTakenOver(sql, { ...end!, start, term, clusterId });
+    recordInstalledSnapshot(sql, { ...end!, start, term, clusterId });
   });
   while (storage.transactionSync(() => installSome(sql))) {
     if (++written % FRAMES_PER_SYNC === 0) await storage.sync();

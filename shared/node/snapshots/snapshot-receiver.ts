@@ -1,12 +1,12 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
-import { recordTakenOver } from "../../storage/install-snapshot.ts";
+import { recordInstalledSnapshot } from "../../storage/install-snapshot.ts";
 import { lackingSpaceText } from "../disk-quota.ts";
 import type { NodeContext } from "../node-context.ts";
-import type { Exchanges } from "../peers/transport/peer-rpc.ts";
+import type { PeerRpc } from "../peers/transport/peer-rpc.ts";
 import type { SnapshotPart } from "../wire/messages.ts";
 import type { Frame, SnapshotEnd, SnapshotHead } from "./frames.ts";
-import { damagedSnapshot, FrameReader, SNAPSHOT_FORMAT } from "./frames.ts";
+import { damagedSnapshot, SnapshotFrameReader, SNAPSHOT_FORMAT } from "./frames.ts";
 import { IncomingTables } from "./incoming-tables.ts";
 
 /** What is asked for at once. Less after a failed call, so that a part gets through a slow link in time. */
@@ -30,7 +30,7 @@ interface Reading {
   readonly from: NodeId;
   /** The end of this node's log when it began to read. */
   readonly lastIndex: LogIndex;
-  readonly frames: FrameReader;
+  readonly frames: SnapshotFrameReader;
   /** Its number at the sender; 0: not known yet. */
   number: number;
   offset: number;
@@ -54,9 +54,9 @@ interface Reading {
  *
  * A new leader gives another snapshot. Entries never change, so those that are there are kept, and only the others are read.
  */
-export class FetchedSnapshot {
+export class SnapshotReceiver {
   readonly #context: NodeContext;
-  readonly #exchanges: Exchanges;
+  readonly #exchanges: PeerRpc;
   readonly #tables: IncomingTables;
   #reading: Reading | null = null;
   #maxBytes = MOST_BYTES;
@@ -75,7 +75,7 @@ export class FetchedSnapshot {
   /** When the present rest is over; Infinity: there is none. */
   restsUntil = Number.POSITIVE_INFINITY;
 
-  constructor(context: NodeContext, exchanges: Exchanges) {
+  constructor(context: NodeContext, exchanges: PeerRpc) {
     this.#context = context;
     this.#exchanges = exchanges;
     const { storage, stateMachine } = context.options;
@@ -134,7 +134,7 @@ export class FetchedSnapshot {
     this.#reading = {
       from,
       lastIndex: log.lastIndex,
-      frames: new FrameReader(),
+      frames: new SnapshotFrameReader(),
       number: 0,
       offset: 0,
       bytes: 0,
@@ -277,7 +277,7 @@ export class FetchedSnapshot {
     return () => {
       applier.dropUnflushed();
       this.#tables.replaceOwn(end.tables, end.schema);
-      recordTakenOver(options.storage.sql, { ...end, start: this.#start });
+      recordInstalledSnapshot(options.storage.sql, { ...end, start: this.#start });
     };
   }
 

@@ -1,7 +1,7 @@
 import { joinBytes } from "../../join-bytes.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
-import type { Exchanges } from "../peers/transport/peer-rpc.ts";
+import type { PeerRpc } from "../peers/transport/peer-rpc.ts";
 import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import type { SnapshotRequest } from "../wire/messages.ts";
 import { readSnapshot } from "./snapshot.ts";
@@ -28,12 +28,12 @@ interface Served {
 }
 
 /** Gives snapshots to followers that need entries which this node no longer has. Each follower reads one of its own. */
-export class ServedSnapshots {
+export class SnapshotSender {
   readonly #context: NodeContext;
-  readonly #exchanges: Exchanges;
+  readonly #exchanges: PeerRpc;
   readonly #served = new Map<NodeId, Served>();
 
-  constructor(context: NodeContext, exchanges: Exchanges) {
+  constructor(context: NodeContext, exchanges: PeerRpc) {
     this.#context = context;
     this.#exchanges = exchanges;
   }

@@ -5,7 +5,7 @@ import type { LogStore } from "../../storage/log-store.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { LogTail } from "../log-tail.ts";
-import { Sessions } from "./command-dedup.ts";
+import { CommandDedup } from "./command-dedup.ts";
 import { CommonVersion } from "./common-version.ts";
 import { openStateMachine } from "./open-state-machine.ts";
 import type { StateCopy, StateMachine } from "./state-machine.ts";
@@ -52,7 +52,7 @@ const NOTHING_TO_COPY: StateCopy = { tables: [], early: [], late: () => [], cont
 
 /** Applies committed entries in order, each command once, and keeps what was applied ready for the next write. */
 export class Applier {
-  readonly sessions: Sessions;
+  readonly sessions: CommandDedup;
   readonly #storage: DurableStorage;
   readonly #stateMachine: StateMachine;
   readonly #log: LogStore;
@@ -110,7 +110,7 @@ export class Applier {
     this.#appliedTerm = term;
     const placed = log.configurations.findLast((one) => one.index <= this.#applied);
     this.#version = new CommonVersion(stateMachine, placed?.configuration);
-    this.sessions = Sessions.open(storage, volatile ? sessions : null);
+    this.sessions = CommandDedup.open(storage, volatile ? sessions : null);
   }
 
   /** Opens the state machine, step by step. All steps must be done before anything else is called. `isOffline`: see `openStateMachine`. */
@@ -179,7 +179,7 @@ export class Applier {
    * caller's transaction; this object must not be used for more.
    */
   beginAnew(index: LogIndex): void {
-    Sessions.remove(this.#storage);
+    CommandDedup.remove(this.#storage);
     this.#storedState?.beginAnew(index);
     this.#stateMachine.beginAnew?.(index);
   }

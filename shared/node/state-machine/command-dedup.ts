@@ -22,7 +22,7 @@ const WRITE = `
 const READ_SUM = "SELECT checksum FROM sessions_sum WHERE id = 1";
 const WRITE_SUM = "INSERT OR REPLACE INTO sessions_sum (id, checksum) VALUES (1, ?)";
 
-type Row = { node: string; boot: number; applied: string };
+type DedupRow = { node: string; boot: number; applied: string };
 
 /**
  * Which commands have been applied, by origin: a command that was forwarded twice, or again to another leader, takes
@@ -32,9 +32,9 @@ type Row = { node: string; boot: number; applied: string };
  * For each node the newest boot counts. Commands of older boots can only be late copies: the process that took them in
  * has ended, and it is no longer known whether they were applied. So they are dropped.
  */
-export class Sessions {
+export class CommandDedup {
   readonly #storage: DurableStorage;
-  readonly #byNode = new Map<string, Session>();
+  readonly #byNode = new Map<string, AppliedCommands>();
   readonly #changed = new Set<string>();
 
   private constructor(storage: DurableStorage) {
@@ -45,10 +45,10 @@ export class Sessions {
    * As they are stored; or, with `earlier`, as they were when that was dumped. Throws `storage-damaged` when the stored
    * ones are not what was written.
    */
-  static open(storage: DurableStorage, earlier: SessionsDump | null = null): Sessions {
-    const sessions = new Sessions(storage);
+  static open(storage: DurableStorage, earlier: SessionsDump | null = null): CommandDedup {
+    const sessions = new CommandDedup(storage);
     const stored = readRows(storage).map(
-      ({ node, boot, applied }) => [node, { boot, applied: JSON.parse(applied) as Range[] }] as const,
+      ({ node, boot, applied }) => [node, { boot, applied: JSON.parse(applied) as SequenceRange[] }] as const,
     );
     for (const [node, session] of earlier ?? stored) sessions.#byNode.set(node, session);
     return sessions;
@@ -67,7 +67,7 @@ export class Sessions {
     const { applied } = session;
     // New commands have the highest sequences: nearly always none of the ranges reaches so far.
     for (let at = applied.length - 1; at >= 0; at--) {
-      const [first, last] = applied[at] as Range;
+      const [first, last] = applied[at] as SequenceRange;
       if (origin.sequence > last) return false;
       if (origin.sequence >= first) return true;
     }
@@ -90,7 +90,7 @@ export class Sessions {
   flush(): void {
     if (this.#changed.size === 0) return;
     const { sql } = this.#storage;
-    const rows: Row[] = [];
+    const rows: DedupRow[] = [];
     for (const [node, session] of this.#byNode) {
       const row = { node, boot: session.boot, applied: JSON.stringify(session.applied) };
       rows.push(row);
@@ -107,10 +107,10 @@ export class Sessions {
 }
 
 /** Creates the tables when they are missing. Where a release without the sum has written last, it is made anew. */
-function readRows(storage: DurableStorage): Row[] {
+function readRows(storage: DurableStorage): DedupRow[] {
   const { sql } = storage;
   sql.exec(TABLES);
-  const rows = sql.exec<Row>(READ).toArray();
+  const rows = sql.exec<DedupRow>(READ).toArray();
   const [stored] = sql.exec<{ checksum: number }>(READ_SUM).toArray();
   const sum = sumOf(rows);
   if (!checksumsAreKept(sql)) sql.exec(WRITE_SUM, sum);
@@ -120,26 +120,26 @@ function readRows(storage: DurableStorage): Row[] {
   return rows;
 }
 
-function sumOf(rows: readonly Row[]): number {
+function sumOf(rows: readonly DedupRow[]): number {
   const sorted = rows.toSorted((a, b) => (a.node < b.node ? -1 : 1));
   return rowChecksum(...sorted.flatMap(({ node, boot, applied }) => [node, boot, applied]));
 }
 
 /** By node. It can be written as JSON. */
-export type SessionsDump = readonly (readonly [node: string, session: Session])[];
+export type SessionsDump = readonly (readonly [node: string, session: AppliedCommands])[];
 
 /** First and last of consecutive applied sequences. */
-type Range = [first: number, last: number];
+type SequenceRange = [first: number, last: number];
 
-interface Session {
+interface AppliedCommands {
   readonly boot: number;
   /** Sorted, apart by at least one. As many as there are gaps among the commands in flight, plus one. */
-  readonly applied: Range[];
+  readonly applied: SequenceRange[];
 }
 
-function addToRanges(ranges: Range[], sequence: number): void {
+function addToRanges(ranges: SequenceRange[], sequence: number): void {
   let position = ranges.length;
-  while (position > 0 && (ranges[position - 1] as Range)[0] > sequence) position--;
+  while (position > 0 && (ranges[position - 1] as SequenceRange)[0] > sequence) position--;
   const before = ranges[position - 1];
   const after = ranges[position];
   if (before && before[1] >= sequence) return;
@@ -158,14 +158,14 @@ function addToRanges(ranges: Range[], sequence: number): void {
 }
 
 /** Marks everything below `floor` as done, whether it was applied or given up. */
-function forgetBelow(ranges: Range[], floor: number): void {
+function forgetBelow(ranges: SequenceRange[], floor: number): void {
   if (floor <= 0) return;
   const lowest = ranges[0];
   if (lowest !== undefined && lowest[0] === 0 && lowest[1] >= floor - 1) return;
   let last = floor - 1;
   let merged = 0;
-  while (merged < ranges.length && (ranges[merged] as Range)[0] <= last + 1) {
-    last = Math.max(last, (ranges[merged] as Range)[1]);
+  while (merged < ranges.length && (ranges[merged] as SequenceRange)[0] <= last + 1) {
+    last = Math.max(last, (ranges[merged] as SequenceRange)[1]);
     merged++;
   }
   ranges.splice(0, merged, [0, last]);

@@ -32,7 +32,7 @@ const PLAN = `${SCRATCH_PREFIX}plan`;
 /** A row of a Durable Object holds 2 MB. */
 const PART_BYTES = 1 << 20;
 
-interface Plan {
+interface StagingPlan {
   /** `define`: the snapshot has no schema, and the tables are made as this node has them. */
   readonly phase: "define" | "clear" | "fill";
   /** The names of the tables that go, or that come in the phase `fill`. Those that are done are left out. */
@@ -95,12 +95,12 @@ export function notInstalledError(problem: string, cause?: unknown): RaftLiteErr
   return new RaftLiteError("tables-not-installed", message, { cause });
 }
 
-function readPlan(sql: SqlStorage): Plan | null {
+function readPlan(sql: SqlStorage): StagingPlan | null {
   if (!isInstalling(sql)) return null;
-  return JSON.parse(sql.exec<{ plan: string }>(`SELECT plan FROM ${PLAN}`).one().plan) as Plan;
+  return JSON.parse(sql.exec<{ plan: string }>(`SELECT plan FROM ${PLAN}`).one().plan) as StagingPlan;
 }
 
-function savePlan(sql: SqlStorage, plan: Plan): void {
+function savePlan(sql: SqlStorage, plan: StagingPlan): void {
   sql.exec(`INSERT OR REPLACE INTO ${PLAN} VALUES (1, ?)`, JSON.stringify(plan));
 }
 
@@ -119,7 +119,7 @@ function beginToClear(sql: SqlStorage, replaced: readonly string[], schema: read
   savePlan(sql, { phase: "clear", left, schema });
 }
 
-function clearSome(sql: SqlStorage, plan: Plan): void {
+function clearSome(sql: SqlStorage, plan: StagingPlan): void {
   const { left, schema } = plan;
   if (left.length === 0) {
     for (const object of ofType(schema, "table", "index")) sql.exec(object.sql);
@@ -136,7 +136,7 @@ function clearSome(sql: SqlStorage, plan: Plan): void {
   savePlan(sql, { ...plan, left: left.filter((name) => !tables.includes(name)) });
 }
 
-function fillSome(sql: SqlStorage, plan: Plan): void {
+function fillSome(sql: SqlStorage, plan: StagingPlan): void {
   const { left, schema } = plan;
   if (left.length === 0) {
     for (const object of ofType(schema, "view", "trigger")) sql.exec(object.sql);

@@ -29,7 +29,7 @@ export interface Timers {
   readonly running: ReadonlyMap<string, number>;
   /** Set by the node. To be called when a timer was added to `running`, or removed. */
   onChange: ((name: string) => void) | null;
-  /** A command of UNLISTED_SCHEMA that ends the timers which it takes from `due`. It takes one at least. */
+  /** A command of SESSION_SCHEMA that ends the timers which it takes from `due`. It takes one at least. */
   expiry(due: Iterable<string>): Uint8Array;
 }
 

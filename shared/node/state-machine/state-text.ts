@@ -27,7 +27,7 @@ export function stateFromText(text: string): unknown {
   return new StateReader().read(JSON.parse(text));
 }
 
-type Fields = Record<string, unknown>;
+type StateFields = Record<string, unknown>;
 
 /** Turns what JSON held back into the state. */
 class StateReader {
@@ -38,8 +38,8 @@ class StateReader {
     if (typeof written !== "object" || written === null) return written;
     if (Array.isArray(written)) return this.#readItems(written, this.#begin([]));
     const [name = ""] = Object.keys(written);
-    if (!name.startsWith("$") || name.startsWith("$$")) return this.#readFields(written as Fields, {});
-    return this.#readSpecial(name, (written as Fields)[name]);
+    if (!name.startsWith("$") || name.startsWith("$$")) return this.#readFields(written as StateFields, {});
+    return this.#readSpecial(name, (written as StateFields)[name]);
   }
 
   #readSpecial(name: string, content: unknown): unknown {
@@ -57,7 +57,7 @@ class StateReader {
       case "$bytes":
         return this.#begin(fromBase64(content as string) as Uint8Array);
       case "$bare":
-        return this.#readFields(content as Fields, Object.create(null));
+        return this.#readFields(content as StateFields, Object.create(null));
       case "$set": {
         const members = this.#begin(new Set());
         for (const member of content as unknown[]) members.add(this.read(member));
@@ -85,7 +85,7 @@ class StateReader {
     return items;
   }
 
-  #readFields(written: Fields, fields: Fields): Fields {
+  #readFields(written: StateFields, fields: StateFields): StateFields {
     this.#begin(fields);
     for (const name of Object.keys(written)) {
       const value = this.read(written[name]);

@@ -7,7 +7,7 @@ import { damaged, readable, rowChecksum } from "../../storage/entry-row.ts";
 import type { DurableStorage, SqlStorage } from "../../storage/port.ts";
 import type { TableToRead } from "../../storage/table-rows.ts";
 import { readTable } from "../../storage/table-rows.ts";
-import type { Sessions, SessionsDump } from "./command-dedup.ts";
+import type { CommandDedup, SessionsDump } from "./command-dedup.ts";
 import type { StateCopy, StateMachine } from "./state-machine.ts";
 
 /** `raft_state` says what the chunks are: they count only together with it. */
@@ -167,7 +167,7 @@ export class StoredState {
   }
 
   /** Takes a part of the state, which contains the log up to `index`. */
-  takePart(index: LogIndex, term: Term, sessions: Sessions): void {
+  takePart(index: LogIndex, term: Term, sessions: CommandDedup): void {
     try {
       this.#parts ??= (this.#stateMachine.snapshot?.() ?? [])[Symbol.iterator]();
       const next = this.#parts.next();

@@ -5,7 +5,7 @@ import { jsonFault } from "../../json-fault.ts";
 const LONGEST_NAME = 256;
 
 /** Reads the fields of a message that came from outside; every refusal names the field and what it should be. */
-export class Fields {
+export class MessageFields {
   readonly #values: Readonly<Record<string, unknown>>;
   readonly #where: string;
 
@@ -15,16 +15,16 @@ export class Fields {
   }
 
   /** `where` names the object in an error: "the message", "entry 3". */
-  static of(value: unknown, where: string): Fields {
+  static of(value: unknown, where: string): MessageFields {
     if (typeof value !== "object" || value === null || Array.isArray(value)) {
       throw badMessage(`${where} must be an object`);
     }
-    return new Fields(value as Record<string, unknown>, where);
+    return new MessageFields(value as Record<string, unknown>, where);
   }
 
   /** The same object with one field set. */
-  with(name: string, value: unknown): Fields {
-    return new Fields({ ...this.#values, [name]: value }, this.#where);
+  with(name: string, value: unknown): MessageFields {
+    return new MessageFields({ ...this.#values, [name]: value }, this.#where);
   }
 
   has(name: string): boolean {
@@ -93,11 +93,11 @@ export class Fields {
     return list;
   }
 
-  object(name: string): Fields {
+  object(name: string): MessageFields {
     const value = this.#values[name];
     if (typeof value !== "object" || value === null || Array.isArray(value))
       throw this.#wrong(name, "an object");
-    return new Fields(value as Record<string, unknown>, `${name} of ${this.#where}`);
+    return new MessageFields(value as Record<string, unknown>, `${name} of ${this.#where}`);
   }
 
   #wrong(name: string, wanted: string): RaftLiteError {
@@ -111,8 +111,8 @@ export function badMessage(message: string): RaftLiteError {
 }
 
 /** A JSON object; anything else is a RaftLiteError `bad-message`, 400. */
-export function parseObject(text: string): Fields {
+export function parseObject(text: string): MessageFields {
   const value = parseJson(text);
   if (value === undefined) throw badMessage(`the body is not JSON: ${jsonFault(text).message}`);
-  return Fields.of(value, "the body");
+  return MessageFields.of(value, "the body");
 }

@@ -1,7 +1,7 @@
 import { fromBase64 } from "../../base64.ts";
 import type { AppendEntries, Entry, LogIndex, NodeId, RoleName, Term } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
-import { badMessage, Fields } from "./fields.ts";
+import { badMessage, MessageFields } from "./fields.ts";
 import type { ForwardedCommand, ForwardResult, MemberStatus, NodeMessage } from "./messages.ts";
 import type { PackedReader, PackedWriter } from "./packed.ts";
 import { decodeEntries, decodePayload, packEntries, unpackEntries } from "./wire-entry.ts";
@@ -24,8 +24,8 @@ interface Draft {
   entries?: readonly Entry[];
 }
 
-interface Part {
-  readonly read: (fields: Fields, draft: Draft) => void;
+interface MessagePart {
+  readonly read: (fields: MessageFields, draft: Draft) => void;
   readonly pack: (message: Draft, writer: PackedWriter) => void;
   readonly unpack: (reader: PackedReader, draft: Draft) => void;
 }
@@ -36,7 +36,7 @@ const HIGHEST_TERM = 2 ** 48;
 const LONGEST_HEARTBEAT_MS = 60_000;
 
 /** A whole number from 0. `absent`: its value where JSON leaves it out, or the name of the field that has that value. */
-function count(name: string, absent?: number | string): Part {
+function count(name: string, absent?: number | string): MessagePart {
   return {
     read: (fields, draft) => {
       const value = typeof absent === "string" ? (draft[absent] as number) : absent;
@@ -54,14 +54,14 @@ function setTerm(draft: Draft, term: Term): void {
   draft.term = term;
 }
 
-const term: Part = {
+const term: MessagePart = {
   read: (fields, draft) => setTerm(draft, fields.count("term")),
   pack: (message, writer) => writer.number(message.term as Term),
   unpack: (reader, draft) => setTerm(draft, reader.count()),
 };
 
 /** The id of a candidate or leader, which must be the sender's. Packed messages do not repeat it. */
-function sender(name: string): Part {
+function sender(name: string): MessagePart {
   return {
     read: (fields, draft) => {
       const id = fields.name(name);
@@ -80,10 +80,10 @@ function sender(name: string): Part {
  * Yes or no: together they are one packed byte, the first its lowest bit. `must`: JSON has to say it; `may`: it is false
  * where JSON does not; `only`: the field is there only when it is true.
  */
-type Flag = readonly [presence: "must" | "may" | "only", name: string];
+type MessageFlag = readonly [presence: "must" | "may" | "only", name: string];
 
-function flags(...all: readonly Flag[]): Part {
-  const set = (draft: Draft, [presence, name]: Flag, isTrue: boolean) => {
+function flags(...all: readonly MessageFlag[]): MessagePart {
+  const set = (draft: Draft, [presence, name]: MessageFlag, isTrue: boolean) => {
     if (isTrue || presence !== "only") draft[name] = isTrue;
   };
   return {
@@ -106,7 +106,7 @@ function flags(...all: readonly Flag[]): Part {
 }
 
 /** The last field of a packed message, which earlier releases neither write nor read. */
-function last(name: string, kind: "name" | "count"): Part {
+function last(name: string, kind: "name" | "count"): MessagePart {
   return {
     read: (fields, draft) => {
       if (fields.has(name)) draft[name] = fields[kind](name);
@@ -127,7 +127,7 @@ const QUIESCE = 0x2;
 const SNAPSHOT = 0x4;
 
 /** One byte that says which of the three are there, and the cluster's id after it. */
-const clusterAndRequests: Part = {
+const clusterAndRequests: MessagePart = {
   read: (fields, draft) => {
     if (fields.has("logClusterId")) draft.logClusterId = fields.text("logClusterId");
     if (fields.booleanOr("quiesce", false)) draft.quiesce = true;
@@ -146,7 +146,7 @@ const clusterAndRequests: Part = {
   },
 };
 
-const entries: Part = {
+const entries: MessagePart = {
   read: (fields, draft) => {
     draft.entries = decodeEntries(fields, draft.prevLogIndex ?? 0);
     checkAppendEntries(draft as unknown as AppendEntries);
@@ -171,7 +171,7 @@ function checkAppendEntries(message: AppendEntries): void {
     throw badMessage(`field "heartbeatMs" is above ${LONGEST_HEARTBEAT_MS}`);
 }
 
-const bytes: Part = {
+const bytes: MessagePart = {
   read: (fields, draft) => {
     const read = fromBase64(fields.text("bytes"));
     if (read === null) throw badMessage('field "bytes" must be base64');
@@ -189,7 +189,7 @@ function listOf<Item>(
   read: (value: unknown, position: number) => Item | null,
   pack: (item: Item, writer: PackedWriter) => void,
   unpack: (reader: PackedReader) => Item,
-): Part {
+): MessagePart {
   return {
     read: (fields, draft) => {
       draft[name] = fields.list(name).flatMap((value, position) => read(value, position) ?? []);
@@ -209,7 +209,7 @@ const commands = listOf<ForwardedCommand>(
   "commands",
   (value, position) => {
     const where = `command ${position}`;
-    const fields = Fields.of(value, where);
+    const fields = MessageFields.of(value, where);
     const payload = decodePayload(fields, where);
     return { sequence: fields.count("sequence"), floor: fields.count("floor"), ...payload };
   },
@@ -232,7 +232,7 @@ const OUTCOMES: readonly ForwardResult["outcome"][] = ["appended", "applied", "r
 const results = listOf<ForwardResult>(
   "results",
   (value, position) => {
-    const fields = Fields.of(value, `result ${position}`);
+    const fields = MessageFields.of(value, `result ${position}`);
     const sequence = fields.count("sequence");
     const outcome = fields.text("outcome");
     if (outcome === "appended")
@@ -266,7 +266,7 @@ const results = listOf<ForwardResult>(
 interface PackedForm {
   /** The byte before the message. */
   readonly kind: number;
-  readonly parts: readonly Part[];
+  readonly parts: readonly MessagePart[];
 }
 
 /** Messages that carry commands, or come with every group of them. */
@@ -304,7 +304,7 @@ const PACKED_FORMS: Readonly<Record<string, PackedForm>> = {
 };
 
 function readMember(value: unknown): MemberStatus {
-  const member = Fields.of(value, "a member");
+  const member = MessageFields.of(value, "a member");
   return {
     id: member.name("id"),
     role: member.text("role") === "voter" ? "voter" : "learner",
@@ -315,11 +315,11 @@ function readMember(value: unknown): MemberStatus {
   };
 }
 
-function readMembers(fields: Fields, draft: Draft): void {
+function readMembers(fields: MessageFields, draft: Draft): void {
   if (fields.has("members")) draft.members = fields.list("members").map(readMember);
 }
 
-function field(name: string, kind: "nameOrNull" | "countOrNull" | "texts"): Pick<Part, "read"> {
+function field(name: string, kind: "nameOrNull" | "countOrNull" | "texts"): Pick<MessagePart, "read"> {
   return {
     read: (fields, draft) => {
       draft[name] = fields[kind](name);
@@ -328,7 +328,7 @@ function field(name: string, kind: "nameOrNull" | "countOrNull" | "texts"): Pick
 }
 
 /** The others travel as JSON in packed exchanges too. */
-const JSON_FORMS: { readonly [type: string]: readonly Pick<Part, "read">[] | undefined } = {
+const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[] | undefined } = {
   RequestVote: [
     term,
     sender("candidateId"),
@@ -359,7 +359,7 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<Part, "read">[] | und
 };
 
 /** null for a type of message that this version does not know. */
-export function decodeMessage(fields: Fields, from: NodeId, to: NodeId): NodeMessage | null {
+export function decodeMessage(fields: MessageFields, from: NodeId, to: NodeId): NodeMessage | null {
   const type = fields.text("type");
   const form = own(PACKED_FORMS, type)?.parts ?? own(JSON_FORMS, type);
   if (form === undefined) return null;

@@ -5,7 +5,7 @@ import { configurationSize, entryOverheadBytes } from "../../raft/replication.ts
 import type { Configuration, EntryKind, LogIndex, Member, NodeId, Slot, Term } from "../../raft/types.ts";
 import type { LogEntry, Origin, Payload, UncountedEntry } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
-import { badMessage, Fields, parseObject } from "./fields.ts";
+import { badMessage, MessageFields, parseObject } from "./fields.ts";
 import type { PackedReader, PackedWriter } from "./packed.ts";
 
 /**
@@ -36,7 +36,7 @@ export function encodeEntry(entry: LogEntry): string {
 }
 
 /** `previous`: the index before the first. */
-export function decodeEntries(fields: Fields, previous: LogIndex): UncountedEntry[] {
+export function decodeEntries(fields: MessageFields, previous: LogIndex): UncountedEntry[] {
   if (!fields.has("entries")) return [];
   return fields
     .list("entries")
@@ -44,7 +44,7 @@ export function decodeEntries(fields: Fields, previous: LogIndex): UncountedEntr
 }
 
 function decodeEntry(value: unknown, index: LogIndex, where: string): UncountedEntry {
-  const fields = Fields.of(value, where);
+  const fields = MessageFields.of(value, where);
   const kind = decodeKind(fields.text("kind"), where);
   const term = fields.count("term");
   const time = fields.count("time");
@@ -93,7 +93,7 @@ export function encodePayload({ schema, bytes }: Pick<Payload, "schema" | "bytes
   return { schema, data: toBase64(bytes) };
 }
 
-export function decodePayload(fields: Fields, where: string): Pick<Payload, "schema" | "bytes"> {
+export function decodePayload(fields: MessageFields, where: string): Pick<Payload, "schema" | "bytes"> {
   if (!fields.has("data")) return { schema: TEXT_SCHEMA, bytes: utf8.encode(fields.text("cmd")) };
   const bytes = fromBase64(fields.text("data"));
   if (bytes === null) throw badMessage(`field "data" of ${where} must be base64`);
@@ -107,7 +107,7 @@ function decodeKind(text: string, where: string): EntryKind {
 
 function decodeOrigin(list: readonly unknown[], where: string): Origin {
   const [node, boot, sequence, floor] = list;
-  const fields = Fields.of({ node, boot, sequence, floor }, `origin of ${where}`);
+  const fields = MessageFields.of({ node, boot, sequence, floor }, `origin of ${where}`);
   return {
     node: fields.text("node"),
     boot: fields.count("boot"),
@@ -116,12 +116,12 @@ function decodeOrigin(list: readonly unknown[], where: string): Origin {
   };
 }
 
-function decodeConfiguration(fields: Fields): Configuration {
-  const list = <Item>(name: string, read: (fields: Fields) => Item): Item[] =>
-    fields.has(name) ? fields.list(name).map((value) => read(Fields.of(value, `one of ${name}`))) : [];
+function decodeConfiguration(fields: MessageFields): Configuration {
+  const list = <Item>(name: string, read: (fields: MessageFields) => Item): Item[] =>
+    fields.has(name) ? fields.list(name).map((value) => read(MessageFields.of(value, `one of ${name}`))) : [];
   const configuration = makeConfiguration({
     clusterId: fields.text("clusterId"),
-    slots: fields.list("slots").map((value) => decodeSlot(Fields.of(value, "a slot"))),
+    slots: fields.list("slots").map((value) => decodeSlot(MessageFields.of(value, "a slot"))),
     level: fields.countOr("level", FIRST_LEVEL),
     stateMachineVersion: fields.countOr("stateMachineVersion", 1),
     learners: list("learners", (learner) => ({
@@ -136,11 +136,11 @@ function decodeConfiguration(fields: Fields): Configuration {
   return configuration;
 }
 
-function decodeSlot(slot: Fields): Slot {
+function decodeSlot(slot: MessageFields): Slot {
   return slot.textOrNull("id") === null ? { id: null, address: slot.text("address") } : decodeMember(slot);
 }
 
-function decodeMember(member: Fields): Member {
+function decodeMember(member: MessageFields): Member {
   return {
     id: member.text("id"),
     storeId: member.text("storeId"),

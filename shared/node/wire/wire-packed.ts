@@ -1,5 +1,5 @@
 import type { NodeId } from "../../raft/types.ts";
-import type { Fields } from "./fields.ts";
+import type { MessageFields } from "./fields.ts";
 import { badMessage, parseObject } from "./fields.ts";
 import { decodeMessage, packMessage, unpackMessage } from "./message-forms.ts";
 import type {
@@ -115,7 +115,7 @@ function areEqual(a: Uint8Array, b: Uint8Array): boolean {
 function unpack(
   bytes: Uint8Array,
   self: NodeId,
-  decodeHead: (fields: Fields) => Introduction,
+  decodeHead: (fields: MessageFields) => Introduction,
   known: KnownHeads | undefined,
 ): Introduction & { readonly messages: readonly NodeMessage[] } {
   const reader = new PackedReader(bytes);

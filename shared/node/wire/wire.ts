@@ -3,7 +3,7 @@ import { FIRST_LEVEL } from "../../raft/level.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { KnownStore } from "../../storage/peer-records.ts";
-import { badMessage, Fields, parseObject } from "./fields.ts";
+import { badMessage, MessageFields, parseObject } from "./fields.ts";
 import { decodeMessage } from "./message-forms.ts";
 import type {
   CallPart,
@@ -47,7 +47,7 @@ export function encodeMessage(message: NodeMessage): string {
   return `${head.slice(0, -1)},"entries":[${(entries as readonly LogEntry[]).map(encodeEntry).join(",")}]}`;
 }
 
-export function decodeRequestHead(fields: Fields): RequestHead {
+export function decodeRequestHead(fields: MessageFields): RequestHead {
   return {
     ...decodeIntroduction(fields),
     to: fields.has("to") ? fields.name("to") : "",
@@ -59,7 +59,7 @@ export function decodeRequestHead(fields: Fields): RequestHead {
   };
 }
 
-function decodePart(fields: Fields): CallPart {
+function decodePart(fields: MessageFields): CallPart {
   return {
     call: fields.name("call"),
     offset: fields.count("offset"),
@@ -68,11 +68,11 @@ function decodePart(fields: Fields): CallPart {
   };
 }
 
-export function decodeResponseHead(fields: Fields): ResponseHead {
+export function decodeResponseHead(fields: MessageFields): ResponseHead {
   return { ...decodeIntroduction(fields), ...(fields.booleanOr("denied", false) && { denied: true }) };
 }
 
-function decodeIntroduction(fields: Fields): Introduction {
+function decodeIntroduction(fields: MessageFields): Introduction {
   if (!fields.has("clusterId")) {
     throw badMessage(
       'field "clusterId" is missing: the cluster\'s id, or null from a node that has none yet',
@@ -101,22 +101,22 @@ function decodeIntroduction(fields: Fields): Introduction {
 }
 
 function decodeAddress(address: unknown): string {
-  return Fields.of({ address }, "otherAddresses").name("address");
+  return MessageFields.of({ address }, "otherAddresses").name("address");
 }
 
-function decodeWish(fields: Fields): JoinWish {
+function decodeWish(fields: MessageFields): JoinWish {
   return {
     ...(fields.has("replaces") && { replaces: fields.name("replaces") }),
     ...(fields.booleanOr("stays", false) && { stays: true }),
   };
 }
 
-function decodePosition(fields: Fields): { readonly index: LogIndex; readonly term: Term } {
+function decodePosition(fields: MessageFields): { readonly index: LogIndex; readonly term: Term } {
   return { index: fields.count("index"), term: fields.count("term") };
 }
 
 function decodeKnownStore(value: unknown, position: number): KnownStore {
-  const fields = Fields.of(value, `known store ${position}`);
+  const fields = MessageFields.of(value, `known store ${position}`);
   return { storeId: fields.name("storeId"), run: fields.name("run"), ...decodePosition(fields) };
 }
 
@@ -129,10 +129,16 @@ export function decodeResponse(text: string, self: NodeId): ExchangeResponse {
   return decodeExchange(parseObject(text), decodeResponseHead, self);
 }
 
-function decodeExchange(fields: Fields, decodeHead: typeof decodeIntroduction, to: NodeId): ExchangeResponse {
+function decodeExchange(
+  fields: MessageFields,
+  decodeHead: typeof decodeIntroduction,
+  to: NodeId,
+): ExchangeResponse {
   const head = decodeHead(fields);
   const messages = fields
     .list("messages")
-    .flatMap((value, position) => decodeMessage(Fields.of(value, `message ${position}`), head.id, to) ?? []);
+    .flatMap(
+      (value, position) => decodeMessage(MessageFields.of(value, `message ${position}`), head.id, to) ?? [],
+    );
   return { ...head, messages };
 }

@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
-import type { Step } from "../locks/transaction.ts";
+import type { TransactionStep } from "../locks/transaction.ts";
 import { decodeTransaction, isPut, TRANSACTION_SCHEMA } from "../locks/transaction.ts";
 import type { Operation } from "./operations.ts";
 import { OPERATIONS_SCHEMA } from "./operations.ts";
@@ -22,7 +22,7 @@ export function describeCommand(schema: number, bytes: Uint8Array): string {
   }
 }
 
-function describeSteps(steps: readonly Step[]): string {
+function describeSteps(steps: readonly TransactionStep[]): string {
   const [first] = steps;
   if (first === undefined || steps.length > 1) return `TXN ${steps.length} operations`;
   return isPut(first) ? `PUT ${first.key} (${first.value.length} bytes)` : `TXN ${first.verb} ${first.key}`;

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
-import { TEXT_SCHEMA, UNLISTED_SCHEMA } from "../../storage/entry.ts";
+import { TEXT_SCHEMA, SESSION_SCHEMA } from "../../storage/entry.ts";
 import { decodeSessionCommand } from "../locks/session-command.ts";
 import { decodeTransaction, isPut, TRANSACTION_SCHEMA } from "../locks/transaction.ts";
 import { OPERATIONS_SCHEMA } from "./operations.ts";
@@ -12,7 +12,7 @@ const decoder = new TextDecoder();
 export function onlyDeletes(schema: number, bytes: Uint8Array): boolean {
   try {
     if (schema === TEXT_SCHEMA) return parseCommand(decoder.decode(bytes)).verb === "DEL";
-    if (schema === UNLISTED_SCHEMA) return decodeSessionCommand(bytes).type !== "create";
+    if (schema === SESSION_SCHEMA) return decodeSessionCommand(bytes).type !== "create";
     if (schema === TRANSACTION_SCHEMA)
       return decodeTransaction(bytes).every(
         (step) => !isPut(step) || (step.verb === "unlock" && step.value.length === 0),

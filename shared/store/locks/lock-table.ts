@@ -14,13 +14,13 @@ const DELETE = "DELETE FROM key_locks WHERE name = ?";
 /** The row with the sum of all other checksums, which shows a missing row. It is always there. */
 const SUM = "sum";
 
-type Row = readonly [name: string, value: string, checksum: number];
+type LockRow = readonly [name: string, value: string, checksum: number];
 
 /** Keeps sessions and their locks as named texts (lock-sessions.ts). Changes are in memory until `flush`. */
 export class LockTable {
   readonly #sql: SqlStorage;
   /** As in the table, so that a copy of one moment takes no reading. */
-  readonly #written = new Map<string, Row>();
+  readonly #written = new Map<string, LockRow>();
   /** null: the row is to be removed. */
   readonly #changed = new Map<string, string | null>();
   #sum = 0;
@@ -39,7 +39,7 @@ export class LockTable {
     for (;;) {
       const page = readable("key_locks", "some row", () => pages.next());
       if (page.done) break;
-      for (const row of page.value.rows as Row[]) {
+      for (const row of page.value.rows as LockRow[]) {
         const [name, value, checksum] = row;
         if (rowChecksum(name, value) !== checksum)
           throw damaged(
@@ -84,7 +84,7 @@ export class LockTable {
 
   /** Returns the row's checksum. */
   #put(name: string, value: string): number {
-    const row: Row = [name, value, rowChecksum(name, value)];
+    const row: LockRow = [name, value, rowChecksum(name, value)];
     this.#sql.exec(PUT, ...row);
     this.#written.set(name, row);
     return row[2];

@@ -7,9 +7,9 @@ import { LockSessions } from "./lock-sessions.ts";
 import { LOCKS, LockTable } from "./lock-table.ts";
 import { decodeSessionCommand } from "./session-command.ts";
 import { delayTimer, SessionTimers } from "./session-timers.ts";
-import type { Step, TransactionResult } from "./transaction.ts";
+import type { TransactionStep, TransactionResult } from "./transaction.ts";
 import { decodeTransaction } from "./transaction.ts";
-import type { Place } from "./transaction-run.ts";
+import type { TransactionEntry } from "./transaction-run.ts";
 import { TransactionRun } from "./transaction-run.ts";
 
 /** A key that cannot be acquired now. */
@@ -28,7 +28,7 @@ export class Locks {
   readonly timers: SessionTimers;
   readonly #space: KeySpace;
   /** The transaction that is applied next. */
-  #next: (Place & { readonly run: TransactionRun }) | null = null;
+  #next: (TransactionEntry & { readonly run: TransactionRun }) | null = null;
 
   private constructor(space: KeySpace, sessions: LockSessions) {
     this.#space = space;
@@ -68,7 +68,7 @@ export class Locks {
   }
 
   /** Gives null until it has read all that it needs, and then the result as of one moment in between. */
-  *readTransaction(steps: readonly Step[]): Generator<TransactionResult | null, void> {
+  *readTransaction(steps: readonly TransactionStep[]): Generator<TransactionResult | null, void> {
     const run = new TransactionRun(this.#space, this.sessions, steps);
     for (const _ of run.ahead) yield null;
     yield run.read();

@@ -19,7 +19,7 @@ export interface SessionTerms {
   readonly behavior: "release" | "delete";
 }
 
-/** The commands of the store with UNLISTED_SCHEMA. Only the leader itself proposes `expire`. */
+/** The commands of the store with SESSION_SCHEMA. Only the leader itself proposes `expire`. */
 export type SessionCommand =
   | { readonly type: "create"; readonly session: SessionTerms }
   | { readonly type: "destroy"; readonly id: string }

@@ -4,7 +4,7 @@ import type { KeyState, KeyValue } from "../key-state.ts";
 import { compareBytes } from "../keys.ts";
 import { hasValue } from "../tables/entry-values.ts";
 import { valueEntry } from "../tables/key-extra.ts";
-import type { Step } from "./transaction.ts";
+import type { TransactionStep } from "./transaction.ts";
 import { isOfPrefix, isPut, isRead } from "./transaction.ts";
 
 /** What one transaction may read. It is carried out in one turn of the event loop, so it must be short. */
@@ -19,7 +19,7 @@ const ROWS_PER_PAGE = 256;
  */
 export class TransactionReads {
   readonly #space: KeySpace;
-  readonly #steps: readonly Step[];
+  readonly #steps: readonly TransactionStep[];
   /** Values of single keys, by their place in the log. */
   readonly #values = new Map<string, Uint8Array>();
   /** Where nothing is written: the single keys, as of the same moment as the trees. */
@@ -30,7 +30,7 @@ export class TransactionReads {
   #rows = 0;
   #bytes = 0;
 
-  constructor(space: KeySpace, steps: readonly Step[]) {
+  constructor(space: KeySpace, steps: readonly TransactionStep[]) {
     this.#space = space;
     this.#steps = steps;
   }
@@ -85,7 +85,7 @@ export class TransactionReads {
   }
 
   /** The transaction comes to a step that writes. */
-  noteWrite(step: Step): void {
+  noteWrite(step: TransactionStep): void {
     if (isOfPrefix(step)) this.#trees = this.#trees.filter(({ key }) => !key.startsWith(step.key));
     else this.#written.add(step.key);
   }
@@ -120,7 +120,7 @@ export function checkSize(rows: number, bytes: number): void {
 }
 
 /** The prefixes to read. None lies under another one, or under one that an earlier step deletes. */
-function treesOf(steps: readonly Step[]): string[] {
+function treesOf(steps: readonly TransactionStep[]): string[] {
   const earlier: string[] = [];
   let trees: string[] = [];
   for (const { verb, key } of steps.filter(isOfPrefix)) {
@@ -131,7 +131,7 @@ function treesOf(steps: readonly Step[]): string[] {
   return trees;
 }
 
-function isGet({ verb }: Step): boolean {
+function isGet({ verb }: TransactionStep): boolean {
   return verb === "get" || verb === "get-or-empty";
 }
 

@@ -7,7 +7,7 @@ import type { StoredKey } from "../stored-key.ts";
 import { toStoredKey } from "../stored-key.ts";
 import { extraAfterPut, extraOf, extraText, hasExtra } from "../tables/key-extra.ts";
 import type { LockSessions } from "./lock-sessions.ts";
-import type { Step, StepError, TransactionResult } from "./transaction.ts";
+import type { TransactionStep, StepError, TransactionResult } from "./transaction.ts";
 import { isOfPrefix, isPut, isRead } from "./transaction.ts";
 import { checkSize, TransactionReads } from "./transaction-reads.ts";
 
@@ -15,7 +15,7 @@ const NO_VALUE = new Uint8Array(0);
 const ABSENT = { value: NO_VALUE, flags: 0, createRevision: 0, modifyRevision: 0, version: 0 };
 
 /** The entry that holds a transaction. The values of its steps are views of `body`. */
-export interface Place {
+export interface TransactionEntry {
   readonly revision: number;
   readonly body: Uint8Array;
 }
@@ -26,7 +26,7 @@ export class TransactionRun {
   readonly ahead: Generator<void, void>;
   readonly #space: KeySpace;
   readonly #sessions: LockSessions;
-  readonly #steps: readonly Step[];
+  readonly #steps: readonly TransactionStep[];
   readonly #reads: TransactionReads;
   readonly #rows: StoredKey[] = [];
   readonly #errors: StepError[] = [];
@@ -34,7 +34,7 @@ export class TransactionRun {
   #bytes = 0;
   #token: number | undefined;
 
-  constructor(space: KeySpace, sessions: LockSessions, steps: readonly Step[]) {
+  constructor(space: KeySpace, sessions: LockSessions, steps: readonly TransactionStep[]) {
     this.#space = space;
     this.#sessions = sessions;
     this.#steps = steps;
@@ -48,7 +48,7 @@ export class TransactionRun {
   }
 
   /** All steps or none. Throws `transaction-too-large` 413 and `too-many-locks` 409, and has changed no key then. */
-  apply(place: Place): TransactionResult {
+  apply(place: TransactionEntry): TransactionResult {
     this.#sessions.checkRoom(this.#steps.filter(({ verb }) => verb === "lock"));
     const { staged } = this.#space;
     staged.keepForRollback();
@@ -63,7 +63,7 @@ export class TransactionRun {
     return result;
   }
 
-  #run(carryOut: (step: Step) => void): TransactionResult {
+  #run(carryOut: (step: TransactionStep) => void): TransactionResult {
     runSteps(this.ahead);
     this.#reads.checkComplete();
     for (; this.#position < this.#steps.length; this.#position++) carryOut(this.#steps[this.#position]!);
@@ -71,7 +71,7 @@ export class TransactionRun {
     return { rows: this.#rows, errors: [], ...(this.#token !== undefined && { token: this.#token }) };
   }
 
-  #read(step: Step): void {
+  #read(step: TransactionStep): void {
     const { verb, key } = step;
     if (verb === "get-tree") {
       for (const state of this.#reads.presentUnder(key)) this.#show(state, true);
@@ -84,7 +84,7 @@ export class TransactionRun {
     else if (verb === "get-or-empty") this.#rows.push({ key, ...ABSENT });
   }
 
-  #write(step: Step, place: Place): void {
+  #write(step: TransactionStep, place: TransactionEntry): void {
     const { verb, key, session } = step;
     const { staged } = this.#space;
     this.#reads.noteWrite(step);
@@ -104,7 +104,7 @@ export class TransactionRun {
     else if (state !== null) staged.delete(place.revision, this.#space.find(key));
   }
 
-  #put(step: Step, before: KeyState | null, { revision, body }: Place): void {
+  #put(step: TransactionStep, before: KeyState | null, { revision, body }: TransactionEntry): void {
     const { key, value, flags } = step;
     const extra = extraAfter(step, before ?? { extra: null }, revision);
     const record = this.#space.find(key);
@@ -132,7 +132,7 @@ export class TransactionRun {
   }
 }
 
-function readProblem({ verb, key, index, session }: Step, state: KeyState | null): string | null {
+function readProblem({ verb, key, index, session }: TransactionStep, state: KeyState | null): string | null {
   const name = `key ${JSON.stringify(key)}`;
   if (verb === "get-or-empty") return null;
   if (verb === "check-not-exists") return state === null ? null : `${name} exists`;
@@ -147,7 +147,7 @@ function readProblem({ verb, key, index, session }: Step, state: KeyState | null
 }
 
 function writeProblem(
-  { verb, key, index, session }: Step,
+  { verb, key, index, session }: TransactionStep,
   state: KeyState | null,
   isDelayed: boolean,
 ): string | null {
@@ -173,7 +173,7 @@ function writeProblem(
 }
 
 function extraAfter(
-  { verb, session, exactFlags }: Step,
+  { verb, session, exactFlags }: TransactionStep,
   before: Pick<KeyState, "extra">,
   revision: number,
 ): string | null {

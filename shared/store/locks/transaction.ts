@@ -24,7 +24,7 @@ export const VERBS = [...PUTS, ...DELETIONS, ...READS] as const;
 export type Verb = (typeof VERBS)[number];
 
 /** One operation of a transaction. A verb ignores the fields that it has no use for. */
-export interface Step extends Flags {
+export interface TransactionStep extends Flags {
   readonly verb: Verb;
   /** For `get-tree` and `delete-tree` a prefix, which may be empty. */
   readonly key: string;
@@ -50,15 +50,15 @@ export interface TransactionResult {
   readonly token?: number;
 }
 
-export function isPut({ verb }: Step): boolean {
+export function isPut({ verb }: TransactionStep): boolean {
   return (PUTS as readonly Verb[]).includes(verb);
 }
 
-export function isRead({ verb }: Pick<Step, "verb">): boolean {
+export function isRead({ verb }: Pick<TransactionStep, "verb">): boolean {
   return (READS as readonly Verb[]).includes(verb);
 }
 
-export function isOfPrefix({ verb }: Pick<Step, "verb">): boolean {
+export function isOfPrefix({ verb }: Pick<TransactionStep, "verb">): boolean {
   return verb === "get-tree" || verb === "delete-tree";
 }
 
@@ -68,7 +68,7 @@ export function isOfPrefix({ verb }: Pick<Step, "verb">): boolean {
  *     transaction = count, step …
  *     step        = verb, key, index, session, flags in decimal digits, value
  */
-export function encodeTransaction(steps: readonly Step[]): Uint8Array {
+export function encodeTransaction(steps: readonly TransactionStep[]): Uint8Array {
   checkSteps(steps);
   const writer = new ByteWriter();
   writer.varint(steps.length);
@@ -84,10 +84,10 @@ export function encodeTransaction(steps: readonly Step[]): Uint8Array {
 }
 
 /** The inverse of `encodeTransaction`, and throws like it. Values are views of `bytes`. */
-export function decodeTransaction(bytes: Uint8Array): Step[] {
+export function decodeTransaction(bytes: Uint8Array): TransactionStep[] {
   const reader = new ByteReader(bytes);
   const length = Math.min(reader.varint(), MAX_STEPS + 1);
-  const steps = Array.from({ length }, (_, position): Step => {
+  const steps = Array.from({ length }, (_, position): TransactionStep => {
     const verb = VERBS[reader.byte()];
     if (verb === undefined) throw badOperation("unknown verb", position);
     const head = { verb, key: reader.text(), index: reader.varint(), session: reader.text() };
@@ -100,7 +100,7 @@ export function decodeTransaction(bytes: Uint8Array): Step[] {
   return steps;
 }
 
-export function checkSteps(steps: readonly Step[]): void {
+export function checkSteps(steps: readonly TransactionStep[]): void {
   if (steps.length > MAX_STEPS) throw badOperation(`there are more than ${MAX_STEPS} operations`);
   for (const [position, step] of steps.entries()) {
     try {

@@ -1,5 +1,5 @@
 import { decodeKey } from "../bytes.ts";
-import type { Change, KeyState, KeyValue } from "../key-state.ts";
+import type { KeyChange, KeyState, KeyValue } from "../key-state.ts";
 import type { KeyPlace } from "../keys.ts";
 import { encodeKey } from "../keys.ts";
 import type { RowState } from "../tables/key-row.ts";
@@ -14,7 +14,7 @@ export interface SavedRecord {
 export const UNKNOWN_SUM = -1;
 
 /** A key in memory with its newest state, which changes in place. A key that was never put has revision 0. */
-export class KeyRecord implements Change, KeyPlace {
+export class KeyRecord implements KeyChange, KeyPlace {
   readonly key: string;
   keys: Uint8Array;
   keyOffset = 0;

@@ -8,7 +8,7 @@ import type { OpenScan, OpenScans } from "./open-scans.ts";
 import { overtakenError } from "./open-scans.ts";
 
 /** A part of the keys under a prefix, in the order of their bytes. */
-interface Part<State> {
+interface ScanPart<State> {
   readonly states: readonly State[];
   /** The first key after this part. */
   readonly end: Uint8Array;
@@ -24,7 +24,7 @@ export function* readParts<State extends KeyState>(
   revision: number,
   newest: readonly State[],
   choose: (rows: readonly RowState[]) => readonly State[],
-): Generator<Part<State>, void> {
+): Generator<ScanPart<State>, void> {
   const end = endOfPrefix(prefix);
   let merged = 0;
   for (let from = prefix; compareBytes(from, end) < 0; ) {

@@ -8,7 +8,7 @@ import type { RowState } from "../tables/key-row.ts";
 import type { KeyTables } from "../tables/key-tables.ts";
 import type { FoundKey } from "../tombstones/deletion-lookups.ts";
 import { DeletionLookups } from "../tombstones/deletion-lookups.ts";
-import type { PendingDeletions } from "../tombstones/range-tombstones.ts";
+import type { RangeTombstones } from "../tombstones/range-tombstones.ts";
 import type { KeyCache, KeySpaceLimits } from "./key-cache.ts";
 import type { KeyRecord, SavedRecord } from "./key-record.ts";
 import { UNKNOWN_SUM } from "./key-record.ts";
@@ -22,7 +22,7 @@ export interface StagedChangesParts {
   readonly tables: KeyTables;
   readonly cache: KeyCache;
   readonly scans: OpenScans;
-  readonly deletions: PendingDeletions;
+  readonly deletions: RangeTombstones;
   readonly limits: KeySpaceLimits;
   readonly freed: FreedBytes;
 }

@@ -5,8 +5,8 @@ import { readTable } from "../../storage/table-rows.ts";
 import type { KeyCache } from "../memory/key-cache.ts";
 import type { ChangeLog } from "../tables/change-log.ts";
 import { writtenChecksum } from "../tables/keys-written.ts";
-import type { PendingDeletions } from "../tombstones/range-tombstones.ts";
-import type { ForgottenDeletions } from "../tombstones/tombstone-gc.ts";
+import type { RangeTombstones } from "../tombstones/range-tombstones.ts";
+import type { TombstoneGc } from "../tombstones/tombstone-gc.ts";
 
 export const KEYS = {
   table: "keys",
@@ -43,16 +43,16 @@ export class StateCopies {
   readonly #sql: SqlStorage;
   readonly #log: ChangeLog;
   readonly #cache: KeyCache;
-  readonly #deletions: PendingDeletions;
-  readonly #forgotten: ForgottenDeletions;
+  readonly #deletions: RangeTombstones;
+  readonly #forgotten: TombstoneGc;
   #open = 0;
 
   constructor(
     sql: SqlStorage,
     log: ChangeLog,
     cache: KeyCache,
-    deletions: PendingDeletions,
-    forgotten: ForgottenDeletions,
+    deletions: RangeTombstones,
+    forgotten: TombstoneGc,
   ) {
     this.#sql = sql;
     this.#log = log;

@@ -1,7 +1,7 @@
 import { crc32c } from "../../storage/crc32c.ts";
 import { damaged, readable, rowChecksum } from "../../storage/entry-row.ts";
 import type { SqlStorage } from "../../storage/port.ts";
-import type { Change } from "../key-state.ts";
+import type { KeyChange } from "../key-state.ts";
 import type { KeyPlace } from "../keys.ts";
 import type { Segment } from "./change-segment.ts";
 import { readSegment, SegmentWriter } from "./change-segment.ts";
@@ -74,7 +74,7 @@ export class ChangeLog {
   }
 
   /** Adds the next change, which `write` will write. */
-  add(change: Change & KeyPlace): void {
+  add(change: KeyChange & KeyPlace): void {
     this.#writer.add(change);
     if (this.#writer.isFull) this.#full.push(this.#writer.finish());
   }
@@ -100,7 +100,7 @@ export class ChangeLog {
   }
 
   /** The written changes, from the first one of `segment` on. Throws `storage-damaged` if a row is not as it was written. */
-  *from(segment: number): Generator<Change, void> {
+  *from(segment: number): Generator<KeyChange, void> {
     let before = 0;
     for (let id = segment; id <= this.#lastId; id++) {
       const { first, last, bytes } = this.#read(id);

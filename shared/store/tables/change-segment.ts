@@ -1,6 +1,6 @@
 import { invariant } from "../../errors.ts";
 import { ByteReader, decodeKey, putVarint } from "../bytes.ts";
-import type { Change } from "../key-state.ts";
+import type { KeyChange } from "../key-state.ts";
 import type { KeyPlace } from "../keys.ts";
 import { MAX_KEY_BYTES } from "../keys.ts";
 import { MAX_EXTRA_BYTES } from "./key-extra.ts";
@@ -46,7 +46,7 @@ export class SegmentWriter {
     return this.#length >= SEGMENT_BYTES;
   }
 
-  add(change: Change & KeyPlace): void {
+  add(change: KeyChange & KeyPlace): void {
     const { revision, previousRevision, version, extra } = change;
     if (this.#length === 0) {
       this.#first = revision;
@@ -92,9 +92,9 @@ function putKey(bytes: Uint8Array, at: number, { keys, keyOffset, keyLength }: K
 }
 
 /** The changes of a segment, in their order. Throws like a ByteReader, or an InvariantViolation. */
-export function readSegment(bytes: Uint8Array): Change[] {
+export function readSegment(bytes: Uint8Array): KeyChange[] {
   const reader = new ByteReader(bytes);
-  const changes: Change[] = [];
+  const changes: KeyChange[] = [];
   for (let revision = 0; !reader.atEnd; ) {
     revision += reader.varint();
     const marked = reader.varint();

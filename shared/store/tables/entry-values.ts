@@ -1,7 +1,7 @@
 import { invariant } from "../../errors.ts";
 import { ENTRIES_AT_ONCE, entriesAt } from "../../storage/log-pages.ts";
 import type { SqlStorage } from "../../storage/port.ts";
-import type { Body } from "../../storage/trimmed-entry.ts";
+import type { EntryBody } from "../../storage/trimmed-entry.ts";
 import { partOf } from "../../storage/trimmed-entry.ts";
 import type { KeyState, KeyValue } from "../key-state.ts";
 import { valueEntry } from "./key-extra.ts";
@@ -30,8 +30,8 @@ type EntrySize = { readonly index: number; readonly size: number };
 export class EntryValues {
   readonly #sql: SqlStorage;
   /** Bodies by revision, in two generations. A body that is not used for a whole generation is dropped. */
-  #young = new Map<number, Body>();
-  #old = new Map<number, Body>();
+  #young = new Map<number, EntryBody>();
+  #old = new Map<number, EntryBody>();
   #youngBytes = 0;
   #readBytes = 0;
 
@@ -110,7 +110,7 @@ export class EntryValues {
     return { ...state, value: state.valueLength > TOGETHER_BYTES ? this.#view(state) : this.read(state) };
   }
 
-  #held(revision: number): Body | undefined {
+  #held(revision: number): EntryBody | undefined {
     const young = this.#young.get(revision);
     if (young !== undefined) return young;
     const old = this.#old.get(revision);
@@ -118,7 +118,7 @@ export class EntryValues {
     return old;
   }
 
-  #load(revisions: readonly number[]): Body[] {
+  #load(revisions: readonly number[]): EntryBody[] {
     return entriesAt(this.#sql, revisions).map(({ index, data }) => {
       this.#keep(index, data);
       this.#readBytes += data.bytes.length + BYTES_PER_ROW;
@@ -126,7 +126,7 @@ export class EntryValues {
     });
   }
 
-  #keep(revision: number, body: Body): void {
+  #keep(revision: number, body: EntryBody): void {
     if (this.#youngBytes > GENERATION_BYTES) {
       this.#old = this.#young;
       this.#young = new Map();

@@ -26,8 +26,8 @@ const NEWEST = "SELECT coalesce(max(revision), 0) AS newest FROM keys WHERE key 
 const NTH_KEY = "SELECT key FROM keys WHERE key >= ? AND key < ? ORDER BY key LIMIT 1 OFFSET ?";
 
 /** The number of some rows, and the sum of their `rowSum`. */
-type Sum = { rows: number; sum: number };
-type SumAndKeys = Sum & { readonly version: number; readonly keys: ArrayBuffer | null };
+type BlockSum = { rows: number; sum: number };
+type SumAndKeys = BlockSum & { readonly version: number; readonly keys: ArrayBuffer | null };
 
 /** A range of keys. */
 export interface Span {
@@ -37,7 +37,7 @@ export interface Span {
 }
 
 /** The consecutive rows from the key `first` to before the first key of the next block. */
-interface Block extends Sum {
+interface KeyBlock extends BlockSum {
   readonly first: Uint8Array;
   /** The checksum of all keys, one after the other. null: unknown, because a key was added since they were last read. */
   keysChecksum: number | null;
@@ -61,7 +61,7 @@ interface Block extends Sum {
  */
 export class KeyBlocks {
   readonly #sql: SqlStorage;
-  readonly #blocks: Block[];
+  readonly #blocks: KeyBlock[];
   /** One key of each block that may have too many rows. */
   #large: Uint8Array[] = [];
   #rows = 0;
@@ -170,7 +170,7 @@ export class KeyBlocks {
    */
   rebuild({ from, end }: Span, rows: readonly KeyRow[], isRemoved: (row: KeyRow) => boolean): void {
     const left = new KeyBlocks(this.#sql, from);
-    const found: Sum = { rows: 0, sum: 0 };
+    const found: BlockSum = { rows: 0, sum: 0 };
     let last: KeyRow | null = null;
     for (const row of rows) {
       const sum = verifyNext(row, last);
@@ -180,7 +180,7 @@ export class KeyBlocks {
       if (!isRemoved(row)) left.append(row, sum);
     }
     const first = this.#indexOf(from);
-    const before: Sum = { rows: 0, sum: 0 };
+    const before: BlockSum = { rows: 0, sum: 0 };
     let after = first;
     for (; after < this.#blocks.length && compareBytes(this.#blocks[after]!.first, end) < 0; after++) {
       before.rows += this.#blocks[after]!.rows;
@@ -228,7 +228,7 @@ export class KeyBlocks {
       }
     }
     // Row by row takes ten times as long, but names the damaged row.
-    const found: Sum = { rows: 0, sum: 0 };
+    const found: BlockSum = { rows: 0, sum: 0 };
     let keysChecksum = 0;
     let hasPresent = false;
     let last: KeyRow | null = null;
@@ -251,7 +251,7 @@ export class KeyBlocks {
     return damagedFrom(first, rows, found);
   }
 
-  #count(block: Block, before: number, after: number): void {
+  #count(block: KeyBlock, before: number, after: number): void {
     const more = before === NO_ROW ? after : after - before;
     block.sum += more;
     this.#sum = (this.#sum + more + SUM_MODULUS) % SUM_MODULUS;
@@ -281,8 +281,8 @@ export class KeyBlocks {
     this.#split(at);
   }
 
-  #sumOf(first: Uint8Array, end: Uint8Array): Pick<Block, "rows" | "sum" | "newest"> {
-    return this.#sql.exec<Sum & { newest: number }>(SUM, first, end).one();
+  #sumOf(first: Uint8Array, end: Uint8Array): Pick<KeyBlock, "rows" | "sum" | "newest"> {
+    return this.#sql.exec<BlockSum & { newest: number }>(SUM, first, end).one();
   }
 
   #endOf(at: number): Uint8Array {
@@ -302,7 +302,7 @@ export class KeyBlocks {
   }
 }
 
-function newBlock(first: Uint8Array): Block {
+function newBlock(first: Uint8Array): KeyBlock {
   return { first, rows: 0, sum: 0, keysChecksum: 0, newest: 0, hasPresent: false, deletedAt: 0 };
 }
 
@@ -319,6 +319,6 @@ function sooner(a: Uint8Array, b: Uint8Array): Uint8Array {
   return compareBytes(a, b) <= 0 ? a : b;
 }
 
-function isSame(a: Sum, b: Sum): boolean {
+function isSame(a: BlockSum, b: BlockSum): boolean {
   return a.rows === b.rows && a.sum === b.sum;
 }

@@ -37,7 +37,7 @@ const READ_FIRST = Array.from(
         SELECT key FROM keys WHERE key >= first AND key < after AND version > 0 ORDER BY key LIMIT 1))`,
 );
 
-type Page = { keys: ArrayBuffer | null } & Record<keyof typeof COLUMNS, string>;
+type PackedKeyPage = { keys: ArrayBuffer | null } & Record<keyof typeof COLUMNS, string>;
 
 /** Values of `deletionsSince`: deleted keys are read if their deletion is newer than that revision. */
 export const ALL = -1;
@@ -73,7 +73,7 @@ export function readRows(
 ): KeyRow[] {
   return rowsOf(
     readable("keys", `rows from key=${quote(new TextDecoder().decode(from))} on`, () =>
-      sql.exec<Page>(READ, from, end, deletionsSince, limit).one(),
+      sql.exec<PackedKeyPage>(READ, from, end, deletionsSince, limit).one(),
     ),
   );
 }
@@ -84,13 +84,13 @@ export function readRows(
  */
 export function readFirstRows(sql: SqlStorage, ranges: readonly Uint8Array[]): Map<number, KeyRow> {
   const page = readable("keys", "some row", () =>
-    sql.exec<Page & { positions: string }>(READ_FIRST[ranges.length / 2]!, ...ranges).one(),
+    sql.exec<PackedKeyPage & { positions: string }>(READ_FIRST[ranges.length / 2]!, ...ranges).one(),
   );
   const positions = JSON.parse(page.positions) as number[];
   return new Map(rowsOf(page).map((row, at) => [positions[at]!, row]));
 }
 
-function rowsOf(page: Page): KeyRow[] {
+function rowsOf(page: PackedKeyPage): KeyRow[] {
   const keys = new Uint8Array(page.keys ?? new ArrayBuffer(0));
   const column = (name: keyof typeof COLUMNS) => JSON.parse(page[name]) as number[];
   const revisions = column("revision");

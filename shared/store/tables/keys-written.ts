@@ -34,7 +34,7 @@ const ANY_SEGMENT = "SELECT 1 AS found FROM change_segments LIMIT 1";
 const WRITE = `
   INSERT OR REPLACE INTO keys_written (id, segment, checksum, ${ADDED}) VALUES (1, ?, ?, ?, ?, ?, ?, ?, ?)`;
 
-type Row = Record<"segment" | "checksum", number> &
+type KeysWrittenRow = Record<"segment" | "checksum", number> &
   Record<
     "last_segment" | "key_rows" | "key_sum" | "deletion_rows" | "sums_checksum" | "forgotten",
     number | null
@@ -44,7 +44,7 @@ type Row = Record<"segment" | "checksum", number> &
 export interface Written {
   /** The newest segment of changes that is in the table with all its keys; 0: none. */
   readonly segment: number;
-  /** See `ForgottenDeletions.upTo`. */
+  /** See `TombstoneGc.upTo`. */
   readonly forgotten: number;
 }
 
@@ -68,7 +68,7 @@ export class KeysWritten {
 
   /** `sums`: null unless `isKept`, because an older release has changed the tables without them. Throws `storage-damaged`. */
   read(isKept: boolean): Written & { readonly sums: TableSums | null } {
-    const [row] = this.#sql.exec<Row>(READ).toArray();
+    const [row] = this.#sql.exec<KeysWrittenRow>(READ).toArray();
     if (row === undefined) {
       const isFirst = this.#sql.exec(ANY_SEGMENT).toArray().length === 0;
       if (isKept && !isFirst) throw damaged("keys_written", "id=1", "the row is missing");

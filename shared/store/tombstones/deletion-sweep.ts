@@ -4,7 +4,7 @@ import type { KeyRecord } from "../memory/key-record.ts";
 import type { OpenScans } from "../memory/open-scans.ts";
 import type { FreedBytes } from "../snapshot/freed-bytes.ts";
 import type { KeyTables } from "../tables/key-tables.ts";
-import type { PendingDeletions } from "./range-tombstones.ts";
+import type { RangeTombstones } from "./range-tombstones.ts";
 
 /** The least cost of one search in the table, in rows that could be written in that time. */
 const ROWS_PER_SEARCH = 64;
@@ -18,7 +18,7 @@ const PART_BEYOND = 1 / 8;
  * written, or read from the log of changes, after the deletion is forgotten.
  */
 export class DeletionSweep {
-  readonly #pending: PendingDeletions;
+  readonly #pending: RangeTombstones;
   readonly #tables: KeyTables;
   readonly #cache: KeyCache;
   readonly #scans: OpenScans;
@@ -31,7 +31,7 @@ export class DeletionSweep {
 
   /** `mostWaiting`: see `KeySpaceLimits.deletionsWaiting`. */
   constructor(
-    pending: PendingDeletions,
+    pending: RangeTombstones,
     tables: KeyTables,
     cache: KeyCache,
     scans: OpenScans,

@@ -14,8 +14,8 @@ const DELETE = "DELETE FROM prefix_deletions WHERE id = ?";
 /** The first stored version with this table. An older release would still show the keys under a deleted prefix. */
 const FIRST_VERSION = schemaVersionOf(2);
 
-type Row = Record<"id" | "segment" | "checksum", number> & { deletions: string };
-type Deletion = readonly [prefix: string, revision: number];
+type RangeTombstoneRow = Record<"id" | "segment" | "checksum", number> & { deletions: string };
+type RangeTombstone = readonly [prefix: string, revision: number];
 
 /** A row in a Durable Object may have 2 MB, and JSON may take six bytes for each byte of a prefix. */
 const DELETIONS_PER_ROW = 256;
@@ -25,18 +25,18 @@ export interface DeletionBatch {
   readonly id: number;
   /** The newest segment of changes at that flush. */
   readonly segment: number;
-  readonly deletions: readonly Deletion[];
+  readonly deletions: readonly RangeTombstone[];
 }
 
 /** The deletions of prefixes that are not carried out yet (deletion-sweep.ts), in memory and in their own table. */
-export class PendingDeletions {
+export class RangeTombstones {
   readonly prefixes = new PrefixDeletions();
   readonly #sql: SqlStorage;
   /** Oldest first. */
   readonly #batches: DeletionBatch[] = [];
   /** The deletions of the entry that is being applied. */
-  #staged: Deletion[] = [];
-  #unwritten: Deletion[] = [];
+  #staged: RangeTombstone[] = [];
+  #unwritten: RangeTombstone[] = [];
   #areUnderstood = false;
 
   /** Creates the table if it is missing, in the caller's transaction. */
@@ -47,7 +47,9 @@ export class PendingDeletions {
 
   /** Reads the table, which must have `rows` rows; null: the number is not known. Throws `storage-damaged`. */
   read(rows: number | null): void {
-    const found = readable("prefix_deletions", "all rows", () => this.#sql.exec<Row>(READ).toArray());
+    const found = readable("prefix_deletions", "all rows", () =>
+      this.#sql.exec<RangeTombstoneRow>(READ).toArray(),
+    );
     if (rows !== null && found.length !== rows) {
       throw damaged("prefix_deletions", "all rows", `there should be ${rows}, and are ${found.length}`);
     }
@@ -55,7 +57,7 @@ export class PendingDeletions {
       if (rowChecksum(id, segment, deletions) !== checksum) {
         throw damaged("prefix_deletions", `id=${id}`, "its columns do not match their checksum");
       }
-      const batch = { id, segment, deletions: JSON.parse(deletions) as Deletion[] };
+      const batch = { id, segment, deletions: JSON.parse(deletions) as RangeTombstone[] };
       this.#batches.push(batch);
       for (const [prefix, revision] of batch.deletions) this.prefixes.add(prefix, revision);
     }
@@ -92,7 +94,7 @@ export class PendingDeletions {
     return this.#areUnderstood;
   }
 
-  *all(): Generator<Deletion, void> {
+  *all(): Generator<RangeTombstone, void> {
     for (const { deletions } of this.#batches) yield* deletions;
   }
 
@@ -102,7 +104,7 @@ export class PendingDeletions {
   }
 
   /** Keeps the staged deletions, and returns them. */
-  commit(): readonly Deletion[] {
+  commit(): readonly RangeTombstone[] {
     const staged = this.#staged;
     if (staged.length === 0) return staged;
     this.#staged = [];

@@ -21,7 +21,7 @@ const LEAST_SHARE = 1 / 64;
  * it is answered at once, with that index at least, and from there on that
  * node knows every deletion.
  */
-export class ForgottenDeletions {
+export class TombstoneGc {
   /** Deletions up to this entry may be forgotten; 0: none is. It is never above the last written change. */
   upTo: number;
   readonly #tables: KeyTables;

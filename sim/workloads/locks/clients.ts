@@ -1,5 +1,5 @@
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
-import type { Step, TransactionResult } from "../../../shared/store/locks/transaction.ts";
+import type { TransactionStep, TransactionResult } from "../../../shared/store/locks/transaction.ts";
 import { isRead } from "../../../shared/store/locks/transaction.ts";
 import type { Clients, HistoryRecord, Stage } from "../../checkers/history.ts";
 import { LockInvariants } from "../../invariants/locks.ts";
@@ -55,7 +55,7 @@ export class LockClients implements Clients<KeyValueStore, LockOperation> {
     if (outcome.result) this.#invariants.renewed(request.id, held!.fromMs);
   }
 
-  #heard(steps: readonly Step[], result: TransactionResult): void {
+  #heard(steps: readonly TransactionStep[], result: TransactionResult): void {
     const { counts } = this.#stage;
     const { errors } = result;
     this.#load.heard(result);

@@ -4,10 +4,10 @@ import type { LockOperation } from "./operation.ts";
 import { readCommand, toLockOperation } from "./operation.ts";
 import { ReferenceLocks } from "./reference.ts";
 
-type Record = HistoryRecord<LockOperation>;
+type LockRecord = HistoryRecord<LockOperation>;
 
 /** The state after a command. It lasts until the next command. */
-interface Version {
+interface LockStateVersion {
   readonly index: number;
   readonly state: ReferenceLocks;
 }
@@ -34,8 +34,11 @@ const COMPARED = [
  * give the reference's result, and be committed between its request and its answer. Each read must show a state that was the
  * newest committed one at some moment between its own.
  */
-export function compareWithReference(history: readonly Record[], { commands }: CommittedLog): string | null {
-  const versions: Version[] = [{ index: 0, state: new ReferenceLocks() }];
+export function compareWithReference(
+  history: readonly LockRecord[],
+  { commands }: CommittedLog,
+): string | null {
+  const versions: LockStateVersion[] = [{ index: 0, state: new ReferenceLocks() }];
   for (const command of commands) {
     const { index, level, result } = command;
     const request = readCommand(command);
@@ -53,9 +56,9 @@ export function compareWithReference(history: readonly Record[], { commands }: C
 }
 
 function misanswered(
-  { operation, outcome, committedBefore, committedAfter }: Record,
+  { operation, outcome, committedBefore, committedAfter }: LockRecord,
   commands: readonly CommittedCommand[],
-  versions: readonly Version[],
+  versions: readonly LockStateVersion[],
 ): string | null {
   if (outcome.type !== "ok") return null;
   const isMeanwhile = ({ index }: { index: number }) => index > committedBefore && index <= committedAfter;

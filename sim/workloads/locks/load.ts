@@ -1,6 +1,6 @@
 import { parseFlags } from "../../../shared/store/flags.ts";
 import type { SessionTerms } from "../../../shared/store/locks/session-command.ts";
-import type { Step, TransactionResult } from "../../../shared/store/locks/transaction.ts";
+import type { TransactionStep, TransactionResult } from "../../../shared/store/locks/transaction.ts";
 import { isRead, VERBS } from "../../../shared/store/locks/transaction.ts";
 import type { StoredKey } from "../../../shared/store/stored-key.ts";
 import type { Random } from "../../random.ts";
@@ -76,7 +76,7 @@ export class LockLoad {
     return random.pick(random.chance(0.15) ? LOCKS : DATA);
   }
 
-  #step(verb: Step["verb"], random: Random): Step {
+  #step(verb: TransactionStep["verb"], random: Random): TransactionStep {
     const key = this.#key(random);
     const prefix = key.slice(0, -1);
     if (verb === "get-tree") return step(verb, random.pick(["", prefix]));

@@ -1,9 +1,9 @@
-import { TEXT_SCHEMA, UNLISTED_SCHEMA } from "../../../shared/storage/entry.ts";
+import { TEXT_SCHEMA, SESSION_SCHEMA } from "../../../shared/storage/entry.ts";
 import { acceptCommand } from "../../../shared/store/commands/text-commands.ts";
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { SessionCommand } from "../../../shared/store/locks/session-command.ts";
 import { decodeSessionCommand, encodeSessionCommand } from "../../../shared/store/locks/session-command.ts";
-import type { Step, Verb } from "../../../shared/store/locks/transaction.ts";
+import type { TransactionStep, Verb } from "../../../shared/store/locks/transaction.ts";
 import {
   decodeTransaction,
   encodeTransaction,
@@ -17,7 +17,7 @@ import type { CommittedCommand } from "../../invariants/committed-log.ts";
 /** What is in the log. `set` is the text command, which changes keys by other code than a transaction does. */
 export type LockCommand =
   | SessionCommand
-  | { readonly type: "transaction"; readonly steps: readonly Step[] }
+  | { readonly type: "transaction"; readonly steps: readonly TransactionStep[] }
   | { readonly type: "set"; readonly key: string; readonly value: string };
 
 /** A renewal is answered with whether the session is there, a list with `LockList`. */
@@ -43,12 +43,12 @@ export function step(
   {
     value = "",
     ...more
-  }: Partial<Pick<Step, "session" | "index" | "flags" | "exactFlags"> & { value: string }> = {},
-): Step {
+  }: Partial<Pick<TransactionStep, "session" | "index" | "flags" | "exactFlags"> & { value: string }> = {},
+): TransactionStep {
   return { verb, key, value: encoder.encode(value), index: 0, session: "", flags: 0, ...more };
 }
 
-export function transaction(...steps: readonly Step[]): LockCommand {
+export function transaction(...steps: readonly TransactionStep[]): LockCommand {
   return { type: "transaction", steps };
 }
 
@@ -86,20 +86,20 @@ function bare(request: LockRequest): Operation<KeyValueStore> {
       return {
         type: "command",
         name: JSON.stringify(request),
-        schema: UNLISTED_SCHEMA,
+        schema: SESSION_SCHEMA,
         bytes: encodeSessionCommand(request),
       };
   }
 }
 
-function describeStep(one: Step): string {
+function describeStep(one: TransactionStep): string {
   const { verb, key, value, index, session } = one;
   const target = isPut(one) ? `${key}=${decoder.decode(value)}` : key;
   return [verb, target, index > 0 && `@${index}`, session].filter(Boolean).join(" ");
 }
 
 export function readCommand({ schema, bytes }: CommittedCommand): LockCommand {
-  if (schema === UNLISTED_SCHEMA) return decodeSessionCommand(bytes);
+  if (schema === SESSION_SCHEMA) return decodeSessionCommand(bytes);
   if (schema === TRANSACTION_SCHEMA) return transaction(...decodeTransaction(bytes));
   const [, key = "", value = ""] = decoder.decode(bytes).split(/[ =]/);
   return { type: "set", key, value };

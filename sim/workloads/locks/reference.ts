@@ -1,24 +1,24 @@
 import { LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
 import type { SessionTerms } from "../../../shared/store/locks/session-command.ts";
 import { delayTimer } from "../../../shared/store/locks/session-timers.ts";
-import type { Step, StepError } from "../../../shared/store/locks/transaction.ts";
+import type { TransactionStep, StepError } from "../../../shared/store/locks/transaction.ts";
 import type { StoredKey } from "../../../shared/store/stored-key.ts";
 import type { LockList, LockRequest } from "./operation.ts";
 import { step } from "./operation.ts";
 
-interface Lock {
+interface ReferenceLock {
   readonly session?: string | undefined;
   readonly lockIndex?: number | undefined;
   readonly acquiredAt?: number | undefined;
 }
 
-type Row = Omit<StoredKey, keyof Lock> & Lock;
+type ReferenceRow = Omit<StoredKey, keyof ReferenceLock> & ReferenceLock;
 
 const ABSENT = { value: new Uint8Array(0), flags: 0, createRevision: 0, modifyRevision: 0, version: 0 };
 
 /** Keys, sessions and transactions by Consul's rules, in three maps. It has no time: the log says what has expired. */
 export class ReferenceLocks {
-  #rows = new Map<string, Row>();
+  #rows = new Map<string, ReferenceRow>();
   #sessions = new Map<string, SessionTerms>();
   /** By key, the ended session whose lock-delay it waits for. */
   #delayed = new Map<string, string>();
@@ -80,9 +80,9 @@ export class ReferenceLocks {
     }
   }
 
-  #transaction(steps: readonly Step[], index: number): unknown {
+  #transaction(steps: readonly TransactionStep[], index: number): unknown {
     const before = new Map(this.#rows);
-    const rows: Row[] = [];
+    const rows: ReferenceRow[] = [];
     const errors: Omit<StepError, "message">[] = [];
     let token: number | undefined;
     for (const [position, one] of steps.entries()) {
@@ -97,7 +97,7 @@ export class ReferenceLocks {
     return { rows: [], errors };
   }
 
-  #allows({ verb, key, index, session }: Step): boolean {
+  #allows({ verb, key, index, session }: TransactionStep): boolean {
     const row = this.#rows.get(key);
     switch (verb) {
       case "get":
@@ -122,7 +122,7 @@ export class ReferenceLocks {
   }
 
   /** Returns the rows that the step shows. */
-  #step(one: Step, index: number): Row[] {
+  #step(one: TransactionStep, index: number): ReferenceRow[] {
     const { verb, key } = one;
     const found = this.#under(key).filter((row) => verb.endsWith("-tree") || row.key === key);
     if (verb === "get-or-empty" && found.length === 0) return [{ key, ...ABSENT }];
@@ -135,10 +135,10 @@ export class ReferenceLocks {
     return shown.map((row) => ({ ...row, value: ABSENT.value }));
   }
 
-  #put(one: Step, index: number, keepsSame: boolean): Row {
+  #put(one: TransactionStep, index: number, keepsSame: boolean): ReferenceRow {
     const { key, value, flags, exactFlags } = one;
     const before = this.#rows.get(key);
-    const row: Row = {
+    const row: ReferenceRow = {
       key,
       value,
       flags,
@@ -153,20 +153,24 @@ export class ReferenceLocks {
     return row;
   }
 
-  #under(prefix: string): Row[] {
+  #under(prefix: string): ReferenceRow[] {
     return [...this.#rows.values()]
       .filter(({ key }) => key.startsWith(prefix))
       .sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 }
 
-function lockAfter(one: Step, { session, lockIndex, acquiredAt }: Lock, index: number): Lock {
+function lockAfter(
+  one: TransactionStep,
+  { session, lockIndex, acquiredAt }: ReferenceLock,
+  index: number,
+): ReferenceLock {
   if (one.verb === "unlock") return { lockIndex };
   if (one.verb !== "lock") return { session, acquiredAt };
   if (one.session === session) return { session, lockIndex, acquiredAt };
   return { session: one.session, lockIndex: (lockIndex ?? 0) + 1, acquiredAt: index };
 }
 
-function contentOf({ value, flags, exactFlags, session, lockIndex }: Row): string {
+function contentOf({ value, flags, exactFlags, session, lockIndex }: ReferenceRow): string {
   return JSON.stringify([[...value], flags, exactFlags, session, lockIndex]);
 }

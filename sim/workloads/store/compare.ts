@@ -4,7 +4,7 @@ import type { KeyValueOperation, Shown } from "./node-operation.ts";
 import type { ReadOperation } from "./operation.ts";
 import { ReferenceStore } from "./reference.ts";
 
-type Record = HistoryRecord<KeyValueOperation>;
+type StoreRecord = HistoryRecord<KeyValueOperation>;
 
 /** A watch must be answered within this time after a change was applied. */
 const promptlyMs = 50;
@@ -19,7 +19,7 @@ const promptlyMs = 50;
  *
  * Returns the first answer that does not fit; null when all do.
  */
-export function compareWithLog(history: readonly Record[], log: CommittedLog): string | null {
+export function compareWithLog(history: readonly StoreRecord[], log: CommittedLog): string | null {
   const reference = new ReferenceStore();
   const results = new Map(log.commands.map((command) => [command.index, reference.apply(command)]));
   for (const record of history) {
@@ -35,7 +35,11 @@ export function compareWithLog(history: readonly Record[], log: CommittedLog): s
   }
   return null;
 
-  function misread(record: Record, { target, mode }: ReadOperation, { index, items }: Shown): string | null {
+  function misread(
+    record: StoreRecord,
+    { target, mode }: ReadOperation,
+    { index, items }: Shown,
+  ): string | null {
     const indexAt = (committed: number) => Math.max(1, reference.lastChange(committed));
     const oldest = mode.type === "local" ? 1 : indexAt(record.committedBefore);
     const newest = indexAt(record.committedAfter);
@@ -45,14 +49,18 @@ export function compareWithLog(history: readonly Record[], log: CommittedLog): s
   }
 
   /** A read of a node's own state lacks a committed change that was in its log when it started. */
-  function denied({ node, run }: Record, { target, mode }: ReadOperation, { index }: Shown): string | null {
+  function denied(
+    { node, run }: StoreRecord,
+    { target, mode }: ReadOperation,
+    { index }: Shown,
+  ): string | null {
     const change = reference.nextChange(target, index);
     if (mode.type !== "local" || change > log.heldAtStart(node, run)) return null;
     return `was answered as of ${index}, with change ${change} in the node's own log since before its start`;
   }
 
   /** A change under the watched key or prefix did not end the wait, though the node had applied it. */
-  function skipped({ held, node, run }: Record, { target, mode }: ReadOperation): string | null {
+  function skipped({ held, node, run }: StoreRecord, { target, mode }: ReadOperation): string | null {
     if (held === null || mode.type !== "blocking") return null;
     const change = reference.nextChange(target, mode.after);
     const dueMs = Math.max(held.fromMs, log.appliedMs(node, run, change));

@@ -1,5 +1,5 @@
 import type { Model } from "../../checkers/linearizability.ts";
-import type { StepResult, StoreAnswer, StoreCall, WriteAnswer } from "./operation.ts";
+import type { WriteStepResult, StoreAnswer, StoreCall, WriteAnswer } from "./operation.ts";
 import type {
   PreparedCondition,
   PreparedInput,
@@ -95,7 +95,7 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
   }
 
   /** The possible outcomes of a step. There are several only where a revision is not known. */
-  #step(course: Course, step: PreparedStep, result: StepResult | undefined): Course[] {
+  #step(course: Course, step: PreparedStep, result: WriteStepResult | undefined): Course[] {
     if (step.type === "delete-under") {
       const present = step.places.filter((place) => course.values.charCodeAt(place) !== ABSENT);
       if (result !== undefined && !(result.ok && fits(result.changed, present.length > 0))) return [];
@@ -134,7 +134,7 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
   #showsIndexes(
     { values }: Course,
     steps: readonly PreparedStep[],
-    results: readonly StepResult[] = [],
+    results: readonly WriteStepResult[] = [],
   ): boolean {
     return steps.every((step, at) => {
       const index = results[at]?.index ?? null;

@@ -1,5 +1,5 @@
 import type { Random } from "../../random.ts";
-import type { Condition, ReadMode, Step, StoreAnswer, StoreOperation, Target } from "./operation.ts";
+import type { Condition, ReadMode, WriteStep, StoreAnswer, StoreOperation, KeyTarget } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
 /** The keys that clients use. Those of one directory are written in one batch and read in one list. */
@@ -84,7 +84,7 @@ export class StoreLoad {
     const luck = random.float();
     if (luck < 0.2) return { type: "read", form: "text", target: { key }, mode: { type: "linearizable" } };
     const expected = this.#seen.get(key)?.value ?? null;
-    const step: Step =
+    const step: WriteStep =
       luck < 0.32
         ? { type: "delete", key, on: null }
         : this.#put(key, luck < 0.55 && expected !== null ? { value: expected } : null);
@@ -99,7 +99,7 @@ export class StoreLoad {
     return { type: "write", form: "batch", atomic: random.chance(0.5), steps };
   }
 
-  #step(prefix: string | null, key: string, random: Random): Step {
+  #step(prefix: string | null, key: string, random: Random): WriteStep {
     const luck = random.float();
     if (luck < 0.06 && prefix !== null) return { type: "delete-under", prefix };
     const index = this.#seen.get(key)?.index ?? null;
@@ -107,7 +107,7 @@ export class StoreLoad {
     return luck < 0.22 ? { type: "delete", key, on } : this.#put(key, on);
   }
 
-  #put(key: string, on: Condition): Step {
+  #put(key: string, on: Condition): WriteStep {
     return { type: "put", key, value: `v${++this.#values}`, on };
   }
 
@@ -117,7 +117,7 @@ export class StoreLoad {
     return random.chance(0.85) ? random.pick(directories) : { prefix: null, keys: [random.pick(keys)] };
   }
 
-  #target(random: Random): Target {
+  #target(random: Random): KeyTarget {
     const { directories } = this.#shape;
     return random.chance(0.55)
       ? { prefix: random.pick(directories).prefix }
@@ -125,10 +125,10 @@ export class StoreLoad {
   }
 }
 
-function read(target: Target, mode: ReadMode): StoreOperation {
+function read(target: KeyTarget, mode: ReadMode): StoreOperation {
   return { type: "read", form: "index", target, mode };
 }
 
-function watchName(client: number, target: Target): string {
+function watchName(client: number, target: KeyTarget): string {
   return `${client} ${"key" in target ? target.key : `${target.prefix}*`}`;
 }

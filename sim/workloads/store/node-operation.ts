@@ -9,7 +9,14 @@ import { acceptCommand } from "../../../shared/store/commands/text-commands.ts";
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { StoredKey } from "../../../shared/store/stored-key.ts";
 import type { Operation, Outcome } from "../../checkers/history.ts";
-import type { ReadOperation, Step, StepResult, StoreAnswer, StoreOperation, Target } from "./operation.ts";
+import type {
+  ReadOperation,
+  WriteStep,
+  WriteStepResult,
+  StoreAnswer,
+  StoreOperation,
+  KeyTarget,
+} from "./operation.ts";
 import { commandText, describeOperation } from "./operation.ts";
 
 export type KeyValueOperation = Operation<KeyValueStore> & { readonly on: StoreOperation };
@@ -65,14 +72,14 @@ function bare(operation: StoreOperation, name: string): Operation<KeyValueStore>
   };
 }
 
-function toStoreStep(step: Step): StoreStep {
+function toStoreStep(step: WriteStep): StoreStep {
   if (step.type === "delete-under") return { type: "delete", key: step.prefix, recurse: true, cas: null };
   const cas = step.on !== null && "index" in step.on ? step.on.index : null;
   if (step.type === "delete") return { type: "delete", key: step.key, recurse: false, cas };
   return { type: "put", key: step.key, value: encoder.encode(step.value), flags: 0, cas };
 }
 
-function show(store: KeyValueStore, target: Target): Shown {
+function show(store: KeyValueStore, target: KeyTarget): Shown {
   const index = currentIndex({ store });
   if ("prefix" in target) return { index, items: store.list(target.prefix).map(showItem) };
   const found = store.get(target.key);
@@ -109,7 +116,7 @@ function readShown({ form }: ReadOperation, { index, items }: Shown): StoreAnswe
   return { type: "read", index: null, items: bare };
 }
 
-function readText(result: unknown): StepResult {
+function readText(result: unknown): WriteStepResult {
   const changed = result === "OK" || result === true || result === 1;
   if (changed || result === 0 || result === false) return { ok: result !== false, changed, index: null };
   throw new Error(`no text command is answered with ${JSON.stringify(result)}`);

@@ -1,4 +1,4 @@
-import type { StoreCall, StoreOperation, Target } from "./operation.ts";
+import type { StoreCall, StoreOperation, KeyTarget } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
 /**
@@ -34,6 +34,6 @@ function keysOf(operation: StoreOperation, keys: ReadonlySet<string>): string[] 
   });
 }
 
-function targetsOf(operation: StoreOperation): readonly Target[] {
+function targetsOf(operation: StoreOperation): readonly KeyTarget[] {
   return operation.type === "read" ? [operation.target] : operation.steps;
 }

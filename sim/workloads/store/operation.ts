@@ -12,10 +12,10 @@ export interface WriteOperation {
   readonly form: "text" | "batch";
   /** When one step is refused, none takes effect. */
   readonly atomic: boolean;
-  readonly steps: readonly Step[];
+  readonly steps: readonly WriteStep[];
 }
 
-export type Step =
+export type WriteStep =
   | { readonly type: "put"; readonly key: string; readonly value: string; readonly on: Condition }
   | { readonly type: "delete"; readonly key: string; readonly on: Condition }
   /** Deletes all keys that begin with `prefix`. */
@@ -30,12 +30,12 @@ export type Condition = null | { readonly value: string } | { readonly index: nu
 export interface ReadOperation {
   readonly type: "read";
   readonly form: "text" | "index";
-  readonly target: Target;
+  readonly target: KeyTarget;
   readonly mode: ReadMode;
 }
 
 /** A key, or all keys that begin with a prefix. */
-export type Target = { readonly key: string } | { readonly prefix: string };
+export type KeyTarget = { readonly key: string } | { readonly prefix: string };
 
 export type ReadMode =
   | { readonly type: "linearizable" }
@@ -51,10 +51,10 @@ export interface WriteAnswer {
   /** The index of the command's entry; null: not in the answer. */
   readonly index: number | null;
   /** One for each step. */
-  readonly results: readonly StepResult[];
+  readonly results: readonly WriteStepResult[];
 }
 
-export interface StepResult {
+export interface WriteStepResult {
   /** It succeeded, also when there was nothing to do. */
   readonly ok: boolean;
   /** Whether it changed anything; null: not in the answer. */
@@ -82,7 +82,7 @@ export interface SeenItem {
 }
 
 /** Whether a read of `target` covers `key`. */
-export function isUnder(target: Target, key: string): boolean {
+export function isUnder(target: KeyTarget, key: string): boolean {
   return "key" in target ? key === target.key : key.startsWith(target.prefix);
 }
 
@@ -112,7 +112,7 @@ export function commandText({ steps }: WriteOperation): string {
   throw new Error(`no text command does this: ${steps.map(describeStep).join(", ")}`);
 }
 
-function describeStep(step: Step): string {
+function describeStep(step: WriteStep): string {
   if (step.type === "delete-under") return `DELETE ${step.prefix}*`;
   const { key, on } = step;
   const condition = on === null ? "" : ` if it is ${"index" in on ? `@${on.index}` : on.value}`;

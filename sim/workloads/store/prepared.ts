@@ -1,7 +1,7 @@
 import { getOrAdd } from "../../../shared/get-or-add.ts";
 import type { Call } from "../../checkers/linearizability.ts";
 import type { StoreObject } from "./objects.ts";
-import type { ReadAnswer, Step, StoreAnswer, StoreCall, Target, WriteCall } from "./operation.ts";
+import type { ReadAnswer, WriteStep, StoreAnswer, StoreCall, KeyTarget, WriteCall } from "./operation.ts";
 import { isAnsweredRead, isLocal, isUnder, isWrite } from "./operation.ts";
 import type { Revisions } from "./revisions.ts";
 import { nameOf } from "./revisions.ts";
@@ -100,7 +100,7 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
     return { input: { type: "read", seen, upTo }, output, invokedAt: since, returnedAt };
   }
 
-  function prepareStep(step: Step, isHidden: boolean): PreparedStep {
+  function prepareStep(step: WriteStep, isHidden: boolean): PreparedStep {
     if (step.type === "delete-under") return { type: step.type, places: placesUnder(step) };
     const { type, key } = step;
     const place = keys.indexOf(key);
@@ -110,7 +110,7 @@ export function prepareObject({ keys, calls }: StoreObject, revisions: Revisions
     return { type, place, value: isUnseen ? UNSEEN : numberOf(key, step.value), on };
   }
 
-  function placesUnder(target: Target): number[] {
+  function placesUnder(target: KeyTarget): number[] {
     return keys.flatMap((key, place) => (isUnder(target, key) ? [place] : []));
   }
 

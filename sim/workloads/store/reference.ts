@@ -7,12 +7,12 @@ import type { BatchResult, OperationResult } from "../../../shared/store/command
 import { parseCommand } from "../../../shared/store/commands/text-commands.ts";
 import type { CommittedCommand } from "../../invariants/committed-log.ts";
 import type { ShownItem } from "./node-operation.ts";
-import type { Target } from "./operation.ts";
+import type { KeyTarget } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
 type ReferenceItem = Omit<ShownItem, "key">;
 
-interface Version {
+interface KeyVersion {
   readonly revision: number;
   /** null: deleted. */
   readonly item: ReferenceItem | null;
@@ -26,7 +26,7 @@ const encoder = new TextEncoder();
  * with the state at every index.
  */
 export class ReferenceStore {
-  readonly #versions = new Map<string, Version[]>();
+  readonly #versions = new Map<string, KeyVersion[]>();
   /** Indexes of the entries that changed something, ascending. */
   readonly #revisions: number[] = [];
   /** Keys that the present entry has changed so far. */
@@ -52,7 +52,7 @@ export class ReferenceStore {
   }
 
   /** The state after entry `index`, by key. */
-  at(target: Target, index: number): ShownItem[] {
+  at(target: KeyTarget, index: number): ShownItem[] {
     return this.#under(target).flatMap(([key, versions]) => {
       const item = versions.findLast(({ revision }) => revision <= index)?.item;
       return item ? [{ key, ...item }] : [];
@@ -60,14 +60,14 @@ export class ReferenceStore {
   }
 
   /** Index of the first change under `target` after `index`; Infinity when there was none. */
-  nextChange(target: Target, index: number): number {
+  nextChange(target: KeyTarget, index: number): number {
     const changes = this.#under(target).map(([, versions]) => {
       return versions.find(({ revision }) => revision > index)?.revision ?? Number.POSITIVE_INFINITY;
     });
     return Math.min(Number.POSITIVE_INFINITY, ...changes);
   }
 
-  #under(target: Target): [key: string, versions: readonly Version[]][] {
+  #under(target: KeyTarget): [key: string, versions: readonly KeyVersion[]][] {
     const found = [...this.#versions].filter(([key]) => isUnder(target, key));
     return found.sort(([a], [b]) => (a < b ? -1 : 1));
   }

@@ -6,7 +6,7 @@ import { valueEntry } from "../../../shared/store/tables/key-extra.ts";
 /** The store's tables. Their rows may differ between nodes that hold the same data. */
 export const STORE_TABLES = ["change_segments", "keys", "keys_written", "prefix_deletions"];
 
-type KeyRow = Record<
+type StoredKeyRow = Record<
   "revision" | "valueOffset" | "valueLength" | "createRevision" | "version" | "flags",
   number
 > & { key: string; extra: string | null };
@@ -15,7 +15,7 @@ const KEYS = `SELECT *, CAST(key AS TEXT) AS key, value_offset AS valueOffset, v
   create_revision AS createRevision FROM keys`;
 
 /** A prefix, and the entry that deleted all keys that begin with it. */
-type Deletion = readonly [prefix: string, revision: number];
+type StoredRangeTombstone = readonly [prefix: string, revision: number];
 
 /** The first key whose value is in none of the log's entries; null: all values are there. */
 export function keyWithoutValue(sql: SqlStorage): string | null {
@@ -33,19 +33,28 @@ export function keyWithoutValue(sql: SqlStorage): string | null {
 }
 
 /** The data in these tables: the newest state of every key. Deleted keys are left out, as each node forgets them by itself. */
-export function storedState(sql: SqlStorage): KeyRow[] {
+export function storedState(sql: SqlStorage): StoredKeyRow[] {
   const [written] = sql.exec<{ segment: number }>("SELECT segment FROM keys_written").toArray();
-  const newest = new Map<string, KeyRow>();
-  const note = ({ key, revision, valueOffset, valueLength, createRevision, version, flags, extra }: KeyRow) =>
+  const newest = new Map<string, StoredKeyRow>();
+  const note = ({
+    key,
+    revision,
+    valueOffset,
+    valueLength,
+    createRevision,
+    version,
+    flags,
+    extra,
+  }: StoredKeyRow) =>
     newest.set(key, { key, revision, valueOffset, valueLength, createRevision, version, flags, extra });
-  for (const row of sql.exec<KeyRow>(KEYS)) note(row);
+  for (const row of sql.exec<StoredKeyRow>(KEYS)) note(row);
   const segments = "SELECT id, changes FROM change_segments ORDER BY id";
   for (const { id, changes } of sql.exec<{ id: number; changes: ArrayBuffer }>(segments)) {
     for (const change of readSegment(new Uint8Array(changes))) if (id > (written?.segment ?? 0)) note(change);
   }
   const rows = sql.exec<{ deletions: string }>("SELECT deletions FROM prefix_deletions");
-  const deletions = [...rows].flatMap((row) => JSON.parse(row.deletions) as Deletion[]);
-  const isPresent = ({ key, revision, version }: KeyRow) =>
+  const deletions = [...rows].flatMap((row) => JSON.parse(row.deletions) as StoredRangeTombstone[]);
+  const isPresent = ({ key, revision, version }: StoredKeyRow) =>
     version > 0 && !deletions.some(([prefix, deletedAt]) => deletedAt > revision && key.startsWith(prefix));
   return [...newest.values()].filter(isPresent).sort((a, b) => (a.key < b.key ? -1 : 1));
 }

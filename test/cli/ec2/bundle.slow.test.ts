@@ -106,10 +106,10 @@ describe("its program", () => {
     }
   });
 
-  test("is a whole node", async ({ lab }) => {
-    const ports = await lab.ports(2);
+  test("is a whole node", async ({ sandbox }) => {
+    const ports = await sandbox.ports(2);
     const args = ["node", "--id", "A", "--port", String(ports[0]), "--client-port", String(ports[1])];
-    const running = lab.run("A", program, [...args, "--data-dir", lab.folder("A")], { env });
+    const running = sandbox.run("A", program, [...args, "--data-dir", sandbox.folder("A")], { env });
     await running.line(/Started on port/);
     const clients = `http://127.0.0.1:${ports[1]}`;
     expect((await post(`${clients}/command?timeout=30s`, { cmd: "SET x=5" })).status).toBe(200);
@@ -120,8 +120,8 @@ describe("its program", () => {
     expect(await running.ended()).toEqual({ code: 0, signal: null });
     // No other process stood between the signal and the node.
     expect(running.stderr).toBe("");
-    const verdict = spawnSync(program, ["verify", lab.folder("A")], { env, encoding: "utf8" });
+    const verdict = spawnSync(program, ["verify", sandbox.folder("A")], { env, encoding: "utf8" });
     expect([verdict.status, verdict.stderr]).toEqual([0, ""]);
-    expect(statSync(join(lab.folder("A"), "raft.sqlite")).size).toBeGreaterThan(0);
+    expect(statSync(join(sandbox.folder("A"), "raft.sqlite")).size).toBeGreaterThan(0);
   });
 });

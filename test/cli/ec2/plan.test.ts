@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
-import type { ClusterRecord, Found, FoundInstance } from "../../../cli/ec2/model.ts";
+import type { ClusterRecord, FoundResources, FoundInstance } from "../../../cli/ec2/model.ts";
 import { resourceNames } from "../../../cli/ec2/names.ts";
 import { planAuthorize, planDestroy, planReplace, planUp } from "../../../cli/ec2/plan.ts";
-import type { Step } from "../../../cli/ec2/steps.ts";
+import type { DeployStep } from "../../../cli/ec2/steps.ts";
 import { stepText } from "../../../cli/ec2/steps.ts";
 
 const IDS = ["A", "B", "C"] as const;
@@ -28,7 +28,7 @@ const RECORD: ClusterRecord = {
   createdAt: "2026-01-01T00:00:00.000Z",
 };
 
-const NOTHING: Found = {
+const NOTHING: FoundResources = {
   record: null,
   hasSecret: false,
   bucket: null,
@@ -43,7 +43,7 @@ const NOTHING: Found = {
 };
 
 /** A cluster that lacks nothing. */
-const WHOLE: Found = {
+const WHOLE: FoundResources = {
   record: RECORD,
   hasSecret: true,
   bucket: { bundles: [BUNDLE.sha256], isTagged: true },
@@ -87,13 +87,16 @@ const WHOLE: Found = {
   foreign: [],
 };
 
-function up(found: Found, more: { record?: ClusterRecord; clientCidrs?: readonly string[] } = {}): string[] {
+function up(
+  found: FoundResources,
+  more: { record?: ClusterRecord; clientCidrs?: readonly string[] } = {},
+): string[] {
   const { record = RECORD, clientCidrs = null } = more;
   return planUp({ record, clientCidrs, rolePolicy: POLICY }, found).steps.map(short);
 }
 
 /** `create-volume B` */
-function short(step: Step): string {
+function short(step: DeployStep): string {
   if ("node" in step && step.node !== null) return `${step.kind} ${step.node}`;
   if (step.kind === "open-port" || step.kind === "close-port") {
     return `${step.kind} ${step.rule.kind === "peers" ? "peers" : step.rule.cidr}`;
@@ -141,7 +144,7 @@ describe("up", () => {
     expect(up(WHOLE, { clientCidrs: ["198.51.100.7/32"] })).toEqual([]);
   });
 
-  const lacking: [what: string, found: Partial<Found>, steps: string[]][] = [
+  const lacking: [what: string, found: Partial<FoundResources>, steps: string[]][] = [
     ["the secret", { hasSecret: false }, ["create-secret"]],
     ["the bucket", { bucket: null }, ["create-bucket", "tag-bucket", "upload-bundle"]],
     ["the bucket's tag", { bucket: { bundles: [BUNDLE.sha256], isTagged: false } }, ["tag-bucket"]],
@@ -251,7 +254,7 @@ describe("up", () => {
   });
 
   test("tells of rules and instance types that are not as they should be, and leaves them", () => {
-    const found: Found = {
+    const found: FoundResources = {
       ...WHOLE,
       group: {
         id: "sg-1",
@@ -269,7 +272,7 @@ describe("up", () => {
 });
 
 describe("replace", () => {
-  const marked = (replaced: string): Found => ({
+  const marked = (replaced: string): FoundResources => ({
     ...WHOLE,
     interfaces: WHOLE.interfaces.map((one) => (one.node === "A" ? { ...one, replaced } : one)),
   });

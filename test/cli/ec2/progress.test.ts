@@ -1,6 +1,6 @@
 import { EventEmitter } from "node:events";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { elapsedText, Progress } from "../../../cli/ec2/progress.ts";
+import { elapsedText, TaskDisplay } from "../../../cli/ec2/progress.ts";
 
 beforeEach(() => {
   vi.useFakeTimers();
@@ -15,7 +15,7 @@ afterEach(() => {
 function display({ isTTY = false, rows = 24, columns = 0 } = {}) {
   const written: string[] = [];
   const stream = { isTTY, rows, columns, writableLength: 0, write: (text: string) => written.push(text) };
-  const progress = new Progress(stream, Date.now);
+  const progress = new TaskDisplay(stream, Date.now);
   return { progress, written, stream, text: () => written.join("") };
 }
 
@@ -99,7 +99,7 @@ describe("progress where lines are all there is", () => {
       write: () => events.emit("error", new Error("EPIPE")),
       on: (event: "error", listener: () => void) => events.on(event, listener),
     };
-    const progress = new Progress(stream, Date.now);
+    const progress = new TaskDisplay(stream, Date.now);
     expect(await progress.task("create", async () => 1)).toBe(1);
   });
 });

@@ -5,7 +5,7 @@ import { json } from "node:stream/consumers";
 import { expect, onTestFinished, test } from "vitest";
 import { LabCluster } from "../../../cli/lab/cluster.ts";
 import { powerFailure } from "../../../cli/lab/crash-scenarios.ts";
-import type { Stage } from "../../../cli/lab/harness/harness.ts";
+import type { LabHarness } from "../../../cli/lab/harness/harness.ts";
 import { IDS } from "../../../cli/lab/harness/harness.ts";
 import { Observer } from "../../../cli/lab/observer.ts";
 
@@ -16,7 +16,7 @@ interface Nodes {
 }
 
 /** Three nodes behind one server, which replicate at once. `faults` says what the lab's actions do to them. */
-async function scripted(faults: (nodes: Nodes) => Partial<Stage>): Promise<LabCluster> {
+async function scripted(faults: (nodes: Nodes) => Partial<LabHarness>): Promise<LabCluster> {
   const nodes: Nodes = { leader: "A", term: 1, logs: { A: [], B: [], C: [] } };
   const server = createServer(async (request, reply) => {
     const id = request.url!.charAt(1);
@@ -30,8 +30,8 @@ async function scripted(faults: (nodes: Nodes) => Partial<Stage>): Promise<LabCl
   await once(server.listen(0, "127.0.0.1"), "listening");
   const urlOf = (id: string) => `http://127.0.0.1:${(server.address() as AddressInfo).port}/${id}`;
   const done = () => Promise.resolve();
-  const stage = { urlOf, start: done, crash: done, isolate: done, close: done, ...faults(nodes) };
-  const cluster = new LabCluster(stage, new Observer(10_000));
+  const harness = { urlOf, start: done, crash: done, isolate: done, close: done, ...faults(nodes) };
+  const cluster = new LabCluster(harness, new Observer(10_000));
   onTestFinished(() => {
     for (const id of IDS) cluster.observer.forget(id);
     server.close();

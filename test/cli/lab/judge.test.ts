@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 import { readAnswer } from "../../../cli/lab/command-sender.ts";
-import type { Violation } from "../../../cli/lab/rules.ts";
-import { Safety } from "../../../cli/lab/safety.ts";
+import type { LabViolation } from "../../../cli/lab/rules.ts";
+import { SafetyChecker } from "../../../cli/lab/safety.ts";
 import type { Sample } from "../../../cli/lab/status.ts";
 import { indexOf, readLabStatus } from "../../../cli/lab/status.ts";
 
 /** Each answer is "id role term commitIndex entries…", an entry its term and a letter. Returns the rule that they break. */
 function judge(answers: readonly string[]): string | null {
-  const safety = new Safety();
+  const safety = new SafetyChecker();
   safety.judgeCommits();
   const last = new Map<string, Sample>();
   try {
@@ -24,7 +24,7 @@ function judge(answers: readonly string[]): string | null {
     }
     return null;
   } catch (error) {
-    return (error as Violation).rule;
+    return (error as LabViolation).rule;
   }
 }
 

@@ -3,7 +3,7 @@ import { nodeCommand } from "../../../cli/commands/node-command.ts";
 import { nodeLine } from "../../../cli/node/node-line.ts";
 import { dropVariables, namingVariables } from "../../../cli/node/node-variables.ts";
 import type { NodeFlags } from "../../../ec2-node/options/process-settings.ts";
-import { readNodeOptions } from "../../../ec2-node/options/process-settings.ts";
+import { readProcessSettings } from "../../../ec2-node/options/process-settings.ts";
 
 function parse(variables: Record<string, string>, typed = "") {
   for (const [name, value] of Object.entries({ RAFT_ID: "A", ...variables })) vi.stubEnv(name, value);
@@ -15,7 +15,7 @@ function parse(variables: Record<string, string>, typed = "") {
 
 function read(variables: Record<string, string>, typed = "") {
   const command = parse(variables, typed);
-  return namingVariables(command, () => readNodeOptions(command.opts<NodeFlags>(), process.env));
+  return namingVariables(command, () => readProcessSettings(command.opts<NodeFlags>(), process.env));
 }
 
 test.each(nodeCommand().options.map((option) => [option.long!, option] as const))(

@@ -31,14 +31,14 @@ test("the flags that were given are passed on, with an absolute data directory",
   expect(unit).not.toMatch(/RemoveIPC|\/opt\/raft-lite\/current|EnvironmentFile/);
 });
 
-anywhere.skipIf(!has("systemd-analyze"))("the unit exposes little", ({ lab }) => {
-  const file = join(lab.directory, "a.service");
+anywhere.skipIf(!has("systemd-analyze"))("the unit exposes little", ({ sandbox }) => {
+  const file = join(sandbox.directory, "a.service");
   writeFileSync(file, service("--user", "raft-lite", "--data-dir", "/home/ann/data").unit);
   expect(runTool("systemd-analyze", ["security", "--offline=1", "--threshold=15", file]).status).toBe(0);
 });
 
-test("it says what the user cannot reach, also behind a link, and prints no secret", ({ lab }) => {
-  const [live, archive, data] = [lab.folder("live"), lab.folder("archive"), lab.folder("data")];
+test("it says what the user cannot reach, also behind a link, and prints no secret", ({ sandbox }) => {
+  const [live, archive, data] = [sandbox.folder("live"), sandbox.folder("archive"), sandbox.folder("data")];
   writeFileSync(join(archive, "secret"), "swordfish", { mode: 0o600 });
   symlinkSync(join(archive, "secret"), join(live, "secret"));
   chmodSync(archive, 0o700);

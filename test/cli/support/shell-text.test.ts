@@ -42,9 +42,9 @@ test("a first write has a line for each shell", () => {
   ]);
 });
 
-test("certs quotes the paths in the flags that it prints", async ({ lab }) => {
+test("certs quotes the paths in the flags that it prints", async ({ sandbox }) => {
   const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
-  const directory = lab.folder("my certs");
+  const directory = sandbox.folder("my certs");
   await certsCommand().parseAsync([directory, "--hosts", "a"], { from: "user" });
   const [cert, key, ca] = ["node", "node-key", "ca"].map((name) => quoted(join(directory, `${name}.pem`)));
   expect(write.mock.calls.join("")).toContain(
@@ -52,8 +52,8 @@ test("certs quotes the paths in the flags that it prints", async ({ lab }) => {
   );
 });
 
-test("a batch file is found as cmd.exe finds it, and gets a line of its own", ({ lab }) => {
-  const [first, second] = [lab.folder("first"), lab.folder("second")];
+test("a batch file is found as cmd.exe finds it, and gets a line of its own", ({ sandbox }) => {
+  const [first, second] = [sandbox.folder("first"), sandbox.folder("second")];
   for (const name of ["npm", "npm.cmd", "both.exe"]) writeFileSync(join(first, name), "");
   writeFileSync(join(second, "both.cmd"), "");
   const env = { PATH: [first, second].join(delimiter) };

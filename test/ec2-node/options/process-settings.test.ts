@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { errorLine } from "../../../ec2-node/options/output.ts";
 import type { NodeFlags } from "../../../ec2-node/options/process-settings.ts";
-import { readNodeOptions } from "../../../ec2-node/options/process-settings.ts";
+import { readProcessSettings } from "../../../ec2-node/options/process-settings.ts";
 import { isUsageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 
@@ -13,7 +13,7 @@ afterAll(() => rmSync(directory, { recursive: true }));
 
 const flags: NodeFlags = { id: "A", port: "8000", host: "0.0.0.0", log: "text" };
 const read = (changes: Partial<NodeFlags>, env: { RAFT_SECRET?: string } = {}) =>
-  readNodeOptions({ ...flags, ...changes }, env);
+  readProcessSettings({ ...flags, ...changes }, env);
 
 function fileOf(name: string, content: string): string {
   const file = join(directory, name);
@@ -183,7 +183,7 @@ function thrown(act: () => unknown): unknown {
 
 test("a node that joins names any nodes of the cluster, and how it wants to come in", () => {
   const read = (flags: Partial<NodeFlags>) =>
-    readNodeOptions({ id: "D", port: "8003", host: "127.0.0.1", log: "text", ...flags }, {});
+    readProcessSettings({ id: "D", port: "8003", host: "127.0.0.1", log: "text", ...flags }, {});
   expect(read({ join: ["http://127.0.0.1:8000,127.0.0.1:8001"], replace: "B" })).toMatchObject({
     peers: [{ address: "http://127.0.0.1:8000" }, { address: "http://127.0.0.1:8001" }],
     joins: { replaces: "B" },

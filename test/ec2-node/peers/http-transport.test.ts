@@ -11,7 +11,7 @@ import { testTransport } from "./transport-conformance.ts";
 const LONG_MS = 20_000;
 
 /** Servers and transports of one test, and their end. */
-class Stage {
+class Harness {
   readonly #ends: (() => Promise<void> | void)[] = [];
 
   transport(secret?: string): HttpTransport {
@@ -60,7 +60,7 @@ class Stage {
 }
 
 testTransport("HttpTransport", async (): Promise<TransportHarness> => {
-  const stage = new Stage();
+  const stage = new Harness();
   return {
     transport: stage.transport(),
     peer: (answer) =>
@@ -75,7 +75,7 @@ testTransport("HttpTransport", async (): Promise<TransportHarness> => {
 });
 
 describe("HttpTransport", () => {
-  const stage = new Stage();
+  const stage = new Harness();
   afterEach(() => stage.close());
 
   test.each([

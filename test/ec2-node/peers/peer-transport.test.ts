@@ -25,7 +25,7 @@ const LONG_MS = 20_000;
 type Exchange = (body: ExchangeBody) => Promise<Pick<ExchangeReply, "status" | "body">>;
 
 /** Servers and transports of one test, and their end. */
-class Stage {
+class Harness {
   readonly #ends: (() => unknown)[] = [];
   /** Peers told of, by connection, and the connections that ended. */
   readonly tagged: { readonly socket: Socket; readonly peer: string }[] = [];
@@ -97,7 +97,7 @@ class Stage {
   }
 }
 
-function harness(stage: Stage, peer: TransportHarness["peer"]): TransportHarness {
+function harness(stage: Harness, peer: TransportHarness["peer"]): TransportHarness {
   return {
     transport: stage.transport(),
     peer,
@@ -108,12 +108,12 @@ function harness(stage: Stage, peer: TransportHarness["peer"]): TransportHarness
 }
 
 testTransport("PeerTransport, between nodes,", async () => {
-  const stage = new Stage();
+  const stage = new Harness();
   return harness(stage, async (answer) => (await stage.node((body) => answer(body as string))).url);
 });
 
 testTransport("PeerTransport, where there are no streams,", async () => {
-  const stage = new Stage();
+  const stage = new Harness();
   return harness(stage, (answer) =>
     stage.plain(async (req, res) => {
       const { status, body } = await answer(await text(req));
@@ -123,11 +123,11 @@ testTransport("PeerTransport, where there are no streams,", async () => {
 });
 
 describe("a stream", () => {
-  let stage = new Stage();
+  let stage = new Harness();
   afterEach(async () => {
     vi.useRealTimers();
     await stage.close();
-    stage = new Stage();
+    stage = new Harness();
   });
 
   const echo: Exchange = async (body) => ({ status: 200, body });
@@ -426,7 +426,7 @@ test("an upgrade without a handler leaves the connection as it is", async () => 
 });
 
 test("a call whose time is over when its stream opens sets no negative timer", async () => {
-  const stage = new Stage();
+  const stage = new Harness();
   const { port } = await stage.node(async () => ({ status: 200, body: "{}" }));
   const timers = vi.spyOn(globalThis, "setTimeout");
   const call = stage.transport().post(`http://127.0.0.1:${port}`, "{}", LONG_MS);

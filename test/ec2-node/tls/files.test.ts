@@ -7,14 +7,14 @@ import { identityOf, readTlsFiles } from "../../../ec2-node/tls/identity.ts";
 import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { httpsAddress } from "../../../shared/https-address.ts";
 import { IS_WINDOWS } from "../../support/machine.ts";
-import { Lab } from "../../support/process/sandbox.ts";
+import { Sandbox } from "../../support/process/sandbox.ts";
 import { writeSet } from "./support.ts";
 
-const lab = new Lab();
-afterAll(() => lab.dispose());
+const sandbox = new Sandbox();
+afterAll(() => sandbox.dispose());
 afterEach(() => void vi.useRealTimers());
 const ca = await createCa();
-const { files, pem } = await writeSet(lab.directory, ca);
+const { files, pem } = await writeSet(sandbox.directory, ca);
 const expired = await issueCertificate(ca, ["a"], -0.5);
 const encrypted = createPrivateKey(pem.key).export({
   type: "pkcs8",
@@ -50,7 +50,7 @@ test("one file may hold all, with the marks of a Windows editor", () => {
 });
 
 test("a renewal counts once its files fit together, and a near end is said once a day", async () => {
-  const directory = lab.folder("renewal");
+  const directory = sandbox.folder("renewal");
   const first = await writeSet(directory, ca);
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "Date"] });
   const lines: string[] = [];
@@ -82,7 +82,7 @@ test("a renewal counts once its files fit together, and a near end is said once 
 });
 
 test("certs renews under the same CA, and never replaces one", async () => {
-  const directory = lab.folder("certs");
+  const directory = sandbox.folder("certs");
   const set = await writeCertificates(directory, ["a.example", "::1"], 30);
   const before = identityOf(readTlsFiles(set));
   const after = identityOf(readTlsFiles(await writeCertificates(directory, [], 60)));
@@ -95,7 +95,7 @@ test("certs renews under the same CA, and never replaces one", async () => {
 });
 
 test.skipIf(IS_WINDOWS)("certs keeps keys private, and a renewal keeps their modes", async () => {
-  const directory = lab.folder("modes");
+  const directory = sandbox.folder("modes");
   const set = await writeCertificates(directory, ["a"], 30);
   await writeCertificates(directory, [], 30);
   for (const key of [set.keyFile, set.caKeyFile]) expect(statSync(key).mode & 0o077).toBe(0);
@@ -105,7 +105,7 @@ test.skipIf(IS_WINDOWS)("certs keeps keys private, and a renewal keeps their mod
 });
 
 test("certs makes missing parent directories", async () => {
-  const set = await writeCertificates(`${lab.directory}/above/between/certs`, ["a"], 30);
+  const set = await writeCertificates(`${sandbox.directory}/above/between/certs`, ["a"], 30);
   expect(identityOf(readTlsFiles(set)).flaw).toBeNull();
 });
 

@@ -8,20 +8,20 @@ import { expect, vi } from "vitest";
 import { createCa } from "../../../cli/certs/issue.ts";
 import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { TlsListener } from "../../../ec2-node/tls/tls-listener.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { writeSet } from "./support.ts";
 
 const [own, foreign] = await Promise.all([createCa(), createCa()]);
 
-async function listening(lab: Lab) {
-  const { files, pem } = await writeSet(lab.directory, own);
+async function listening(sandbox: Sandbox) {
+  const { files, pem } = await writeSet(sandbox.directory, own);
   const said: string[] = [];
   const tls = new NodeTls(files, (trace) => trace.type === "refused" && said.push(trace.message));
   const listener = new TlsListener(tls, "nodes");
   const server = createServer((socket) => listener.take(socket, (served) => served.end().resume()));
   await once(server.listen(0, "127.0.0.1"), "listening");
-  lab.atEnd(() => [tls.close(), listener.close(), server.close()]);
+  sandbox.atEnd(() => [tls.close(), listener.close(), server.close()]);
   const { port } = server.address() as AddressInfo;
   let now = 0;
   vi.spyOn(performance, "now").mockImplementation(() => now);
@@ -36,8 +36,8 @@ async function listening(lab: Lab) {
   return { said, callAt, pem, port };
 }
 
-test("callers that give up in the handshake are reported only when that goes on", async ({ lab }) => {
-  const { said, callAt, pem } = await listening(lab);
+test("callers that give up in the handshake are reported only when that goes on", async ({ sandbox }) => {
+  const { said, callAt, pem } = await listening(sandbox);
   // This caller hangs up without an alert, as one does whose time is over.
   const hangsUp = { ca: foreign.cert };
   for (const second of [0, 0.5, 1, 2]) await callAt(second, hangsUp);
@@ -48,18 +48,18 @@ test("callers that give up in the handshake are reported only when that goes on"
   expect(said).toEqual([expect.stringContaining("a caller at 127.0.0.1 failed: it may trust another CA")]);
 });
 
-test("a handshake that OpenSSL refuses is reported at once", async ({ lab }) => {
-  const { said, callAt } = await listening(lab);
+test("a handshake that OpenSSL refuses is reported at once", async ({ sandbox }) => {
+  const { said, callAt } = await listening(sandbox);
   await callAt(0, { ca: own.cert, maxVersion: "TLSv1.2", ciphers: "AES128-SHA" });
   expect(said).toEqual([expect.stringContaining("The TLS handshake with a caller at 127.0.0.1 failed")]);
 });
 
 test.runIf(/OpenSSL/.test(String(spawnSync("curl", ["--version"]).stdout)))(
   "so is curl's alert, with its address",
-  async ({ lab }) => {
-    const { said, port } = await listening(lab);
-    const { files } = await writeSet(lab.folder("foreign"), foreign);
-    lab.run("curl", "curl", ["--noproxy", "*", "--cacert", files.caFile, `https://127.0.0.1:${port}`]);
+  async ({ sandbox }) => {
+    const { said, port } = await listening(sandbox);
+    const { files } = await writeSet(sandbox.folder("foreign"), foreign);
+    sandbox.run("curl", "curl", ["--noproxy", "*", "--cacert", files.caFile, `https://127.0.0.1:${port}`]);
     await vi.waitFor(
       () => expect(said).toEqual([expect.stringContaining("a caller at 127.0.0.1 failed")]),
       20_000,

@@ -2,7 +2,7 @@ import { expect } from "vitest";
 import type { Reply } from "../../support/process/http.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
 /** How `tally-node` is run: a Node, its options and the file. */
@@ -20,15 +20,15 @@ const KILLS = 4;
  * Three processes of the example, one of them killed and started again every now and then, while clients send each
  * request until it is answered. Everything must have been counted once and left the queue once, in its order.
  */
-export async function exerciseTally(lab: Lab, program: TallyProgram): Promise<void> {
-  const ports = await lab.ports(IDS.length);
-  const cwd = lab.folder(`tally at ${ports[0]}`);
+export async function exerciseTally(sandbox: Sandbox, program: TallyProgram): Promise<void> {
+  const ports = await sandbox.ports(IDS.length);
+  const cwd = sandbox.folder(`tally at ${ports[0]}`);
   const nodes: Running[] = [];
   const start = (position: number) => {
     const peers = IDS.flatMap((id, other) => (other === position ? [] : [`${id}=127.0.0.1:${ports[other]}`]));
     const id = IDS[position]!;
     const args = [...program.words, id, String(ports[position]), ...peers];
-    nodes[position] = lab.run(`tally ${id}`, program.command, args, { cwd });
+    nodes[position] = sandbox.run(`tally ${id}`, program.command, args, { cwd });
   };
   for (const position of IDS.keys()) start(position);
   const url = (position: number) => `http://127.0.0.1:${ports[position % IDS.length]}`;

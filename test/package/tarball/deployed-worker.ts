@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import type { Miniflare } from "miniflare";
 import { unstable_getMiniflareWorkerOptions as optionsOf } from "wrangler";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE } from "../../support/process/sandbox-test.ts";
 import type { WorkerOptions } from "../../system/edge/support/start-miniflare.ts";
 import { startMiniflare } from "../../system/edge/support/start-miniflare.ts";
@@ -28,7 +28,11 @@ export class DeployedWorker {
   }
 
   /** Bundles `files`, of which one is a wrangler.toml, in a folder of the project. */
-  static async deploy(lab: Lab, project: Project, files: Record<string, string>): Promise<DeployedWorker> {
+  static async deploy(
+    sandbox: Sandbox,
+    project: Project,
+    files: Record<string, string>,
+  ): Promise<DeployedWorker> {
     const folder = mkdtempSync(join(project.directory, "worker-"));
     for (const [name, content] of Object.entries(files)) {
       mkdirSync(join(folder, dirname(name)), { recursive: true });
@@ -46,9 +50,9 @@ export class DeployedWorker {
     run(PINNED_NODE, [WRANGLER, ...words], dirname(settings), env);
     const { main } = optionsOf(settings);
     const script = await readFile(join(out, `${basename(main!, ".ts")}.js`), "utf8");
-    const [port] = await lab.ports(1);
-    const worker = new DeployedWorker(port!, script, settings, lab.folder(`worker-${port}`));
-    lab.atEnd(() => worker.stop());
+    const [port] = await sandbox.ports(1);
+    const worker = new DeployedWorker(port!, script, settings, sandbox.folder(`worker-${port}`));
+    sandbox.atEnd(() => worker.stop());
     return worker;
   }
 

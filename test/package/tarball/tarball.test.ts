@@ -213,8 +213,10 @@ describe("in a Worker project", () => {
     run(tool("tsc"), ["-p", "workers.json"], project.directory);
   });
 
-  test("the whole Worker of the documents is deployed, elects, and keeps what it took", async ({ lab }) => {
-    const worker = await DeployedWorker.deploy(lab, project, {
+  test("the whole Worker of the documents is deployed, elects, and keeps what it took", async ({
+    sandbox,
+  }) => {
+    const worker = await DeployedWorker.deploy(sandbox, project, {
       "wrangler.toml": settings,
       "src/index.ts": whole,
     });
@@ -246,9 +248,9 @@ describe("in a Worker project", () => {
     await expectKept();
   });
 
-  test("the example is deployed as it stands, and counts", async ({ lab }) => {
+  test("the example is deployed as it stands, and counts", async ({ sandbox }) => {
     const source = (file: string) => readFileSync(join(CHECKOUT, "examples", file), "utf8");
-    const worker = await DeployedWorker.deploy(lab, project, {
+    const worker = await DeployedWorker.deploy(sandbox, project, {
       "tally.ts": source("tally.ts"),
       "worker/main.ts": source("worker/main.ts"),
       "worker/wrangler.toml": source("worker/wrangler.toml"),
@@ -320,12 +322,19 @@ describe.each(RUNTIME_NAMES)("under %s", (name) => {
     expect(Object.values(names).every((list) => list.length > 0)).toBe(true);
   });
 
-  test("`npx raft-lite start` gives a cluster that serves, and goes with CTRL+C", async ({ lab }) => {
-    const [port] = await lab.ports(3);
+  test("`npx raft-lite start` gives a cluster that serves, and goes with CTRL+C", async ({ sandbox }) => {
+    const [port] = await sandbox.ports(3);
     const [a, b, c] = [0, 1, 2].map((at) => `http://127.0.0.1:${port! + at}`) as [string, string, string];
-    const words = ["raft-lite", "start", "--port", String(port), "--data-dir", join(lab.directory, "data")];
+    const words = [
+      "raft-lite",
+      "start",
+      "--port",
+      String(port),
+      "--data-dir",
+      join(sandbox.directory, "data"),
+    ];
     const env = project.environment(runtime());
-    const started = lab.run("start", "npx", words, { cwd: project.directory, env });
+    const started = sandbox.run("start", "npx", words, { cwd: project.directory, env });
     const reply = await until("the cluster takes a command", async () => {
       const taken = await post(`${a}/command`, { cmd: "SET x=5" });
       return taken.status === 200 && taken;
@@ -342,11 +351,11 @@ describe.each(RUNTIME_NAMES)("under %s", (name) => {
     expect(`${started.stdout}${started.stderr}${status}`).not.toMatch(/warning|experimental/i);
   });
 
-  test("the command ends as it is told, also where it runs itself again", async ({ lab }) => {
+  test("the command ends as it is told, also where it runs itself again", async ({ sandbox }) => {
     const file = join(project.directory, "node_modules/raft-lite/bin/raft-lite.js");
     const args = [file, "node", "--id", "A", "--port", "0", "--host", "127.0.0.1"];
     const env = project.environment(runtime());
-    const start = () => lab.run("node", runtime().node, args, { env });
+    const start = () => sandbox.run("node", runtime().node, args, { env });
     const stopped = start();
     await stopped.line(/Became Leader/);
     stopped.signal("SIGTERM");
@@ -365,25 +374,25 @@ describe.each(RUNTIME_NAMES)("under %s", (name) => {
     expect(`${stopped.stderr}${killed.stderr}${again.stderr}`).toBe("");
   });
 
-  test("what instances are given runs", async ({ lab }) => {
+  test("what instances are given runs", async ({ sandbox }) => {
     const archive = join(project.directory, "node_modules/raft-lite", BUNDLE, "raft-lite.tar.gz");
-    run("tar", ["-xzf", archive], lab.folder("release"));
+    run("tar", ["-xzf", archive], sandbox.folder("release"));
     // As install.sh says it to the program.
     const flag = runtime().options.find((option) => option === "--experimental-sqlite") ?? "";
     const env = { ...project.environment(runtime()), NODE: runtime().node, NODE_FLAG: flag };
     const args = ["node", "--id", "A", "--port", "0", "--host", "127.0.0.1"];
-    const node = lab.run("A", join(lab.directory, "release/raft-lite"), args, { env });
+    const node = sandbox.run("A", join(sandbox.directory, "release/raft-lite"), args, { env });
     await node.line(/Became Leader/);
     node.signal("SIGTERM");
     expect(await node.ended()).toEqual({ code: 0, signal: null });
     expect(node.stderr).toBe("");
   });
 
-  test("the examples run: in the simulator, and through kill -9", async ({ lab }) => {
+  test("the examples run: in the simulator, and through kill -9", async ({ sandbox }) => {
     const compiled = (file: string) => [...runtime().options, join(examples(), file)];
     const lines = said(runtime().node, [...compiled("simulate.js"), "1", "2"]);
     expect(lines).toBe("seed 1: all is well\nseed 2: all is well\n");
-    await exerciseTally(lab, { command: runtime().node, words: compiled("tally-node.js") });
+    await exerciseTally(sandbox, { command: runtime().node, words: compiled("tally-node.js") });
   });
 
   test("a Node without SQLite says so, and how to mend it", () => {

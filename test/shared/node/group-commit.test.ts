@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import type { Write } from "../../../shared/node/group-commit.ts";
-import { Writer } from "../../../shared/node/group-commit.ts";
+import type { QueuedWrite } from "../../../shared/node/group-commit.ts";
+import { GroupCommit } from "../../../shared/node/group-commit.ts";
 import type { LogStore } from "../../../shared/storage/log-store.ts";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 import { commandEntry, openLog } from "./support/entries.ts";
@@ -9,7 +9,7 @@ import { cluster } from "./support/world.ts";
 
 let storage: CrashingStorage;
 let log: LogStore;
-let writer: Writer;
+let writer: GroupCommit;
 let written: number[];
 let failures: unknown[];
 const flushApplied = vi.fn();
@@ -27,7 +27,7 @@ beforeEach(async () => {
   const opened = storage.sync();
   await completeSync();
   await opened;
-  writer = new Writer(storage, log, {
+  writer = new GroupCommit(storage, log, {
     flushApplied,
     written: (number) => written.push(number),
     failed: (error) => failures.push(error),
@@ -39,7 +39,7 @@ async function completeSync(): Promise<void> {
   await settled();
 }
 
-const write = (number: number, ...indexes: readonly number[]): Write => ({
+const write = (number: number, ...indexes: readonly number[]): QueuedWrite => ({
   number,
   entries: indexes.map((index) => commandEntry(index)),
 });

@@ -1,9 +1,9 @@
 import type { RecordingFile } from "../../../shared/recording/read-recording.ts";
 import { LineWriter } from "../../../shared/recording/record-line.ts";
 import type {
-  Happening,
+  RecordedEvent,
   Opener,
-  Progress,
+  ProgressRecord,
   RecordedConfiguration,
   RecordedState,
   Unnumbered,
@@ -44,7 +44,7 @@ export class Tape {
     return this;
   }
 
-  add(...records: (Happening | Progress)[]): this {
+  add(...records: (RecordedEvent | ProgressRecord)[]): this {
     for (const record of records) this.#segments.at(-1)!.push({ wall: 1_700_000_000_000, at: 0, ...record });
     return this;
   }
@@ -123,17 +123,22 @@ export const cluster: RecordedConfiguration = {
   ],
 };
 
-export function progress(moved: Omit<Progress, "event">): Progress {
+export function progress(moved: Omit<ProgressRecord, "event">): ProgressRecord {
   return { event: "progress", ...moved };
 }
 
 /** Entries of one term, appended. */
-export function entries(first: number, last: number, term: number, hash: string | null = null): Progress {
+export function entries(
+  first: number,
+  last: number,
+  term: number,
+  hash: string | null = null,
+): ProgressRecord {
   return progress({ first, last, runs: [[first, term]], hash });
 }
 
 /** What a candidate that wins writes. */
-export function wins(node: string, term: number, voters = cluster.voters): Happening[] {
+export function wins(node: string, term: number, voters = cluster.voters): RecordedEvent[] {
   return [
     { event: "term", term },
     { event: "candidate", term, cause: "timeout" },
@@ -143,7 +148,7 @@ export function wins(node: string, term: number, voters = cluster.voters): Happe
 }
 
 /** What a voter writes that elects `leader` and follows it. */
-export function elects(leader: string, term: number): Happening[] {
+export function elects(leader: string, term: number): RecordedEvent[] {
   return [
     { event: "term", term },
     { event: "hard-state", term, vote: leader },
@@ -153,7 +158,7 @@ export function elects(leader: string, term: number): Happening[] {
 }
 
 /** What a node writes that hears of a leader it did not vote for. */
-export function hears(leader: string, term: number): Happening[] {
+export function hears(leader: string, term: number): RecordedEvent[] {
   return [
     { event: "term", term },
     { event: "hard-state", term, vote: null },

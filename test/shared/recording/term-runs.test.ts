@@ -1,6 +1,10 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import type { Happening, Progress, RecordedConfiguration } from "../../../shared/recording/records.ts";
+import type {
+  RecordedEvent,
+  ProgressRecord,
+  RecordedConfiguration,
+} from "../../../shared/recording/records.ts";
 import { TermRuns } from "../../../shared/recording/term-runs.ts";
 import { cluster, judge, progress, Tape, wins } from "./support.ts";
 
@@ -72,14 +76,14 @@ function restless(terms: number): Tape {
   const tape = new Tape("A").open("started");
   for (let term = 1; term <= terms; term++) {
     const configurations = term === 1 ? { configurations: [alone] } : {};
-    const entry: Progress = progress({
+    const entry: ProgressRecord = progress({
       first: term,
       last: term,
       runs: [[term, term]],
       hash: null,
       ...configurations,
     });
-    const down: Happening = { event: "stepped-down", term, cause: "higher-term" };
+    const down: RecordedEvent = { event: "stepped-down", term, cause: "higher-term" };
     tape.add(...wins("A", term, alone.voters), { ...entry, durable: term });
     tape.add(progress({ commit: term, applied: term }), down);
   }

@@ -1,19 +1,19 @@
 import { expect, test } from "vitest";
-import { RunHistory } from "../../../shared/storage/incarnation-history.ts";
+import { IncarnationHistory } from "../../../shared/storage/incarnation-history.ts";
 import { CrashingStorage } from "../../../sim/cluster/crashing-storage.ts";
 
 test("a store knows every start that it has had", () => {
   const storage = new CrashingStorage();
-  RunHistory.begin(storage, 1, "r1");
-  RunHistory.begin(storage, 2, "r2");
+  IncarnationHistory.begin(storage, 1, "r1");
+  IncarnationHistory.begin(storage, 2, "r2");
   // A release that keeps no ids has counted a start in between.
-  const last = RunHistory.begin(storage, 4, "r4");
+  const last = IncarnationHistory.begin(storage, 4, "r4");
   expect(["r1", "r2", "r4", "r3"].map((run) => last.has(run))).toEqual([true, true, true, false]);
 });
 
 test("a start whose id was changed on the disk is reported as damage", () => {
   const storage = new CrashingStorage();
-  const runs = RunHistory.begin(storage, 1, "r1");
+  const runs = IncarnationHistory.begin(storage, 1, "r1");
   storage.sql.exec("UPDATE raft_runs SET run = 'r7'");
   expect(() => runs.has("r0")).toThrow(/table raft_runs, boot=1: /);
 });

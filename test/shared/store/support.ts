@@ -17,7 +17,7 @@ import type {
 import { toSqlite } from "../../../shared/storage/sqlite.ts";
 import type { Operation } from "../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";
-import type { Change } from "../../../shared/store/key-state.ts";
+import type { KeyChange } from "../../../shared/store/key-state.ts";
 import type { ApplyResult } from "../../../shared/store/key-value-store.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { KeySpaceLimits } from "../../../shared/store/memory/key-cache.ts";
@@ -214,7 +214,7 @@ export class Bench {
   }
 
   /** The changes that are in the tables, in their order. */
-  changes(): Change[] {
+  changes(): KeyChange[] {
     const [{ id }] = this.storage.sql.exec<{ id: number }>(FIRST_SEGMENT).toArray() as [{ id: number }];
     return [...new ChangeLog(this.storage.sql, null).from(id)];
   }

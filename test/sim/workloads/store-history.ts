@@ -1,12 +1,12 @@
 import type {
   Condition,
   ReadMode,
-  Step,
-  StepResult,
+  WriteStep,
+  WriteStepResult,
   StoreAnswer,
   StoreCall,
   StoreOperation,
-  Target,
+  KeyTarget,
 } from "../../../sim/workloads/store/operation.ts";
 
 /** Histories of the key-value store, made by hand. */
@@ -29,33 +29,33 @@ export function history(lines: readonly Line[], runs: readonly number[] = []): S
   }));
 }
 
-export function put(key: string, value: string, on: Condition = null): Step {
+export function put(key: string, value: string, on: Condition = null): WriteStep {
   return { type: "put", key, value, on };
 }
 
-export function del(key: string, on: Condition = null): Step {
+export function del(key: string, on: Condition = null): WriteStep {
   return { type: "delete", key, on };
 }
 
-export function delUnder(prefix: string): Step {
+export function delUnder(prefix: string): WriteStep {
   return { type: "delete-under", prefix };
 }
 
-export function text(step: Step): StoreOperation {
+export function text(step: WriteStep): StoreOperation {
   return { type: "write", form: "text", atomic: false, steps: [step] };
 }
 
-export function each(...steps: Step[]): StoreOperation {
+export function each(...steps: WriteStep[]): StoreOperation {
   return { type: "write", form: "batch", atomic: false, steps };
 }
 
-export function all(...steps: Step[]): StoreOperation {
+export function all(...steps: WriteStep[]): StoreOperation {
   return { type: "write", form: "batch", atomic: true, steps };
 }
 
 /** "a/" is a prefix, "a" a key. */
 export function read(what: string, mode: ReadMode = { type: "linearizable" }): StoreOperation {
-  const target: Target = what.endsWith("/") ? { prefix: what } : { key: what };
+  const target: KeyTarget = what.endsWith("/") ? { prefix: what } : { key: what };
   return { type: "read", form: "index", target, mode };
 }
 
@@ -67,20 +67,20 @@ export function watch(what: string, after: number): StoreOperation {
   return read(what, { type: "blocking", after, waitMs: 1000 });
 }
 
-export function answer(...results: StepResult[]): StoreAnswer {
+export function answer(...results: WriteStepResult[]): StoreAnswer {
   return { type: "write", index: null, results };
 }
 
 /** Without an index, as a text command is answered. */
-export function done(index: number | null = null): StepResult {
+export function done(index: number | null = null): WriteStepResult {
   return { ok: true, changed: true, index };
 }
 
-export function nothing(index: number | null = null): StepResult {
+export function nothing(index: number | null = null): WriteStepResult {
   return { ok: true, changed: false, index };
 }
 
-export function refused(index: number | null = null): StepResult {
+export function refused(index: number | null = null): WriteStepResult {
   return { ok: false, changed: false, index };
 }
 

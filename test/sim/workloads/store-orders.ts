@@ -1,7 +1,7 @@
 import type {
   Condition,
-  Step,
-  StepResult,
+  WriteStep,
+  WriteStepResult,
   StoreAnswer,
   StoreCall,
   StoreOperation,
@@ -33,7 +33,7 @@ export function carryOut(
   const after = new Map(keys);
   const results = operation.steps.map((step) => carryOutStep(after, step, index));
   if (operation.atomic && results.some(({ ok }) => !ok)) {
-    const shown = operation.steps.map((step): StepResult => {
+    const shown = operation.steps.map((step): WriteStepResult => {
       const held = step.type === "delete-under" ? undefined : keys.get(step.key);
       return { ok: false, changed: false, index: held?.index ?? 0 };
     });
@@ -43,7 +43,7 @@ export function carryOut(
   return { keys: after, answer: { type: "write", index: null, results }, changed };
 }
 
-function carryOutStep(keys: Map<string, Held>, step: Step, index: number): StepResult {
+function carryOutStep(keys: Map<string, Held>, step: WriteStep, index: number): WriteStepResult {
   if (step.type === "delete-under") {
     const under = [...keys.keys()].filter((key) => key.startsWith(step.prefix));
     for (const key of under) keys.delete(key);

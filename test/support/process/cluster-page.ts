@@ -1,12 +1,15 @@
 import type { Browser, BrowserContextOptions, Locator, Page } from "playwright-core";
 import type { Running } from "./running.ts";
-import type { Lab } from "./sandbox.ts";
+import type { Sandbox } from "./sandbox.ts";
 import { until } from "./until.ts";
 
 /** `raft-lite start` on free ports. Resolves when all nodes are healthy. */
-export async function startCluster(lab: Lab, nodes = 3): Promise<{ running: Running; urls: string[] }> {
-  const ports = await lab.ports(nodes);
-  const running = lab.raftLite("start", ["start", "--nodes", String(nodes), "--port", String(ports[0])]);
+export async function startCluster(
+  sandbox: Sandbox,
+  nodes = 3,
+): Promise<{ running: Running; urls: string[] }> {
+  const ports = await sandbox.ports(nodes);
+  const running = sandbox.raftLite("start", ["start", "--nodes", String(nodes), "--port", String(ports[0])]);
   const urls = ports.map((port) => `http://127.0.0.1:${port}`);
   for (const url of urls) await until(`${url} is healthy`, async () => (await fetch(`${url}/health`)).ok);
   return { running, urls };

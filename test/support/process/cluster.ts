@@ -76,7 +76,7 @@ export class Cluster<Node extends TestNode = LabNode> {
   }
 
   /** All that run have the same log, all of it committed and applied. Resolves with one of the equal statuses. */
-  level(): Promise<Status> {
+  converged(): Promise<Status> {
     return until("equal logs, wholly committed and applied", async () => {
       const statuses = await this.statuses("?log=all");
       const [first] = statuses;

@@ -3,7 +3,7 @@ import { closeSync, mkdtempSync, openSync, rmdirSync, writeSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Running } from "./running.ts";
-import type { Lab } from "./sandbox-test.ts";
+import type { Sandbox } from "./sandbox-test.ts";
 
 /** Whether strace is there and may attach to this user's processes. */
 export async function canInject(): Promise<boolean> {
@@ -26,9 +26,9 @@ function straceArgs(fault: string): string[] {
 }
 
 /** Makes every sync of a running process end so (strace's `inject`), until the returned strace is killed. */
-export async function injectSyncs(lab: Lab, target: Running, fault: string): Promise<Running> {
+export async function injectSyncs(sandbox: Sandbox, target: Running, fault: string): Promise<Running> {
   const args = [...straceArgs(fault), "-p", String(target.pid)];
-  const strace = lab.run(`strace of ${target.name}`, "strace", args);
+  const strace = sandbox.run(`strace of ${target.name}`, "strace", args);
   await strace.line(/attached/);
   return strace;
 }
@@ -47,13 +47,13 @@ export interface SmallDisk {
 }
 
 /** A file system of its own at `directory`. */
-export function mountSmallDisk(lab: Lab, directory: string, size: string): SmallDisk {
+export function mountSmallDisk(sandbox: Sandbox, directory: string, size: string): SmallDisk {
   const mount = (options: string) => {
     const { status, stderr } = spawnSync("mount", ["-t", "tmpfs", "-o", options, "tmpfs", directory]);
     if (status !== 0) throw new Error(`mount: ${stderr}`);
   };
   mount(`size=${size},mode=700`);
-  lab.atEnd(() => spawnSync("umount", ["-l", directory]));
+  sandbox.atEnd(() => spawnSync("umount", ["-l", directory]));
   return { resize: (larger) => mount(`remount,size=${larger}`) };
 }
 

@@ -65,8 +65,8 @@ export interface LabStage<Node extends TestNode> {
 }
 
 /** The lab from its first scenario to its last, and then everything once more from what was kept. */
-export async function runLab<Node extends TestNode>(stage: LabStage<Node>): Promise<void> {
-  const { cluster } = stage;
+export async function runLab<Node extends TestNode>(harness: LabStage<Node>): Promise<void> {
+  const { cluster } = harness;
   const first = await cluster.leader();
   const { term } = await first.status();
   await expectStatuses(cluster, first, []);
@@ -87,7 +87,7 @@ export async function runLab<Node extends TestNode>(stage: LabStage<Node>): Prom
     await node.line(`[Node ${node.id}] Append log {"term":${term},"cmd":"SET x=5"}`);
   }
 
-  const returnLeader = await stage.stopLeader(first);
+  const returnLeader = await harness.stopLeader(first);
   const second = await cluster.leader();
   const { term: secondTerm } = await second.status();
   expect(secondTerm).toBeGreaterThan(term);
@@ -99,7 +99,7 @@ export async function runLab<Node extends TestNode>(stage: LabStage<Node>): Prom
   await returnLeader();
   await expectStatuses(cluster, second, log);
   const follower = cluster.others(second).find((node) => node !== first)!;
-  const returnFollower = await stage.stopFollower(follower);
+  const returnFollower = await harness.stopFollower(follower);
   expect(JSON.parse((await second.command("SET z=20")).text)).toMatchObject({ ok: true, index: 2 });
   log.push([secondTerm, "SET z=20"]);
   await returnFollower();
@@ -114,7 +114,7 @@ export async function runLab<Node extends TestNode>(stage: LabStage<Node>): Prom
   await expectElectionLines(cluster, second, secondTerm);
 
   const before = await cluster.statuses();
-  await stage.restart();
+  await harness.restart();
   const third = await cluster.leader();
   const { term: thirdTerm } = await third.status();
   expect(thirdTerm).toBeGreaterThan(secondTerm);

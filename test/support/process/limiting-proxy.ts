@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { Lab } from "./sandbox.ts";
+import type { Sandbox } from "./sandbox.ts";
 
 /** An HTTP proxy before several nodes, each below its id, that answers 413 to large requests. */
 export interface LimitingProxy {
@@ -11,7 +11,7 @@ export interface LimitingProxy {
 }
 
 export async function openLimitingProxy(
-  lab: Lab,
+  sandbox: Sandbox,
   ports: Readonly<Record<string, number>>,
 ): Promise<LimitingProxy> {
   const server = createServer(async (asked, answer) => {
@@ -30,7 +30,7 @@ export async function openLimitingProxy(
       .end(body);
   }).listen({ host: "127.0.0.1", port: 0 });
   await once(server, "listening");
-  lab.atEnd(() => server.close().closeAllConnections());
+  sandbox.atEnd(() => server.close().closeAllConnections());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const peers = Object.keys(ports).map((id) => `${id}=${url}/${id}`);
   const proxy = { limitBytes: 1 << 20, peers: peers.join() };

@@ -36,18 +36,18 @@ export class LabNode extends TestNode {
   /** Its present process, or its last. */
   #process: Running | null = null;
   readonly #processes: Running[] = [];
-  readonly #lab: Launcher;
+  readonly #sandbox: Launcher;
   readonly #spec: NodeSpec;
 
-  constructor(lab: Launcher, spec: NodeSpec) {
+  constructor(sandbox: Launcher, spec: NodeSpec) {
     super(spec.id, `http://${spec.host ?? "127.0.0.1"}:${spec.port}`);
-    this.#lab = lab;
+    this.#sandbox = sandbox;
     this.#spec = spec;
     this.port = spec.port;
   }
 
   get dataDirectory(): string {
-    return join(this.#spec.cwd ?? this.#lab.directory, ".raft-lite", this.id);
+    return join(this.#spec.cwd ?? this.#sandbox.directory, ".raft-lite", this.id);
   }
 
   override get running(): boolean {
@@ -72,7 +72,7 @@ export class LabNode extends TestNode {
       ...(cwd !== undefined && { cwd }),
       ...(env !== undefined && { env: { ...process.env, ...env } }),
     };
-    this.#process = this.#lab.raftLite(`node ${id}`, args, options, runtime);
+    this.#process = this.#sandbox.raftLite(`node ${id}`, args, options, runtime);
     this.#processes.push(this.#process);
     return this.#process;
   }

@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { createClient } from "../../../shared/client/client.ts";
 import type { ClusterPage } from "./cluster-page.ts";
-import type { Lab } from "./sandbox.ts";
+import type { Sandbox } from "./sandbox.ts";
 import { until } from "./until.ts";
 
 /** What a student does with the page of node A, the same on both hosts. `url`: of node A. */
@@ -53,9 +53,9 @@ export async function writesAndEdits(seen: ClusterPage, url: string): Promise<vo
   await seen.shows(/voter.*\d\.\d, \d+\.\d ms.*B of /);
 }
 
-export async function partition(seen: ClusterPage, lab: Lab, url: string): Promise<void> {
+export async function partition(seen: ClusterPage, sandbox: Sandbox, url: string): Promise<void> {
   const chaos = async (...words: string[]) => {
-    const running = lab.raftLite("chaos", ["chaos", ...words, "--url", url]);
+    const running = sandbox.raftLite("chaos", ["chaos", ...words, "--url", url]);
     expect(await running.ended()).toMatchObject({ code: 0 });
     return running.stdout;
   };

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { call } from "./http.ts";
 import type { Running } from "./running.ts";
-import type { Lab } from "./sandbox.ts";
+import type { Sandbox } from "./sandbox.ts";
 
 /** Debian's own Python, which finds Debian's modules. */
 export const PYTHON = "/usr/bin/python3";
@@ -36,18 +36,18 @@ export class Database {
   readonly #apiPort: number;
 
   /** `store`: host and port of the node that it asks. */
-  static async start(lab: Lab, name: string, store: string): Promise<Database> {
-    return new Database(lab, name, store, await lab.ports(2));
+  static async start(sandbox: Sandbox, name: string, store: string): Promise<Database> {
+    return new Database(sandbox, name, store, await sandbox.ports(2));
   }
 
-  private constructor(lab: Lab, name: string, store: string, ports: readonly number[]) {
+  private constructor(sandbox: Sandbox, name: string, store: string, ports: readonly number[]) {
     [this.#port, this.#apiPort] = ports as [number, number];
-    this.#folder = lab.folder(name);
+    this.#folder = sandbox.folder(name);
     const file = join(this.#folder, "patroni.yml");
     writeFileSync(file, JSON.stringify(this.#settings(name, store)));
     const isRoot = process.getuid?.() === 0;
     if (isRoot) {
-      chmodSync(lab.directory, 0o711);
+      chmodSync(sandbox.directory, 0o711);
       for (const path of [this.#folder, file]) chownSync(path, NOBODY, NOBODY);
     }
     const options = {
@@ -55,8 +55,8 @@ export class Database {
       env: { ...BARE_ENV, HOME: this.#folder },
       ...(isRoot && { uid: NOBODY }),
     };
-    this.patroni = lab.run(`Patroni ${name}`, PYTHON, [PATRONI, file], options);
-    lab.atEnd(() => this.kill());
+    this.patroni = sandbox.run(`Patroni ${name}`, PYTHON, [PATRONI, file], options);
+    sandbox.atEnd(() => this.kill());
   }
 
   #settings(name: string, store: string): object {

@@ -44,7 +44,7 @@ function killMarked(directory: string): void {
 }
 
 /** What a test has on this machine, all of it taken back at its end: a directory, ports, processes, proxies. */
-export class Lab {
+export class Sandbox {
   readonly directory = mkdtempSync(join(tmpdir(), "raft-lite-test-"));
   readonly #processes: Running[] = [];
   readonly #ports: ReservedPorts[] = [];

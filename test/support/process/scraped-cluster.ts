@@ -6,7 +6,7 @@ import { readStartNodeOptions } from "../../../ec2-node/start-node-options.ts";
 import { NodeTls } from "../../../ec2-node/tls/node-tls.ts";
 import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { ask } from "../../ec2-node/tls/support.ts";
-import type { Lab } from "./sandbox.ts";
+import type { Sandbox } from "./sandbox.ts";
 import { LONG_TIMINGS } from "./timings.ts";
 import { until } from "./until.ts";
 
@@ -33,18 +33,18 @@ export class ScrapedCluster {
       : (await fetch(`${url}/metrics`)).text();
 
   static async start(
-    lab: Lab,
+    sandbox: Sandbox,
     ids: string,
     options: Partial<StartNodeOptions> = {},
   ): Promise<ScrapedCluster> {
     const cluster = new ScrapedCluster();
     cluster.#tls = options.tls && new NodeTls(options.tls, () => undefined);
-    lab.atEnd(() => cluster.#tls?.close());
-    const ports = await lab.ports(ids.length);
+    sandbox.atEnd(() => cluster.#tls?.close());
+    const ports = await sandbox.ports(ids.length);
     const peers = [...ids].map((id, at) => `${id}=127.0.0.1:${ports[at]}`);
-    lab.atEnd(() => Promise.all([...ids].map((id) => cluster.stop(id))));
+    sandbox.atEnd(() => Promise.all([...ids].map((id) => cluster.stop(id))));
     for (const [at, id] of [...ids].entries()) {
-      const dataDir = join(lab.directory, id);
+      const dataDir = join(sandbox.directory, id);
       cluster.#options.set(id, {
         id,
         dataDir,

@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import type { Browser, Page } from "playwright-core";
 import { chromium } from "playwright-core";
 import { findTool } from "./find-tool.ts";
-import type { Lab } from "./sandbox.ts";
+import type { Sandbox } from "./sandbox.ts";
 
 /** Chromium as it is installed on this machine; null where it is not. */
 export const CHROMIUM = findTool("chromium", "google-chrome");
@@ -24,21 +24,21 @@ const QUIET = [
 ];
 
 /** A real browser that reaches nothing but this machine. Under every name that ends in `.test` it finds this machine. */
-export async function openBrowser(lab: Lab): Promise<Browser> {
+export async function openBrowser(sandbox: Sandbox): Promise<Browser> {
   const args = [`--host-resolver-rules=${RULES.join(",")}`, ...QUIET];
   const browser = await chromium.launch({ executablePath: CHROMIUM ?? "", args });
-  lab.atEnd(() => browser.close());
+  sandbox.atEnd(() => browser.close());
   return browser;
 }
 
 /** A page of another site, served by this machine. */
-export async function openSite(lab: Lab, browser: Browser, name = "evil.test"): Promise<Page> {
+export async function openSite(sandbox: Sandbox, browser: Browser, name = "evil.test"): Promise<Page> {
   const server = createServer((_, response) => {
     response.setHeader("content-type", "text/html");
     response.end("<!doctype html><title>a site</title>");
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  lab.atEnd(() => {
+  sandbox.atEnd(() => {
     server.closeAllConnections();
     server.close();
   });

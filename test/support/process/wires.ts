@@ -1,7 +1,7 @@
 import { Cluster } from "./cluster.ts";
 import type { LabNode } from "./node.ts";
 import type { TcpProxy } from "./proxy.ts";
-import type { Lab } from "./sandbox-test.ts";
+import type { Sandbox } from "./sandbox-test.ts";
 
 /** A cluster whose nodes reach each other through a wire for each direction. */
 export interface WiredCluster {
@@ -11,17 +11,21 @@ export interface WiredCluster {
   heal(): void;
 }
 
-export async function wired(lab: Lab, ids: string, flags: readonly string[] = []): Promise<WiredCluster> {
-  const ports = await lab.ports(ids.length);
+export async function wired(
+  sandbox: Sandbox,
+  ids: string,
+  flags: readonly string[] = [],
+): Promise<WiredCluster> {
+  const ports = await sandbox.ports(ids.length);
   const wires = new Map<string, TcpProxy>();
   const words = new Map<string, readonly string[]>();
   for (const from of ids) {
     const others = [...ids].filter((id) => id !== from);
-    for (const to of others) wires.set(from + to, await lab.proxy(ports[ids.indexOf(to)]!));
+    for (const to of others) wires.set(from + to, await sandbox.proxy(ports[ids.indexOf(to)]!));
     const peers = others.map((to) => wires.get(from + to)!.url).join(",");
     words.set(from, [...flags, "--peers", peers]);
   }
-  const nodes = [...ids].map((id, at) => lab.node({ id, port: ports[at]!, words: words.get(id)! }));
+  const nodes = [...ids].map((id, at) => sandbox.node({ id, port: ports[at]!, words: words.get(id)! }));
   return {
     cluster: new Cluster(nodes),
     cut(one, other) {

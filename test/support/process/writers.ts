@@ -55,7 +55,7 @@ export class Writers {
 
   /** Once all have caught up: in every log, once each, and in the state. */
   async expectNothingLost(): Promise<void> {
-    const { log } = await this.#cluster.level();
+    const { log } = await this.#cluster.converged();
     const found = new Map<string, number>();
     for (const { cmd } of log) found.set(cmd, (found.get(cmd) ?? 0) + 1);
     expect(this.acknowledged.filter((cmd) => !found.has(cmd))).toEqual([]);

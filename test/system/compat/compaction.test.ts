@@ -7,9 +7,9 @@ import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.t
 
 test.skipIf(firstReleaseMissing !== null)(
   "a long log of the first release is shortened after the upgrade, without a write, and no key changes",
-  async ({ lab }) => {
-    const first = unpackRelease(lab, "first");
-    const cluster = await mixedCluster(lab, [first, first]);
+  async ({ sandbox }) => {
+    const first = unpackRelease(sandbox, "first");
+    const cluster = await mixedCluster(sandbox, [first, first]);
     cluster.start();
     const leader = await cluster.leader();
     await writeLongLog(leader.url);

@@ -12,44 +12,49 @@ import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.t
 const LOW = ["--election-priority", "low"];
 const withRelease = test.skipIf(firstReleaseMissing !== null);
 
-withRelease("a follower that its older leader cannot bring up to date is not healthy", async ({ lab }) => {
-  const older = unpackRelease(lab, "second");
-  const [A, B, C] = (await lab.ports(3)) as [number, number, number];
-  const proxy = await openLimitingProxy(lab, { C });
-  const words = ["--peers", `A=http://127.0.0.1:${A},B=http://127.0.0.1:${B},${proxy.peers}`];
-  const follower = new ReleasedNode(lab, PRESENT, { id: "C", port: C, words: [...words, ...LOW] });
-  const others = Object.entries({ A, B }).map(
-    ([id, port]) => new ReleasedNode(lab, older, { id, port, words }),
-  );
-  new Cluster([...others, follower]).start();
-  const health = async () => (await call(`${follower.url}/health`)).text;
-  await until("C is healthy", async () => (await health()).includes('"ok":true'));
-  await follower.kill();
-  const put = await call(`${others[0]!.url}/v1/kv/k?timeout=30s`, {
-    method: "PUT",
-    body: "x".repeat(1 << 20),
-  });
-  expect(put.text).toBe("true");
-  follower.start();
-  await until("C says that it is behind", async () => (await health()).includes("catching up"));
-  proxy.limitBytes = 16 << 20;
-  await until("C is healthy again", async () => (await health()).includes('"ok":true'));
-  expect((await call(`${follower.url}/v1/kv/k?stale&raw`)).text).toHaveLength(1 << 20);
-});
+withRelease(
+  "a follower that its older leader cannot bring up to date is not healthy",
+  async ({ sandbox }) => {
+    const older = unpackRelease(sandbox, "second");
+    const [A, B, C] = (await sandbox.ports(3)) as [number, number, number];
+    const proxy = await openLimitingProxy(sandbox, { C });
+    const words = ["--peers", `A=http://127.0.0.1:${A},B=http://127.0.0.1:${B},${proxy.peers}`];
+    const follower = new ReleasedNode(sandbox, PRESENT, { id: "C", port: C, words: [...words, ...LOW] });
+    const others = Object.entries({ A, B }).map(
+      ([id, port]) => new ReleasedNode(sandbox, older, { id, port, words }),
+    );
+    new Cluster([...others, follower]).start();
+    const health = async () => (await call(`${follower.url}/health`)).text;
+    await until("C is healthy", async () => (await health()).includes('"ok":true'));
+    await follower.kill();
+    const put = await call(`${others[0]!.url}/v1/kv/k?timeout=30s`, {
+      method: "PUT",
+      body: "x".repeat(1 << 20),
+    });
+    expect(put.text).toBe("true");
+    follower.start();
+    await until("C says that it is behind", async () => (await health()).includes("catching up"));
+    proxy.limitBytes = 16 << 20;
+    await until("C is healthy again", async () => (await health()).includes('"ok":true'));
+    expect((await call(`${follower.url}/v1/kv/k?stale&raw`)).text).toHaveLength(1 << 20);
+  },
+);
 
 withRelease(
   "a leader names the limit before an older follower, and commits with the other",
-  async ({ lab }) => {
-    const older = unpackRelease(lab, "second");
-    const [A, B, C] = (await lab.ports(3)) as [number, number, number];
-    const words = ["--peers", (await openLimitingProxy(lab, { A, B, C })).peers];
+  async ({ sandbox }) => {
+    const older = unpackRelease(sandbox, "second");
+    const [A, B, C] = (await sandbox.ports(3)) as [number, number, number];
+    const words = ["--peers", (await openLimitingProxy(sandbox, { A, B, C })).peers];
     const cluster = new Cluster([
-      ...Object.entries({ A, B }).map(([id, port]) => new ReleasedNode(lab, PRESENT, { id, port, words })),
-      new ReleasedNode(lab, older, { id: "C", port: C, words: [...words, ...LOW] }),
+      ...Object.entries({ A, B }).map(
+        ([id, port]) => new ReleasedNode(sandbox, PRESENT, { id, port, words }),
+      ),
+      new ReleasedNode(sandbox, older, { id: "C", port: C, words: [...words, ...LOW] }),
     ]);
     cluster.start();
     await until("a present node leads", async () => (await cluster.leader()).release === PRESENT);
-    await cluster.level();
+    await cluster.converged();
     const { url } = await cluster.leader();
     expect(
       (await call(`${url}/v1/kv/k?timeout=30s`, { method: "PUT", body: "x".repeat(1 << 20) })).text,

@@ -4,7 +4,7 @@ import { DatabaseSync } from "node:sqlite";
 import { brotliCompressSync, constants } from "node:zlib";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
-import { Lab } from "../../support/process/sandbox.ts";
+import { Sandbox } from "../../support/process/sandbox.ts";
 import { until } from "../../support/process/until.ts";
 import type { Format } from "./support/content.ts";
 import { FORMATS } from "./support/content.ts";
@@ -21,12 +21,12 @@ import { folderOf, readContent } from "./support/released-data.ts";
  * that is not in its database. `content.jsonl` is what the release itself answers.
  */
 async function main(format: Format): Promise<void> {
-  const lab = new Lab();
+  const sandbox = new Sandbox();
   const folder = folderOf(format);
   try {
-    const release = unpackRelease(lab, format === 2 ? "first" : "second");
-    const releases = [format === 3 ? unpackAtLevel2(lab) : release, release, release];
-    const cluster = await mixedCluster(lab, releases, ["--election-timeout", "1000-2000"]);
+    const release = unpackRelease(sandbox, format === 2 ? "first" : "second");
+    const releases = [format === 3 ? unpackAtLevel2(sandbox) : release, release, release];
+    const cluster = await mixedCluster(sandbox, releases, ["--election-timeout", "1000-2000"]);
     cluster.start();
     if (format === 2) await fillTableOfKeys(await cluster.leader());
     else await shortenLog(cluster);
@@ -66,10 +66,10 @@ async function main(format: Format): Promise<void> {
     if (backup !== null) keep(join(folder, "backup"), backup);
     writeFileSync(join(folder, "content.jsonl"), content);
   } catch (error) {
-    console.error(lab.transcript());
+    console.error(sandbox.transcript());
     throw error;
   } finally {
-    await lab.dispose();
+    await sandbox.dispose();
   }
 }
 
@@ -83,8 +83,8 @@ function keep(file: string, bytes: Uint8Array): void {
 }
 
 /** Member A, which is not kept, knows only level 2. So the unchanged members B and C stay at that level, and write format 3. */
-function unpackAtLevel2(lab: Lab): Release {
-  const release = unpackRelease(lab, "second", "level-2");
+function unpackAtLevel2(sandbox: Sandbox): Release {
+  const release = unpackRelease(sandbox, "second", "level-2");
   const file = join(release.folder, "shared/raft/level.ts");
   writeFileSync(file, readFileSync(file, "utf8").replace(/(?<=export const KNOWN_LEVEL\b.*= ).*/, "2;"));
   return release;

@@ -3,7 +3,7 @@ import { createClient } from "../../../shared/client/client.ts";
 import { KNOWN_LEVEL, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
@@ -19,17 +19,17 @@ type Mixed = Cluster<ReleasedNode>;
 const JOINED = /Has joined the cluster as a voter/;
 
 /** The release that is named, and the other one. */
-function releases(lab: Lab, name: string): [Release, Release] {
-  const second = unpackRelease(lab, "second");
+function releases(sandbox: Sandbox, name: string): [Release, Release] {
+  const second = unpackRelease(sandbox, "second");
   return name === "second" ? [second, PRESENT] : [PRESENT, second];
 }
 
-async function underLoad(lab: Lab, of: readonly Release[]): Promise<[Mixed, Writers]> {
-  const cluster = await mixedCluster(lab, of);
+async function underLoad(sandbox: Sandbox, of: readonly Release[]): Promise<[Mixed, Writers]> {
+  const cluster = await mixedCluster(sandbox, of);
   cluster.start();
   await cluster.leader();
   const writers = new Writers(cluster, 1);
-  lab.atEnd(() => writers.stop());
+  sandbox.atEnd(() => writers.stop());
   await untilLevel(cluster, LEVEL_WITH_LOCKS);
   return [cluster, writers];
 }
@@ -40,9 +40,14 @@ function untilLevel(cluster: Mixed, level: number): Promise<true> {
   );
 }
 
-async function newNode(lab: Lab, release: Release, id: string, words: string[]): Promise<ReleasedNode> {
-  const [port] = await lab.ports(1);
-  return new ReleasedNode(lab, release, { id, port: port!, words });
+async function newNode(
+  sandbox: Sandbox,
+  release: Release,
+  id: string,
+  words: string[],
+): Promise<ReleasedNode> {
+  const [port] = await sandbox.ports(1);
+  return new ReleasedNode(sandbox, release, { id, port: port!, words });
 }
 
 async function join(cluster: Mixed, node: ReleasedNode): Promise<void> {
@@ -60,38 +65,38 @@ async function untilAddressesAgree(cluster: Mixed, nodes = cluster.nodes): Promi
   }
 }
 
-async function succeed(lab: Lab, release: Release, ...words: string[]): Promise<void> {
-  const running = runRelease(lab, release, words[0]!, words);
+async function succeed(sandbox: Sandbox, release: Release, ...words: string[]): Promise<void> {
+  const running = runRelease(sandbox, release, words[0]!, words);
   expect((await running.ended()).code, running.transcript()).toBe(0);
 }
 
 describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeout: 240_000 }, () => {
   test.for(["second", "present"])(
     "a leader of the %s release takes in, replaces and finds nodes of the other",
-    async (name, { lab }) => {
-      const [leading, other] = releases(lab, name);
-      const [cluster, writers] = await underLoad(lab, [leading, leading, other]);
+    async (name, { sandbox }) => {
+      const [leading, other] = releases(sandbox, name);
+      const [cluster, writers] = await underLoad(sandbox, [leading, leading, other]);
       const leader = await leaderOf(leading, cluster, writers);
 
       // 6b8edf9 takes --advertise for the nodes' address, also with a client port.
-      const [clientPort] = await lab.ports(1);
+      const [clientPort] = await sandbox.ports(1);
       const advertise = other === PRESENT ? ["--advertise", `http://127.0.0.1:${clientPort}`] : [];
       const words = ["--join", cluster.node("C").url, "--client-port", String(clientPort), ...advertise];
-      await join(cluster, await newNode(lab, other, "D", words));
+      await join(cluster, await newNode(sandbox, other, "D", words));
       await untilAddressesAgree(cluster);
 
       const dead = cluster.others(leader).find(({ release }) => release === leading)!;
       await dead.kill();
       cluster.drop(dead);
-      await join(cluster, await newNode(lab, other, "E", ["--join", leader.url, "--replace", dead.id]));
+      await join(cluster, await newNode(sandbox, other, "E", ["--join", leader.url, "--replace", dead.id]));
       const living = cluster.node("C");
-      await join(cluster, await newNode(lab, leading, "F", ["--join", leader.url, "--replace", "C"]));
+      await join(cluster, await newNode(sandbox, leading, "F", ["--join", leader.url, "--replace", "C"]));
       expect((await living.process.ended()).code).toBe(0);
       cluster.drop(living);
 
       await cluster.node("E").stop();
       cluster.drop(cluster.node("E"));
-      const moved = await newNode(lab, other, "E", ["--join", leader.url]);
+      const moved = await newNode(sandbox, other, "E", ["--join", leader.url]);
       moved.start();
       cluster.add(moved);
       await cluster.untilVoters(cluster.nodes);
@@ -105,7 +110,7 @@ describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeo
           await until(`${id} is healthy`, async () => (await call(`${url}/health`)).status === 200);
         await writers.more(5);
       }
-      await expectSound(lab, cluster, writers);
+      await expectSound(sandbox, cluster, writers);
       await untilLevel(cluster, LEVEL_WITH_LOCKS);
       expect(cluster.nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("wiped")))).toEqual(
         [],
@@ -115,13 +120,13 @@ describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeo
 
   test.for(["second", "present"])(
     "a wrong --advertise, given to a leader of the %s release by a node of the other, is corrected",
-    async (name, { lab }) => {
-      const [leading, other] = releases(lab, name);
-      const [cluster, writers] = await underLoad(lab, [leading, leading, other]);
+    async (name, { sandbox }) => {
+      const [leading, other] = releases(sandbox, name);
+      const [cluster, writers] = await underLoad(sandbox, [leading, leading, other]);
       const leader = await leaderOf(leading, cluster, writers);
-      const [port, unused] = (await lab.ports(2)) as [number, number];
+      const [port, unused] = (await sandbox.ports(2)) as [number, number];
       const advertising = (at: number) =>
-        new ReleasedNode(lab, other, {
+        new ReleasedNode(sandbox, other, {
           id: "D",
           port,
           words: ["--join", leader.url, "--advertise", `http://127.0.0.1:${at}`],
@@ -137,38 +142,38 @@ describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeo
       await leaderOf(PRESENT, cluster, writers);
       await join(cluster, advertising(port));
       await untilAddressesAgree(cluster);
-      await expectSound(lab, cluster, writers);
+      await expectSound(sandbox, cluster, writers);
     },
   );
 
   test.for(["second", "present"])(
     "a backup from a node of the %s release is restored by either release",
-    async (name, { lab }) => {
-      const [source, other] = releases(lab, name);
-      const [old, writers] = await underLoad(lab, [source, other, other]);
+    async (name, { sandbox }) => {
+      const [source, other] = releases(sandbox, name);
+      const [old, writers] = await underLoad(sandbox, [source, other, other]);
       await writers.more(30);
       const acknowledged = [...writers.acknowledged];
-      await succeed(lab, other, "backup", "mixed.backup", "--url", old.node("A").url);
+      await succeed(sandbox, other, "backup", "mixed.backup", "--url", old.node("A").url);
       await writers.stop();
       await Promise.all(old.nodes.map((node) => node.kill()));
       for (const node of old.nodes) node.wipe();
 
       const second = source === PRESENT ? other : source;
       for (const [id, restoring] of Object.entries({ R: second, S: PRESENT })) {
-        const restored = await newNode(lab, restoring, id, []);
+        const restored = await newNode(sandbox, restoring, id, []);
         const place = ["--id", id, "--data-dir", restored.dataDirectory, "--port", String(restored.port)];
-        await succeed(lab, restoring, "restore", "mixed.backup", ...place);
+        await succeed(sandbox, restoring, "restore", "mixed.backup", ...place);
         const cluster = new Cluster([restored]);
         restored.start();
         await restored.started();
-        const joiner = await newNode(lab, PRESENT, `${id}2`, ["--join", restored.url]);
+        const joiner = await newNode(sandbox, PRESENT, `${id}2`, ["--join", restored.url]);
         await join(cluster, joiner);
         const stored = await createClient({ nodes: [joiner.url], timeoutMs: 60_000 }).list("w");
         expect(stored.map((one) => `SET ${one.key}=${one.text()}`)).toEqual(
           expect.arrayContaining(acknowledged),
         );
 
-        const older = await newNode(lab, second, `${id}3`, ["--join", joiner.url]);
+        const older = await newNode(sandbox, second, `${id}3`, ["--join", joiner.url]);
         if (restoring === second) await join(cluster, older);
         else {
           // A cluster that the present release has restored is at its level.
@@ -182,20 +187,20 @@ describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeo
   );
 
   /** The node's disk is lost. Returns the node of the present release that is to come back under its id. */
-  async function lose(lab: Lab, cluster: Mixed, lost: ReleasedNode): Promise<ReleasedNode> {
+  async function lose(sandbox: Sandbox, cluster: Mixed, lost: ReleasedNode): Promise<ReleasedNode> {
     await lost.kill();
     lost.wipe();
     cluster.drop(lost);
     const words = ["--join", cluster.nodes.map(({ url }) => url).join(), "--replace", lost.id];
-    return new ReleasedNode(lab, PRESENT, { id: lost.id, port: lost.port, words });
+    return new ReleasedNode(sandbox, PRESENT, { id: lost.id, port: lost.port, words });
   }
 
   test.for(["second", "present"])(
     "--replace of the own id is refused under a leader of the %s release, and works after the upgrade",
-    async (name, { lab }) => {
-      const [leading, other] = releases(lab, name);
-      const [cluster, writers] = await underLoad(lab, [leading, other, PRESENT]);
-      const back = await lose(lab, cluster, cluster.node("C"));
+    async (name, { sandbox }) => {
+      const [leading, other] = releases(sandbox, name);
+      const [cluster, writers] = await underLoad(sandbox, [leading, other, PRESENT]);
+      const back = await lose(sandbox, cluster, cluster.node("C"));
       await until(`the ${name} release leads`, async () => {
         const leader = await cluster.leader();
         if (leader.release !== leading) await leader.replaceBy(other);
@@ -211,17 +216,19 @@ describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeo
       await join(cluster, back);
       await untilLevel(cluster, KNOWN_LEVEL);
       await writers.more(10);
-      await expectSound(lab, cluster, writers);
+      await expectSound(sandbox, cluster, writers);
     },
   );
 
-  test("the last member on 6b8edf9 comes back under its own id with the present release", async ({ lab }) => {
-    const [cluster, writers] = await underLoad(lab, [PRESENT, PRESENT, unpackRelease(lab, "second")]);
-    await join(cluster, await lose(lab, cluster, cluster.node("C")));
+  test("the last member on 6b8edf9 comes back under its own id with the present release", async ({
+    sandbox,
+  }) => {
+    const [cluster, writers] = await underLoad(sandbox, [PRESENT, PRESENT, unpackRelease(sandbox, "second")]);
+    await join(cluster, await lose(sandbox, cluster, cluster.node("C")));
     await untilLevel(cluster, KNOWN_LEVEL);
     await untilAddressesAgree(cluster);
     await writers.more(10);
-    await expectSound(lab, cluster, writers);
+    await expectSound(sandbox, cluster, writers);
     expect(cluster.nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("wiped")))).toEqual([]);
   });
 });

@@ -47,9 +47,9 @@ describe.skipIf(firstReleaseMissing !== null)(
 
     test.concurrent.for(compositions)(
       "%s found a cluster, and serve under either kind of leader through kill -9",
-      async ([, compose], { lab }) => {
-        const first = unpackRelease(lab, "first");
-        const cluster = await mixedCluster(lab, compose(first));
+      async ([, compose], { sandbox }) => {
+        const first = unpackRelease(sandbox, "first");
+        const cluster = await mixedCluster(sandbox, compose(first));
         cluster.start();
         await cluster.leader();
         const writers = new Writers(cluster);
@@ -58,16 +58,16 @@ describe.skipIf(firstReleaseMissing !== null)(
           const leader = await leaderOf(release, cluster, writers);
           for (const node of cluster.nodes) await node.insist(`SET under-${leader.id}-at-${node.id}=x`);
         }
-        await expectSound(lab, cluster, writers);
+        await expectSound(sandbox, cluster, writers);
         await expectFirstRules(cluster, "same");
       },
     );
 
     test.concurrent("a cluster is upgraded node by node under load, and goes back while one is of the first release", async ({
-      lab,
+      sandbox,
     }) => {
-      const first = unpackRelease(lab, "first");
-      const cluster = await mixedCluster(lab, [first, first, first]);
+      const first = unpackRelease(sandbox, "first");
+      const cluster = await mixedCluster(sandbox, [first, first, first]);
       cluster.start();
       await cluster.leader();
       const writers = new Writers(cluster);
@@ -93,7 +93,7 @@ describe.skipIf(firstReleaseMissing !== null)(
       await expectLocks(b);
       await expectNoWayBack(a, first);
       await killEach(cluster, writers);
-      await expectSound(lab, cluster, writers);
+      await expectSound(sandbox, cluster, writers);
       await expectFirstClientWatches(first, b);
     });
   },
@@ -104,10 +104,10 @@ describe.skipIf(firstReleaseMissing !== null)(
   { timeout: 240_000 },
   () => {
     test.concurrent("serve under either kind of leader, and go forth and back under load", async ({
-      lab,
+      sandbox,
     }) => {
-      const second = unpackRelease(lab, "second");
-      const cluster = await mixedCluster(lab, [second, second, PRESENT]);
+      const second = unpackRelease(sandbox, "second");
+      const cluster = await mixedCluster(sandbox, [second, second, PRESENT]);
       cluster.start();
       await cluster.leader();
       const writers = new Writers(cluster);
@@ -120,17 +120,17 @@ describe.skipIf(firstReleaseMissing !== null)(
         await cluster.leader();
         await writers.more(30);
       }
-      await expectSound(lab, cluster, writers);
+      await expectSound(sandbox, cluster, writers);
       await expectLocks(cluster.node("A"));
     });
 
     test.concurrent.for(["second", "present"])(
       "a snapshot of the %s release reaches a node of the other",
-      async (from, { lab }) => {
-        const second = unpackRelease(lab, "second");
+      async (from, { sandbox }) => {
+        const second = unpackRelease(sandbox, "second");
         const [sender, receiver] = from === "second" ? [second, PRESENT] : [PRESENT, second];
         // A member of each release keeps the cluster at the level that both know.
-        const cluster = await mixedCluster(lab, [sender, receiver]);
+        const cluster = await mixedCluster(sandbox, [sender, receiver]);
         cluster.start();
         const leader = await until("the sender leads", async () => {
           const found = await cluster.leader();
@@ -143,8 +143,8 @@ describe.skipIf(firstReleaseMissing !== null)(
         await writeLongLog(leader.url);
         await until("the log is shortened", async () => (await logStartAt(leader.url)) > 0);
 
-        const [port] = await lab.ports(1);
-        const joiner = new ReleasedNode(lab, receiver, {
+        const [port] = await sandbox.ports(1);
+        const joiner = new ReleasedNode(sandbox, receiver, {
           id: "C",
           port: port!,
           words: ["--join", leader.url],

@@ -4,7 +4,7 @@ import { describe, expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import type { Format } from "./support/content.ts";
@@ -13,11 +13,11 @@ import { untilAllApplied } from "./support/long-log.ts";
 import { readContent, storedBackup, storedContent, unpackMember } from "./support/released-data.ts";
 
 /** Members B and C of a cluster of three, on directories that a release left; A is gone. */
-async function members(lab: Lab, format: Format): Promise<readonly [LabNode, LabNode]> {
-  const [gone, ...ports] = await lab.ports(3);
+async function members(sandbox: Sandbox, format: Format): Promise<readonly [LabNode, LabNode]> {
+  const [gone, ...ports] = await sandbox.ports(3);
   const [b, c] = (["B", "C"] as const).map((id, at) => {
     const peers = [gone, ports[1 - at]].map((port) => `http://127.0.0.1:${port}`).join(",");
-    const node = lab.node({ id, port: ports[at]!, words: ["--peers", peers] });
+    const node = sandbox.node({ id, port: ports[at]!, words: ["--peers", peers] });
     unpackMember(id, node.dataDirectory, format);
     return node;
   });
@@ -25,15 +25,15 @@ async function members(lab: Lab, format: Format): Promise<readonly [LabNode, Lab
 }
 
 describe.each(FORMATS)("data of format %i", (format) => {
-  test("opens whole after a clean stop: keys, values, flags, indexes and the log", async ({ lab }) => {
-    const [stopped] = await members(lab, format);
+  test("opens whole after a clean stop: keys, values, flags, indexes and the log", async ({ sandbox }) => {
+    const [stopped] = await members(sandbox, format);
     stopped.start();
     await stopped.started();
     expect(await readContent(stopped, format, "&stale")).toBe(storedContent(format));
   });
 
-  test("is whole after kill -9, too, serves in a cluster, and takes writes", async ({ lab }) => {
-    const cluster = new Cluster(await members(lab, format));
+  test("is whole after kill -9, too, serves in a cluster, and takes writes", async ({ sandbox }) => {
+    const cluster = new Cluster(await members(sandbox, format));
     cluster.start();
     await cluster.leader();
     for (const node of cluster.nodes)
@@ -57,12 +57,12 @@ describe.each(FORMATS)("data of format %i", (format) => {
   });
 });
 
-test("a backup of 6b8edf9 is restored whole", async ({ lab }) => {
-  const file = join(lab.directory, "second.backup");
+test("a backup of 6b8edf9 is restored whole", async ({ sandbox }) => {
+  const file = join(sandbox.directory, "second.backup");
   writeFileSync(file, storedBackup());
-  const [port] = await lab.ports(1);
-  const node = lab.node({ id: "N", port: port!, words: [] });
-  const restore = lab.raftLite("restore", [
+  const [port] = await sandbox.ports(1);
+  const node = sandbox.node({ id: "N", port: port!, words: [] });
+  const restore = sandbox.raftLite("restore", [
     "restore",
     file,
     "--data-dir",

@@ -16,9 +16,9 @@ async function refusals({ url }: TestNode): Promise<number> {
 }
 
 describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command on %s", ([, start]) => {
-  test("lock keeps its lock while there is no leader", async ({ lab }) => {
-    const store = await openStore(lab, start, "ABC");
-    const consul = new Program(lab, "consul", store);
+  test("lock keeps its lock while there is no leader", async ({ sandbox }) => {
+    const store = await openStore(sandbox, start, "ABC");
+    const consul = new Program(sandbox, "consul", store);
     const holder = consul.start("lock", "job", `${holdUntil("end")}; echo done`);
     await holder.line("held");
     const others = store.cluster.others(store.node);
@@ -36,12 +36,15 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
     expect(holder.lines).toEqual(["held", "done"]);
   });
 
-  test("kv reads, writes, compares, exports, imports and deletes", async ({ lab }) => {
-    const store = await openStore(lab, start, "A");
-    const shown = await new Program(lab, "sh", store).run("-ec", linesOfDocs("The consul command", store));
+  test("kv reads, writes, compares, exports, imports and deletes", async ({ sandbox }) => {
+    const store = await openStore(sandbox, start, "A");
+    const shown = await new Program(sandbox, "sh", store).run(
+      "-ec",
+      linesOfDocs("The consul command", store),
+    );
     expect(shown).toMatch(/^green\none at a time$/m);
 
-    const consul = new Program(lab, "consul", store);
+    const consul = new Program(sandbox, "consul", store);
     const kv = (...words: string[]) => consul.run("kv", ...words);
     const [, index] = /^ModifyIndex +(\d+)$/m.exec(await kv("get", "-detailed", "app/color"))!;
     const cas = ["-cas", `-modify-index=${index}`, "app/color"];
@@ -63,8 +66,8 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
     await expect(kv("put", "large", "@large")).rejects.toThrow(/413.*too large/);
   });
 
-  test.for([1, 2])("lock -n=%i lets the next one in when a holder ends", async (limit, { lab }) => {
-    const consul = new Program(lab, "consul", await openStore(lab, start, "A"));
+  test.for([1, 2])("lock -n=%i lets the next one in when a holder ends", async (limit, { sandbox }) => {
+    const consul = new Program(sandbox, "consul", await openStore(sandbox, start, "A"));
     const lock = ["lock", `-n=${limit}`];
     for (let n = 0; n < limit; n++) await consul.start(...lock, "job", holdUntil(`end-${n}`)).line("held");
     const next = consul.start(...lock, "job", "echo next");
@@ -75,8 +78,8 @@ describe.skipIf(isMissing("consul")).concurrent.for(HOSTS)("the consul command o
     expect((await next.ended()).code).toBe(0);
   });
 
-  test("watch sees the changes of a key and of a prefix", async ({ lab }) => {
-    const consul = new Program(lab, "consul", await openStore(lab, start, "A"));
+  test("watch sees the changes of a key and of a prefix", async ({ sandbox }) => {
+    const consul = new Program(sandbox, "consul", await openStore(sandbox, start, "A"));
     const key = consul.start("watch", "-type=key", "-key=app/a", "cat");
     const prefix = consul.start("watch", "-type=keyprefix", "-prefix=app/", "cat");
     await key.line("null");

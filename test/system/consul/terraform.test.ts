@@ -5,7 +5,7 @@ import { describe, expect } from "vitest";
 import type { StartCluster } from "../../support/process/hosts.ts";
 import { HOSTS } from "../../support/process/hosts.ts";
 import { call } from "../../support/process/http.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { holdUntil, isMissing, linesOfDocs, openStore, Program } from "./support/programs.ts";
 
@@ -22,9 +22,9 @@ output "text" {
 }
 `;
 
-async function openProject(lab: Lab, start: StartCluster, name: string, ...settings: string[]) {
-  const store = await openStore(lab, start, "ABC");
-  const program = new Program(lab, name, store);
+async function openProject(sandbox: Sandbox, start: StartCluster, name: string, ...settings: string[]) {
+  const store = await openStore(sandbox, start, "ABC");
+  const program = new Program(sandbox, name, store);
   const write = (file: string, text: string) => writeFileSync(join(program.folder, file), text);
   write("main.tf", linesOfDocs("Terraform and OpenTofu", store) + RESOURCES);
   await program.run("init", ...settings.map((setting) => `-backend-config=${setting}`));
@@ -42,8 +42,10 @@ async function openProject(lab: Lab, start: StartCluster, name: string, ...setti
 
 for (const name of ["terraform", "tofu"]) {
   describe.skipIf(isMissing(name)).concurrent.for(HOSTS)(`${name} on %s`, ([, start]) => {
-    test("locks its state against a second run, keeps workspaces apart, and destroys", async ({ lab }) => {
-      const { program, write, keys, stored, apply } = await openProject(lab, start, name);
+    test("locks its state against a second run, keeps workspaces apart, and destroys", async ({
+      sandbox,
+    }) => {
+      const { program, write, keys, stored, apply } = await openProject(sandbox, start, name);
       write("text", "first");
       const first = program.start("apply", "-auto-approve", `-var=command=${holdUntil("end")}`);
       await first.line(/local-exec\): held$/);
@@ -63,8 +65,8 @@ for (const name of ["terraform", "tofu"]) {
 
     test.for(["gzip=false", "gzip=true"])(
       "writes a state of 3 MB in pieces, %s",
-      async (setting, { lab }) => {
-        const { keys, stored, apply } = await openProject(lab, start, name, setting);
+      async (setting, { sandbox }) => {
+        const { keys, stored, apply } = await openProject(sandbox, start, name, setting);
         // The state has it as input, as result and as output.
         const large = randomBytes(750_000).toString("base64");
         await apply(large);

@@ -12,11 +12,11 @@ import { isMissing, linesOfDocs, openStore, Program } from "./support/programs.t
 const RULE = "routers/shop/rule";
 
 describe.skipIf(isMissing("traefik")).concurrent.for(HOSTS)("Traefik on %s", ([, start]) => {
-  test("serves a route of the store, follows its changes, and outlasts the leader", async ({ lab }) => {
-    const store = await openStore(lab, start, "ABC");
-    const [port, shopPort] = await lab.ports(2);
+  test("serves a route of the store, follows its changes, and outlasts the leader", async ({ sandbox }) => {
+    const store = await openStore(sandbox, start, "ABC");
+    const [port, shopPort] = await sandbox.ports(2);
     const shop = createServer((_, response) => response.end("shop")).listen(shopPort, "127.0.0.1");
-    lab.atEnd(() => shop.close());
+    sandbox.atEnd(() => shop.close());
     await once(shop, "listening");
     const put = (key: string, body: string) =>
       until(`${key} is stored`, async () => {
@@ -27,7 +27,7 @@ describe.skipIf(isMissing("traefik")).concurrent.for(HOSTS)("Traefik on %s", ([,
     const served = (path: string) =>
       until(`${path} is served`, async () => (await ask(path)).text === "shop");
 
-    const traefik = new Program(lab, "traefik", store);
+    const traefik = new Program(sandbox, "traefik", store);
     const settings = [
       "global: { checkNewVersion: false, sendAnonymousUsage: false }",
       `entryPoints: { web: { address: "127.0.0.1:${port}" } }`,

@@ -13,8 +13,10 @@ async function download(url: string): Promise<Uint8Array> {
   return new Uint8Array(await response.arrayBuffer());
 }
 
-test("Durable Objects are backed up while all keys change, and restored on this machine", async ({ lab }) => {
-  const { cluster, url } = await MiniflareEdge.open(lab);
+test("Durable Objects are backed up while all keys change, and restored on this machine", async ({
+  sandbox,
+}) => {
+  const { cluster, url } = await MiniflareEdge.open(sandbox);
   const leader = await cluster.leader();
   const value = "v".repeat(1000);
   let isOver = false;
@@ -36,9 +38,9 @@ test("Durable Objects are backed up while all keys change, and restored on this 
   const { text } = await call(`${url}/v1/kv/?recurse`);
   const rows = JSON.parse(text) as { Key: string }[];
 
-  const file = join(lab.directory, "edge.backup");
+  const file = join(sandbox.directory, "edge.backup");
   writeFileSync(file, bytes);
-  const directory = join(lab.directory, "N");
+  const directory = join(sandbox.directory, "N");
   expect(
     await restoreDirectory(file, { directory, id: "N", address: "http://127.0.0.1:8000" }),
   ).toMatchObject({

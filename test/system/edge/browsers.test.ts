@@ -10,13 +10,13 @@ import { WranglerDev } from "./support/wrangler-dev.ts";
 
 describe.skipIf(CHROMIUM === null)("in Chromium", () => {
   test("pages of other sites carry nothing out and read nothing, until they are allowed to", async ({
-    lab,
+    sandbox,
   }) => {
-    const edge = await MiniflareEdge.open(lab);
+    const edge = await MiniflareEdge.open(sandbox);
     const leader = await edge.cluster.leader();
     await leader.insist("SET kept=5");
-    const browser = await openBrowser(lab);
-    const evil = await openSite(lab, browser);
+    const browser = await openBrowser(sandbox);
+    const evil = await openSite(sandbox, browser);
     const rebound = await openReboundSite(browser, edge.url);
     const { origin } = new URL(evil.url());
     const pages = [
@@ -39,13 +39,13 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
   });
 
   test("npm run dev: the Worker's own page asks every node, a page under another name none", async ({
-    lab,
+    sandbox,
   }) => {
-    const dev = await WranglerDev.open(lab);
+    const dev = await WranglerDev.open(sandbox);
     const leader = await dev.cluster.leader();
     await leader.insist("SET kept=5");
-    const browser = await openBrowser(lab);
-    expect(await attack(await openSite(lab, browser), dev.url)).toEqual([]);
+    const browser = await openBrowser(sandbox);
+    expect(await attack(await openSite(sandbox, browser), dev.url)).toEqual([]);
     const rebound = await openReboundSite(browser, dev.url);
     expect(await attack(rebound, new URL(rebound.url()).origin)).toEqual([]);
     expect((await leader.status()).log.map(({ cmd }) => cmd)).toEqual(["SET kept=5"]);

@@ -3,8 +3,8 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
-test("an object without a majority says whom it waits for, as a process does", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab);
+test("an object without a majority says whom it waits for, as a process does", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox);
   const leader = await edge.cluster.leader();
   const others = edge.cluster.others(leader);
   for (const other of others) await other.kill();

@@ -9,8 +9,8 @@ import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
 /** Whole clusters of Durable Objects, with the state of each in a directory that outlives the runtime. */
 
-test.concurrent("the lab, and all of it again in another runtime", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab);
+test.concurrent("the lab, and all of it again in another runtime", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox);
   await runLab({
     cluster: edge.cluster,
     async stopLeader(leader) {
@@ -27,10 +27,10 @@ test.concurrent("the lab, and all of it again in another runtime", async ({ lab 
 });
 
 test.concurrent("five objects with two of them stopped, and a majority of them, and none", async ({
-  lab,
+  sandbox,
 }) => {
   const RAFT_NODES = "A=do,B=do,C=do,D=do,E=do";
-  const { cluster, url } = await MiniflareEdge.open(lab, { vars: { RAFT_NODES } });
+  const { cluster, url } = await MiniflareEdge.open(sandbox, { vars: { RAFT_NODES } });
   const leader = await cluster.leader();
   const [one, two, three] = cluster.others(leader);
   await one!.kill();
@@ -43,15 +43,15 @@ test.concurrent("five objects with two of them stopped, and a majority of them, 
   await leader.insist("SET z=20");
   await one!.start();
   await two!.start();
-  const { log } = await cluster.level();
+  const { log } = await cluster.converged();
   expect(log[0]?.cmd).toBe("SET x=5");
   expect(log.at(-1)?.cmd).toBe("SET z=20");
 });
 
 test.concurrent("leaders stopped one after the other: the term rises with each, and not when they return", async ({
-  lab,
+  sandbox,
 }) => {
-  const { cluster } = await MiniflareEdge.open(lab);
+  const { cluster } = await MiniflareEdge.open(sandbox);
   const writers = new Writers(cluster);
   const stops = 3;
   let { term } = await (await cluster.leader()).status();
@@ -75,8 +75,8 @@ test.concurrent("leaders stopped one after the other: the term rises with each, 
   expect(term - first).toBeLessThanOrEqual(3 * stops);
 });
 
-test("the runtime killed again and again while commands go in", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab);
+test("the runtime killed again and again while commands go in", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox);
   const { cluster } = edge;
   await cluster.leader();
   const writers = new Writers(cluster);
@@ -93,9 +93,9 @@ test("the runtime killed again and again while commands go in", async ({ lab }) 
 });
 
 test("a stopped node stays stopped in the next runtime, and calls of its peers do not start it", async ({
-  lab,
+  sandbox,
 }) => {
-  const edge = await MiniflareEdge.open(lab);
+  const edge = await MiniflareEdge.open(sandbox);
   const { cluster, url } = edge;
   const stopped = await cluster.follower();
   await stopped.kill();
@@ -106,5 +106,5 @@ test("a stopped node stays stopped in the next runtime, and calls of its peers d
   // Without a name the Worker asks one that runs.
   for (let turn = 0; turn < 4; turn++) expect((await call(`${url}/status`)).status).toBe(200);
   await stopped.start();
-  expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
+  expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
 });

@@ -17,12 +17,12 @@ test.for([
   ["16 clients", 16, 1000],
 ] as const)(
   "%s: one transaction a group at each object, one call with entries to each follower",
-  async ([, clients, commands], { lab }) => {
-    const edge = await MiniflareEdge.open(lab, { entry, vars: STEADY });
+  async ([, clients, commands], { sandbox }) => {
+    const edge = await MiniflareEdge.open(sandbox, { entry, vars: STEADY });
     const { cluster, url } = edge;
     const leader = await cluster.leader();
     await leader.insist("SET first=1");
-    await cluster.level();
+    await cluster.converged();
     const before = await countsOf(edge);
     let left = commands as number;
     const client = async () => {
@@ -31,7 +31,7 @@ test.for([
     await Promise.all(Array.from({ length: clients }, client));
     // The Worker knows who leads: each command is one request to one object.
     expect(total(difference(await countsOf(edge), before)).requests).toBe(commands);
-    await cluster.level();
+    await cluster.converged();
     const spent = difference(await countsOf(edge), before);
     expect(cluster.node((await cluster.leader()).id)).toBe(leader);
 
@@ -55,11 +55,11 @@ test.for([
   },
 );
 
-test.concurrent("heartbeats write nothing", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { entry, vars: { RAFT_HEARTBEAT: "20" } });
+test.concurrent("heartbeats write nothing", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars: { RAFT_HEARTBEAT: "20" } });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=5");
-  await edge.cluster.level();
+  await edge.cluster.converged();
   const before = await countsOf(edge);
   await until("fifty heartbeats", async () => {
     const spent = difference(await countsOf(edge), before);
@@ -76,11 +76,11 @@ test.concurrent("heartbeats write nothing", async ({ lab }) => {
 });
 
 test.concurrent("an object that has a timer is awake all the time, also beside other objects", async ({
-  lab,
+  sandbox,
 }) => {
   // Nothing is due for longer than the test takes: most of the time only timers are pending.
   const vars = { RAFT_HEARTBEAT: "5000", RAFT_ELECTION_TIMEOUT: "15000-15001", RAFT_NODES: "A=do,B=do,C=do" };
-  const edge = await MiniflareEdge.open(lab, { entry, vars });
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars });
   for (const { url } of edge.cluster.nodes) expect((await call(`${url}/status`)).status).toBe(200);
   const times = [performance.now()];
   const before = await countsOf(edge);

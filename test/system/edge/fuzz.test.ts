@@ -22,7 +22,7 @@ const clusters: fc.Arbitrary<ClusterPlan> = fc.record({
   token: fc.constant(null),
 });
 
-test("no request breaks an object", { timeout: 3_600_000 }, async ({ lab }) => {
+test("no request breaks an object", { timeout: 3_600_000 }, async ({ sandbox }) => {
   let edge: MiniflareEdge | null = null;
   const { failure, requests } = await fuzz({
     ...{ seed: SEED, runs, path, clusters },
@@ -31,7 +31,7 @@ test("no request breaks an object", { timeout: 3_600_000 }, async ({ lab }) => {
     shrinkMs: 60_000,
     open: async ({ ids, secret, token }) => {
       await edge?.stop();
-      edge = await MiniflareEdge.open(lab, { vars: { ...UNDISTURBED, RAFT_SECRET: secret! } });
+      edge = await MiniflareEdge.open(sandbox, { vars: { ...UNDISTURBED, RAFT_SECRET: secret! } });
       await edge.cluster.leader();
       const port = Number(new URL(edge.url).port);
       const target = socketTarget({ ids, ports: ids.map(() => port), secret, token });

@@ -9,10 +9,10 @@ import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
 /** RAFT_NODES says otherwise than the log of a cluster that exists. */
 
-test("an object that RAFT_NODES leaves out stays a member, and is named", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab);
+test("an object that RAFT_NODES leaves out stays a member, and is named", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox);
   await (await edge.cluster.leader()).insist("SET x=1");
-  await edge.cluster.level();
+  await edge.cluster.converged();
   await edge.restart({ RAFT_NODES: "A=do,B=do" });
   const [a, b] = edge.cluster.nodes;
   await a!.insist("SET x=2");
@@ -45,16 +45,16 @@ async function untilVoters(url: string, wanted: readonly string[]): Promise<void
     .toEqual(wanted);
 }
 
-test("a process joins objects, and the leading object is removed through the Worker", async ({ lab }) => {
+test("a process joins objects, and the leading object is removed through the Worker", async ({ sandbox }) => {
   const env = { RAFT_SECRET: "swordfish" };
-  const edge = await MiniflareEdge.open(lab, { vars: env, knowsUrl: true });
+  const edge = await MiniflareEdge.open(sandbox, { vars: env, knowsUrl: true });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=1");
-  const [port] = await lab.ports(1);
+  const [port] = await sandbox.ports(1);
   const words = ["--host", "127.0.0.1", "--join", edge.url, "--advertise", `http://127.0.0.1:${port}`];
-  const d = lab.node({ id: "D", port: port!, words, env });
+  const d = sandbox.node({ id: "D", port: port!, words, env });
   await d.start().line("[Node D] Has joined the cluster as a voter");
-  const removal = lab.raftLite("remove", ["members", "remove", leader.id, "--url", edge.url]);
+  const removal = sandbox.raftLite("remove", ["members", "remove", leader.id, "--url", edge.url]);
   expect((await removal.ended()).code).toBe(0);
   await untilVoters(
     d.url,
@@ -66,9 +66,9 @@ test("a process joins objects, and the leading object is removed through the Wor
 test.for([
   ["its root", ""],
   ["one object", "/A"],
-])("a process joins a Worker without RAFT_URL through %s, and can lead it", async ([, path], { lab }) => {
+])("a process joins a Worker without RAFT_URL through %s, and can lead it", async ([, path], { sandbox }) => {
   const env = { RAFT_SECRET: "swordfish" };
-  const edge = await MiniflareEdge.open(lab, { vars: { ...env, RAFT_QUIESCE_AFTER: "500" } });
+  const edge = await MiniflareEdge.open(sandbox, { vars: { ...env, RAFT_QUIESCE_AFTER: "500" } });
   const { cluster } = edge;
   // A has to name the leader to the process.
   const a = cluster.node("A");
@@ -77,14 +77,14 @@ test.for([
   await cluster.node("B").insist("SET x=1");
   await a.start();
   await a.insist("SET x=2");
-  const [port] = await lab.ports(1);
+  const [port] = await sandbox.ports(1);
   const own = ["--host", "127.0.0.1", "--advertise", `http://127.0.0.1:${port}`, "--quiesce-after", "500"];
-  const d = lab.node({ id: "D", port: port!, words: [...own, "--join", edge.url + path], env });
+  const d = sandbox.node({ id: "D", port: port!, words: [...own, "--join", edge.url + path], env });
   await d.start().line("[Node D] Has joined the cluster as a voter");
   const all = new Cluster<TestNode>([...cluster.nodes, d]);
   const expectSound = async () => {
     for (const node of all.nodes) await node.insist(`SET at-${node.id}=x`);
-    await all.level();
+    await all.converged();
     const { peers, problem } = (await d.status()).raft;
     const shown = peers.map(({ id, address }) => `${id} ${address}`).sort();
     expect(shown).toEqual(cluster.nodes.map(({ id, url }) => `${id} ${url}`));
@@ -109,10 +109,10 @@ test.for([
   for (const node of cluster.nodes) await node.insist(`SET without-D-at-${node.id}=x`);
 });
 
-test("a name that is added to RAFT_NODES joins, and one can take another's place", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab);
+test("a name that is added to RAFT_NODES joins, and one can take another's place", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox);
   await (await edge.cluster.leader()).insist("SET x=1");
-  await edge.cluster.level();
+  await edge.cluster.converged();
   await edge.restart({ RAFT_NODES: "A=do,B=do,C=do,D=do" });
   const { url } = edge;
   await untilVoters(url, ["A", "B", "C", "D"]);

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { post } from "../../support/process/http.ts";
 import { allQuiet } from "../../support/process/quiet.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import type { MixedOptions } from "./support/mixed-cluster.ts";
@@ -25,8 +25,8 @@ const LED_BY_OBJECT = {
   words: ["--election-priority", "low"],
 };
 
-async function open(lab: Lab, options: MixedOptions, leaders: string): Promise<MixedCluster> {
-  const mixed = await MixedCluster.open(lab, { ...options, wired: true, entry });
+async function open(sandbox: Sandbox, options: MixedOptions, leaders: string): Promise<MixedCluster> {
+  const mixed = await MixedCluster.open(sandbox, { ...options, wired: true, entry });
   await until(`one of ${leaders} leads`, async () => leaders.includes((await mixed.cluster.leader()).id));
   return mixed;
 }
@@ -56,8 +56,8 @@ test.concurrent.for([
   { objects: "A", processes: "BC", ...LED_BY_OBJECT, leaders: "A" },
 ])(
   "objects $objects, processes $processes, led by one of $leaders",
-  async ({ leaders, ...options }, { lab }) => {
-    const mixed = await open(lab, options, leaders);
+  async ({ leaders, ...options }, { sandbox }) => {
+    const mixed = await open(sandbox, options, leaders);
     const { cluster } = mixed;
     const leader = await cluster.leader();
     const { term } = await leader.status();

@@ -5,7 +5,7 @@ import { expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
@@ -16,19 +16,19 @@ import { MiniflareEdge } from "./support/miniflare-edge.ts";
 const SECRET = "swordfish";
 
 /** Objects A and B that know of a node C at `port`, and the command line of that node or of one in its place. */
-async function room(lab: Lab) {
-  const [port] = (await lab.ports(1)) as [number];
+async function room(sandbox: Sandbox) {
+  const [port] = (await sandbox.ports(1)) as [number];
   const url = `http://127.0.0.1:${port}`;
-  const edge = await MiniflareEdge.open(lab, {
+  const edge = await MiniflareEdge.open(sandbox, {
     vars: { RAFT_NODES: `A=do,B=do,C=${url}`, RAFT_SECRET: SECRET },
     knowsUrl: true,
   });
-  const secretFile = join(lab.directory, "secret");
+  const secretFile = join(sandbox.directory, "secret");
   const process = (id: string, secret: string | null, at = port): LabNode => {
     if (secret !== null) writeFileSync(secretFile, secret);
     const peers = ["--peers", `A=${edge.url}/A,B=${edge.url}/B`];
     const words = secret === null ? peers : [...peers, "--secret-file", secretFile];
-    return lab.node({ id, port: at, words });
+    return sandbox.node({ id, port: at, words });
   };
   return { edge, objects: edge.cluster, port, url, process };
 }
@@ -40,15 +40,15 @@ async function expectWhole(nodes: readonly TestNode[], problem: unknown = null):
   const cluster = new Cluster<TestNode>(nodes);
   const leader = await cluster.leader();
   await leader.insist("SET whole=1");
-  await cluster.level();
+  await cluster.converged();
   expect((await nodes[0]!.status()).raft).toMatchObject({ clusterSize: 3, problem });
 }
 
 test.concurrent.for([
   ["none", null, /this route needs the cluster's secret/],
   ["another", "salmon", /this is not the cluster's secret of this node/],
-] as const)("a process with a secret that is %s", async ([, secret, words], { lab }) => {
-  const { objects, process } = await room(lab);
+] as const)("a process with a secret that is %s", async ([, secret, words], { sandbox }) => {
+  const { objects, process } = await room(sandbox);
   const wrong = process("C", secret);
   wrong.start();
   await (await objects.leader()).insist("SET x=1");
@@ -76,8 +76,8 @@ test.concurrent.for([
   [302, "text/html", "", "refuses this node: it answered with status 302"],
 ] as const)(
   "a member's URL at which another server answers %d %s",
-  async ([status, type, body, words], { lab }) => {
-    const { objects, port, url, process } = await room(lab);
+  async ([status, type, body, words], { sandbox }) => {
+    const { objects, port, url, process } = await room(sandbox);
     const strangers = new Set<string>();
     const server = createServer((request, reply) => {
       strangers.add(request.url ?? "");
@@ -85,7 +85,7 @@ test.concurrent.for([
       reply.writeHead(status, { "content-type": type, location: "/elsewhere" }).end(body);
     });
     server.listen(port, "127.0.0.1");
-    lab.atEnd(() => server.close());
+    sandbox.atEnd(() => server.close());
     await (await objects.leader()).insist("SET x=1");
     for (const node of objects.nodes) {
       const line = `[Node ${node.id}] ${url} ${words}`;
@@ -102,8 +102,8 @@ test.concurrent.for([
   },
 );
 
-test.concurrent("a member's URL at which a node of another id answers", async ({ lab }) => {
-  const { objects, url, process } = await room(lab);
+test.concurrent("a member's URL at which a node of another id answers", async ({ sandbox }) => {
+  const { objects, url, process } = await room(sandbox);
   const other = process("D", SECRET);
   other.start();
   await (await objects.leader()).insist("SET x=1");
@@ -118,9 +118,9 @@ test.concurrent("a member's URL at which a node of another id answers", async ({
 });
 
 test.concurrent("RAFT_NODES without a member, and with one more: the members stay those in the log", async ({
-  lab,
+  sandbox,
 }) => {
-  const { edge, objects, url, process } = await room(lab);
+  const { edge, objects, url, process } = await room(sandbox);
   const c = process("C", SECRET);
   c.start();
   await expectWhole([...objects.nodes, c]);
@@ -150,13 +150,13 @@ test.concurrent("RAFT_NODES without a member, and with one more: the members sta
   }
 });
 
-test.concurrent("RAFT_NODES with another URL of a member: it is dialled there", async ({ lab }) => {
-  const { edge, objects, process } = await room(lab);
+test.concurrent("RAFT_NODES with another URL of a member: it is dialled there", async ({ sandbox }) => {
+  const { edge, objects, process } = await room(sandbox);
   const before = process("C", SECRET);
   before.start();
   await expectWhole([...objects.nodes, before]);
   await before.kill();
-  const [port] = (await lab.ports(1)) as [number];
+  const [port] = (await sandbox.ports(1)) as [number];
   await edge.restart({ RAFT_NODES: `A=do,B=do,C=http://127.0.0.1:${port}` });
   const after = process("C", SECRET, port);
   after.start();

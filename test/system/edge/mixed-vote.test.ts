@@ -20,33 +20,33 @@ function machineThatLeads({ cluster }: MixedCluster): Promise<LabNode> {
   });
 }
 
-test.concurrent("the machine that is left leads, and goes on when the other is back", async ({ lab }) => {
-  const mixed = await MixedCluster.open(lab, EDGE_VOTE);
+test.concurrent("the machine that is left leads, and goes on when the other is back", async ({ sandbox }) => {
+  const mixed = await MixedCluster.open(sandbox, EDGE_VOTE);
   const { cluster } = mixed;
   for (let round = 1; round <= 3; round++) {
     const leader = await machineThatLeads(mixed);
     await leader.insist(`SET x=${round}`);
-    await cluster.level();
+    await cluster.converged();
     await leader.kill();
     const next = await machineThatLeads(mixed);
     await next.insist(`SET y=${round}`);
     const { term } = await next.status();
     leader.start();
-    await cluster.level();
+    await cluster.converged();
     expect(await next.status()).toMatchObject({ state: "Leader", term });
     for (const node of cluster.nodes) expect(await node.get("y")).toBe(String(round));
   }
 });
 
 test.concurrent("the object leads where only it has what was written, and hands over to the machine once that has it", async ({
-  lab,
+  sandbox,
 }) => {
-  const mixed = await MixedCluster.open(lab, EDGE_VOTE);
+  const mixed = await MixedCluster.open(sandbox, EDGE_VOTE);
   const { cluster } = mixed;
   const [object] = mixed.edge.cluster.nodes;
   const first = await machineThatLeads(mixed);
   await first.insist("SET x=1");
-  await cluster.level();
+  await cluster.converged();
   const behind = mixed.processes.find((node) => node !== first)!;
   await behind.kill();
   await first.insist("SET x=2");
@@ -58,14 +58,14 @@ test.concurrent("the object leads where only it has what was written, and hands 
   expect(ledBetween.map(Number).some((led) => led > term)).toBe(true);
   expect(await behind.get("x")).toBe("2");
   first.start();
-  await cluster.level();
+  await cluster.converged();
   expect(await machineThatLeads(mixed)).toBe(behind);
 });
 
 test.concurrent("with both machines gone the object serves no client, and with one of them it does", async ({
-  lab,
+  sandbox,
 }) => {
-  const mixed = await MixedCluster.open(lab, EDGE_VOTE);
+  const mixed = await MixedCluster.open(sandbox, EDGE_VOTE);
   const [object] = mixed.edge.cluster.nodes;
   const leader = await machineThatLeads(mixed);
   await leader.insist("SET x=1");
@@ -78,13 +78,13 @@ test.concurrent("with both machines gone the object serves no client, and with o
 });
 
 test.concurrent("with the way between the machines cut, the one that leads goes on by the object's vote", async ({
-  lab,
+  sandbox,
 }) => {
-  const mixed = await MixedCluster.open(lab, { ...EDGE_VOTE, wired: true });
+  const mixed = await MixedCluster.open(sandbox, { ...EDGE_VOTE, wired: true });
   const { cluster } = mixed;
   const leader = await machineThatLeads(mixed);
   await leader.insist("SET x=1");
-  await cluster.level();
+  await cluster.converged();
   const { term } = await leader.status();
   const other = mixed.processes.find((node) => node !== leader)!;
   const between = mixed.wiresOf(leader).filter((wire) => mixed.wiresOf(other).includes(wire));
@@ -95,7 +95,7 @@ test.concurrent("with the way between the machines cut, the one that leads goes 
   const refused = await other.command("GET x");
   expect(refused.status).toBe(503);
   for (const wire of between) wire.heal();
-  await cluster.level();
+  await cluster.converged();
   expect(await other.get("x")).toBe("2");
   expect(await leader.status()).toMatchObject({ state: "Leader", term });
 });

@@ -47,12 +47,15 @@ async function expectLab(mixed: MixedCluster): Promise<void> {
   await writers.expectNothingLost();
 }
 
-test.concurrent.for(MEMBERS)("the lab: objects $objects, processes $processes", async (members, { lab }) => {
-  await expectLab(await MixedCluster.open(lab, members));
-});
+test.concurrent.for(MEMBERS)(
+  "the lab: objects $objects, processes $processes",
+  async (members, { sandbox }) => {
+    await expectLab(await MixedCluster.open(sandbox, members));
+  },
+);
 
-test("every node names the leader by the address at which clients reach it", async ({ lab }) => {
-  const { cluster, edge } = await MixedCluster.open(lab, MEMBERS[0]);
+test("every node names the leader by the address at which clients reach it", async ({ sandbox }) => {
+  const { cluster, edge } = await MixedCluster.open(sandbox, MEMBERS[0]);
   const leader = await cluster.leader();
   for (const node of cluster.nodes) {
     const { text } = await call(`${node.url}/v1/status/leader`);
@@ -66,8 +69,8 @@ test("every node names the leader by the address at which clients reach it", asy
 test.concurrent.for(MEMBERS)(
   `the lab: objects $objects, processes $processes, ${DELAY_MS} ms away`,
   { timeout: 240_000 },
-  async (members, { lab }) => {
-    const mixed = await MixedCluster.open(lab, { ...members, ...FAR, wired: true });
+  async (members, { sandbox }) => {
+    const mixed = await MixedCluster.open(sandbox, { ...members, ...FAR, wired: true });
     mixed.delay(DELAY_MS);
     await mixed.cluster.leader();
     const startedAt = performance.now();

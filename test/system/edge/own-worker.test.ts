@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect, test as plain } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
-import { Lab, test } from "../../support/process/sandbox-test.ts";
+import { Sandbox, test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 import type { EdgeOptions } from "./support/miniflare-edge.ts";
@@ -12,9 +12,9 @@ import { MiniflareEdge } from "./support/miniflare-edge.ts";
 /** Worker projects of users' own: the example, and what they may get wrong in wrangler.toml. */
 
 test("the example: a state machine, routes and methods of its own, under a path of its own", async ({
-  lab,
+  sandbox,
 }) => {
-  const edge = await MiniflareEdge.open(lab, {
+  const edge = await MiniflareEdge.open(sandbox, {
     entry: "examples/worker/main.ts",
     path: "/raft",
     className: "Tally",
@@ -69,8 +69,8 @@ test("the example: a state machine, routes and methods of its own, under a path 
   expect(more).toMatchObject({ index: 4, result: 10 });
 });
 
-test("the example's own method is called at a node that runs, whichever is away", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, {
+test("the example's own method is called at a node that runs, whichever is away", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, {
     entry: "examples/worker/main.ts",
     path: "/raft",
     className: "Tally",
@@ -91,18 +91,22 @@ test("the example's own method is called at a node that runs, whichever is away"
   }
 });
 
-test("a process elsewhere is a member of a cluster that is served under a path", async ({ lab }) => {
-  const [port] = await lab.ports(1);
-  const edge = await MiniflareEdge.open(lab, {
+test("a process elsewhere is a member of a cluster that is served under a path", async ({ sandbox }) => {
+  const [port] = await sandbox.ports(1);
+  const edge = await MiniflareEdge.open(sandbox, {
     entry: "test/worker/support/mounted-worker.ts",
     path: "/deep/raft",
     vars: { RAFT_NODES: `A=do,B=do,C=http://127.0.0.1:${port}`, RAFT_SECRET: "swordfish" },
     knowsUrl: true,
   });
-  const secretFile = join(lab.directory, "secret");
+  const secretFile = join(sandbox.directory, "secret");
   writeFileSync(secretFile, "swordfish");
   const peers = edge.cluster.nodes.map(({ id, url }) => `${id}=${url}`).join(",");
-  const process = lab.node({ id: "C", port: port!, words: ["--peers", peers, "--secret-file", secretFile] });
+  const process = sandbox.node({
+    id: "C",
+    port: port!,
+    words: ["--peers", peers, "--secret-file", secretFile],
+  });
   const cluster = new Cluster<TestNode>([...edge.cluster.nodes, process]);
   process.start();
   const leader = await cluster.leader();
@@ -124,14 +128,14 @@ plain.each<[string, Partial<EdgeOptions>, RegExp]>([
   ["a class without SQL", { useSQLite: false }, /new_sqlite_classes/],
   ["a binding of another name", { binding: "NODES" }, /RAFT is bound to no class .* name = "RAFT"/],
 ])("%s is answered, and logged, with how to mend it", async (_what, options, wanted) => {
-  const lab = new Lab();
+  const sandbox = new Sandbox();
   try {
-    const edge = await MiniflareEdge.open(lab, options);
+    const edge = await MiniflareEdge.open(sandbox, options);
     const { status, text } = await call(`${edge.url}/A/status`);
     expect([status, JSON.parse(text)]).toEqual([500, expect.objectContaining({ code: "bad-configuration" })]);
     expect((JSON.parse(text) as { detail: string }).detail).toMatch(wanted);
     await until("the log says it", () => edge.lines.some((line) => wanted.test(line)));
   } finally {
-    await lab.dispose();
+    await sandbox.dispose();
   }
 });

@@ -7,18 +7,18 @@ import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
 describe.skipIf(CHROMIUM === null)("the page", () => {
-  test("shows the lab on Durable Objects: writes, a partition, crashes", async ({ lab }) => {
-    const [edge, browser] = await Promise.all([MiniflareEdge.open(lab), openBrowser(lab)]);
+  test("shows the lab on Durable Objects: writes, a partition, crashes", async ({ sandbox }) => {
+    const [edge, browser] = await Promise.all([MiniflareEdge.open(sandbox), openBrowser(sandbox)]);
     const seen = await ClusterPage.open(browser, `${edge.url}/A/`);
     await writesAndEdits(seen, `${edge.url}/A`);
-    await partition(seen, lab, edge.url);
+    await partition(seen, sandbox, edge.url);
     await crashes(seen);
     keptToItself(seen, [edge.url]);
   });
 
-  test("lets a cluster go quiet, wakes none, and asks nothing while it is hidden", async ({ lab }) => {
+  test("lets a cluster go quiet, wakes none, and asks nothing while it is hidden", async ({ sandbox }) => {
     const vars = { RAFT_NODES: "A=do,B=do,ui=do", RAFT_QUIESCE_AFTER: "1000" };
-    const [edge, browser] = await Promise.all([MiniflareEdge.open(lab, { vars }), openBrowser(lab)]);
+    const [edge, browser] = await Promise.all([MiniflareEdge.open(sandbox, { vars }), openBrowser(sandbox)]);
     await edge.cluster.node("ui").insist("SET colour=red");
     const seen = await ClusterPage.open(browser, edge.url);
     for (const id of ["A", "B", "ui"]) await seen.shows("quiet until it is needed", `Node ${id}`);

@@ -15,19 +15,19 @@ const WORKER = `export default {
   },
 }`;
 
-test("fetch in Node and in workerd is a program's", async ({ lab }) => {
+test("fetch in Node and in workerd is a program's", async ({ sandbox }) => {
   const seen: IncomingHttpHeaders[] = [];
   const server = createServer((request, response) => {
     seen.push(request.headers);
     response.end();
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  lab.atEnd(() => server.close());
+  sandbox.atEnd(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-  const [port] = (await lab.ports(1)) as [number];
+  const [port] = (await sandbox.ports(1)) as [number];
   const worker = `http://127.0.0.1:${port}`;
-  const runtime = await startMiniflare(worker, lab.folder("worker"), { modules: true, script: WORKER });
-  lab.atEnd(() => runtime.dispose());
+  const runtime = await startMiniflare(worker, sandbox.folder("worker"), { modules: true, script: WORKER });
+  sandbox.atEnd(() => runtime.dispose());
   for (const method of ["GET", "PUT", "POST", "DELETE"]) {
     await fetch(url, { method, body: method === "GET" ? null : "x" });
     await fetch(worker, { method: "POST", body: JSON.stringify({ method, url }) });

@@ -23,8 +23,8 @@ const of = (counts: Map<string, ObjectCounts>, name: keyof ObjectCounts) =>
 
 test.concurrent("a minute without clients: no call, no alarm, no object in memory; then an answer in time", {
   timeout: 240_000,
-}, async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+}, async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars: CALM });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=1");
   const { term } = await leader.status();
@@ -63,9 +63,9 @@ test.concurrent("a minute without clients: no call, no alarm, no object in memor
 });
 
 test.concurrent("a leader that is taken out of a quiet cluster is replaced, though no client sends a request", async ({
-  lab,
+  sandbox,
 }) => {
-  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars: CALM });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=1");
   await quietCounts(edge);
@@ -80,8 +80,8 @@ test.concurrent("a leader that is taken out of a quiet cluster is replaced, thou
   await quietCounts(edge);
 });
 
-test.concurrent("with a live leader the first answer takes no election", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+test.concurrent("with a live leader the first answer takes no election", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars: CALM });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=1");
   const { term } = await leader.status();
@@ -93,8 +93,10 @@ test.concurrent("with a live leader the first answer takes no election", async (
   expect(await leader.status()).toMatchObject({ term, state: "Leader" });
 });
 
-test.concurrent("an object that loses its memory while it is needed comes back awake", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+test.concurrent("an object that loses its memory while it is needed comes back awake", async ({
+  sandbox,
+}) => {
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars: CALM });
   const leader = await edge.cluster.leader();
   await leader.insist("SET x=1");
   const counts = await countsOf(edge);
@@ -107,13 +109,13 @@ test.concurrent("an object that loses its memory while it is needed comes back a
   await quietCounts(edge);
 });
 
-test.concurrent("chaos finds the leader of a cluster that sleeps", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { entry, vars: CALM });
+test.concurrent("chaos finds the leader of a cluster that sleeps", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars: CALM });
   await (await edge.cluster.leader()).insist("SET x=1");
   await quietCounts(edge);
   await edge.restart();
   const chaos = async (...words: string[]) => {
-    const running = lab.raftLite("chaos", [
+    const running = sandbox.raftLite("chaos", [
       "chaos",
       ...words,
       "--url",

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, onTestFailed, test as plain } from "vitest";
 import type { Reply } from "../../support/process/http.ts";
 import { call, post } from "../../support/process/http.ts";
-import { Lab, test } from "../../support/process/sandbox-test.ts";
+import { Sandbox, test } from "../../support/process/sandbox-test.ts";
 import type { Status } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
@@ -28,7 +28,7 @@ describe.each([
   ["no secret", undefined],
   ["a secret", "swordfish"],
 ])("with %s", (_what, secret) => {
-  const lab = new Lab();
+  const sandbox = new Sandbox();
   let edge: MiniflareEdge;
   let before: Status[];
 
@@ -38,15 +38,15 @@ describe.each([
   };
 
   beforeAll(async () => {
-    edge = await MiniflareEdge.open(lab, { vars: secret ? { RAFT_SECRET: secret } : {} });
+    edge = await MiniflareEdge.open(sandbox, { vars: secret ? { RAFT_SECRET: secret } : {} });
     await (await edge.cluster.leader()).insist("SET x=5");
-    before = (await edge.cluster.level()) && (await edge.cluster.statuses());
+    before = (await edge.cluster.converged()) && (await edge.cluster.statuses());
   });
 
-  afterAll(() => lab.dispose());
+  afterAll(() => sandbox.dispose());
 
   const expectUntouched = async (what: () => Promise<unknown>) => {
-    onTestFailed(() => console.error(lab.transcript()));
+    onTestFailed(() => console.error(sandbox.transcript()));
     const were = await pictures();
     await what();
     expect(await pictures()).toEqual(were);
@@ -115,8 +115,8 @@ describe.each([
   });
 });
 
-test("a stopped object reads the whole body before it refuses the request", async ({ lab }) => {
-  const { url } = await MiniflareEdge.open(lab);
+test("a stopped object reads the whole body before it refuses the request", async ({ sandbox }) => {
+  const { url } = await MiniflareEdge.open(sandbox);
   expect((await post(`${url}/A/chaos/stop`, {})).status).toBe(200);
   const body = new Uint8Array(30 << 20);
   for (const headers of [{}, { "transfer-encoding": "chunked" }]) {
@@ -125,8 +125,8 @@ test("a stopped object reads the whole body before it refuses the request", asyn
   }
 });
 
-test("without RAFT_CHAOS there are no chaos routes", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab, { vars: { RAFT_CHAOS: "0" } });
+test("without RAFT_CHAOS there are no chaos routes", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, { vars: { RAFT_CHAOS: "0" } });
   for (const what of ["stop", "start", "crash"]) {
     expectProblem(await post(`${edge.url}/A/chaos/${what}`, {}), 404, "unknown-route");
   }
@@ -138,18 +138,21 @@ test.for([
   ["RAFT_NODES", "A=do,B=https://b.example", /RAFT_SECRET/],
   ["RAFT_LOCATIONS", "A=mars", /RAFT_LOCATIONS.*mars.*weur/],
   ["RAFT_HEARTBEAT", "soon", /RAFT_HEARTBEAT.*soon/],
-] as const)("%s of %s is named to every client, and in the log", async ([name, value, words], { lab }) => {
-  const edge = await MiniflareEdge.open(lab, { vars: { [name]: value } });
-  for (const path of ["/status", "/A/status", "/health"]) {
-    const problem = expectProblem(await call(`${edge.url}${path}`), 500, "bad-configuration");
-    expect(problem.detail).toMatch(words);
-  }
-  const write = expectProblem(
-    await post(`${edge.url}/command`, { cmd: "SET x=5" }),
-    500,
-    "bad-configuration",
-  );
-  expect(write.outcome).toBe("none");
-  await until("the log has it", () => edge.lines.some((line) => words.test(line)));
-  expect(edge.lines.filter((line) => words.test(line))).toHaveLength(1);
-});
+] as const)(
+  "%s of %s is named to every client, and in the log",
+  async ([name, value, words], { sandbox }) => {
+    const edge = await MiniflareEdge.open(sandbox, { vars: { [name]: value } });
+    for (const path of ["/status", "/A/status", "/health"]) {
+      const problem = expectProblem(await call(`${edge.url}${path}`), 500, "bad-configuration");
+      expect(problem.detail).toMatch(words);
+    }
+    const write = expectProblem(
+      await post(`${edge.url}/command`, { cmd: "SET x=5" }),
+      500,
+      "bad-configuration",
+    );
+    expect(write.outcome).toBe("none");
+    await until("the log has it", () => edge.lines.some((line) => words.test(line)));
+    expect(edge.lines.filter((line) => words.test(line))).toHaveLength(1);
+  },
+);

@@ -9,8 +9,8 @@ const vars = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000", RAFT_Q
 
 test.concurrent.for(["stays", "crashes"])(
   "an abandoned session ends without a request, and the cluster goes quiet: the leader %s",
-  async (fate, { lab }) => {
-    const edge = await MiniflareEdge.open(lab, { entry, vars });
+  async (fate, { sandbox }) => {
+    const edge = await MiniflareEdge.open(sandbox, { entry, vars });
     const leader = await edge.cluster.leader();
     const { kv, session } = new Consul({ baseUrl: `${edge.url}/v1` } as ConstructorParameters<
       typeof Consul

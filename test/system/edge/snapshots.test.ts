@@ -7,11 +7,11 @@ import { MiniflareEdge } from "./support/miniflare-edge.ts";
 import { countsOf, total } from "./support/object-counts.ts";
 
 test("an object that joins after the logs were shortened gets a snapshot and a vote; then all go quiet", async ({
-  lab,
+  sandbox,
 }) => {
   const entry = "test/worker/support/counting-worker.ts";
   const vars = { RAFT_NODES: "A=do", RAFT_QUIESCE_AFTER: "2000" };
-  const edge = await MiniflareEdge.open(lab, { entry, vars });
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars });
   const { url } = await edge.cluster.leader();
   await writeLongLog(url);
   await until("the log is shortened", async () => (await logStartAt(url)) > 0);

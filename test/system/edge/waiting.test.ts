@@ -22,8 +22,8 @@ async function begin(node: EdgeNode): Promise<{ readonly end: Promise<Reply | Er
   return { end };
 }
 
-test("an object that dies or is stopped leaves no client waiting", async ({ lab }) => {
-  const edge = await MiniflareEdge.open(lab);
+test("an object that dies or is stopped leaves no client waiting", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox);
   await (await edge.cluster.leader()).insist("SET x=5");
   for (const what of ["crash", "kill"] as const) {
     const node = await edge.cluster.follower();

@@ -6,7 +6,7 @@ import { Cluster } from "../../support/process/cluster.ts";
 import { runLab } from "../../support/process/lab-script.ts";
 import { until } from "../../support/process/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
-import { SECRET, Stage } from "./support/harness.ts";
+import { SECRET, HostsHarness } from "./support/harness.ts";
 import type { HostNode } from "./support/host-node.ts";
 import type { Volume } from "./support/volume.ts";
 
@@ -19,26 +19,26 @@ const reason = whyNoHosts();
 if (reason !== null) writeSync(2, `skipped: this machine gives no hosts of their own: ${reason}\n`);
 
 describe.skipIf(reason !== null)("three hosts", () => {
-  let stage: Stage;
+  let harness: HostsHarness;
   let cluster: Cluster<HostNode>;
   const volumes = new Map<HostNode, Volume>();
 
   beforeAll(async () => {
-    stage = await Stage.set();
-    ({ cluster } = stage);
+    harness = await HostsHarness.set();
+    ({ cluster } = harness);
     await Promise.all(
       cluster.nodes.map(async (node) => {
-        volumes.set(node, await stage.createVolume());
-        const { output } = await stage.install(node, volumes.get(node)!, node.id === "C" ? "name" : "id");
+        volumes.set(node, await harness.createVolume());
+        const { output } = await harness.install(node, volumes.get(node)!, node.id === "C" ? "name" : "id");
         expect(output).toContain("is empty: making a file system\n");
         expect(output).toMatch(new RegExp(`^raft-lite: .* runs \\(node ${node.id} of cluster lab\\)$`, "m"));
       }),
     );
   }, 120_000);
 
-  afterAll(() => stage?.lab.dispose());
+  afterAll(() => harness?.sandbox.dispose());
 
-  const explain = () => onTestFailed(() => console.error(stage.lab.transcript()));
+  const explain = () => onTestFailed(() => console.error(harness.sandbox.transcript()));
 
   test("the lab, from the first election to the last restart", async () => {
     explain();
@@ -61,7 +61,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
 
   test("clients reach their port and peers theirs, and neither reaches the other's", async () => {
     explain();
-    const { vpc } = stage;
+    const { vpc } = harness;
     const [a, b] = cluster.nodes as [HostNode, HostNode];
     const address = b.launch.privateAddress;
     expect(await vpc.statusAtClient(`http://${address}:8000/command`)).toBe("400");
@@ -104,7 +104,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
       for (const text of said) expect(text).not.toContain(SECRET);
       expect(said[2]).toBe("");
     }
-    expect(stage.cloud.calls.filter((call) => call.includes(SECRET))).toEqual([]);
+    expect(harness.cloud.calls.filter((call) => call.includes(SECRET))).toEqual([]);
   });
 
   test("the node is a user that can do nothing else", async () => {
@@ -133,7 +133,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     const cut = await cluster.leader();
     const others = new Cluster(cluster.others(cut));
     const { term } = await cut.status();
-    await stage.networkOf(cut).cut();
+    await harness.networkOf(cut).cut();
     await until("the others have a leader of their own", async () => {
       const next = await others.leader();
       return next !== cut && (await next.status()).term > term;
@@ -141,8 +141,8 @@ describe.skipIf(reason !== null)("three hosts", () => {
     await write(others, "SET cut=1");
     const next = await others.leader();
     const { term: risen } = await next.status();
-    await stage.networkOf(cut).heal();
-    const level = await cluster.level();
+    await harness.networkOf(cut).heal();
+    const level = await cluster.converged();
     expect(level.log.at(-1)).toEqual({ term: risen, cmd: "SET cut=1" });
     expect([level.term, level.leader]).toEqual([risen, next.id]);
     expect(await cut.get("cut")).toBe("1");
@@ -153,12 +153,12 @@ describe.skipIf(reason !== null)("three hosts", () => {
     const leader = await cluster.leader();
     const [deaf, other] = cluster.others(leader) as [HostNode, HostNode];
     const { term } = await leader.status();
-    await stage.networkOf(deaf).deafTo(leader.launch.privateAddress);
+    await harness.networkOf(deaf).deafTo(leader.launch.privateAddress);
     await until(`${deaf.id} has lost its leader`, async () => (await deaf.status()).leader === null);
     await write(new Cluster([leader, other]), "SET deaf=1");
     expect(await other.get("deaf")).toBe("1");
-    await stage.networkOf(deaf).hearAll();
-    const level = await cluster.level();
+    await harness.networkOf(deaf).hearAll();
+    const level = await cluster.converged();
     expect(level).toMatchObject({ term, leader: leader.id });
     expect(level.log.at(-1)?.cmd).toBe("SET deaf=1");
   });
@@ -172,9 +172,9 @@ describe.skipIf(reason !== null)("three hosts", () => {
       const { storeId } = (await node.status()).raft;
       await node.powerOff();
       await write(others, `SET replaced=${node.id}`);
-      const { output } = await stage.install(node, volumes.get(node)!);
+      const { output } = await harness.install(node, volumes.get(node)!);
       expect(output).not.toContain("making a file system");
-      const level = await cluster.level();
+      const level = await cluster.converged();
       expect(level.log.at(-1)?.cmd).toBe(`SET replaced=${node.id}`);
       expect((await node.status()).raft.storeId).toBe(storeId);
       expect(await node.get("replaced")).toBe(node.id);
@@ -188,7 +188,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     await node.powerOff();
     await write(others, "SET wiped=1");
     const { term } = await (await others.leader()).status();
-    await stage.install(node, await stage.createVolume());
+    await harness.install(node, await harness.createVolume());
     await until(`${node.id} says why`, () => node.lines.some((line) => /refuse|wiped/.test(line)));
     const said = await until(`${node.id} shows why`, async () => (await node.status()).raft.problem);
     expect(said).toMatch(/wiped|new id/);
@@ -197,8 +197,8 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect((await (await others.leader()).status()).term).toBe(term);
     // With the volume that it has its promises on it is let in again.
     await node.powerOff();
-    await stage.install(node, volumes.get(node)!);
-    expect((await cluster.level()).log.at(-1)?.cmd).toBe("SET wiped=2");
+    await harness.install(node, volumes.get(node)!);
+    expect((await cluster.converged()).log.at(-1)?.cmd).toBe("SET wiped=2");
   });
 
   test("one that is asked to keeps its id with an empty volume, once: wiped again, it is refused", async () => {
@@ -208,7 +208,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     const { storeId } = (await node.status()).raft;
     await node.powerOff();
     await write(others, "SET kept=1");
-    await stage.install(node, await stage.createVolume(), "id", { isFounded: true, keepsId: true });
+    await harness.install(node, await harness.createVolume(), "id", { isFounded: true, keepsId: true });
     await until(
       "the request is used up",
       async () => (await node.host.run("test", "-e", KEEP_ID_FILE)).code === 1,
@@ -224,7 +224,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     await node.host.insist("cp", "-a", data, `${data}/../older`);
     await node.start();
     await write(others, "SET kept=2");
-    await cluster.level();
+    await cluster.converged();
 
     const line = `npx raft-lite ec2 replace ${node.id} --keep-id --name lab --region us-east-1`;
     const advised = () => node.lines.filter((said) => said.endsWith(line)).length;
@@ -254,16 +254,16 @@ describe.skipIf(reason !== null)("three hosts", () => {
     );
     await node.start();
     await write(others, "SET kept=3");
-    expect((await cluster.level()).log.at(-1)?.cmd).toBe("SET kept=3");
+    expect((await cluster.converged()).log.at(-1)?.cmd).toBe("SET kept=3");
     expect(await node.get("kept")).toBe("3");
   });
 
   test("a new one joins in the place of one that is gone for good", async () => {
     explain();
-    const { newcomer } = stage;
+    const { newcomer } = harness;
     const gone = cluster.node("B");
     await gone.powerOff();
-    await stage.install(newcomer, await stage.createVolume());
+    await harness.install(newcomer, await harness.createVolume());
     await until("D is a member, and B is none", async () => {
       const response = await fetch(`${newcomer.url}/v1/members`);
       const members = response.ok ? ((await response.json()) as MemberStatus[]) : [];

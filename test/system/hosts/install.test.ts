@@ -7,7 +7,7 @@ import type { BundleSource } from "../../../cli/ec2/user-data.ts";
 import { installLine } from "../../../cli/ec2/user-data.ts";
 import { until } from "../../support/process/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
-import { Stage } from "./support/harness.ts";
+import { HostsHarness } from "./support/harness.ts";
 import type { Host, Outcome } from "./support/host.ts";
 import type { HostNode } from "./support/host-node.ts";
 import type { Volume } from "./support/volume.ts";
@@ -18,35 +18,35 @@ const reason = whyNoHosts();
 if (reason !== null) writeSync(2, `skipped: this machine gives no hosts of their own: ${reason}\n`);
 
 describe.skipIf(reason !== null)("a host", () => {
-  let stage: Stage;
+  let harness: HostsHarness;
   let node: HostNode;
 
   beforeAll(async () => {
-    stage = await Stage.set();
-    [node] = stage.cluster.nodes as [HostNode, ...HostNode[]];
+    harness = await HostsHarness.set();
+    [node] = harness.cluster.nodes as [HostNode, ...HostNode[]];
   });
 
-  afterAll(() => stage?.lab.dispose());
+  afterAll(() => harness?.sandbox.dispose());
 
-  const explain = () => onTestFailed(() => console.error(stage.lab.transcript()));
+  const explain = () => onTestFailed(() => console.error(harness.sandbox.transcript()));
 
   describe("at its first start", () => {
     /** Its user data's files are there, and nothing has been run. */
     async function prepared(volume: Volume): Promise<Host> {
-      const host = await stage.boot(node);
-      host.writeFiles(stage.userData(node, volume));
+      const host = await harness.boot(node);
+      host.writeFiles(harness.userData(node, volume));
       return host;
     }
 
     /** The user data's command, for no longer than so many seconds of waiting. */
     function boot(host: Host, volume: Volume, seconds: number): Promise<Outcome> {
-      const [command = []] = host.commandsOf(stage.userData(node, volume));
+      const [command = []] = host.commandsOf(harness.userData(node, volume));
       return host.run("env", `RAFT_PATIENCE_SECONDS=${seconds}`, ...command);
     }
 
     test("waits for its own volume, and takes no other", async () => {
       explain();
-      const [own, foreign] = [await stage.createVolume(), await stage.createVolume()];
+      const [own, foreign] = [await harness.createVolume(), await harness.createVolume()];
       const host = await prepared(own);
       await host.attach(foreign);
       expect(await boot(host, own, 1)).toEqual({
@@ -57,8 +57,8 @@ describe.skipIf(reason !== null)("a host", () => {
           ),
         ),
       });
-      const [command = []] = host.commandsOf(stage.userData(node, own));
-      const waiting = host.spawn(stage.lab, "user data", ...command);
+      const [command = []] = host.commandsOf(harness.userData(node, own));
+      const waiting = host.spawn(harness.sandbox, "user data", ...command);
       await waiting.line(`raft-lite: waiting for volume ${own.id} to be attached as /dev/sdf`);
       await host.attach(own);
       expect(await waiting.ended()).toEqual({ code: 0, signal: null });
@@ -80,7 +80,7 @@ describe.skipIf(reason !== null)("a host", () => {
       ["something unknown", 300_000, "01"],
     ])("leaves a volume alone that holds %s", async (_what, at, bytes) => {
       explain();
-      const volume = await stage.createVolume();
+      const volume = await harness.createVolume();
       volume.write(at, Buffer.from(bytes, "hex"));
       if (at === 510) volume.write(446, Buffer.from("0002030083040506000800000010000000", "hex"));
       const before = volume.sha256();
@@ -96,7 +96,7 @@ describe.skipIf(reason !== null)("a host", () => {
 
     test("is gone on with at the next start where it was cut short, and left alone where it was not", async () => {
       explain();
-      const volume = await stage.createVolume();
+      const volume = await harness.createVolume();
       const host = await prepared(volume);
       const agent = "amazon-ssm-agent.service";
       host.write(`/etc/systemd/system/${agent}`, "[Service]\nExecStart=sleep infinity\n");
@@ -130,17 +130,19 @@ describe.skipIf(reason !== null)("a host", () => {
 
     test("goes on by itself once its role is known", async () => {
       explain();
-      const volume = await stage.createVolume();
+      const volume = await harness.createVolume();
       const host = await prepared(volume);
       await host.attach(volume);
-      stage.cloud.deny("s3");
-      stage.cloud.deny("ssm");
-      const [command = []] = host.commandsOf(stage.userData(node, volume));
-      const running = host.spawn(stage.lab, "user data", ...command);
+      harness.cloud.deny("s3");
+      harness.cloud.deny("ssm");
+      const [command = []] = host.commandsOf(harness.userData(node, volume));
+      const running = host.spawn(harness.sandbox, "user data", ...command);
       await running.line(/could not be fetched, once more in \d s/);
-      stage.cloud.allow("s3");
-      await until("the secret is asked for", () => stage.cloud.calls.some((call) => call.startsWith("ssm")));
-      stage.cloud.allow("ssm");
+      harness.cloud.allow("s3");
+      await until("the secret is asked for", () =>
+        harness.cloud.calls.some((call) => call.startsWith("ssm")),
+      );
+      harness.cloud.allow("ssm");
       // What it was installed by may have given up on it: systemd has not.
       await running.ended();
       await until(
@@ -156,9 +158,9 @@ describe.skipIf(reason !== null)("a host", () => {
     let first: string;
 
     beforeAll(async () => {
-      await stage.install(node, await stage.createVolume());
+      await harness.install(node, await harness.createVolume());
       ({ host } = node);
-      first = stage.bundle.sha256;
+      first = harness.bundle.sha256;
     });
 
     const update = (bundle: BundleSource) => host.run("sh", "-c", installLine(bundle, "us-east-1"));
@@ -170,7 +172,7 @@ describe.skipIf(reason !== null)("a host", () => {
 
     /** A release as this one, but for a change of its program. */
     async function release(name: string, change: (program: string) => string): Promise<BundleSource> {
-      const directory = join(stage.lab.directory, name);
+      const directory = join(harness.sandbox.directory, name);
       mkdirSync(directory);
       const archive = `${directory}.tar.gz`;
       writeFileSync(archive, (await loadBundle()).bytes);
@@ -178,7 +180,7 @@ describe.skipIf(reason !== null)("a host", () => {
       const program = join(directory, "raft-lite.mjs");
       writeFileSync(program, change(readFileSync(program, "utf8")));
       execFileSync("tar", ["-czf", archive, "-C", directory, "."]);
-      return stage.cloud.upload(readFileSync(archive));
+      return harness.cloud.upload(readFileSync(archive));
     }
 
     const versioned = (name: string) =>
@@ -197,9 +199,9 @@ describe.skipIf(reason !== null)("a host", () => {
       expect(await update(third)).toMatchObject({ code: 0 });
       expect([await version(), await releases()]).toEqual(["3.0.0", [second.sha256, third.sha256].sort()]);
       // What is still there is not fetched again.
-      const calls = stage.cloud.calls.filter((call) => call.startsWith("s3")).length;
+      const calls = harness.cloud.calls.filter((call) => call.startsWith("s3")).length;
       expect(await update(second)).toMatchObject({ code: 0 });
-      expect(stage.cloud.calls.filter((call) => call.startsWith("s3"))).toHaveLength(calls);
+      expect(harness.cloud.calls.filter((call) => call.startsWith("s3"))).toHaveLength(calls);
       expect([await version(), await releases()]).toEqual(["2.0.0", [second.sha256, third.sha256].sort()]);
       // Twice is as good as once.
       expect(await update(second)).toMatchObject({ code: 0 });
@@ -219,15 +221,15 @@ describe.skipIf(reason !== null)("a host", () => {
     test("goes on as it was when a release cannot be fetched, is another one, or does not run at all", async () => {
       explain();
       const good = await versioned("4.0.0");
-      stage.cloud.deny("s3");
+      harness.cloud.deny("s3");
       const short = (bundle: BundleSource) =>
         host.run("env", "RAFT_PATIENCE_SECONDS=3", "sh", "-c", installLine(bundle, "us-east-1"));
       expect(await untouched(() => short(good))).toEqual({
         code: 1,
         output: expect.stringMatching(/AccessDenied[\s\S]* cannot be fetched: .* s3:GetObject/),
       });
-      stage.cloud.allow("s3");
-      const other = stage.cloud.upload(Buffer.from("another file"), "0".repeat(64));
+      harness.cloud.allow("s3");
+      const other = harness.cloud.upload(Buffer.from("another file"), "0".repeat(64));
       expect(await untouched(() => update(other))).toEqual({
         code: 1,
         output: expect.stringMatching(/is not the file with SHA-256 0{64}: nothing of it is used/),
@@ -266,7 +268,7 @@ describe.skipIf(reason !== null)("a host", () => {
 
     test("starts with the secret that it had where the cloud does not give it", async () => {
       explain();
-      stage.cloud.deny("ssm");
+      harness.cloud.deny("ssm");
       await host.insist("systemctl", "restart", "raft-lite");
       await until("it says so", () =>
         node.lines.some((line) => line.includes("going on with the secret of the last start")),
@@ -278,7 +280,7 @@ describe.skipIf(reason !== null)("a host", () => {
       await until("it says so", () =>
         node.lines.some((line) => line.includes("must allow ssm:GetParameter of it")),
       );
-      stage.cloud.allow("ssm");
+      harness.cloud.allow("ssm");
       await until("it answers", answers);
     });
 

@@ -86,14 +86,14 @@ async function followManual(site: Site, manual: Manual): Promise<void> {
 }
 
 describe.skipIf(whyNoHosts() !== null)("the operating procedures", { timeout: 400_000 }, () => {
-  test("work as they stand", async ({ lab }) => {
-    await followManual(await Site.open(lab, (command) => command), new Manual());
+  test("work as they stand", async ({ sandbox }) => {
+    await followManual(await Site.open(sandbox, (command) => command), new Manual());
   });
 
-  test("work with TLS by names and a client port", async ({ lab }) => {
+  test("work with TLS by names and a client port", async ({ sandbox }) => {
     const manual = new Manual();
     for (const words of [TRUST, TLS_FLAGS, CLIENT_FLAGS]) expect(manual.text).toContain(`\`${words}\``);
-    const site = await Site.open(lab, withTlsAndClientPort);
+    const site = await Site.open(sandbox, withTlsAndClientPort);
     await site.makeCertificates();
     await followManual(site, manual);
   });

@@ -26,13 +26,18 @@ const TLS = "--tls-cert keys/cert --tls-key keys/key --tls-ca keys/ca";
 
 test.skipIf(whyNoHosts() !== null)(
   "a printed unit runs a checkout with TLS, takes a new token, outlives kill -9, and ends with its node's removal",
-  async ({ lab }) => {
-    const cloud = new Cloud(lab, "unused");
+  async ({ sandbox }) => {
+    const cloud = new Cloud(sandbox, "unused");
     for (const part of PARTS)
       cpSync(join(CHECKOUT, part), join(cloud.directory, "checkout", part), { recursive: true });
-    const host = await Host.boot(lab, "A", await (await Vpc.open(lab)).attach("A", "172.31.28.165"), cloud);
+    const host = await Host.boot(
+      sandbox,
+      "A",
+      await (await Vpc.open(sandbox)).attach("A", "172.31.28.165"),
+      cloud,
+    );
     const journal = host.spawn(
-      lab,
+      sandbox,
       "journal",
       "journalctl",
       "--follow",
@@ -80,7 +85,7 @@ test.skipIf(whyNoHosts() !== null)(
 
     const hasEnded = async () => (await shown("ActiveState")) === "inactive";
     host.spawn(
-      lab,
+      sandbox,
       "B",
       "sh",
       "-c",

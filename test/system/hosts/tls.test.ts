@@ -4,16 +4,16 @@ import { CA_FILE, CERTIFICATE_FILE } from "../../../cli/ec2/names.ts";
 import { FETCH_SECRET_LINE, userData } from "../../../cli/ec2/user-data.ts";
 import { until } from "../../support/process/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
-import { Stage } from "./support/harness.ts";
+import { HostsHarness } from "./support/harness.ts";
 import type { HostNode } from "./support/host-node.ts";
 
 test.skipIf(whyNoHosts() !== null)(
   "two hosts get their certificate from SSM, and a new one later",
   async () => {
-    const stage = await Stage.set();
-    await using lab = stage.lab;
-    onTestFailed(() => console.error(lab.transcript()));
-    const [a, b] = stage.cluster.nodes as [HostNode, HostNode];
+    const harness = await HostsHarness.set();
+    await using sandbox = harness.sandbox;
+    onTestFailed(() => console.error(sandbox.transcript()));
+    const [a, b] = harness.cluster.nodes as [HostNode, HostNode];
     const certificateParameter = "/raft-lite/lab/certificate";
     const ca = await createCa();
     const issue = async () => {
@@ -22,13 +22,13 @@ test.skipIf(whyNoHosts() !== null)(
         ["127.0.0.1", a.launch.privateAddress, b.launch.privateAddress],
         30,
       );
-      stage.cloud.setParameter(certificateParameter, key + cert + ca.cert);
+      harness.cloud.setParameter(certificateParameter, key + cert + ca.cert);
     };
     await issue();
     await Promise.all(
       [a, b].map(async (node) => {
-        const volume = await stage.createVolume();
-        node.place(await stage.boot(node));
+        const volume = await harness.createVolume();
+        node.place(await harness.boot(node));
         await node.host.attach(volume, "id");
         const outcome = await node.host.firstStart(
           userData({ ...node.launch, volumeId: volume.id, certificateParameter }),

@@ -9,7 +9,7 @@ import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
 import type { TlsSettings } from "../../../ec2-node/tls/settings.ts";
 import { has, runTool } from "../../cli/ec2/support/tool.ts";
 import { writeSet } from "../../ec2-node/tls/support.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
 import { until } from "../../support/process/until.ts";
@@ -30,7 +30,7 @@ interface Case {
   /** No other rule may fire, but for those of `mayFire`. */
   readonly fires: readonly string[];
   readonly mayFire?: readonly string[];
-  run(cluster: ScrapedCluster, lab: Lab): Promise<void>;
+  run(cluster: ScrapedCluster, sandbox: Sandbox): Promise<void>;
 }
 
 const CASES: Record<string, Case> = {
@@ -112,12 +112,12 @@ const CASES: Record<string, Case> = {
     ids: "A",
     fires: ["SlowDisk"],
     mayFire: ["NoLeader", "Unhealthy"],
-    async run(cluster, lab) {
+    async run(cluster, sandbox) {
       const { fdatasync } = realSyncs;
       const slow = vi
         .spyOn(realSyncs, "fdatasync")
         .mockImplementation((file) => sleep(260, file).then(fdatasync));
-      lab.atEnd(() => slow.mockRestore());
+      sandbox.atEnd(() => slow.mockRestore());
       const leader = await cluster.leader();
       await cluster.scrape(MINUTES, (round) => round % 4 === 1 && put(leader, `key${round}?timeout=60000`));
     },
@@ -151,8 +151,8 @@ async function restartLeader(cluster: ScrapedCluster): Promise<void> {
   await cluster.leader();
 }
 
-async function certificate(lab: Lab, days: number): Promise<TlsSettings> {
-  return (await writeSet(lab.folder("tls"), await createCa(), days)).files;
+async function certificate(sandbox: Sandbox, days: number): Promise<TlsSettings> {
+  return (await writeSet(sandbox.folder("tls"), await createCa(), days)).files;
 }
 
 /** The input of `promtool test rules`, which asks for all rules that fired at any time. */
@@ -184,12 +184,12 @@ test("every rule has a case in which it fires", () => {
 
 describe.skipIf(!has("promtool"))("promtool", () => {
   for (const [name, one] of Object.entries(CASES)) {
-    test(`${name}: ${one.fires.join(", ") || "no alert"}`, async ({ lab }) => {
-      const tls = one.certificateDays ? await certificate(lab, one.certificateDays) : undefined;
-      const cluster = await ScrapedCluster.start(lab, one.ids, { ...one.options, tls });
-      await one.run(cluster, lab);
-      const file = join(lab.directory, "test.yml");
-      writeFileSync(join(lab.directory, "rules.yml"), RULES);
+    test(`${name}: ${one.fires.join(", ") || "no alert"}`, async ({ sandbox }) => {
+      const tls = one.certificateDays ? await certificate(sandbox, one.certificateDays) : undefined;
+      const cluster = await ScrapedCluster.start(sandbox, one.ids, { ...one.options, tls });
+      await one.run(cluster, sandbox);
+      const file = join(sandbox.directory, "test.yml");
+      writeFileSync(join(sandbox.directory, "rules.yml"), RULES);
       writeFileSync(file, JSON.stringify(ruleTest(cluster, one)));
       expect(runTool("promtool", ["test", "rules", file])).toEqual({
         status: 0,
@@ -198,11 +198,11 @@ describe.skipIf(!has("promtool"))("promtool", () => {
     });
   }
 
-  test("accepts the rules and all metrics, and the manual lists exactly these", async ({ lab }) => {
-    const file = join(lab.directory, "rules.yml");
+  test("accepts the rules and all metrics, and the manual lists exactly these", async ({ sandbox }) => {
+    const file = join(sandbox.directory, "rules.yml");
     writeFileSync(file, RULES);
     expect(runTool("promtool", ["check", "rules", "--lint-fatal", file]).status).toBe(0);
-    const cluster = await ScrapedCluster.start(lab, "AB", { tls: await certificate(lab, 90) });
+    const cluster = await ScrapedCluster.start(sandbox, "AB", { tls: await certificate(sandbox, 90) });
     const input = await cluster.metricsText(await cluster.leader());
     const { status, stderr } = spawnSync("promtool", ["check", "metrics"], { input, encoding: "utf8" });
     expect([status, stderr]).toEqual([0, ""]);

@@ -6,7 +6,7 @@ import { expect } from "vitest";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
@@ -25,26 +25,26 @@ async function rowsOf(node: LabNode): Promise<Row[]> {
 }
 
 /** Runs a command that succeeds; resolves with what it printed. */
-async function succeeds(lab: Lab, ...args: string[]): Promise<string> {
-  const running = lab.raftLite(args[0]!, args);
+async function succeeds(sandbox: Sandbox, ...args: string[]): Promise<string> {
+  const running = sandbox.raftLite(args[0]!, args);
   expect(await running.ended(), running.stderr).toEqual({ code: 0, signal: null });
   return running.stdout;
 }
 
 /** Keys, bytes, index and term. */
-async function backUp(lab: Lab, file: string, ...from: string[]): Promise<number[]> {
-  const printed = await succeeds(lab, "backup", file, ...from);
+async function backUp(sandbox: Sandbox, file: string, ...from: string[]): Promise<number[]> {
+  const printed = await succeeds(sandbox, "backup", file, ...from);
   const [, ...numbers] = SUMMARY.exec(printed) ?? [];
   expect(numbers, printed).toHaveLength(4);
   return numbers.map(Number);
 }
 
 /** Restores a file and starts the node by the line that `restore` ends with. */
-async function restored(lab: Lab, file: string, id: string): Promise<LabNode> {
-  const [port] = await lab.ports(1);
-  const node = lab.node({ id, port: port!, words: [], cwd: lab.folder("new") });
+async function restored(sandbox: Sandbox, file: string, id: string): Promise<LabNode> {
+  const [port] = await sandbox.ports(1);
+  const node = sandbox.node({ id, port: port!, words: [], cwd: sandbox.folder("new") });
   const to = ["--data-dir", node.dataDirectory, "--id", id, "--port", String(port)];
-  const printed = await succeeds(lab, "restore", file, ...to);
+  const printed = await succeeds(sandbox, "restore", file, ...to);
   expect(printed).toContain(` node --id ${id} --port ${port} --data-dir ${node.dataDirectory}\n`);
   node.start();
   await node.started();
@@ -69,20 +69,20 @@ function count({ nodes }: Cluster): { last: number; stop(): Promise<void> } {
   return counter;
 }
 
-test("a loaded cluster is backed up and restored as it was at one moment", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test("a loaded cluster is backed up and restored as it was at one moment", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const follower = await cluster.follower();
   const writers = new Writers(cluster);
   const counter = count(cluster);
   await writers.more(300);
-  const file = join(lab.directory, "loaded.backup");
+  const file = join(sandbox.directory, "loaded.backup");
   const [before, acknowledged] = [counter.last, writers.acknowledged.length];
-  const [keys, , index] = await backUp(lab, file, "--url", follower.url);
+  const [keys, , index] = await backUp(sandbox, file, "--url", follower.url);
   const after = counter.last;
   await Promise.all([writers.stop(), counter.stop()]);
 
-  const node = await restored(lab, file, "N");
+  const node = await restored(sandbox, file, "N");
   const rows = await rowsOf(node);
   expect(rows).toHaveLength(keys!);
   const counted = rows.filter(({ Key }) => Key.startsWith("all/"));
@@ -103,9 +103,9 @@ test("a loaded cluster is backed up and restored as it was at one moment", async
 });
 
 test("two of five nodes are gone, and the best of the others has all that was acknowledged", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABCDE");
+  const cluster = await sandbox.cluster("ABCDE");
   cluster.start();
   await cluster.leader();
   const writers = new Writers(cluster);
@@ -115,26 +115,26 @@ test("two of five nodes are gone, and the best of the others has all that was ac
   const survivors = cluster.nodes.slice(0, 3);
   const backups: { file: string; index: number; term: number }[] = [];
   for (const { id, dataDirectory } of survivors) {
-    const file = join(lab.directory, `${id}.backup`);
-    const [, , index, term] = await backUp(lab, file, "--data-dir", dataDirectory);
+    const file = join(sandbox.directory, `${id}.backup`);
+    const [, , index, term] = await backUp(sandbox, file, "--data-dir", dataDirectory);
     backups.push({ file, index: index!, term: term! });
   }
   const [best] = backups.sort((a, b) => b.term - a.term || b.index - a.index);
-  const node = await restored(lab, best!.file, "A");
+  const node = await restored(sandbox, best!.file, "A");
   const found = new Set((await rowsOf(node)).map(({ Key }) => Key));
   const written = writers.acknowledged.map((cmd) => /SET (\w+)=/.exec(cmd)![1]!);
   expect(written.length).toBeGreaterThanOrEqual(500);
   expect(written.filter((key) => !found.has(key))).toEqual([]);
 });
 
-test("CTRL+C leaves no part of a file behind", async ({ lab }) => {
+test("CTRL+C leaves no part of a file behind", async ({ sandbox }) => {
   const server = createServer((_request, response) => void response.write("x".repeat(1000)));
-  lab.atEnd(() => server.close().closeAllConnections());
+  sandbox.atEnd(() => server.close().closeAllConnections());
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as AddressInfo;
-  const folder = lab.folder("backups");
+  const folder = sandbox.folder("backups");
   const args = ["backup", "one", "--url", `http://127.0.0.1:${port}`];
-  const running = lab.raftLite("backup", args, { cwd: folder });
+  const running = sandbox.raftLite("backup", args, { cwd: folder });
   await until("it writes", () => readdirSync(folder).length > 0);
   expect(readdirSync(folder)).toEqual(["one.unfinished"]);
   running.signal("SIGINT");

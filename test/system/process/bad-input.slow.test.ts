@@ -7,28 +7,28 @@ import type { Cluster } from "../../support/process/cluster.ts";
 import type { CallOptions, Reply } from "../../support/process/http.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import { Lab } from "../../support/process/sandbox-test.ts";
+import { Sandbox } from "../../support/process/sandbox-test.ts";
 import type { Status } from "../../support/process/test-node.ts";
 
 /** After any bad input to a node: nothing is appended, no term changes, and the node goes on serving. */
-const lab = new Lab();
+const sandbox = new Sandbox();
 let cluster: Cluster;
 let leader: LabNode;
 let follower: LabNode;
 let clusterId: string;
 
 beforeAll(async () => {
-  const secret = join(lab.directory, "secret");
+  const secret = join(sandbox.directory, "secret");
   writeFileSync(secret, "swordfish\n");
-  cluster = await lab.cluster("ABC", ["--secret-file", secret]);
+  cluster = await sandbox.cluster("ABC", ["--secret-file", secret]);
   cluster.start();
   leader = await cluster.leader();
   follower = await cluster.follower();
   await leader.insist("SET x=5");
-  clusterId = (await cluster.level()).raft.clusterId ?? "";
+  clusterId = (await cluster.converged()).raft.clusterId ?? "";
 });
 
-afterAll(() => lab.dispose());
+afterAll(() => sandbox.dispose());
 
 const SECRET = { authorization: "Bearer swordfish" };
 let before: Status[];
@@ -42,7 +42,7 @@ async function pictures(): Promise<Status[]> {
 }
 
 beforeEach(async ({ onTestFailed }) => {
-  onTestFailed(() => console.error(lab.transcript()));
+  onTestFailed(() => console.error(sandbox.transcript()));
   before = await pictures();
 });
 

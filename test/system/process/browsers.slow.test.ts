@@ -8,13 +8,13 @@ import { CHROMIUM, openBrowser, openReboundSite, openSite } from "../../support/
 
 describe.skipIf(CHROMIUM === null)("in Chromium", () => {
   test("pages of other sites carry nothing out and read nothing, until they are allowed to", async ({
-    lab,
+    sandbox,
   }) => {
-    const [port] = (await lab.ports(1)) as [number];
-    const browser = await openBrowser(lab);
-    const evil = await openSite(lab, browser);
-    const neighbour = await openSite(lab, browser, "127.0.0.1");
-    const node = lab.node({ id: "A", port, words: [] });
+    const [port] = (await sandbox.ports(1)) as [number];
+    const browser = await openBrowser(sandbox);
+    const evil = await openSite(sandbox, browser);
+    const neighbour = await openSite(sandbox, browser, "127.0.0.1");
+    const node = sandbox.node({ id: "A", port, words: [] });
     node.start();
     await node.insist("SET kept=5");
     const rebound = await openReboundSite(browser, node.url);
@@ -32,7 +32,7 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
 
     await node.stop();
     const origins = pages.slice(0, 2).map(([, , site]) => site);
-    const open = lab.node({
+    const open = sandbox.node({
       id: "A",
       port,
       words: ["--allow-origin", origins.join(","), "--host-name", "rebound.test"],
@@ -46,11 +46,11 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     }
   });
 
-  test("the page of one member asks the others", async ({ lab }) => {
-    const cluster = await lab.cluster("ABC");
+  test("the page of one member asks the others", async ({ sandbox }) => {
+    const cluster = await sandbox.cluster("ABC");
     for (const node of cluster.nodes) node.start();
     await cluster.leader();
-    const browser = await openBrowser(lab);
+    const browser = await openBrowser(sandbox);
     const page = await browser.newPage();
     const [first, ...others] = cluster.nodes;
     // People type this name, and the nodes know each other by another.
@@ -65,12 +65,12 @@ describe.skipIf(CHROMIUM === null)("in Chromium", () => {
     }
   });
 
-  test("a link to a node opens it", async ({ lab }) => {
-    const [port] = (await lab.ports(1)) as [number];
-    const node = lab.node({ id: "A", port, words: [] });
+  test("a link to a node opens it", async ({ sandbox }) => {
+    const [port] = (await sandbox.ports(1)) as [number];
+    const node = sandbox.node({ id: "A", port, words: [] });
     node.start();
     await node.insist("SET kept=5");
-    const page = await openSite(lab, await openBrowser(lab));
+    const page = await openSite(sandbox, await openBrowser(sandbox));
     await page.setContent(`<a href="${node.url}/status">the node</a>`);
     await page.click("a");
     await page.waitForURL(`${node.url}/status`);

@@ -7,11 +7,13 @@ import { until } from "../../support/process/until.ts";
 
 /** The log tells why: on a terminal as in a pipe. */
 
-test.concurrent("a leader that was killed is named before the candidacy that follows", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test.concurrent("a leader that was killed is named before the candidacy that follows", async ({
+  sandbox,
+}) => {
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
-  await cluster.level();
+  await cluster.converged();
   const { term } = await leader.status();
   await leader.kill();
   // The first candidate need not win: votes may split.
@@ -25,27 +27,29 @@ test.concurrent("a leader that was killed is named before the candidacy that fol
 
 const hasScript = spawnSync("script", ["--version"]).status === 0;
 
-test.runIf(hasScript).concurrent("lines on a terminal carry the time since the start", async ({ lab }) => {
-  const [port, absent] = (await lab.ports(2)) as [number, number];
-  const words = `bin/raft-lite.js node --id A --port ${port} --peers 127.0.0.1:${absent} --data-dir ${lab.folder("A")}`;
-  const terminal = lab.run("script", "script", ["-qec", `${PINNED_NODE} ${words}`, "/dev/null"], {
-    cwd: CHECKOUT,
+test
+  .runIf(hasScript)
+  .concurrent("lines on a terminal carry the time since the start", async ({ sandbox }) => {
+    const [port, absent] = (await sandbox.ports(2)) as [number, number];
+    const words = `bin/raft-lite.js node --id A --port ${port} --peers 127.0.0.1:${absent} --data-dir ${sandbox.folder("A")}`;
+    const terminal = sandbox.run("script", "script", ["-qec", `${PINNED_NODE} ${words}`, "/dev/null"], {
+      cwd: CHECKOUT,
+    });
+    await terminal.line(/^ *\d+\.\d{3} s {2}\[Node A\] Started on port \d+\r?$/);
+    const waiting = `Waiting for a majority: a peer at http://127.0.0.1:${absent} refuses connections`;
+    const line = await terminal.line(new RegExp(`^ *\\d+\\.\\d{3} s {2}\\[Node A\\] ${waiting}\\r?$`));
+    expect(Number.parseFloat(line)).toBeGreaterThan(5);
   });
-  await terminal.line(/^ *\d+\.\d{3} s {2}\[Node A\] Started on port \d+\r?$/);
-  const waiting = `Waiting for a majority: a peer at http://127.0.0.1:${absent} refuses connections`;
-  const line = await terminal.line(new RegExp(`^ *\\d+\\.\\d{3} s {2}\\[Node A\\] ${waiting}\\r?$`));
-  expect(Number.parseFloat(line)).toBeGreaterThan(5);
-});
 
-test.runIf(hasScript).concurrent("CTRL+S stops a node's lines, and not the node", async ({ lab }) => {
-  const [port] = (await lab.ports(1)) as [number];
-  const resumed = `${lab.directory}/resumed`;
+test.runIf(hasScript).concurrent("CTRL+S stops a node's lines, and not the node", async ({ sandbox }) => {
+  const [port] = (await sandbox.ports(1)) as [number];
+  const resumed = `${sandbox.directory}/resumed`;
   const wait = `for i in $(seq 1200); do [ -e ${resumed} ] && break; sleep 0.1; done`;
   const keys = `printf '\\023\\n'; ${wait}; printf '\\021'; sleep 120`;
-  const words = `bin/raft-lite.js node --id A --host 127.0.0.1 --port ${port} --data-dir ${lab.folder("A")}`;
+  const words = `bin/raft-lite.js node --id A --host 127.0.0.1 --port ${port} --data-dir ${sandbox.folder("A")}`;
   // `read` returns when the terminal has taken CTRL+S.
   const line = `(${keys}) | script -qec 'read key; ${PINNED_NODE} ${words}' /dev/null`;
-  const terminal = lab.run("script", "sh", ["-c", line], { cwd: CHECKOUT });
+  const terminal = sandbox.run("script", "sh", ["-c", line], { cwd: CHECKOUT });
   try {
     const command = { method: "POST", body: '{"cmd":"SET x=5"}' };
     await until("a command is carried out", async () => {

@@ -3,10 +3,10 @@ import { startCluster } from "../../support/process/cluster-page.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-test("chaos says what it has ended, and what is left", async ({ lab }) => {
-  const { urls } = await startCluster(lab);
+test("chaos says what it has ended, and what is left", async ({ sandbox }) => {
+  const { urls } = await startCluster(sandbox);
   const chaos = async (...words: string[]) => {
-    const running = lab.raftLite("chaos", ["chaos", ...words, "--url", urls[0]!]);
+    const running = sandbox.raftLite("chaos", ["chaos", ...words, "--url", urls[0]!]);
     expect(await running.ended()).toMatchObject({ code: 0 });
     return running.lines.map((line) => line.replace(/To end it: .* chaos /, "→ "));
   };

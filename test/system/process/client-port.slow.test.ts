@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import { PEER_PROTOCOL } from "../../../ec2-node/peers/peer-frames.ts";
 import { call, post } from "../../support/process/http.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 /** Each in one spelling at least. */
@@ -23,13 +23,13 @@ interface TwoPorts {
 }
 
 /** Nodes that hear each other at one port and clients at another. */
-async function twoPortCluster(lab: Lab, ids: string): Promise<TwoPorts[]> {
-  const ports = await lab.ports(2 * ids.length);
+async function twoPortCluster(sandbox: Sandbox, ids: string): Promise<TwoPorts[]> {
+  const ports = await sandbox.ports(2 * ids.length);
   const peers = [...ids].map((id, at) => `${id}=127.0.0.1:${ports[at]}`).join(",");
   return [...ids].map((id, at) => {
     const clientPort = ports[ids.length + at]!;
     const words = ["--client-port", String(clientPort), "--peers", peers];
-    return { node: lab.node({ id, port: ports[at]!, words }), clients: `http://127.0.0.1:${clientPort}` };
+    return { node: sandbox.node({ id, port: ports[at]!, words }), clients: `http://127.0.0.1:${clientPort}` };
   });
 }
 
@@ -49,8 +49,8 @@ function upgrade(url: string): Promise<number> {
   });
 }
 
-test("the client port serves all client routes and none of the nodes' routes", async ({ lab }) => {
-  const cluster = await twoPortCluster(lab, "ABC");
+test("the client port serves all client routes and none of the nodes' routes", async ({ sandbox }) => {
+  const cluster = await twoPortCluster(sandbox, "ABC");
   for (const { node } of cluster) node.start();
   for (const { node } of cluster) await node.process.line(/Started on port/);
   const [first, ...others] = cluster as [TwoPorts, ...TwoPorts[]];
@@ -85,10 +85,10 @@ test("the client port serves all client routes and none of the nodes' routes", a
   await expect(call(`${first.node.url}/health`)).rejects.toMatchObject({ code: "ECONNREFUSED" });
 });
 
-test("the secret opens the nodes' routes at their own port alone", async ({ lab }) => {
-  const [{ node, clients }] = (await twoPortCluster(lab, "A")) as [TwoPorts];
+test("the secret opens the nodes' routes at their own port alone", async ({ sandbox }) => {
+  const [{ node, clients }] = (await twoPortCluster(sandbox, "A")) as [TwoPorts];
   const { url } = node;
-  const running = lab.raftLite(
+  const running = sandbox.raftLite(
     "A",
     ["node", "--id", "A", "--port", String(node.port), "--client-port", clients.split(":")[2]!],
     { env: { ...process.env, RAFT_SECRET: "swordfish" } },
@@ -107,22 +107,22 @@ test("the secret opens the nodes' routes at their own port alone", async ({ lab 
   ]);
 });
 
-test("a node that lists another by its clients' port is told so", async ({ lab }) => {
-  const [a, b] = (await twoPortCluster(lab, "AB")) as [TwoPorts, TwoPorts];
-  const wrong = lab.node({ id: "B", port: b.node.port, words: ["--peers", `A=${a.clients.slice(7)}`] });
+test("a node that lists another by its clients' port is told so", async ({ sandbox }) => {
+  const [a, b] = (await twoPortCluster(sandbox, "AB")) as [TwoPorts, TwoPorts];
+  const wrong = sandbox.node({ id: "B", port: b.node.port, words: ["--peers", `A=${a.clients.slice(7)}`] });
   a.node.start();
   wrong.start();
   await wrong.process.line(/this port is for clients/);
 });
 
 test("an unusable client port gives one line that names the flag, and leaves nothing open", async ({
-  lab,
+  sandbox,
 }) => {
-  const [port, taken] = (await lab.ports(2)) as [number, number];
+  const [port, taken] = (await sandbox.ports(2)) as [number, number];
   const server = createServer().listen({ host: "127.0.0.1", port: taken });
-  lab.atEnd(() => server.close());
+  sandbox.atEnd(() => server.close());
   const start = (clientPort: number) =>
-    lab.raftLite("A", [
+    sandbox.raftLite("A", [
       "node",
       "--id",
       "A",

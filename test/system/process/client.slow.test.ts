@@ -47,9 +47,9 @@ class KeyWriter {
 
 describe.each(HOSTS)("%s", (_host, start) => {
   test("the leader dies during writes: what was acknowledged is there, what is unknown is called so", async ({
-    lab,
+    sandbox,
   }) => {
-    const cluster = await start(lab, "ABC");
+    const cluster = await start(sandbox, "ABC");
     await cluster.leader();
     const client = new Client({ nodes: cluster.nodes.map(({ url }) => url) });
 

@@ -103,8 +103,8 @@ async function putOddKeys(cluster: Cluster<TestNode>, host: string): Promise<voi
 }
 
 describe.each(HOSTS)("%s", (host, start) => {
-  test("a follower serves its keys, sessions, transactions and locks", async ({ lab }) => {
-    const cluster = await start(lab, "ABC");
+  test("a follower serves its keys, sessions, transactions and locks", async ({ sandbox }) => {
+    const cluster = await start(sandbox, "ABC");
     const client = clientOf(await cluster.follower());
     const { kv, status } = client;
 
@@ -186,9 +186,9 @@ describe.each(HOSTS)("%s", (host, start) => {
   });
 
   test("watches tell of every last value, once and in order, over the death of the leader", async ({
-    lab,
+    sandbox,
   }) => {
-    const cluster = await start(lab, "ABC");
+    const cluster = await start(sandbox, "ABC");
     const leader = await cluster.leader();
     const [one, other] = cluster.others(leader) as [TestNode, TestNode];
     const { kv } = clientOf(one);

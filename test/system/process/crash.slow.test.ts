@@ -6,8 +6,8 @@ import { oldNode, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
 
-test("kill -9 of the leader, over and over: nothing acknowledged is lost", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test("kill -9 of the leader, over and over: nothing acknowledged is lost", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   await cluster.leader();
   const writers = new Writers(cluster);
@@ -27,9 +27,9 @@ test("kill -9 of the leader, over and over: nothing acknowledged is lost", async
 });
 
 test("kill -9 of a follower, over and over: nothing is lost and there is no new election", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC");
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -49,8 +49,8 @@ test("kill -9 of a follower, over and over: nothing is lost and there is no new 
 
 test.for(["ABC", "ABCDE"])(
   "kill -9 of all of %s, twice: all that was acknowledged is there again",
-  async (ids, { lab }) => {
-    const cluster = await lab.cluster(ids);
+  async (ids, { sandbox }) => {
+    const cluster = await sandbox.cluster(ids);
     cluster.start();
     for (let round = 0; round < 2; round++) {
       const { term } = await (await cluster.leader()).status();
@@ -61,15 +61,15 @@ test.for(["ABC", "ABCDE"])(
       cluster.start();
       await writers.expectNothingLost();
       // A term is shown only once it would survive this.
-      expect((await cluster.level()).term).toBeGreaterThan(term);
+      expect((await cluster.converged()).term).toBeGreaterThan(term);
     }
   },
 );
 
 test.concurrent("two of three elect though the third was never started; it joins late and catches up", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC");
+  const cluster = await sandbox.cluster("ABC");
   const [first, second, third] = cluster.nodes as [LabNode, LabNode, LabNode];
   first.start();
   second.start();
@@ -85,7 +85,7 @@ test.concurrent("two of three elect though the third was never started; it joins
   await cluster.leader();
   third.start();
   await third.started();
-  const { log } = await cluster.level();
+  const { log } = await cluster.converged();
   expect(log.map(({ cmd }) => cmd).filter((cmd) => cmd.includes("early"))).toEqual([
     "SET early0=0",
     "SET early1=1",
@@ -97,11 +97,11 @@ test.concurrent("two of three elect though the third was never started; it joins
   await first.kill();
   await third.insist("SET late=1");
   first.start();
-  expect((await cluster.level()).term).toBeGreaterThanOrEqual(term);
+  expect((await cluster.converged()).term).toBeGreaterThanOrEqual(term);
 });
 
-test.concurrent("nodes started in any order and one by one become one cluster", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test.concurrent("nodes started in any order and one by one become one cluster", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC");
   const [first, second, third] = cluster.nodes as [LabNode, LabNode, LabNode];
   for (const node of [third, first, second]) {
     node.start();
@@ -109,7 +109,7 @@ test.concurrent("nodes started in any order and one by one become one cluster", 
   }
   await cluster.leader();
   await second.insist("SET x=1");
-  const { log } = await cluster.level();
+  const { log } = await cluster.converged();
   expect(log.map(({ cmd }) => cmd)).toEqual(["SET x=1"]);
 });
 
@@ -119,21 +119,21 @@ test.concurrent("nodes started in any order and one by one become one cluster", 
  */
 test.concurrent.for(["the others go on without it", "the others were restarted meanwhile"])(
   "a leader that crashed before it replicated its first entry comes back and joins: %s",
-  async (how, { lab }) => {
-    const [portA, portB, portC] = (await lab.ports(3)) as [number, number, number];
-    const toB = await lab.proxy(portB);
-    const toC = await lab.proxy(portC);
+  async (how, { sandbox }) => {
+    const [portA, portB, portC] = (await sandbox.ports(3)) as [number, number, number];
+    const toB = await sandbox.proxy(portB);
+    const toC = await sandbox.proxy(portC);
     const url = (port: number) => `http://127.0.0.1:${port}`;
     // A is the first to ask for votes, by far.
     const eager = ["--heartbeat", "50", "--election-timeout", "150-200"];
     const patient = ["--election-timeout", "4000-5000"];
-    const a = lab.node({ id: "A", port: portA, words: ["--peers", `${toB.url},${toC.url}`, ...eager] });
-    const b = lab.node({
+    const a = sandbox.node({ id: "A", port: portA, words: ["--peers", `${toB.url},${toC.url}`, ...eager] });
+    const b = sandbox.node({
       id: "B",
       port: portB,
       words: ["--peers", `${url(portA)},${url(portC)}`, ...patient],
     });
-    const c = lab.node({
+    const c = sandbox.node({
       id: "C",
       port: portC,
       words: ["--peers", `${url(portA)},${url(portB)}`, ...patient],
@@ -178,11 +178,11 @@ const runtime = oldNode();
 
 test.runIf(runtime !== null)(
   "an older Node of the machine's own: kill -9, SIGSTOP and CTRL+C mean the same",
-  async ({ lab }) => {
-    const ports = await lab.ports(3);
+  async ({ sandbox }) => {
+    const ports = await sandbox.ports(3);
     const nodes = ["A", "B", "C"].map((id, at) => {
       const peers = ports.filter((_, other) => other !== at).map((port) => `127.0.0.1:${port}`);
-      return lab.node({ id, port: ports[at]!, words: ["--peers", peers.join(",")], runtime: runtime! });
+      return sandbox.node({ id, port: ports[at]!, words: ["--peers", peers.join(",")], runtime: runtime! });
     });
     const cluster = new Cluster(nodes);
     cluster.start();
@@ -193,7 +193,7 @@ test.runIf(runtime !== null)(
     await second.insist("SET x=2");
     // Its port and its directory are free at once.
     first.start();
-    await cluster.level();
+    await cluster.converged();
     second.process.signal("SIGSTOP");
     const others = cluster.others(second);
     const third = await until("another to lead", async () => {
@@ -202,7 +202,7 @@ test.runIf(runtime !== null)(
     });
     await third.insist("SET x=3");
     second.process.signal("SIGCONT");
-    expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=1", "SET x=2", "SET x=3"]);
+    expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=1", "SET x=2", "SET x=3"]);
     for (const node of cluster.nodes) expect(await node.stop()).toEqual({ code: 0, signal: null });
   },
 );

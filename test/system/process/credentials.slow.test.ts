@@ -7,12 +7,12 @@ import { until } from "../../support/process/until.ts";
 
 const [OLD, NEW] = ["old", "new"].map((word) => word.repeat(10)) as [string, string];
 
-test("the secret and a token are changed in a running cluster, without a gap", async ({ lab }) => {
-  const write = (name: string, text: string) => writeFileSync(join(lab.directory, name), text);
+test("the secret and a token are changed in a running cluster, without a gap", async ({ sandbox }) => {
+  const write = (name: string, text: string) => writeFileSync(join(sandbox.directory, name), text);
   const tokens = (...secrets: string[]) => secrets.map((secret) => `app ${secret} write:app/\n`).join("");
   write("secret", "first-secret");
   write("tokens", tokens(OLD));
-  const cluster = await lab.cluster("AB", ["--secret-file", "secret", "--token-file", "tokens"]);
+  const cluster = await sandbox.cluster("AB", ["--secret-file", "secret", "--token-file", "tokens"]);
   cluster.start();
   const nodes = cluster.nodes.map(({ url }) => url);
   const count = async (token: string) =>

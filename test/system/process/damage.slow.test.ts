@@ -20,9 +20,9 @@ function flipBitOf(node: LabNode, text: string): void {
 }
 
 test("one flipped bit, whenever it came, ends the node with one line and is never served", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("A");
+  const cluster = await sandbox.cluster("A");
   const [node] = cluster.nodes as [LabNode];
   node.start();
   const value = (at: number) => `${at}-`.padStart(8, "v").repeat(VALUE_BYTES / 8);

@@ -16,14 +16,14 @@ import { Writers } from "../../support/process/writers.ts";
 describe.runIf(await canInject())("a disk that fails (injected by strace)", () => {
   test.for(["leader", "follower"])(
     "under the %s: it ends with one line, the others go on, it comes back",
-    async (role, { lab }) => {
-      const cluster = await lab.cluster("ABC");
+    async (role, { sandbox }) => {
+      const cluster = await sandbox.cluster("ABC");
       cluster.start();
       const leader = await cluster.leader();
       const victim = role === "leader" ? leader : cluster.others(leader)[0]!;
       const writers = new Writers(cluster);
       await writers.more(50);
-      await injectSyncs(lab, victim.process, "error=EIO");
+      await injectSyncs(sandbox, victim.process, "error=EIO");
       expect(await victim.process.ended()).toEqual({ code: 1, signal: null });
       expect(victim.process.stderr).toMatch(
         /^raft-lite: The disk of data directory \S+ failed \(EIO[^\n]*\n$/,
@@ -37,14 +37,14 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
   );
 
   test("a disk that stands still under the leader: it gives way while it waits, and follows afterwards", async ({
-    lab,
+    sandbox,
   }) => {
-    const cluster = await lab.cluster("ABC");
+    const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const old = await cluster.leader();
     await old.insist("SET x=1");
     const others = cluster.others(old);
-    const strace = await injectSyncs(lab, old.process, "delay_enter=600000000");
+    const strace = await injectSyncs(sandbox, old.process, "delay_enter=600000000");
     // Something that its disk does not take.
     void post(`${old.url}/command`, { cmd: "SET x=2" }).catch(() => {});
     const leader = await until("another to lead", async () => {
@@ -56,7 +56,7 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
     expect((await old.status()).term).toBeLessThan((await leader.status()).term);
     strace.signal("SIGKILL");
     await old.insist("SET y=1");
-    const { log } = await cluster.level();
+    const { log } = await cluster.converged();
     expect(log.map(({ cmd }) => cmd)).toEqual(expect.arrayContaining(["SET x=1", "SET x=3", "SET y=1"]));
     expect((await old.status()).state).toBe("Follower");
   });
@@ -64,11 +64,11 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
 
 describe.runIf(canMount())("a full disk", () => {
   test("the node waits and says so, the others go on, it comes back by itself when there is room", async ({
-    lab,
+    sandbox,
   }) => {
-    const cluster = await lab.cluster("ABC");
+    const cluster = await sandbox.cluster("ABC");
     const full = cluster.node("C");
-    const disk = mountSmallDisk(lab, lab.folder(".raft-lite/C"), "1m");
+    const disk = mountSmallDisk(sandbox, sandbox.folder(".raft-lite/C"), "1m");
     cluster.start();
     await cluster.leader();
     const other = cluster.node("A");
@@ -96,18 +96,18 @@ describe.runIf(canMount())("a full disk", () => {
   });
 
   test("a node that has replaced its own id, and is wiped to make room, does not do so again", async ({
-    lab,
+    sandbox,
   }) => {
-    const cluster = await lab.cluster("ABC");
+    const cluster = await sandbox.cluster("ABC");
     cluster.start();
     await cluster.untilVoters(cluster.nodes);
     const [a, old] = [cluster.node("A"), cluster.node("C")];
     await old.kill();
-    const disk = lab.folder("small");
-    mountSmallDisk(lab, disk, "16m");
+    const disk = sandbox.folder("small");
+    mountSmallDisk(sandbox, disk, "16m");
     const directory = join(disk, "C");
     const words = ["--join", a.url, "--replace", "C", "--data-dir", directory];
-    const running = lab.node({ id: "C", port: old.port, words }).start();
+    const running = sandbox.node({ id: "C", port: old.port, words }).start();
     await running.line(/voter/);
     await until("it waits for room", async () => {
       fillUp(join(disk, "filler"));
@@ -125,15 +125,15 @@ describe.runIf(canMount())("a full disk", () => {
   });
 
   test("another program fills it under all nodes: they come back by themselves, and nothing acknowledged is lost", async ({
-    lab,
+    sandbox,
   }) => {
-    mountSmallDisk(lab, lab.folder(".raft-lite"), "64m");
-    const cluster = await lab.cluster("ABC");
+    mountSmallDisk(sandbox, sandbox.folder(".raft-lite"), "64m");
+    const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const leader = await cluster.leader();
     const writers = new Writers(cluster);
     await writers.more(50);
-    const filler = join(lab.directory, ".raft-lite/filler");
+    const filler = join(sandbox.directory, ".raft-lite/filler");
     fillUp(filler);
     // The vote for another one is a write.
     await leader.kill();

@@ -19,7 +19,7 @@ const clusters: fc.Arbitrary<ClusterPlan> = fc.constant({
   ...{ secret: null, token: null },
 });
 
-test("no request breaks a process", { timeout: 3_600_000 }, async ({ lab }) => {
+test("no request breaks a process", { timeout: 3_600_000 }, async ({ sandbox }) => {
   let running: Cluster | null = null;
   let count = 0;
   const { failure } = await fuzz({
@@ -30,7 +30,7 @@ test("no request breaks a process", { timeout: 3_600_000 }, async ({ lab }) => {
     open: async ({ ids, secret, token }) => {
       // One at a time: two cores are shared by all.
       for (const node of running?.nodes ?? []) await node.kill();
-      running = await lab.cluster(ids.join(""), UNDISTURBED, lab.folder(`run-${++count}`));
+      running = await sandbox.cluster(ids.join(""), UNDISTURBED, sandbox.folder(`run-${++count}`));
       running.start();
       await running.leader();
       return socketTarget({ ids, ports: running.nodes.map(({ port }) => port), secret, token });

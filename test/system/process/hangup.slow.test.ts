@@ -9,13 +9,13 @@ import { until } from "../../support/process/until.ts";
 
 const REREADS = /SIGHUP: rereads/;
 
-test("without a terminal a node rereads its files at SIGHUP, and keeps running", async ({ lab }) => {
-  const [port] = await lab.ports(1);
+test("without a terminal a node rereads its files at SIGHUP, and keeps running", async ({ sandbox }) => {
+  const [port] = await sandbox.ports(1);
   const variables = { RAFT_ID: "A", RAFT_HOST: "127.0.0.1", RAFT_PORT: `${port}`, RAFT_TOKEN_FILE: "token" };
-  writeFileSync(join(lab.directory, "token"), "old \r\n");
+  writeFileSync(join(sandbox.directory, "token"), "old \r\n");
   // Without its reading every second, only the signal can bring the new token.
   const noIntervals = "data:text/javascript,globalThis.setInterval=()=>setTimeout(()=>{})";
-  const node = lab.run(
+  const node = sandbox.run(
     "A",
     PINNED_NODE,
     ["--import", noIntervals, join(CHECKOUT, "bin/raft-lite.js"), "node"],
@@ -27,7 +27,7 @@ test("without a terminal a node rereads its files at SIGHUP, and keeps running",
     (await call(`http://127.0.0.1:${port}/v1/kv/x`, { headers: { authorization: `Bearer ${token}` } }))
       .status;
   await until("it serves", async () => (await statusWith("old")) === 404);
-  writeFileSync(join(lab.directory, "token"), "new");
+  writeFileSync(join(sandbox.directory, "token"), "new");
   node.signal("SIGHUP");
   await node.line(REREADS);
   await node.line(/Read token again/);
@@ -36,18 +36,18 @@ test("without a terminal a node rereads its files at SIGHUP, and keeps running",
   expect(await node.ended()).toEqual({ code: 0, signal: null });
 });
 
-test("the cluster of start outlasts a logout under nohup", async ({ lab }) => {
-  const { running, urls } = await startCluster(lab, 1);
+test("the cluster of start outlasts a logout under nohup", async ({ sandbox }) => {
+  const { running, urls } = await startCluster(sandbox, 1);
   running.signalGroup("SIGHUP");
   await running.line(REREADS);
   expect((await call(`${urls[0]}/v1/kv/x`, { method: "PUT", body: "1" })).status).toBe(200);
   expect(running.ending).toBeNull();
 });
 
-test.runIf(process.platform === "linux")("so does a node of npx, which itself dies", async ({ lab }) => {
-  const [port] = await lab.ports(1);
-  const flags = ["--id", "A", "--host", "127.0.0.1", "--port", `${port}`, "--data-dir", lab.folder("A")];
-  const npx = lab.run("npx", "npx", ["raft-lite", "node", ...flags], { cwd: CHECKOUT });
+test.runIf(process.platform === "linux")("so does a node of npx, which itself dies", async ({ sandbox }) => {
+  const [port] = await sandbox.ports(1);
+  const flags = ["--id", "A", "--host", "127.0.0.1", "--port", `${port}`, "--data-dir", sandbox.folder("A")];
+  const npx = sandbox.run("npx", "npx", ["raft-lite", "node", ...flags], { cwd: CHECKOUT });
   await npx.line(/Became Leader/);
   npx.signalGroup("SIGHUP");
   await npx.line(REREADS);
@@ -58,11 +58,11 @@ test.runIf(process.platform === "linux")("so does a node of npx, which itself di
 
 test.runIf(spawnSync("script", ["--version"]).status === 0)(
   "a node on a terminal stops when that is closed",
-  async ({ lab }) => {
-    const [port] = await lab.ports(1);
-    const words = `node --id A --host 127.0.0.1 --port ${port} --data-dir ${lab.folder("A")}`;
+  async ({ sandbox }) => {
+    const [port] = await sandbox.ports(1);
+    const words = `node --id A --host 127.0.0.1 --port ${port} --data-dir ${sandbox.folder("A")}`;
     const line = `exec ${PINNED_NODE} bin/raft-lite.js ${words}`;
-    const terminal = lab.run("script", "script", ["-qec", line, "/dev/null"], { cwd: CHECKOUT });
+    const terminal = sandbox.run("script", "script", ["-qec", line, "/dev/null"], { cwd: CHECKOUT });
     await terminal.line(/Became Leader/);
     terminal.signal("SIGKILL");
     const isGone = () => call(`http://127.0.0.1:${port}/status`).then(() => false, Boolean);

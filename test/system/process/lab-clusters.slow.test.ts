@@ -8,10 +8,10 @@ import { test } from "../../support/process/sandbox-test.ts";
 /** The lab with other clusters than its own. */
 
 test.concurrent("five nodes, each with its peers in another dialect, its own address among them", async ({
-  lab,
+  sandbox,
 }) => {
   const ids = ["A", "B", "C", "D", "E"];
-  const ports = await lab.ports(5);
+  const ports = await sandbox.ports(5);
   const dialects: ((others: readonly (readonly [id: string, port: number])[]) => string[])[] = [
     (others) => ["--peers", others.map(([, port]) => `http://127.0.0.1:${port}`).join(",")],
     (others) => ["--peers", others.map(([, port]) => `127.0.0.1:${port}`).join(",")],
@@ -26,7 +26,7 @@ test.concurrent("five nodes, each with its peers in another dialect, its own add
   const cluster = new Cluster(
     ids.map((id, position) => {
       const others = ids.map((other, at) => [other, ports[at]!] as const).filter(([other]) => other !== id);
-      return lab.node({ id, port: ports[position]!, words: dialects[position]!(others) });
+      return sandbox.node({ id, port: ports[position]!, words: dialects[position]!(others) });
     }),
   );
   cluster.start();
@@ -54,11 +54,11 @@ const hasIpv6 = Object.values(networkInterfaces()).some((list) =>
   list?.some(({ address }) => address === "::1"),
 );
 
-test.runIf(hasIpv6).concurrent("three nodes on IPv6", async ({ lab }) => {
-  const ports = await lab.ports(3);
+test.runIf(hasIpv6).concurrent("three nodes on IPv6", async ({ sandbox }) => {
+  const ports = await sandbox.ports(3);
   const nodes = ["A", "B", "C"].map((id, at) => {
     const peers = ports.filter((_, other) => other !== at).map((port) => `[::1]:${port}`);
-    return lab.node({
+    return sandbox.node({
       id,
       port: ports[at]!,
       host: "[::1]",
@@ -75,8 +75,8 @@ test.runIf(hasIpv6).concurrent("three nodes on IPv6", async ({ lab }) => {
   expect(shown.text).toBe(`"[::1]:${leader.port}"`);
 });
 
-test("the handout's timing: an election, a leader that fails, its return", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC", ["--lab-timing"]);
+test("the handout's timing: an election, a leader that fails, its return", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC", ["--lab-timing"]);
   cluster.start();
   const first = await cluster.leader();
   await first.insist("SET x=5");
@@ -87,5 +87,5 @@ test("the handout's timing: an election, a leader that fails, its return", async
   expect((await second.status()).term).toBeGreaterThan(term);
   await second.insist("SET y=10");
   first.start();
-  expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5", "SET y=10"]);
+  expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5", "SET y=10"]);
 });

@@ -19,13 +19,13 @@ const BUGS = [
 const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 
 describe.concurrent.for(Object.entries(PROGRAMS))("the lab judges a program in %s", ([, program]) => {
-  test("that is correct", rounds, async ({ lab }) => {
-    const { code, summary, notes } = await labRun(lab, "--cmd", program);
+  test("that is correct", rounds, async ({ sandbox }) => {
+    const { code, summary, notes } = await labRun(sandbox, "--cmd", program);
     expect({ code, summary, notes }).toEqual({ code: 0, summary: "10 of 10 scenarios held.", notes: [] });
   });
 
-  test.for(BUGS)("with the mistake %s", rounds, async ([bug, rule, evidence], { lab }) => {
-    const { code, failure, html, markdown } = await labRun(lab, "--cmd", `${program} --bug ${bug}`);
+  test.for(BUGS)("with the mistake %s", rounds, async ([bug, rule, evidence], { sandbox }) => {
+    const { code, failure, html, markdown } = await labRun(sandbox, "--cmd", `${program} --bug ${bug}`);
     expect(failure).toMatchObject({ code: rule, evidence: expect.stringMatching(evidence) });
     expect(code).toBe(1);
     for (const report of [html, markdown]) expect(report).toContain(failure!.section);
@@ -33,14 +33,14 @@ describe.concurrent.for(Object.entries(PROGRAMS))("the lab judges a program in %
 });
 
 describe.concurrent("the lab", () => {
-  test("finds votes for a candidate with an old log", rounds, async ({ lab }) => {
-    const { failure } = await labRun(lab, "--cmd", `${PROGRAMS.JavaScript} --bug any-log`);
+  test("finds votes for a candidate with an old log", rounds, async ({ sandbox }) => {
+    const { failure } = await labRun(sandbox, "--cmd", `${PROGRAMS.JavaScript} --bug any-log`);
     expect(failure?.evidence).toMatch(/^committed entry lost/);
   });
 
-  test("judges a program that only elects on that, and says what it left out", async ({ lab }) => {
+  test("judges a program that only elects on that, and says what it left out", async ({ sandbox }) => {
     const program = `${PROGRAMS.JavaScript} --without /client,commit_index,log`;
-    const { code, scenarios, markdown } = await labRun(lab, "--in-memory", "--cmd", program);
+    const { code, scenarios, markdown } = await labRun(sandbox, "--in-memory", "--cmd", program);
     expect(code).toBe(0);
     const left = scenarios.filter(({ result }) => result === "left out").map(({ title }) => title);
     expect(left).toEqual(["Replication", "Reads", "A candidate with an old log", "Restart of all nodes"]);

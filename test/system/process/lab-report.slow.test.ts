@@ -7,10 +7,10 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
 describe.concurrent("raft-lite lab", () => {
-  test("writes a report that agrees with the flight recorders", async ({ lab }) => {
-    const { code, leaders, scenarios, html, markdown } = await labRun(lab);
+  test("writes a report that agrees with the flight recorders", async ({ sandbox }) => {
+    const { code, leaders, scenarios, html, markdown } = await labRun(sandbox);
     expect(code).toBe(0);
-    const { accepted, clusters } = await judgeRecordings([join(lab.directory, "lab-report")]);
+    const { accepted, clusters } = await judgeRecordings([join(sandbox.directory, "lab-report")]);
     expect(accepted).toBe(true);
     const told = [...markdown.matchAll(/(\w) won the election in term (\d+)\..*The vote of \w/g)];
     expect(told).toHaveLength(4);
@@ -28,8 +28,8 @@ describe.concurrent("raft-lite lab", () => {
       /^node ([ABC]) exited at .* \(exit code 3\): Error: <img> in \1$/,
     ],
     ["sleep 100", /^node [ABC] does not answer GET http/],
-  ] as const)("names the node of %s", async ([template, evidence], { lab }) => {
-    const { code, failure, notes, html } = await labRun(lab, "--patience", "2", "--cmd", template);
+  ] as const)("names the node of %s", async ([template, evidence], { sandbox }) => {
+    const { code, failure, notes, html } = await labRun(sandbox, "--patience", "2", "--cmd", template);
     expect({ code, failure }).toMatchObject({
       code: 1,
       failure: { code: "starts", evidence: expect.stringMatching(evidence) },
@@ -39,27 +39,27 @@ describe.concurrent("raft-lite lab", () => {
     expect(html.split("<table")[0]).toContain("Where to look");
   });
 
-  test.for(["SIGINT", "SIGKILL"] as const)("leaves no process after %s", async (signal, { lab }) => {
-    const running = lab.raftLite("lab", ["lab", "--cmd", "sleep 100 & echo $! > {id}.pid; wait"], {
-      env: { ...process.env, TMPDIR: lab.directory },
+  test.for(["SIGINT", "SIGKILL"] as const)("leaves no process after %s", async (signal, { sandbox }) => {
+    const running = sandbox.raftLite("lab", ["lab", "--cmd", "sleep 100 & echo $! > {id}.pid; wait"], {
+      env: { ...process.env, TMPDIR: sandbox.directory },
     });
     const pid = await until(
       "C runs",
-      () => readFileSync(join(lab.directory, "C.pid"), "utf8").trim() || null,
+      () => readFileSync(join(sandbox.directory, "C.pid"), "utf8").trim() || null,
     );
     running.signal(signal);
     await running.ended();
     await until("its child has ended", () => !existsSync(`/proc/${pid}/cwd`));
-    expect(existsSync(join(lab.directory, "lab-report/report.md"))).toBe(false);
+    expect(existsSync(join(sandbox.directory, "lab-report/report.md"))).toBe(false);
   });
 
   test.for([
     [["--edge", "--cmd", "x"], 2, "cannot be used with"],
     [["--cmd", " "], 2, "--cmd is empty"],
     [["--out", "file"], 1, "cannot write the report to file"],
-  ] as const)("refuses %j", async ([words, code, said], { lab }) => {
-    writeFileSync(join(lab.directory, "file"), "");
-    const running = lab.raftLite("lab", ["lab", ...words]);
+  ] as const)("refuses %j", async ([words, code, said], { sandbox }) => {
+    writeFileSync(join(sandbox.directory, "file"), "");
+    const running = sandbox.raftLite("lab", ["lab", ...words]);
     expect(await running.ended()).toMatchObject({ code });
     expect(running.stderr).toContain(said);
   });

@@ -4,7 +4,7 @@ import { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
 import { expectStatuses, runLab } from "../../support/process/lab-script.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
@@ -17,22 +17,24 @@ const REPORTS: readonly (readonly [report: string, peers: (ports: readonly numbe
 ];
 
 async function labCluster(
-  lab: Lab,
+  sandbox: Sandbox,
   ids: string,
   peers: (ports: readonly number[]) => string[],
 ): Promise<Cluster> {
-  const ports = await lab.ports(ids.length);
+  const ports = await sandbox.ports(ids.length);
   return new Cluster(
     [...ids].map((id, position) => {
       const others = ports.filter((_, other) => other !== position);
-      return lab.node({ id, port: ports[position]!, words: peers(others) });
+      return sandbox.node({ id, port: ports[position]!, words: peers(others) });
     }),
   );
 }
 
 describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
-  test("startup, election, replication, leader crash, follower crash, reads, restart", async ({ lab }) => {
-    const cluster = await labCluster(lab, "ABC", peers);
+  test("startup, election, replication, leader crash, follower crash, reads, restart", async ({
+    sandbox,
+  }) => {
+    const cluster = await labCluster(sandbox, "ABC", peers);
     cluster.start();
     for (const node of cluster.nodes) await node.started();
     const stop = async (node: LabNode) => {
@@ -56,8 +58,8 @@ describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
   });
 });
 
-test.concurrent("every route, field and way of writing a command, through any node", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test.concurrent("every route, field and way of writing a command, through any node", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -106,8 +108,8 @@ test.concurrent("every route, field and way of writing a command, through any no
   await two.process.line(`[Node ${two.id}] Apply → Set  y=a=b c`);
 });
 
-test.concurrent("raft-forward: never is answered as the lab's followers answered", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test.concurrent("raft-forward: never is answered as the lab's followers answered", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const follower = await cluster.follower();
@@ -115,8 +117,8 @@ test.concurrent("raft-forward: never is answered as the lab's followers answered
   for (const cmd of ["SET x=5", "GET x"]) {
     const refused = await follower.command(cmd, { headers });
     expect(refused.status).toBe(403);
-    const lab = `{"ok":false,"error":"Not leader","leader":"${leader.id}","leaderUrl":"${leader.url}"`;
-    expect(refused.text.slice(0, lab.length)).toBe(lab);
+    const sandbox = `{"ok":false,"error":"Not leader","leader":"${leader.id}","leaderUrl":"${leader.url}"`;
+    expect(refused.text.slice(0, sandbox.length)).toBe(sandbox);
     expect(JSON.parse(refused.text)).toMatchObject({ code: "not-leader" });
     expect((await leader.command(cmd, { headers })).status).toBe(200);
   }
@@ -130,9 +132,9 @@ test.concurrent("raft-forward: never is answered as the lab's followers answered
 });
 
 test.concurrent("a single node, in the directory of the node next door and then in its own", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("A");
+  const cluster = await sandbox.cluster("A");
   const [node] = cluster.nodes as [LabNode];
   node.start();
   await cluster.leader();
@@ -141,7 +143,7 @@ test.concurrent("a single node, in the directory of the node next door and then 
   await expectStatuses(cluster, node, [[term, "SET x=5"]]);
   await node.kill();
   const args = ["node", "--id", "B", "--port", String(node.port), "--data-dir", node.dataDirectory];
-  const stranger = lab.raftLite("B in A's directory", args);
+  const stranger = sandbox.raftLite("B in A's directory", args);
   expect(await stranger.ended()).toEqual({ code: 1, signal: null });
   expect(stranger.stderr).toMatch(
     /^raft-lite: This data belongs to node A, not to node B\. [^\n]*--id A[^\n]*\n$/,

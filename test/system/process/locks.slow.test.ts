@@ -4,21 +4,21 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Client } from "../../../shared/client/client.ts";
-import { CHECKOUT, Lab, PINNED_NODE } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, Sandbox, PINNED_NODE } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
 /** Real TTLs take long, so all tests share a node and wait at the same time. */
-const lab = new Lab();
+const sandbox = new Sandbox();
 let url: string;
 let client: Client;
 
 beforeAll(async () => {
-  const cluster = await lab.cluster("A");
+  const cluster = await sandbox.cluster("A");
   cluster.start();
   ({ url } = await cluster.leader());
   client = new Client({ nodes: [url] });
 });
-afterAll(() => lab.dispose());
+afterAll(() => sandbox.dispose());
 
 /** It is paused at the worst moment: between its check of the lock and its write. */
 const HOLDER = `
@@ -42,7 +42,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     });
     await once(server.listen(0, "127.0.0.1"), "listening");
     const resource = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-    const holder = lab.run("holder", PINNED_NODE, ["--input-type=module", "-e", HOLDER, url, resource]);
+    const holder = sandbox.run("holder", PINNED_NODE, ["--input-type=module", "-e", HOLDER, url, resource]);
     await holder.line("write 204");
     await using lock = await client.lock("fenced");
     expect((await fetch(resource + lock.token)).status).toBe(204);
@@ -82,12 +82,15 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
     await fails(75, "is taken", "job", "--try", "--", "true");
 
     // Its session is listed before it knows the id. It can end the session only from then on.
-    const wire = await lab.proxy(Number(new URL(url).port));
+    const wire = await sandbox.proxy(Number(new URL(url).port));
     let hasTried = false;
     wire.watch((sent) => {
       hasTried ||= sent.includes("/v1/txn");
     });
-    const waiter = lab.raftLite("waiter", `lock --url ${wire.url} job --holder waiter -- true`.split(" "));
+    const waiter = sandbox.raftLite(
+      "waiter",
+      `lock --url ${wire.url} job --holder waiter -- true`.split(" "),
+    );
     const waits = async () => (await (await fetch(`${url}/v1/session/list`)).text()).includes("waiter");
     await until("a second one waits", () => hasTried && waits());
     waiter.signal("SIGTERM");
@@ -103,7 +106,7 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
 });
 
 function locked(...words: string[]) {
-  return lab.raftLite("lock", ["lock", "--url", url, ...words]);
+  return sandbox.raftLite("lock", ["lock", "--url", url, ...words]);
 }
 
 async function fails(code: number, text: string, ...words: string[]): Promise<void> {

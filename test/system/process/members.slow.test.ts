@@ -5,7 +5,7 @@ import { KNOWN_LEVEL } from "../../../shared/raft/level.ts";
 import { call } from "../../support/process/http.ts";
 import type { LabNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../support/process/timings.ts";
 import { until } from "../../support/process/until.ts";
@@ -15,9 +15,9 @@ import { until } from "../../support/process/until.ts";
 /** The timeout is given here because some of these nodes start alone and get peers later. */
 const LOCAL = ["--host", "127.0.0.1", "--election-timeout", LONG_ELECTION_TIMEOUT];
 
-async function start(lab: Lab, id: string, ...words: string[]): Promise<LabNode> {
-  const [port] = await lab.ports(1);
-  const node = lab.node({ id, port: port!, words: [...LOCAL, ...words] });
+async function start(sandbox: Sandbox, id: string, ...words: string[]): Promise<LabNode> {
+  const [port] = await sandbox.ports(1);
+  const node = sandbox.node({ id, port: port!, words: [...LOCAL, ...words] });
   node.start();
   return node;
 }
@@ -36,18 +36,18 @@ async function fails(running: Running, reason: string): Promise<void> {
   expect(running.stderr).toContain(reason);
 }
 
-test("three become five, and the leader and a dead node are replaced", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC", LOCAL);
+test("three become five, and the leader and a dead node are replaced", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC", LOCAL);
   cluster.start();
   const leader = await cluster.leader();
   const [kept, dead] = cluster.others(leader) as [LabNode, LabNode];
   await leader.insist("SET x=1");
-  const d = await start(lab, "D", "--join", kept.url);
-  const e = await start(lab, "E", "--join", leader.url);
+  const d = await start(sandbox, "D", "--join", kept.url);
+  const e = await start(sandbox, "E", "--join", leader.url);
   await Promise.all([joined(d), joined(e)]);
   await cluster.untilVoters([...cluster.nodes, d, e]);
 
-  const f = await start(lab, "F", "--join", d.url, "--replace", leader.id);
+  const f = await start(sandbox, "F", "--join", d.url, "--replace", leader.id);
   await f.process.line(/Follows/);
   await f.kill();
   f.start();
@@ -56,7 +56,7 @@ test("three become five, and the leader and a dead node are replaced", async ({ 
 
   // A machine with a new disk has the address of the old node.
   await dead.kill();
-  const g = lab.node({
+  const g = sandbox.node({
     id: "G",
     port: dead.port,
     words: [...LOCAL, "--join", kept.url, "--replace", dead.id],
@@ -69,15 +69,15 @@ test("three become five, and the leader and a dead node are replaced", async ({ 
 });
 
 test("with a secret and a token: refusals, a learner, removals, and a join after a restore", async ({
-  lab,
+  sandbox,
 }) => {
-  for (const name of ["secret", "token"]) writeFileSync(join(lab.directory, name), `the-${name}`);
+  for (const name of ["secret", "token"]) writeFileSync(join(sandbox.directory, name), `the-${name}`);
   const guarded = ["--secret-file", "secret", "--token-file", "token"];
-  const run = (...words: string[]) => lab.raftLite(words.join(" "), [...words, "--token-file", "token"]);
-  const a = await start(lab, "A", ...guarded);
+  const run = (...words: string[]) => sandbox.raftLite(words.join(" "), [...words, "--token-file", "token"]);
+  const a = await start(sandbox, "A", ...guarded);
   await a.started();
-  const enter = (id: string, ...words: string[]) => start(lab, id, "--join", a.url, ...guarded, ...words);
-  await fails((await start(lab, "B", "--join", a.url)).process, "needs the cluster's secret");
+  const enter = (id: string, ...words: string[]) => start(sandbox, id, "--join", a.url, ...guarded, ...words);
+  await fails((await start(sandbox, "B", "--join", a.url)).process, "needs the cluster's secret");
   await fails((await enter("B", "--replace", "Q")).process, "there is no voter Q");
   const [b, learner] = await Promise.all([enter("B"), enter("L", "--learner")]);
   await Promise.all([joined(b), joined(learner, "learner")]);
@@ -96,9 +96,9 @@ test("with a secret and a token: refusals, a learner, removals, and a join after
 
   await succeeds(run("command", "SET x=1", "--url", learner.url));
   await succeeds(run("backup", "file", "--url", learner.url));
-  await succeeds(lab.raftLite("restore", ["restore", "file", "--id", "R", "--data-dir", "restored"]));
-  const restored = await start(lab, "R", "--data-dir", "restored");
-  const second = await start(lab, "S", "--join", restored.url);
+  await succeeds(sandbox.raftLite("restore", ["restore", "file", "--id", "R", "--data-dir", "restored"]));
+  const restored = await start(sandbox, "R", "--data-dir", "restored");
+  const second = await start(sandbox, "S", "--join", restored.url);
   await joined(second);
   expect(await second.insist("GET x")).toMatchObject({ result: "1" });
 });
@@ -112,53 +112,53 @@ async function advisedWords(running: Running): Promise<string[]> {
     .split(" ");
 }
 
-test("a wiped member prints the line that brings it back under its id", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC", LOCAL);
+test("a wiped member prints the line that brings it back under its id", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC", LOCAL);
   cluster.start();
   const leader = await cluster.leader();
   const [node, other] = cluster.others(leader) as [LabNode, LabNode];
   await node.insist("SET x=1");
   await cluster.untilVoters(cluster.nodes);
   await node.kill();
-  renameSync(node.dataDirectory, join(lab.directory, "old"));
+  renameSync(node.dataDirectory, join(sandbox.directory, "old"));
   const words = await advisedWords(node.start());
   await node.kill();
 
-  const back = lab.raftLite("the advised line", ["node", ...words]);
+  const back = sandbox.raftLite("the advised line", ["node", ...words]);
   await back.line(`[Node ${node.id}] Has joined the cluster as a voter`);
   expect(back.stdout).not.toContain("wiped");
   await other.kill();
   expect(await node.insist("GET x")).toMatchObject({ result: "1" });
   await node.insist("SET x=2");
-  const old = await start(lab, node.id, "--data-dir", "old", "--join", leader.url);
+  const old = await start(sandbox, node.id, "--data-dir", "old", "--join", leader.url);
   expect(await succeeds(old.process)).toContain("was removed from its cluster");
 });
 
 test("a node of `start` whose directory was removed leaves its port to the line that it prints", async ({
-  lab,
+  sandbox,
 }) => {
-  const [port] = await lab.ports(3);
+  const [port] = await sandbox.ports(3);
   const words = ["start", "--port", String(port)];
-  const first = lab.raftLite("start", words);
+  const first = sandbox.raftLite("start", words);
   await until("three voters at one level", async () => {
     const { raft } = JSON.parse((await call(`http://127.0.0.1:${port! + 1}/status`)).text);
     return raft.level === KNOWN_LEVEL && raft.appliedIndex === raft.lastIndex;
   });
   first.signal("SIGINT");
   await first.ended();
-  rmSync(join(lab.directory, ".raft-lite", "B"), { recursive: true });
-  const second = lab.raftLite("start again", words);
+  rmSync(join(sandbox.directory, ".raft-lite", "B"), { recursive: true });
+  const second = sandbox.raftLite("start again", words);
   const advised = await advisedWords(second);
   await second.line(/Ended: it has lost its data/);
-  await lab
+  await sandbox
     .raftLite("the advised line", ["node", ...advised])
     .line("[Node B] Has joined the cluster as a voter");
 });
 
 test("nodes with a client port and a host of their own are stored with their nodes' ports", async ({
-  lab,
+  sandbox,
 }) => {
-  const ports = await lab.ports(6);
+  const ports = await sandbox.ports(6);
   const nodes: LabNode[] = [];
   for (const [at, id] of ["A", "B", "C"].entries()) {
     const [port, clientPort] = ports.slice(2 * at) as [number, number];
@@ -173,7 +173,7 @@ test("nodes with a client port and a host of their own are stored with their nod
       `http://${host}:${clientPort}`,
     ];
     const via = at === 0 ? [] : ["--join", nodes[at - 1]!.url];
-    const node = lab.node({
+    const node = sandbox.node({
       id,
       port,
       host,
@@ -191,9 +191,9 @@ test("nodes with a client port and a host of their own are stored with their nod
   expect(raft.peers).toMatchObject([{ address: a.url }, { address: b.url }]);
 });
 
-test("--join on the directory of another cluster ends with the reason", async ({ lab }) => {
-  const [a, d] = await Promise.all([start(lab, "A"), start(lab, "D")]);
+test("--join on the directory of another cluster ends with the reason", async ({ sandbox }) => {
+  const [a, d] = await Promise.all([start(sandbox, "A"), start(sandbox, "D")]);
   await Promise.all([a.insist("SET x=a"), d.insist("SET x=d")]);
   await d.stop();
-  await fails((await start(lab, "D", "--join", a.url)).process, `the node at ${a.url} is of another`);
+  await fails((await start(sandbox, "D", "--join", a.url)).process, `the node at ${a.url} is of another`);
 });

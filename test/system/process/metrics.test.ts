@@ -5,9 +5,9 @@ import { test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
 
 test("/metrics has the version of package.json, sessions, held locks, and the refusals of both ports", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await ScrapedCluster.start(lab, "A", { clientPort: 0 });
+  const cluster = await ScrapedCluster.start(sandbox, "A", { clientPort: 0 });
   const node = await cluster.leader();
   const session = async (path: string, body = "{}") =>
     (await fetch(`${node.url}/v1/session/${path}`, { method: "PUT", body })).text();

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { describe, expect } from "vitest";
 import type { LabNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 /** A node that cannot start says why in one line, and does not disturb nodes that already run. */
@@ -15,8 +15,8 @@ async function expectOneLine(running: Running, line: RegExp): Promise<void> {
   expect(running.stdout).toBe("");
 }
 
-async function runningNode(lab: Lab): Promise<LabNode> {
-  const cluster = await lab.cluster("A");
+async function runningNode(sandbox: Sandbox): Promise<LabNode> {
+  const cluster = await sandbox.cluster("A");
   const [node] = cluster.nodes as [LabNode];
   node.start();
   await node.insist("SET x=5");
@@ -24,57 +24,57 @@ async function runningNode(lab: Lab): Promise<LabNode> {
 }
 
 describe.concurrent("a port in use", () => {
-  test("by another node", async ({ lab }) => {
-    const node = await runningNode(lab);
-    const second = lab.raftLite("B", ["node", "--id", "B", "--port", String(node.port)]);
+  test("by another node", async ({ sandbox }) => {
+    const node = await runningNode(sandbox);
+    const second = sandbox.raftLite("B", ["node", "--id", "B", "--port", String(node.port)]);
     await expectOneLine(second, new RegExp(`port ${node.port} is in use: .*--port`));
     expect(await node.get("x")).toBe("5");
   });
 
-  test("by another program, for node and for start", async ({ lab }) => {
-    const [first, second] = (await lab.ports(3)) as [number, number, number];
+  test("by another program, for node and for start", async ({ sandbox }) => {
+    const [first, second] = (await sandbox.ports(3)) as [number, number, number];
     const server = createServer().listen({ host: "127.0.0.1", port: second });
-    lab.atEnd(() => server.close());
-    await expectOneLine(lab.raftLite("A", ["node", "--id", "A", "--port", String(second)]), /is in use/);
-    const start = lab.raftLite("start", ["start", "--port", String(first)]);
+    sandbox.atEnd(() => server.close());
+    await expectOneLine(sandbox.raftLite("A", ["node", "--id", "A", "--port", String(second)]), /is in use/);
+    const start = sandbox.raftLite("start", ["start", "--port", String(first)]);
     await expectOneLine(start, new RegExp(`port ${second} is in use: .*--port`));
   });
 });
 
 describe.concurrent("a data directory", () => {
-  test("of a node that runs", async ({ lab }) => {
-    const node = await runningNode(lab);
-    const [port] = await lab.ports(1);
+  test("of a node that runs", async ({ sandbox }) => {
+    const node = await runningNode(sandbox);
+    const [port] = await sandbox.ports(1);
     const args = ["node", "--id", "A", "--port", String(port), "--data-dir", node.dataDirectory];
     await expectOneLine(
-      lab.raftLite("A again", args),
+      sandbox.raftLite("A again", args),
       new RegExp(`^raft-lite: Data directory .* is in use by process ${node.process.pid}\\. .*--data-dir`),
     );
     await node.insist("SET x=6");
     expect(await node.get("x")).toBe("6");
   });
 
-  test("of another id", async ({ lab }) => {
-    const node = await runningNode(lab);
+  test("of another id", async ({ sandbox }) => {
+    const node = await runningNode(sandbox);
     await node.kill();
     const args = ["node", "--id", "B", "--port", String(node.port), "--data-dir", node.dataDirectory];
-    await expectOneLine(lab.raftLite("B", args), /This data belongs to node A, not to node B\. .*--id A/);
+    await expectOneLine(sandbox.raftLite("B", args), /This data belongs to node A, not to node B\. .*--id A/);
     node.start();
     expect(await node.insist("GET x")).toMatchObject({ result: "5" });
   });
 
-  test("that is a file", async ({ lab }) => {
-    const file = join(lab.directory, "file");
+  test("that is a file", async ({ sandbox }) => {
+    const file = join(sandbox.directory, "file");
     writeFileSync(file, "");
-    const [port] = await lab.ports(1);
+    const [port] = await sandbox.ports(1);
     for (const directory of [file, join(file, "below")]) {
       const args = ["node", "--id", "A", "--port", String(port), "--data-dir", directory];
-      await expectOneLine(lab.raftLite("A", args), /--data-dir/);
+      await expectOneLine(sandbox.raftLite("A", args), /--data-dir/);
     }
   });
 
-  test("with a database that is none", async ({ lab }) => {
-    const node = await runningNode(lab);
+  test("with a database that is none", async ({ sandbox }) => {
+    const node = await runningNode(sandbox);
     await node.kill();
     for (const entry of readdirSync(node.dataDirectory, { withFileTypes: true })) {
       if (!entry.isFile()) continue;
@@ -86,19 +86,19 @@ describe.concurrent("a data directory", () => {
 
   // Root may read everything, so the test runs the node as another user.
   const isRoot = process.getuid?.() === 0;
-  test("that this user may not read", async ({ lab }) => {
-    chmodSync(lab.directory, 0o755);
-    const directory = lab.folder("private");
+  test("that this user may not read", async ({ sandbox }) => {
+    chmodSync(sandbox.directory, 0o755);
+    const directory = sandbox.folder("private");
     chmodSync(directory, isRoot ? 0o700 : 0o000);
-    const [port] = await lab.ports(1);
+    const [port] = await sandbox.ports(1);
     const args = ["node", "--id", "A", "--port", String(port), "--data-dir"];
     const options = isRoot ? { uid: 65_534 } : {};
     await expectOneLine(
-      lab.raftLite("A", [...args, directory], options),
+      sandbox.raftLite("A", [...args, directory], options),
       /private cannot be used: .*--data-dir/,
     );
     await expectOneLine(
-      lab.raftLite("A", [...args, join(directory, "A")], options),
+      sandbox.raftLite("A", [...args, join(directory, "A")], options),
       /cannot be used: .*--data-dir/,
     );
   });
@@ -107,10 +107,10 @@ describe.concurrent("a data directory", () => {
 describe.concurrent("an id", () => {
   test.for(["../x", "..", "a/b", "", "a b", "status", "x".repeat(33), "\u001b[2J"])(
     "%j",
-    async (id, { lab }) => {
-      const [port] = await lab.ports(1);
-      const cwd = lab.folder("here");
-      const node = lab.raftLite("node", ["node", "--id", id, "--port", String(port)], { cwd });
+    async (id, { sandbox }) => {
+      const [port] = await sandbox.ports(1);
+      const cwd = sandbox.folder("here");
+      const node = sandbox.raftLite("node", ["node", "--id", id, "--port", String(port)], { cwd });
       expect(await node.ended()).toEqual({ code: 2, signal: null });
       const [line, usage] = node.stderr.split("\n");
       expect(line).toMatch(
@@ -118,7 +118,7 @@ describe.concurrent("an id", () => {
       );
       expect(usage).toMatch(/^Usage: raft-lite node --id <id>/);
       expect(node.stderr).not.toContain("\u001b");
-      expect([readdirSync(cwd), existsSync(join(lab.directory, "x"))]).toEqual([[], false]);
+      expect([readdirSync(cwd), existsSync(join(sandbox.directory, "x"))]).toEqual([[], false]);
     },
   );
 });

@@ -9,21 +9,21 @@ import { until } from "../../support/process/until.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 
 describe.skipIf(CHROMIUM === null)("the page", () => {
-  test("shows the lab under npm start: writes, a partition, crashes", async ({ lab }) => {
-    const [{ running, urls }, browser] = await Promise.all([startCluster(lab), openBrowser(lab)]);
+  test("shows the lab under npm start: writes, a partition, crashes", async ({ sandbox }) => {
+    const [{ running, urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
     const seen = await ClusterPage.open(browser, urls[0]!);
     await writesAndEdits(seen, urls[0]!);
-    await partition(seen, lab, urls[0]!);
+    await partition(seen, sandbox, urls[0]!);
     await crashes(seen);
     keptToItself(seen, urls);
     running.signal("SIGINT");
     expect(await running.ended()).toMatchObject({ code: 0 });
   });
 
-  test("says that a cluster is nearly full, and then that it refuses writes", async ({ lab }) => {
-    const cluster = await lab.cluster("ABC", ["--quota", "4MB"]);
+  test("says that a cluster is nearly full, and then that it refuses writes", async ({ sandbox }) => {
+    const cluster = await sandbox.cluster("ABC", ["--quota", "4MB"]);
     cluster.start();
-    const [browser, { url }] = await Promise.all([openBrowser(lab), cluster.leader()]);
+    const [browser, { url }] = await Promise.all([openBrowser(sandbox), cluster.leader()]);
     const seen = await ClusterPage.open(browser, url);
     let key = 0;
     const put = async () =>
@@ -40,12 +40,12 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
   });
 
   test("on a phone asks once for a token, and sees a node that only its own node reaches", async ({
-    lab,
+    sandbox,
   }) => {
-    writeFileSync(join(lab.directory, "token"), "sesame");
-    const cluster = await lab.cluster("AB", ["--token-file", "token"]);
+    writeFileSync(join(sandbox.directory, "token"), "sesame");
+    const cluster = await sandbox.cluster("AB", ["--token-file", "token"]);
     cluster.start();
-    const browser = await openBrowser(lab);
+    const browser = await openBrowser(sandbox);
     await cluster.node("A").started();
     const seen = await ClusterPage.open(browser, `${cluster.node("A").url}/ui`, {
       viewport: { width: 360, height: 700 },
@@ -66,7 +66,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     await seen.shows("longlong", "Keys and values");
     expect(await seen.page.evaluate("document.documentElement.scrollWidth")).toBe(360);
     expect(await seen.page.getByRole("button", { name: /Crash|Cut off|partition/ }).count()).toBe(0);
-    const refused = lab.raftLite("chaos", [
+    const refused = sandbox.raftLite("chaos", [
       "chaos",
       "cut",
       "B",
@@ -80,11 +80,11 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
   });
 });
 
-test("a node of start comes back from a crash by itself, and is still cut off", async ({ lab }) => {
+test("a node of start comes back from a crash by itself, and is still cut off", async ({ sandbox }) => {
   const {
     running,
     urls: [url],
-  } = await startCluster(lab, 1);
+  } = await startCluster(sandbox, 1);
   const ask = async (path: string, init: RequestInit = {}) =>
     (await fetch(url + path, { method: "POST", ...init })).status;
   expect(await ask("/chaos/stop", { headers: { origin: "http://other.test" } })).toBe(403);
@@ -98,10 +98,12 @@ test("a node of start comes back from a crash by itself, and is still cut off", 
   });
 });
 
-test("a node that is started by hand with RAFT_CHAOS=1 cuts its own links, and no more", async ({ lab }) => {
-  const [port] = await lab.ports(1);
+test("a node that is started by hand with RAFT_CHAOS=1 cuts its own links, and no more", async ({
+  sandbox,
+}) => {
+  const [port] = await sandbox.ports(1);
   const words = ["node", "--id", "A", "--host", "127.0.0.1", "--port", String(port)];
-  const running = lab.raftLite("A", words, { env: { ...process.env, RAFT_CHAOS: "1" } });
+  const running = sandbox.raftLite("A", words, { env: { ...process.env, RAFT_CHAOS: "1" } });
   await running.line(/Started/);
   const ask = async (path: string) =>
     (await fetch(`http://127.0.0.1:${port}${path}`, { method: "POST", body: "{}" })).json();

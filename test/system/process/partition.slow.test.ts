@@ -15,9 +15,9 @@ async function asksInVain(node: LabNode, times: number): Promise<void> {
 }
 
 test.concurrent("a cut between the leader and one follower: no election, no new term; it catches up on healing", async ({
-  lab,
+  sandbox,
 }) => {
-  const { cluster, cut, heal } = await wired(lab, "ABC", ASKING);
+  const { cluster, cut, heal } = await wired(sandbox, "ABC", ASKING);
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -29,13 +29,15 @@ test.concurrent("a cut between the leader and one follower: no election, no new 
   expect(await follower.status()).toMatchObject({ term, leader: null, state: "Follower" });
   expect(await leader.status()).toMatchObject({ term, state: "Leader" });
   heal();
-  await cluster.level();
+  await cluster.converged();
   for (const node of cluster.nodes) expect(await node.status()).toMatchObject({ term, leader: leader.id });
   expect(await follower.get("x")).toBe("2");
 });
 
-test.concurrent("a node that is cut off from all and comes back does not raise the term", async ({ lab }) => {
-  const { cluster, cut, heal } = await wired(lab, "ABCDE", ASKING);
+test.concurrent("a node that is cut off from all and comes back does not raise the term", async ({
+  sandbox,
+}) => {
+  const { cluster, cut, heal } = await wired(sandbox, "ABCDE", ASKING);
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -46,7 +48,7 @@ test.concurrent("a node that is cut off from all and comes back does not raise t
   expect([refused.status, JSON.parse(refused.text).outcome]).toEqual([503, "none"]);
   for (const node of cluster.others(away)) await node.insist(`SET ${node.id}=1`);
   heal();
-  const { log } = await cluster.level();
+  const { log } = await cluster.converged();
   expect(log.map(({ cmd }) => cmd)).not.toContain("SET x=never");
   for (const node of cluster.nodes) expect(await node.status()).toMatchObject({ term, leader: leader.id });
   expect(cluster.nodes.flatMap(({ lines }) => lines.filter((line) => line.includes("Stepped down")))).toEqual(
@@ -55,9 +57,9 @@ test.concurrent("a node that is cut off from all and comes back does not raise t
 });
 
 test.concurrent("a leader cut off from all steps down, the others elect once, and it follows on healing", async ({
-  lab,
+  sandbox,
 }) => {
-  const { cluster, cut, heal } = await wired(lab, "ABC", ASKING);
+  const { cluster, cut, heal } = await wired(sandbox, "ABC", ASKING);
   cluster.start();
   const old = await cluster.leader();
   const { term } = await old.status();
@@ -80,7 +82,7 @@ test.concurrent("a leader cut off from all steps down, the others elect once, an
   expect([read.status, JSON.parse(read.text).outcome]).toEqual([503, "none"]);
   await asksInVain(old, 2);
   heal();
-  const { log } = await cluster.level();
+  const { log } = await cluster.converged();
   for (const node of cluster.nodes) {
     expect(await node.status()).toMatchObject({ term: newTerm, leader: leader.id });
     expect(await node.get("x")).toBe("2");

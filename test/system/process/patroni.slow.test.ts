@@ -19,24 +19,24 @@ function leaderLock({ url }: LabNode): Promise<object> {
 }
 
 describe.skipIf(missingPackages.length > 0)("Debian's programs, unmodified", () => {
-  test.concurrent("python3-consul uses keys and sessions", async ({ lab }) => {
-    const cluster = await lab.cluster("A");
+  test.concurrent("python3-consul uses keys and sessions", async ({ sandbox }) => {
+    const cluster = await sandbox.cluster("A");
     cluster.start();
     const { port } = new URL((await cluster.leader()).url);
     const script = join(import.meta.dirname, "../../support/process/consul-script.py");
-    const python = lab.run("python3-consul", PYTHON, [script, port], { env: BARE_ENV });
+    const python = sandbox.run("python3-consul", PYTHON, [script, port], { env: BARE_ENV });
     expect((await python.ended()).code, python.stderr).toBe(0);
   });
 
   test.concurrent("Patroni keeps its primary when our leader is killed, and moves the role when the primary is", {
     timeout: 240_000,
-  }, async ({ lab }) => {
-    const cluster = await lab.cluster("ABC");
+  }, async ({ sandbox }) => {
+    const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const [one, other] = cluster.others(await cluster.leader()) as [LabNode, LabNode];
-    const first = await Database.start(lab, "first", one.address);
+    const first = await Database.start(sandbox, "first", one.address);
     await first.patroni.line(/initialized a new cluster/);
-    const second = await Database.start(lab, "second", other.address);
+    const second = await Database.start(sandbox, "second", other.address);
     await first.sql("CREATE TABLE orders AS SELECT 1 AS id");
     await until("a replica", () => second.is("replica"));
     const lock = await leaderLock(one);

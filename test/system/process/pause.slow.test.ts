@@ -7,9 +7,9 @@ import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
 
 test.concurrent("the leader stands still for 5 s and wakes up: no stale read, nothing lost, it follows", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC");
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const old = await cluster.leader();
   const others = cluster.others(old);
@@ -36,12 +36,14 @@ test.concurrent("the leader stands still for 5 s and wakes up: no stale read, no
   await register.moreReads(old, 20);
   await register.stop();
   register.judge();
-  const { log } = await cluster.level();
+  const { log } = await cluster.converged();
   expect(log.length).toBeGreaterThanOrEqual(register.acknowledged);
 });
 
-test.concurrent("a follower stands still and wakes up: the leader stays, the term too", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test.concurrent("a follower stands still and wakes up: the leader stays, the term too", async ({
+  sandbox,
+}) => {
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -61,9 +63,9 @@ test.concurrent("a follower stands still and wakes up: the leader stays, the ter
 });
 
 test.concurrent("both followers stand still: nothing is acknowledged meanwhile, all goes on afterwards", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC");
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   await leader.insist("SET x=1");
@@ -79,7 +81,7 @@ test.concurrent("both followers stand still: nothing is acknowledged meanwhile, 
   expect((await call(`${leader.url}/health`)).status).toBe(503);
   for (const node of cluster.others(leader)) node.process.signal("SIGCONT");
   await (await cluster.leader()).insist("SET y=1");
-  const { log } = await cluster.level();
+  const { log } = await cluster.converged();
   const carriedOut = log.filter(({ cmd }) => cmd === "SET x=2").length;
   expect(carriedOut).toBeLessThanOrEqual(outcome === "none" ? 0 : 1);
   expect(await leader.get("x")).toBe(carriedOut === 1 ? "2" : "1");

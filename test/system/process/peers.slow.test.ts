@@ -33,13 +33,13 @@ dns.lookup = (name, options, done) => {
 };`;
 
 test.concurrent("a name that cannot be resolved does not keep the other members from reaching each other", async ({
-  lab,
+  sandbox,
 }) => {
-  const resolver = join(lab.directory, "resolver.cjs");
+  const resolver = join(sandbox.directory, "resolver.cjs");
   writeFileSync(resolver, RESOLVER);
-  const [a, b, c] = (await lab.ports(3)) as [number, number, number];
+  const [a, b, c] = (await sandbox.ports(3)) as [number, number, number];
   const node = (id: string, port: number, other: number) =>
-    lab.node({
+    sandbox.node({
       ...{ id, port, env: { NODE_OPTIONS: `--require ${resolver}` } },
       words: ["--peers", `third.gone:${c},localhost:${other}`],
     });
@@ -58,22 +58,22 @@ test.concurrent("a name that cannot be resolved does not keep the other members 
 });
 
 test.concurrent("a member that comes back on another port is taken back, though the others were told the old one", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC");
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   const [moved, other] = cluster.others(leader);
   await leader.insist("SET x=1");
   await moved!.stop();
-  const [port] = (await lab.ports(1)) as [number];
-  const back = lab.node({
+  const [port] = (await sandbox.ports(1)) as [number];
+  const back = sandbox.node({
     ...{ id: moved!.id, port },
     words: ["--peers", `127.0.0.1:${leader.port},127.0.0.1:${other!.port}`],
   });
   back.start();
   const now = new Cluster([leader, other!, back]);
-  await now.level();
+  await now.converged();
   // It counts.
   await other!.kill();
   await leader.insist("SET x=2");

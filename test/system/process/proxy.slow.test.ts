@@ -5,39 +5,46 @@ import { call } from "../../support/process/http.ts";
 import type { LimitingProxy } from "../../support/process/limiting-proxy.ts";
 import { openLimitingProxy } from "../../support/process/limiting-proxy.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
-async function behindProxy(lab: Lab): Promise<[Cluster, LimitingProxy]> {
-  const [A, B, C] = (await lab.ports(3)) as [number, number, number];
-  const proxy = await openLimitingProxy(lab, { A, B, C });
+async function behindProxy(sandbox: Sandbox): Promise<[Cluster, LimitingProxy]> {
+  const [A, B, C] = (await sandbox.ports(3)) as [number, number, number];
+  const proxy = await openLimitingProxy(sandbox, { A, B, C });
   const words = ["--peers", proxy.peers];
-  const cluster = new Cluster(Object.entries({ A, B, C }).map(([id, port]) => lab.node({ id, port, words })));
+  const cluster = new Cluster(
+    Object.entries({ A, B, C }).map(([id, port]) => sandbox.node({ id, port, words })),
+  );
   cluster.start();
   await cluster.leader();
-  await cluster.level();
+  await cluster.converged();
   return [cluster, proxy];
 }
 
-async function status(lab: Lab, nodes: readonly LabNode[]): Promise<{ code: number | null; text: string }> {
-  const run = lab.raftLite("status", ["status", ...nodes.map(({ url }) => url)]);
+async function status(
+  sandbox: Sandbox,
+  nodes: readonly LabNode[],
+): Promise<{ code: number | null; text: string }> {
+  const run = sandbox.raftLite("status", ["status", ...nodes.map(({ url }) => url)]);
   return { code: (await run.ended()).code, text: run.stdout };
 }
 
-test("the largest value passes a proxy that limits bodies to 1 MiB, at every node", async ({ lab }) => {
-  const [{ nodes }] = await behindProxy(lab);
+test("the largest value passes a proxy that limits bodies to 1 MiB, at every node", async ({ sandbox }) => {
+  const [{ nodes }] = await behindProxy(sandbox);
   for (const { id, url } of nodes) {
     const body = randomBytes(1 << 19).toString("hex");
     expect((await call(`${url}/v1/kv/${id}?timeout=30s`, { method: "PUT", body })).text).toBe("true");
     for (const other of nodes)
       expect((await call(`${other.url}/v1/kv/${id}?raw&timeout=30s`)).text === body).toBe(true);
   }
-  expect((await status(lab, nodes)).code).toBe(0);
+  expect((await status(sandbox, nodes)).code).toBe(0);
 });
 
-test("a limit that no part passes is in the log, /health and status, until it is raised", async ({ lab }) => {
-  const [cluster, proxy] = await behindProxy(lab);
+test("a limit that no part passes is in the log, /health and status, until it is raised", async ({
+  sandbox,
+}) => {
+  const [cluster, proxy] = await behindProxy(sandbox);
   const leader = await cluster.leader();
   proxy.limitBytes = 4000;
   const put = call(`${leader.url}/v1/kv/k?timeout=60s`, {
@@ -50,9 +57,9 @@ test("a limit that no part passes is in the log, /health and status, until it is
     const health = await call(`${leader.url}/health`);
     return health.status === 503 && health.text.includes(cause);
   });
-  expect(await status(lab, cluster.nodes)).toEqual({ code: 1, text: expect.stringContaining(cause) });
+  expect(await status(sandbox, cluster.nodes)).toEqual({ code: 1, text: expect.stringContaining(cause) });
   proxy.limitBytes = 1 << 20;
   expect((await put).text).toBe("true");
-  await until("status succeeds", async () => (await status(lab, cluster.nodes)).code === 0);
+  await until("status succeeds", async () => (await status(sandbox, cluster.nodes)).code === 0);
   expect(leader.lines.filter((line) => line.includes(cause))).toHaveLength(2);
 });

@@ -18,9 +18,9 @@ async function messages(cluster: Cluster): Promise<number[]> {
   return await Promise.all(cluster.running.map(count));
 }
 
-test.concurrent("an idle cluster goes quiet, and serves as soon as a client calls", async ({ lab }) => {
+test.concurrent("an idle cluster goes quiet, and serves as soon as a client calls", async ({ sandbox }) => {
   // A follower that is woken waits for its leader for only half an election timeout.
-  const cluster = await lab.cluster("ABC", [...QUIET, "--election-timeout", "4500-5000"]);
+  const cluster = await sandbox.cluster("ABC", [...QUIET, "--election-timeout", "4500-5000"]);
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
@@ -47,9 +47,9 @@ test.concurrent("an idle cluster goes quiet, and serves as soon as a client call
 });
 
 test.concurrent("a quiet leader that is killed is replaced; the cluster goes quiet again after its return", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC", QUIET);
+  const cluster = await sandbox.cluster("ABC", QUIET);
   cluster.start();
   const leader = await cluster.leader();
   await leader.insist("SET x=1");
@@ -66,9 +66,9 @@ test.concurrent("a quiet leader that is killed is replaced; the cluster goes qui
 });
 
 test.concurrent("a quiet leader that is stopped is replaced without a request that wakes the cluster", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC", QUIET);
+  const cluster = await sandbox.cluster("ABC", QUIET);
   cluster.start();
   const leader = await cluster.leader();
   await leader.insist("SET x=1");

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import type { Verdict } from "../../../shared/recording/verdict.ts";
 import { canMount, mountSmallDisk } from "../../support/process/faulty-disk.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { Writers } from "../../support/process/writers.ts";
 
@@ -14,17 +14,17 @@ interface Verified {
   readonly verdict: Verdict;
 }
 
-async function verify(lab: Lab, ...paths: string[]): Promise<Verified> {
-  const process = lab.raftLite("verify", ["verify", ...paths, "--json"]);
+async function verify(sandbox: Sandbox, ...paths: string[]): Promise<Verified> {
+  const process = sandbox.raftLite("verify", ["verify", ...paths, "--json"]);
   const { code } = await process.ended();
   expect(process.stderr).toBe("");
   return { code, verdict: JSON.parse(process.stdout) as Verdict };
 }
 
 test.concurrent("kill -9 of the leader, a restart, a clean stop: the three directories are accepted; one that was edited is not", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC");
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const first = await cluster.leader();
   const writers = new Writers(cluster);
@@ -36,16 +36,16 @@ test.concurrent("kill -9 of the leader, a restart, a clean stop: the three direc
   await writers.more(100);
   await writers.stop();
   await writers.expectNothingLost();
-  const { commitIndex } = await cluster.level();
+  const { commitIndex } = await cluster.converged();
 
   // While they run.
   const directories = cluster.nodes.map(({ dataDirectory }) => dataDirectory);
-  const running = await verify(lab, ...directories);
+  const running = await verify(sandbox, ...directories);
   expect(running.verdict.findings).toEqual([]);
   expect(running.code).toBe(0);
 
   for (const node of cluster.nodes) await node.stop();
-  const { code, verdict } = await verify(lab, ".raft-lite");
+  const { code, verdict } = await verify(sandbox, ".raft-lite");
   expect(verdict.findings).toEqual([]);
   expect(code).toBe(0);
   expect(verdict.recordings.map(({ node, ended }) => [node, ended])).toEqual([
@@ -70,54 +70,57 @@ test.concurrent("kill -9 of the leader, a restart, a clean stop: the three direc
     file,
     text.replace(/"event":"leader","term":(\d+)/, (_, was) => `"event":"leader","term":${Number(was) + 1}`),
   );
-  const edited = await verify(lab, ...directories);
+  const edited = await verify(sandbox, ...directories);
   expect(edited.code).toBe(1);
   expect(edited.verdict.findings[0]).toMatchObject({ rule: "recording-chain" });
   expect(edited.verdict.findings[0]?.records.at(-1)?.text).toContain('"event":"leader"');
 });
 
-test.concurrent("--trace says where, or that there is nothing to be recorded", async ({ lab }) => {
-  const [port] = (await lab.ports(1)) as [number];
-  const node = lab.node({ id: "A", port, words: ["--trace", "traces/A"] });
+test.concurrent("--trace says where, or that there is nothing to be recorded", async ({ sandbox }) => {
+  const [port] = (await sandbox.ports(1)) as [number];
+  const node = sandbox.node({ id: "A", port, words: ["--trace", "traces/A"] });
   node.start();
   await node.started();
   await node.insist("SET x=1");
   await node.stop();
   expect(existsSync(join(node.dataDirectory, "trace"))).toBe(false);
-  const { code, verdict } = await verify(lab, "traces");
+  const { code, verdict } = await verify(sandbox, "traces");
   expect({ code, gaps: verdict.gaps }).toEqual({ code: 0, gaps: [] });
   expect(verdict.recordings).toMatchObject([{ node: "A", ended: "stopped" }]);
 
-  const silent = lab.node({ id: "A", port, words: ["--trace", "off"] });
+  const silent = sandbox.node({ id: "A", port, words: ["--trace", "off"] });
   silent.start();
   await silent.started();
   await silent.insist("SET x=2");
   await silent.stop();
-  expect(readdirSync(join(lab.directory, "traces/A"))).toHaveLength(1);
+  expect(readdirSync(join(sandbox.directory, "traces/A"))).toHaveLength(1);
   expect(existsSync(join(node.dataDirectory, "trace"))).toBe(false);
 });
 
 test
   .runIf(canMount())
-  .concurrent("a full disk under the recording is one line, and no trouble for the node", async ({ lab }) => {
-    const [port] = (await lab.ports(1)) as [number];
-    const traces = lab.folder("traces");
-    const disk = mountSmallDisk(lab, traces, "8k");
-    const node = lab.node({ id: "A", port, words: ["--trace", traces] });
-    const running = node.start();
-    await node.started();
-    const notice = `[Node A] Trace: cannot write to ${traces} (ENOSPC); nothing is recorded`;
-    let written = 0;
-    while (!running.lines.includes(notice)) await node.insist(`SET x=${written++}`);
-    for (let more = 0; more < 50; more++) await node.insist(`SET x=${written++}`);
-    expect(running.count(/Trace: cannot write/)).toBe(1);
-    disk.resize("1m");
-    await running.line(`[Node A] Trace: records to ${traces} again`);
-    await node.insist("SET y=1");
-    await node.stop();
-    const { code, verdict } = await verify(lab, "traces");
-    expect(verdict.findings).toEqual([]);
-    expect(code).toBe(0);
-    expect(verdict.gaps.map(({ kind }) => kind)).toContain("dropped");
-    expect(verdict.recordings).toMatchObject([{ ended: "stopped", files: 2 }]);
-  });
+  .concurrent(
+    "a full disk under the recording is one line, and no trouble for the node",
+    async ({ sandbox }) => {
+      const [port] = (await sandbox.ports(1)) as [number];
+      const traces = sandbox.folder("traces");
+      const disk = mountSmallDisk(sandbox, traces, "8k");
+      const node = sandbox.node({ id: "A", port, words: ["--trace", traces] });
+      const running = node.start();
+      await node.started();
+      const notice = `[Node A] Trace: cannot write to ${traces} (ENOSPC); nothing is recorded`;
+      let written = 0;
+      while (!running.lines.includes(notice)) await node.insist(`SET x=${written++}`);
+      for (let more = 0; more < 50; more++) await node.insist(`SET x=${written++}`);
+      expect(running.count(/Trace: cannot write/)).toBe(1);
+      disk.resize("1m");
+      await running.line(`[Node A] Trace: records to ${traces} again`);
+      await node.insist("SET y=1");
+      await node.stop();
+      const { code, verdict } = await verify(sandbox, "traces");
+      expect(verdict.findings).toEqual([]);
+      expect(code).toBe(0);
+      expect(verdict.gaps.map(({ kind }) => kind)).toContain("dropped");
+      expect(verdict.recordings).toMatchObject([{ ended: "stopped", files: 2 }]);
+    },
+  );

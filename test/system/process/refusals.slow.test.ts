@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import { Lab, test } from "../../support/process/sandbox-test.ts";
+import { Sandbox, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
 /**
@@ -31,7 +31,7 @@ async function startInOrder(nodes: readonly LabNode[], order: string): Promise<v
 async function expectServing(healthy: Cluster, before: readonly string[]): Promise<void> {
   await healthy.leader();
   await healthy.nodes[0]!.insist("SET healthy=1");
-  const { log } = await healthy.level();
+  const { log } = await healthy.converged();
   expect(log.map(({ cmd }) => cmd)).toEqual([...before, "SET healthy=1"]);
   for (const node of healthy.nodes) expect(await node.get("healthy")).toBe("1");
 }
@@ -54,7 +54,7 @@ async function expectRefused(node: LabNode, { lastIndex, term }: Untouched): Pro
  * Directories of clusters that have committed one command each, made once and copied: the addresses of a node's list
  * win over those in its directory, so that they serve at any ports.
  */
-const stock = new Lab();
+const stock = new Sandbox();
 const STOCKED = { here: "ABC", there: "DEF", namesake: "ABC" };
 
 beforeAll(async () => {
@@ -63,7 +63,7 @@ beforeAll(async () => {
     cluster.start();
     await cluster.leader();
     await cluster.nodes[0]!.insist(`SET ${name}=1`);
-    await cluster.level();
+    await cluster.converged();
     await Promise.all(cluster.nodes.map((node) => node.kill()));
   };
   await Promise.all(Object.entries(STOCKED).map(stockUp));
@@ -71,17 +71,17 @@ beforeAll(async () => {
 
 afterAll(() => stock.dispose());
 
-function takeDirectory(lab: Lab, from: keyof typeof STOCKED, id: string): void {
+function takeDirectory(sandbox: Sandbox, from: keyof typeof STOCKED, id: string): void {
   const source = join(stock.directory, from, ".raft-lite", id);
-  cpSync(source, join(lab.folder(".raft-lite"), id), { recursive: true });
+  cpSync(source, join(sandbox.folder(".raft-lite"), id), { recursive: true });
 }
 
 describe.concurrent("a wiped directory under its old id", () => {
-  test.for(ordersOf(1))("started in the order %s", async (order, { lab }) => {
-    const cluster = await lab.cluster("ABC");
+  test.for(ordersOf(1))("started in the order %s", async (order, { sandbox }) => {
+    const cluster = await sandbox.cluster("ABC");
     const [a, b, c] = cluster.nodes as [LabNode, LabNode, LabNode];
-    takeDirectory(lab, "here", "A");
-    takeDirectory(lab, "here", "C");
+    takeDirectory(sandbox, "here", "A");
+    takeDirectory(sandbox, "here", "C");
     await startInOrder([a, b, c], order);
     await expectServing(new Cluster([a, c]), ["SET here=1"]);
     const theirs =
@@ -92,13 +92,13 @@ describe.concurrent("a wiped directory under its old id", () => {
     await expectRefused(b, { lastIndex: 0, term: 0 });
   });
 
-  test("while the others run", async ({ lab }) => {
-    const cluster = await lab.cluster("ABC");
+  test("while the others run", async ({ sandbox }) => {
+    const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const leader = await cluster.leader();
     await leader.insist("SET x=1");
     const [wiped, other] = cluster.others(leader) as [LabNode, LabNode];
-    await cluster.level();
+    await cluster.converged();
     await wiped.kill();
     wiped.wipe();
     wiped.start();
@@ -116,15 +116,15 @@ describe.concurrent("a node of another cluster", () => {
   ]);
   test.for(cases)(
     "where the third of this one should be, as $id, order $order",
-    async ({ order, from, id }, { lab }) => {
-      const [one, two, three] = (await lab.ports(3)) as [number, number, number];
+    async ({ order, from, id }, { sandbox }) => {
+      const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
       const words = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];
-      const a = lab.node({ id: "A", port: one, words: words(two, three) });
-      const b = lab.node({ id: "B", port: two, words: words(one, three) });
-      const stranger = lab.node({ id, port: three, words: words(one, two) });
-      takeDirectory(lab, "here", "A");
-      takeDirectory(lab, "here", "B");
-      takeDirectory(lab, from, id);
+      const a = sandbox.node({ id: "A", port: one, words: words(two, three) });
+      const b = sandbox.node({ id: "B", port: two, words: words(one, three) });
+      const stranger = sandbox.node({ id, port: three, words: words(one, two) });
+      takeDirectory(sandbox, "here", "A");
+      takeDirectory(sandbox, "here", "B");
+      takeDirectory(sandbox, from, id);
       await startInOrder([a, b, stranger], order);
       await expectServing(new Cluster([a, b]), ["SET here=1"]);
       const theirs = / belongs to cluster \w+, this node to \w+: check both peer lists$/;
@@ -137,12 +137,12 @@ describe.concurrent("a node of another cluster", () => {
 });
 
 describe.concurrent("two nodes of one id", () => {
-  test.for(ordersOf(0))("started in the order %s", async (order, { lab }) => {
-    const [one, two, three] = (await lab.ports(3)) as [number, number, number];
+  test.for(ordersOf(0))("started in the order %s", async (order, { sandbox }) => {
+    const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
     const peers = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];
-    const a = lab.node({ id: "A", port: one, words: peers(two, three) });
-    const b = lab.node({ id: "B", port: two, words: peers(one, three), cwd: lab.folder("b") });
-    const twin = lab.node({ id: "B", port: three, words: peers(one, two), cwd: lab.folder("twin") });
+    const a = sandbox.node({ id: "A", port: one, words: peers(two, three) });
+    const b = sandbox.node({ id: "B", port: two, words: peers(one, three), cwd: sandbox.folder("b") });
+    const twin = sandbox.node({ id: "B", port: three, words: peers(one, two), cwd: sandbox.folder("twin") });
     await startInOrder([a, b, twin], order);
     await a.insist("SET x=1");
     await a.process.line(/^\[Node A\] two nodes answer as B, at \S+ and at \S+: give each an id of its own$/);
@@ -155,12 +155,12 @@ describe.concurrent("two nodes of one id", () => {
 });
 
 describe.concurrent("one node under two URLs of a list", () => {
-  test.for(ORDERS)("started in the order %s", async (order, { lab }) => {
-    const [one, two, three] = (await lab.ports(3)) as [number, number, number];
+  test.for(ORDERS)("started in the order %s", async (order, { sandbox }) => {
+    const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
     const words = (list: string) => ["--peers", list];
-    const a = lab.node({ id: "A", port: one, words: words(`127.0.0.1:${two},localhost:${two}`) });
-    const b = lab.node({ id: "B", port: two, words: words(`127.0.0.1:${one},127.0.0.1:${three}`) });
-    const c = lab.node({ id: "C", port: three, words: words(`127.0.0.1:${one},127.0.0.1:${two}`) });
+    const a = sandbox.node({ id: "A", port: one, words: words(`127.0.0.1:${two},localhost:${two}`) });
+    const b = sandbox.node({ id: "B", port: two, words: words(`127.0.0.1:${one},127.0.0.1:${three}`) });
+    const c = sandbox.node({ id: "C", port: three, words: words(`127.0.0.1:${one},127.0.0.1:${two}`) });
     await startInOrder([a, b, c], order);
     await expectServing(new Cluster([b, c]), []);
     await a.process.line(/^\[Node A\] \S+ and \S+ are the same node B: list it once$/);
@@ -174,12 +174,12 @@ describe.concurrent("one node under two URLs of a list", () => {
 });
 
 describe.concurrent("peer lists of different length", () => {
-  test.for(ordersOf(1))("started in the order %s", async (order, { lab }) => {
-    const [one, two, three] = (await lab.ports(3)) as [number, number, number];
+  test.for(ordersOf(1))("started in the order %s", async (order, { sandbox }) => {
+    const [one, two, three] = (await sandbox.ports(3)) as [number, number, number];
     const words = (...ports: number[]) => ["--peers", ports.map((port) => `127.0.0.1:${port}`).join(",")];
-    const a = lab.node({ id: "A", port: one, words: words(two, three) });
-    const b = lab.node({ id: "B", port: two, words: words(one) });
-    const c = lab.node({ id: "C", port: three, words: words(one, two) });
+    const a = sandbox.node({ id: "A", port: one, words: words(two, three) });
+    const b = sandbox.node({ id: "B", port: two, words: words(one) });
+    const c = sandbox.node({ id: "C", port: three, words: words(one, two) });
     await startInOrder([a, b, c], order);
     await expectServing(new Cluster([a, c]), []);
     for (const node of [a, b, c]) {

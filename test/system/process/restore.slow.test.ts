@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { call } from "../../support/process/http.ts";
 import type { Running } from "../../support/process/running.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { firstReleaseMissing, unpackRelease } from "../compat/support/release.ts";
@@ -16,22 +16,22 @@ const PROGRAM = `"${PINNED_NODE}" "${join(CHECKOUT, "bin/raft-lite.js")}"`;
 const SUMMARY = /^\S+: 1 keys, (\d+) bytes, index \d+, term \d+\n$/;
 
 /** Types a line into a shell, in which `raft-lite` is this program. */
-function type(lab: Lab, line: string): Running {
-  return lab.run("shell", "bash", ["-o", "pipefail", "-c", line.replaceAll("raft-lite ", `${PROGRAM} `)]);
+function type(sandbox: Sandbox, line: string): Running {
+  return sandbox.run("shell", "bash", ["-o", "pipefail", "-c", line.replaceAll("raft-lite ", `${PROGRAM} `)]);
 }
 
-async function ends(lab: Lab, line: string, code = 0): Promise<Running> {
-  const running = type(lab, line);
+async function ends(sandbox: Sandbox, line: string, code = 0): Promise<Running> {
+  const running = type(sandbox, line);
   expect(await running.ended(), running.stderr).toEqual({ code, signal: null });
   return running;
 }
 
 /** Starts the nodes by the lines that a command has printed. */
-function follow(lab: Lab, printed: string): Running[] {
+function follow(sandbox: Sandbox, printed: string): Running[] {
   const lines = printed
     .split("\n")
     .flatMap((line) => /(?:^ {2}|with: )(.* node --id .*)/.exec(line)?.[1] ?? []);
-  return lines.map((line) => lab.run("node", "bash", ["-c", `exec ${line} --host 127.0.0.1`]));
+  return lines.map((line) => sandbox.run("node", "bash", ["-c", `exec ${line} --host 127.0.0.1`]));
 }
 
 async function untilVoters(port: number, ids: readonly string[]): Promise<void> {
@@ -43,8 +43,8 @@ async function untilVoters(port: number, ids: readonly string[]): Promise<void> 
 }
 
 /** A node with one key, of more bytes than a pipe holds. Resolves with its URL. */
-async function source(lab: Lab): Promise<string> {
-  const cluster = await lab.cluster("A", ["--host", "127.0.0.1"]);
+async function source(sandbox: Sandbox): Promise<string> {
+  const cluster = await sandbox.cluster("A", ["--host", "127.0.0.1"]);
   cluster.start();
   const { url } = await cluster.leader();
   await call(`${url}/v1/kv/x`, { method: "PUT", body: "x".repeat(400_000) });
@@ -52,18 +52,18 @@ async function source(lab: Lab): Promise<string> {
 }
 
 test("restored at every node, none serves; the lines of one make a cluster, which starts with --peers", async ({
-  lab,
+  sandbox,
 }) => {
-  writeFileSync(join(lab.directory, "file"), storedBackup());
-  const ports = await lab.ports(3);
+  writeFileSync(join(sandbox.directory, "file"), storedBackup());
+  const ports = await sandbox.ports(3);
   const list = ports.map((port) => `127.0.0.1:${port}`).join(",");
   const flags = "--host 127.0.0.1 --election-timeout 2500-3500 --verbose";
   const usual = (at: number) =>
     `raft-lite node --id ${"ABC"[at]} --port ${ports[at]} --data-dir "it's here/${"ABC"[at]}" ${flags}`;
   const printed = await Promise.all(
     [..."ABC"].map(async (id, at) => {
-      await ends(lab, `raft-lite restore file --id ${id} --data-dir "it's here/${id}"`);
-      const { stdout, stderr } = await ends(lab, `${usual(at)} --peers ${list}`, 1);
+      await ends(sandbox, `raft-lite restore file --id ${id} --data-dir "it's here/${id}"`);
+      const { stdout, stderr } = await ends(sandbox, `${usual(at)} --peers ${list}`, 1);
       expect(stdout).toBe("");
       return stderr;
     }),
@@ -71,59 +71,67 @@ test("restored at every node, none serves; the lines of one make a cluster, whic
   expect(printed[1]).toContain(
     `node --id C --port ${ports[2]} --join http://127.0.0.1:${ports[1]} --host 127.0.0.1 --data-dir 'it'\\''s here/C-new' --election-timeout 2500-3500 --verbose\n`,
   );
-  const [first] = follow(lab, printed[1]!);
+  const [first] = follow(sandbox, printed[1]!);
   await untilVoters(ports[1]!, ["A", "B", "C"]);
 
-  const joining = await ends(lab, `${usual(0)} --join 127.0.0.1:${ports[1]}`, 1);
+  const joining = await ends(sandbox, `${usual(0)} --join 127.0.0.1:${ports[1]}`, 1);
   expect(joining.stderr).toContain("A node joins with an empty directory");
   await first!.kill();
-  await type(lab, `${usual(1)} --peers ${list}`).line(`[Node B] Started on port ${ports[1]}`);
+  await type(sandbox, `${usual(1)} --peers ${list}`).line(`[Node B] Started on port ${ports[1]}`);
   await untilVoters(ports[1]!, ["A", "B", "C"]);
 });
 
-test("the lines that restore prints make three nodes", async ({ lab }) => {
-  writeFileSync(join(lab.directory, "file"), storedBackup());
-  const [port] = await lab.ports(3);
-  follow(lab, (await ends(lab, `raft-lite restore file --id B --data-dir data --port ${port}`)).stdout);
+test("the lines that restore prints make three nodes", async ({ sandbox }) => {
+  writeFileSync(join(sandbox.directory, "file"), storedBackup());
+  const [port] = await sandbox.ports(3);
+  follow(
+    sandbox,
+    (await ends(sandbox, `raft-lite restore file --id B --data-dir data --port ${port}`)).stdout,
+  );
   await untilVoters(port!, ["A", "B", "C"]);
 });
 
-test("restore --advertise gives the member its address", async ({ lab }) => {
-  writeFileSync(join(lab.directory, "file"), storedBackup());
+test("restore --advertise gives the member its address", async ({ sandbox }) => {
+  writeFileSync(join(sandbox.directory, "file"), storedBackup());
   const { stdout } = await ends(
-    lab,
+    sandbox,
     "raft-lite restore file --id A --data-dir A --advertise 198.51.100.1:8000",
   );
   expect(stdout).toContain("node --id C --port 8000 --data-dir C-new --join http://198.51.100.1:8000\n");
-  expect(readFileSync(join(lab.directory, "A/raft.sqlite"), "latin1")).toContain("http://198.51.100.1:8000");
+  expect(readFileSync(join(sandbox.directory, "A/raft.sqlite"), "latin1")).toContain(
+    "http://198.51.100.1:8000",
+  );
 });
 
-test("a list may name only the restored node", async ({ lab }) => {
-  writeFileSync(join(lab.directory, "file"), storedBackup());
-  const [port] = await lab.ports(1);
-  await ends(lab, `raft-lite restore file --id A --data-dir A --port ${port}`);
-  type(lab, `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${port} --peers 127.0.0.1:${port}`);
+test("a list may name only the restored node", async ({ sandbox }) => {
+  writeFileSync(join(sandbox.directory, "file"), storedBackup());
+  const [port] = await sandbox.ports(1);
+  await ends(sandbox, `raft-lite restore file --id A --data-dir A --port ${port}`);
+  type(
+    sandbox,
+    `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${port} --peers 127.0.0.1:${port}`,
+  );
   await untilVoters(port!, ["A"]);
 });
 
 test.skipIf(firstReleaseMissing !== null)(
   "a directory that 6b8edf9 has restored is refused too",
-  async ({ lab }) => {
-    writeFileSync(join(lab.directory, "file"), storedBackup());
-    const bin = join(unpackRelease(lab, "second").folder, "bin/raft-lite.js");
-    await ends(lab, `"${PINNED_NODE}" "${bin}" restore file --id A --data-dir A`);
-    const [own, other] = await lab.ports(2);
+  async ({ sandbox }) => {
+    writeFileSync(join(sandbox.directory, "file"), storedBackup());
+    const bin = join(unpackRelease(sandbox, "second").folder, "bin/raft-lite.js");
+    await ends(sandbox, `"${PINNED_NODE}" "${bin}" restore file --id A --data-dir A`);
+    const [own, other] = await sandbox.ports(2);
     const line = `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${own} --peers 127.0.0.1:${other}`;
-    follow(lab, (await ends(lab, line, 1)).stderr);
+    follow(sandbox, (await ends(sandbox, line, 1)).stderr);
     await untilVoters(own!, ["A", "B"]);
   },
 );
 
-test("a backup goes through every kind of pipe", async ({ lab }) => {
-  const from = `--url ${await source(lab)}`;
-  const { stdout, stderr } = await ends(lab, `raft-lite backup - ${from} > file`);
+test("a backup goes through every kind of pipe", async ({ sandbox }) => {
+  const from = `--url ${await source(sandbox)}`;
+  const { stdout, stderr } = await ends(sandbox, `raft-lite backup - ${from} > file`);
   expect(stdout).toBe("");
-  expect(Number(SUMMARY.exec(stderr)?.[1])).toBe(readFileSync(join(lab.directory, "file")).length);
+  expect(Number(SUMMARY.exec(stderr)?.[1])).toBe(readFileSync(join(sandbox.directory, "file")).length);
   const lines = [
     `raft-lite backup - ${from} | raft-lite restore - TO`,
     `raft-lite backup /dev/stdout ${from} | raft-lite restore /dev/stdin TO`,
@@ -132,57 +140,63 @@ test("a backup goes through every kind of pipe", async ({ lab }) => {
     "raft-lite restore - TO < file",
   ];
   for (const [at, line] of lines.entries()) {
-    const restored = await ends(lab, line.replace("TO", `--id N --data-dir ${at}`));
+    const restored = await ends(sandbox, line.replace("TO", `--id N --data-dir ${at}`));
     expect(restored.stdout).toMatch(/^Restored 1 keys/);
-    expect(readdirSync(join(lab.directory, String(at)))).toEqual(["raft.sqlite"]);
+    expect(readdirSync(join(sandbox.directory, String(at)))).toEqual(["raft.sqlite"]);
   }
 });
 
-test("a reader that goes away, a full disk and a cut answer fail a backup in one line", async ({ lab }) => {
-  const from = `--url ${await source(lab)}`;
-  const gone = await ends(lab, `raft-lite backup - ${from} | head -c 1 > /dev/null`, 1);
+test("a reader that goes away, a full disk and a cut answer fail a backup in one line", async ({
+  sandbox,
+}) => {
+  const from = `--url ${await source(sandbox)}`;
+  const gone = await ends(sandbox, `raft-lite backup - ${from} | head -c 1 > /dev/null`, 1);
   expect(gone.stderr).toBe("raft-lite: cannot write standard output: its reader has gone\n");
-  const limited = await ends(lab, `trap '' XFSZ; ulimit -f 390; raft-lite backup - ${from} > file`, 1);
+  const limited = await ends(sandbox, `trap '' XFSZ; ulimit -f 390; raft-lite backup - ${from} > file`, 1);
   expect(limited.stderr).toBe("raft-lite: cannot write standard output: EFBIG\n");
 
   const server = createServer((_request, response) => void response.end(storedBackup().subarray(0, -1)));
-  lab.atEnd(() => server.close().closeAllConnections());
+  sandbox.atEnd(() => server.close().closeAllConnections());
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as AddressInfo;
-  const cut = await ends(lab, `raft-lite backup - --url 127.0.0.1:${port} > file`, 1);
+  const cut = await ends(sandbox, `raft-lite backup - --url 127.0.0.1:${port} > file`, 1);
   expect(cut.stderr).toMatch(/^raft-lite: .* its end is missing.*\n$/);
 });
 
-test("a pipe that is cut, damaged or empty leaves the directory as it was", async ({ lab }) => {
-  writeFileSync(join(lab.directory, "file"), storedBackup());
-  mkdirSync(join(lab.directory, "empty"));
+test("a pipe that is cut, damaged or empty leaves the directory as it was", async ({ sandbox }) => {
+  writeFileSync(join(sandbox.directory, "file"), storedBackup());
+  mkdirSync(join(sandbox.directory, "empty"));
   for (const [writer, directory] of [
     ["head -c -1 file", "empty"],
     ["head -c -1 file", "new/below"],
     ["{ cat file; echo more; }", "new"],
     ["true", "new"],
   ]) {
-    const { stderr } = await ends(lab, `${writer} | raft-lite restore - --id N --data-dir ${directory}`, 1);
+    const { stderr } = await ends(
+      sandbox,
+      `${writer} | raft-lite restore - --id N --data-dir ${directory}`,
+      1,
+    );
     expect(stderr).toMatch(/^raft-lite: standard input is (damaged|no backup).*\n$/);
-    expect(existsSync(join(lab.directory, "new"))).toBe(false);
-    expect(readdirSync(join(lab.directory, "empty"))).toEqual([]);
+    expect(existsSync(join(sandbox.directory, "new"))).toBe(false);
+    expect(readdirSync(join(sandbox.directory, "empty"))).toEqual([]);
   }
 });
 
-test("CTRL+C while restore waits for a pipe leaves nothing behind", async ({ lab }) => {
+test("CTRL+C while restore waits for a pipe leaves nothing behind", async ({ sandbox }) => {
   const running = type(
-    lab,
+    sandbox,
     "mkfifo fifo; exec 3<> fifo; exec raft-lite restore fifo --id N --data-dir new/N",
   );
-  await until("it reads", () => existsSync(join(lab.directory, "new/N/restore.unfinished/backup")));
+  await until("it reads", () => existsSync(join(sandbox.directory, "new/N/restore.unfinished/backup")));
   running.signal("SIGINT");
   expect(await running.ended()).toEqual({ code: 1, signal: null });
-  expect(readdirSync(lab.directory)).toEqual(["fifo"]);
+  expect(readdirSync(sandbox.directory)).toEqual(["fifo"]);
 });
 
-test.skipIf(spawnSync("script", ["--version"]).status !== 0)("a terminal is refused", async ({ lab }) => {
+test.skipIf(spawnSync("script", ["--version"]).status !== 0)("a terminal is refused", async ({ sandbox }) => {
   for (const words of ["backup - --data-dir A", "restore - --id A --data-dir A"]) {
-    const { stdout } = await ends(lab, `script -qec 'raft-lite ${words}' /dev/null`, 2);
+    const { stdout } = await ends(sandbox, `script -qec 'raft-lite ${words}' /dev/null`, 2);
     expect(stdout).toMatch(/standard (in|out)put is a terminal/);
   }
 });

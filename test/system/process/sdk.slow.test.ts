@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 
 /** The AWS SDK belongs to `ec2` alone: shown by the files that the system is asked to open. */
@@ -13,9 +13,9 @@ const hasStrace = spawnSync("strace", ["-f", "--seccomp-bpf", "-o", "/dev/null",
  * The SDK files opened by a command line and by all that it starts. PORT is the first of three free ports; NOBODY is an
  * address without a listener. A command that would run for ever is stopped when it has printed `last`.
  */
-async function sdkFiles(lab: Lab, line: string, last?: RegExp): Promise<string[]> {
-  const trace = join(lab.directory, "trace");
-  const ports = await lab.ports(4);
+async function sdkFiles(sandbox: Sandbox, line: string, last?: RegExp): Promise<string[]> {
+  const trace = join(sandbox.directory, "trace");
+  const ports = await sandbox.ports(4);
   const nobody = `http://127.0.0.1:${ports[3]}`;
   const words = line.replace("PORT", String(ports[0])).replace("NOBODY", nobody).split(" ");
   const env = {
@@ -30,7 +30,7 @@ async function sdkFiles(lab: Lab, line: string, last?: RegExp): Promise<string[]
   const program = [PINNED_NODE, join(CHECKOUT, "bin/raft-lite.js"), ...words];
   // With the filter only these calls stop the process, and not all others as well.
   const calls = ["-f", "--seccomp-bpf", "-s", "4096", "-e", "trace=open,openat,openat2", "-o", trace];
-  const running = lab.run(line, "strace", [...calls, ...program], { env });
+  const running = sandbox.run(line, "strace", [...calls, ...program], { env });
   if (last !== undefined) {
     await running.line(last);
     running.signalGroup("SIGINT");
@@ -52,11 +52,11 @@ describe.skipIf(!hasStrace)("the AWS SDK", () => {
     ["verify ."],
     ["ec2 --help"],
     ["ec2 up --nodes 4"],
-  ])("is not opened by: %s", async ([line, last], { lab }) => {
-    expect(await sdkFiles(lab, line, last)).toEqual([]);
+  ])("is not opened by: %s", async ([line, last], { sandbox }) => {
+    expect(await sdkFiles(sandbox, line, last)).toEqual([]);
   });
 
-  test("is opened by a command of ec2", async ({ lab }) => {
-    expect((await sdkFiles(lab, "ec2 status")).length).toBeGreaterThan(10);
+  test("is opened by a command of ec2", async ({ sandbox }) => {
+    expect((await sdkFiles(sandbox, "ec2 status")).length).toBeGreaterThan(10);
   });
 });

@@ -7,7 +7,7 @@ import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { LabNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
@@ -24,9 +24,9 @@ interface Started {
 }
 
 /** A directory and ports for one local cluster, and the words that run it. */
-async function place(lab: Lab): Promise<{ port: number; directory: string; words: string[] }> {
-  const [port] = (await lab.ports(3)) as [number];
-  const directory = lab.folder("state of three");
+async function place(sandbox: Sandbox): Promise<{ port: number; directory: string; words: string[] }> {
+  const [port] = (await sandbox.ports(3)) as [number];
+  const directory = sandbox.folder("state of three");
   return { port, directory, words: ["--port", String(port), "--data-dir", directory] };
 }
 
@@ -36,12 +36,12 @@ class SeenCluster extends Cluster {
   }
 }
 
-async function start(lab: Lab, command = "npx", before = ["raft-lite", "start"]): Promise<Started> {
-  const { port, directory, words } = await place(lab);
-  const nodes = ["A", "B", "C"].map((id, at) => lab.node({ id, port: port + at, words: [] }));
+async function start(sandbox: Sandbox, command = "npx", before = ["raft-lite", "start"]): Promise<Started> {
+  const { port, directory, words } = await place(sandbox);
+  const nodes = ["A", "B", "C"].map((id, at) => sandbox.node({ id, port: port + at, words: [] }));
   const cluster = new SeenCluster(nodes);
   const run = async (): Promise<Started> => {
-    const running = lab.run("start", command, [...before, ...words], { cwd: CHECKOUT });
+    const running = sandbox.run("start", command, [...before, ...words], { cwd: CHECKOUT });
     await cluster.leader();
     return { running, port, directory, cluster, again: run };
   };
@@ -66,8 +66,8 @@ function isRefused(port: number): Promise<boolean> {
 const hasCurl = spawnSync("curl", ["--version"]).status === 0;
 
 describe.concurrent("start", () => {
-  test("says where the nodes are, what to try and how to start afresh", async ({ lab }) => {
-    const { running, port, directory, cluster } = await start(lab);
+  test("says where the nodes are, what to try and how to start afresh", async ({ sandbox }) => {
+    const { running, port, directory, cluster } = await start(sandbox);
     const said = running.stdout.split("\n\n")[0]!.split("\n");
     const url = (at: number) => `http://127.0.0.1:${port + at}`;
     expect(said).toEqual([
@@ -87,7 +87,7 @@ describe.concurrent("start", () => {
       );
       expect(JSON.parse(posted!)).toMatchObject({ ok: true, index: 0, result: "OK" });
       expect(JSON.parse(shown!)).toMatchObject({ node: "B", term: expect.any(Number) });
-      expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
+      expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
     }
     for (const id of "ABC") await running.line(`[Node ${id}] Started on port ${port + "ABC".indexOf(id)}`);
     await running.line(/^\[Node .\] Timeout → Candidate \(term \d+\)$/);
@@ -100,33 +100,36 @@ describe.concurrent("start", () => {
     ["SIGTERM to npm start", "npm", ["start", "--"], "process", "SIGTERM"],
     ["kill -9 of npx", "npx", ["raft-lite", "start"], "process", "SIGKILL"],
     ["kill -9 of itself", PINNED_NODE, ["bin/raft-lite.js", "start"], "process", "SIGKILL"],
-  ] as const)("stops wholly and keeps everything: %s", async ([, command, before, whom, signal], { lab }) => {
-    const started = await start(lab, command, [...before]);
-    await started.cluster.nodes[0]!.insist("SET x=5");
-    if (whom === "group") started.running.signalGroup(signal);
-    else started.running.signal(signal);
-    await expectStopped(started);
-    if (signal === "SIGINT") {
-      for (const id of "ABC") expect(started.running.lines).toContain(`[Node ${id}] Stopped`);
-    }
-    const { cluster, running } = await started.again();
-    expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
-    expect(await cluster.nodes[2]!.get("x")).toBe("5");
-    running.signalGroup("SIGINT");
-  });
+  ] as const)(
+    "stops wholly and keeps everything: %s",
+    async ([, command, before, whom, signal], { sandbox }) => {
+      const started = await start(sandbox, command, [...before]);
+      await started.cluster.nodes[0]!.insist("SET x=5");
+      if (whom === "group") started.running.signalGroup(signal);
+      else started.running.signal(signal);
+      await expectStopped(started);
+      if (signal === "SIGINT") {
+        for (const id of "ABC") expect(started.running.lines).toContain(`[Node ${id}] Stopped`);
+      }
+      const { cluster, running } = await started.again();
+      expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
+      expect(await cluster.nodes[2]!.get("x")).toBe("5");
+      running.signalGroup("SIGINT");
+    },
+  );
 
-  test("exits 0 on CTRL+C, and 0 on SIGTERM", async ({ lab }) => {
-    const { words } = await place(lab);
+  test("exits 0 on CTRL+C, and 0 on SIGTERM", async ({ sandbox }) => {
+    const { words } = await place(sandbox);
     for (const signal of ["SIGINT", "SIGTERM"] as const) {
-      const running = lab.raftLite("start", ["start", ...words]);
+      const running = sandbox.raftLite("start", ["start", ...words]);
       await running.line(/Became Leader/);
       running.signalGroup(signal);
       expect(await running.ended(STOPPED_WITHIN_MS)).toEqual({ code: 0, signal: null });
     }
   });
 
-  test("tells of a node that was kill -9'd, and how to start it again", async ({ lab }) => {
-    const { running, port, cluster } = await start(lab);
+  test("tells of a node that was kill -9'd, and how to start it again", async ({ sandbox }) => {
+    const { running, port, cluster } = await start(sandbox);
     await cluster.nodes[0]!.insist("SET x=5");
     const pids = spawnSync("pgrep", ["-f", `node --id B --port ${port + 1} `], { encoding: "utf8" }).stdout;
     for (const pid of pids.trim().split("\n")) process.kill(Number(pid), "SIGKILL");
@@ -134,29 +137,31 @@ describe.concurrent("start", () => {
     const printed = (await running.line(/^ {2}npx raft-lite node --id B /)).trim();
     const [a, b, c] = cluster.nodes as [LabNode, LabNode, LabNode];
     await a.insist("SET y=10");
-    const again = lab.run("B, by the printed command", "sh", ["-c", `exec ${printed}`], { cwd: CHECKOUT });
+    const again = sandbox.run("B, by the printed command", "sh", ["-c", `exec ${printed}`], {
+      cwd: CHECKOUT,
+    });
     await again.line(`[Node B] Started on port ${port + 1}`);
-    expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5", "SET y=10"]);
+    expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5", "SET y=10"]);
     for (const node of [a, b, c]) expect(await node.get("y")).toBe("10");
     again.signalGroup("SIGINT");
     await again.ended(STOPPED_WITHIN_MS);
   });
 
-  test("ends with exit code 1 when no node is left", async ({ lab }) => {
-    const { words, directory } = await place(lab);
-    const running = lab.raftLite("start", ["start", ...words, "--nodes", "1"]);
+  test("ends with exit code 1 when no node is left", async ({ sandbox }) => {
+    const { words, directory } = await place(sandbox);
+    const running = sandbox.raftLite("start", ["start", ...words, "--nodes", "1"]);
     await running.line(/Started on port/);
     process.kill(Number.parseInt(readFileSync(join(directory, "A/raft.pid"), "utf8"), 10), "SIGKILL");
     expect(await running.ended()).toEqual({ code: 1, signal: null });
   });
 
-  test("refuses a directory that holds a cluster of another size, in one line", async ({ lab }) => {
-    const { words, directory } = await place(lab);
-    const three = lab.raftLite("start", ["start", ...words]);
+  test("refuses a directory that holds a cluster of another size, in one line", async ({ sandbox }) => {
+    const { words, directory } = await place(sandbox);
+    const three = sandbox.raftLite("start", ["start", ...words]);
     await three.line(/Became Leader/);
     three.signalGroup("SIGINT");
     await three.ended(STOPPED_WITHIN_MS);
-    const one = lab.raftLite("start", ["start", ...words, "--nodes", "1"]);
+    const one = sandbox.raftLite("start", ["start", ...words, "--nodes", "1"]);
     expect(await one.ended()).toEqual({ code: 1, signal: null });
     expect(one.stderr).toBe(
       `raft-lite: ${directory} holds a cluster of 3, not 1: start it with --nodes 3, take another --data-dir, ` +
@@ -165,10 +170,10 @@ describe.concurrent("start", () => {
   });
 
   const hasScript = spawnSync("script", ["--version"]).status === 0;
-  test.runIf(hasScript)("shows a live table on a terminal", async ({ lab }) => {
-    const { port, words } = await place(lab);
+  test.runIf(hasScript)("shows a live table on a terminal", async ({ sandbox }) => {
+    const { port, words } = await place(sandbox);
     const words_ = ["start", ...words].map((word) => `'${word}'`).join(" ");
-    const terminal = lab.run("script", "script", ["-qec", `npx raft-lite ${words_}`, "/dev/null"], {
+    const terminal = sandbox.run("script", "script", ["-qec", `npx raft-lite ${words_}`, "/dev/null"], {
       cwd: CHECKOUT,
     });
     await until("the table", () => /node +role +term +leader/.test(terminal.stdout));
@@ -184,14 +189,14 @@ describe.concurrent("start", () => {
 });
 
 describe("status and command", () => {
-  test("with all, without one, without a quorum", async ({ lab }) => {
-    const cluster = await lab.cluster("ABC");
+  test("with all, without one, without a quorum", async ({ sandbox }) => {
+    const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const leader = await cluster.leader();
     const [one, two] = cluster.others(leader) as [LabNode, LabNode];
     const urls = cluster.nodes.map(({ url }) => url);
-    const status = (...words: string[]) => lab.raftLite("status", ["status", ...words]);
-    const command = (...words: string[]) => lab.raftLite("command", ["command", ...words]);
+    const status = (...words: string[]) => sandbox.raftLite("status", ["status", ...words]);
+    const command = (...words: string[]) => sandbox.raftLite("command", ["command", ...words]);
 
     const set = command("SET x=5", "--url", one.url);
     expect([await set.ended(), set.stdout.split("\n")[0]]).toEqual([{ code: 0, signal: null }, "OK"]);
@@ -204,7 +209,7 @@ describe("status and command", () => {
     expect(await wrong.ended()).toEqual({ code: 1, signal: null });
     expect(wrong.stderr).toMatch(/^raft-lite: unknown verb "FROB"[^\n]*\n$/);
 
-    await cluster.level();
+    await cluster.converged();
     const all = status(...urls);
     expect(await all.ended()).toEqual({ code: 0, signal: null });
     expect(all.stdout).toContain("3 of 3 nodes follow");

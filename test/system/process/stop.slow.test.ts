@@ -59,7 +59,7 @@ async function stopUnderLoad(cluster: Cluster, node: LabNode, signal: NodeJS.Sig
   expect(refused.map(({ status, text }) => [status, JSON.parse(text)])).toEqual(
     refused.map(() => [503, expect.objectContaining({ ok: false, code: "stopping", outcome: "none" })]),
   );
-  const { log } = await cluster.level();
+  const { log } = await cluster.converged();
   const cmds = log.map(({ cmd }) => cmd);
   expect(cmds.filter((cmd) => regulars.cut.includes(cmd))).toEqual([]);
   // What was answered with "none" is nowhere, all else is there, and once.
@@ -72,25 +72,28 @@ test.concurrent.for([
   ["leader", "SIGTERM"],
   ["leader", "SIGINT"],
   ["follower", "SIGTERM"],
-] as const)("a clean stop of the %s (%s) answers or refuses everything", async ([role, signal], { lab }) => {
-  const cluster = await lab.cluster("ABC");
-  cluster.start();
-  const leader = await cluster.leader();
-  const { term } = await leader.status();
-  const node = role === "leader" ? leader : cluster.others(leader)[0]!;
-  await stopUnderLoad(cluster, node, signal);
-  expect(node.lines.at(-1)).toBe(`[Node ${node.id}] Stopped`);
-  if (role === "leader") {
-    await node.process.line(new RegExp(`^\\[Leader ${node.id}\\] Hands over to .$`));
-    const next = await cluster.leader();
-    expect((await next.status()).term).toBeGreaterThan(term);
-  }
-  node.start();
-  await cluster.level();
-});
+] as const)(
+  "a clean stop of the %s (%s) answers or refuses everything",
+  async ([role, signal], { sandbox }) => {
+    const cluster = await sandbox.cluster("ABC");
+    cluster.start();
+    const leader = await cluster.leader();
+    const { term } = await leader.status();
+    const node = role === "leader" ? leader : cluster.others(leader)[0]!;
+    await stopUnderLoad(cluster, node, signal);
+    expect(node.lines.at(-1)).toBe(`[Node ${node.id}] Stopped`);
+    if (role === "leader") {
+      await node.process.line(new RegExp(`^\\[Leader ${node.id}\\] Hands over to .$`));
+      const next = await cluster.leader();
+      expect((await next.status()).term).toBeGreaterThan(term);
+    }
+    node.start();
+    await cluster.converged();
+  },
+);
 
-test.concurrent("all nodes stop at once, and a node whose peers are gone stops too", async ({ lab }) => {
-  const cluster = await lab.cluster("ABC");
+test.concurrent("all nodes stop at once, and a node whose peers are gone stops too", async ({ sandbox }) => {
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   await cluster.leader();
   await cluster.nodes[0]!.insist("SET x=5");
@@ -107,9 +110,9 @@ test.concurrent("all nodes stop at once, and a node whose peers are gone stops t
 });
 
 test.concurrent("a second CTRL+C ends it at once, and nothing acknowledged is lost by that", async ({
-  lab,
+  sandbox,
 }) => {
-  const cluster = await lab.cluster("ABC");
+  const cluster = await sandbox.cluster("ABC");
   cluster.start();
   const leader = await cluster.leader();
   await leader.insist("SET x=5");
@@ -120,5 +123,5 @@ test.concurrent("a second CTRL+C ends it at once, and nothing acknowledged is lo
   expect(await leader.process.ended(STOPPED_WITHIN_MS)).toEqual({ code: 0, signal: null });
   for (const node of cluster.others(leader)) node.process.signal("SIGCONT");
   leader.start();
-  expect((await cluster.level()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
+  expect((await cluster.converged()).log.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
 });

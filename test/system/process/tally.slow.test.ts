@@ -2,11 +2,11 @@ import { join } from "node:path";
 import { exerciseTally } from "../../package/support/tally-cluster.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 
-test("the example counts and queues everything once, through kill -9", async ({ lab }) => {
+test("the example counts and queues everything once, through kill -9", async ({ sandbox }) => {
   const words = [
     "--import",
     join(CHECKOUT, "scripts/use-sources.ts"),
     join(CHECKOUT, "examples/tally-node.ts"),
   ];
-  await exerciseTally(lab, { command: PINNED_NODE, words });
+  await exerciseTally(sandbox, { command: PINNED_NODE, words });
 });

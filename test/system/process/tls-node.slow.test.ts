@@ -2,8 +2,8 @@ import { writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { expect, vi } from "vitest";
 import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
-import { LastingNode } from "../../../ec2-node/disk-full-supervisor.ts";
-import { readNodeOptions } from "../../../ec2-node/options/process-settings.ts";
+import { DiskFullSupervisor } from "../../../ec2-node/disk-full-supervisor.ts";
+import { readProcessSettings } from "../../../ec2-node/options/process-settings.ts";
 import { PEER_PROTOCOL } from "../../../ec2-node/peers/peer-frames.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
@@ -14,7 +14,7 @@ import { TlsTransport } from "../../../ec2-node/tls/tls-transport.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { MemberStatus } from "../../../shared/node/api.ts";
 import { ask, writeSet } from "../../ec2-node/tls/support.ts";
-import type { Lab } from "../../support/process/sandbox.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
@@ -27,24 +27,27 @@ const NODES_ROUTES =
     " ",
   );
 
-async function start(lab: Lab, id: string, options: Partial<StartNodeOptions>) {
+async function start(sandbox: Sandbox, id: string, options: Partial<StartNodeOptions>) {
   const lines: string[] = [];
   const node = await startNode({
     id,
     port: 0,
-    dataDir: lab.folder(id),
+    dataDir: sandbox.folder(id),
     log: (line) => lines.push(line),
     ...options,
   });
-  lab.atEnd(() => node.stop());
-  lab.witness(() => lines.join("\n"));
+  sandbox.atEnd(() => node.stop());
+  sandbox.witness(() => lines.join("\n"));
   return Object.assign(node, {
     says: (words: string) => until(words, () => lines.some((line) => line.includes(words))),
   });
 }
 
-test("both ports serve clients without a certificate, and refuse plain HTTP", async ({ lab }) => {
-  const node = await start(lab, "A", { tls: (await writeSet(lab.directory, own, 3)).files, clientPort: 0 });
+test("both ports serve clients without a certificate, and refuse plain HTTP", async ({ sandbox }) => {
+  const node = await start(sandbox, "A", {
+    tls: (await writeSet(sandbox.directory, own, 3)).files,
+    clientPort: 0,
+  });
   for (const port of [node.port, node.clientPort]) {
     const url = `https://127.0.0.1:${port}`;
     const kept = { ...client, agent: new Agent({ keepAlive: true }) };
@@ -70,9 +73,9 @@ test("both ports serve clients without a certificate, and refuse plain HTTP", as
   );
 });
 
-test("the nodes' routes refuse strangers, also in a resumed session", async ({ lab }) => {
-  const { files, pem } = await writeSet(lab.directory, own);
-  const { url } = await start(lab, "A", { tls: files });
+test("the nodes' routes refuse strangers, also in a resumed session", async ({ sandbox }) => {
+  const { files, pem } = await writeSet(sandbox.directory, own);
+  const { url } = await start(sandbox, "A", { tls: files });
   for (const shown of [
     {},
     await issueCertificate(foreign, ["127.0.0.1"], 1),
@@ -95,12 +98,12 @@ test("the nodes' routes refuse strangers, also in a resumed session", async ({ l
   expect(await ask(`${url}/raft`, { agent, method: "POST" })).toMatchObject({ status: 403, isResumed: true });
 });
 
-test("peers get streams, and a withdrawn CA loses its connections and sessions", async ({ lab }) => {
-  const { files, pem } = await writeSet(lab.directory, own);
-  const node = await start(lab, "A", { tls: files });
+test("peers get streams, and a withdrawn CA loses its connections and sessions", async ({ sandbox }) => {
+  const { files, pem } = await writeSet(sandbox.directory, own);
+  const node = await start(sandbox, "A", { tls: files });
   const tls = new NodeTls(files, () => {});
   const transport = new TlsTransport(tls, {});
-  lab.atEnd(() => [tls.close(), transport.close()]);
+  sandbox.atEnd(() => [tls.close(), transport.close()]);
   await transport.post(node.url, "{}", 30_000);
   expect(transport.carriesBytes(node.url)).toBe(true);
   const agent = new Agent({ ...pem, ca: [own.cert, foreign.cert] });
@@ -109,19 +112,19 @@ test("peers get streams, and a withdrawn CA loses its connections and sessions",
   expect(status).toBe(101);
   socket.on("error", () => {}).resume();
 
-  const next = await writeSet(lab.directory, foreign);
+  const next = await writeSet(sandbox.directory, foreign);
   await until("the stream ends", () => socket.destroyed && tls.identity.pem.cert === next.pem.cert);
   expect((await ask(`${node.url}/raft`, { agent, method: "POST" })).status).toBe(403);
   expect((await transport.post(node.url, "{}", 30_000)).status).toBe(400);
 });
 
-test("no call goes in the clear without being allowed, or after a bad certificate", async ({ lab }) => {
-  const { files } = await writeSet(lab.directory, own);
-  const plain = await start(lab, "A", {});
-  const other = await writeSet(lab.folder("other"), foreign);
+test("no call goes in the clear without being allowed, or after a bad certificate", async ({ sandbox }) => {
+  const { files } = await writeSet(sandbox.directory, own);
+  const plain = await start(sandbox, "A", {});
+  const other = await writeSet(sandbox.folder("other"), foreign);
   writeFileSync(other.files.caFile, foreign.cert + own.cert);
-  const stranger = await start(lab, "B", { tls: { ...other.files, optional: true } });
-  const member = await start(lab, "C", { tls: { ...files, optional: true } });
+  const stranger = await start(sandbox, "B", { tls: { ...other.files, optional: true } });
+  const member = await start(sandbox, "C", { tls: { ...files, optional: true } });
   for (const [optional, address, cause] of [
     [false, plain.url, "it speaks plain HTTP"],
     [true, `https://127.0.0.1:${plain.port}`, "it speaks plain HTTP"],
@@ -131,27 +134,27 @@ test("no call goes in the clear without being allowed, or after a bad certificat
     const said: unknown[] = [];
     const tls = new NodeTls({ ...files, optional }, (trace) => said.push(trace));
     const transport = new TlsTransport(tls, {});
-    lab.atEnd(() => [tls.close(), transport.close()]);
+    sandbox.atEnd(() => [tls.close(), transport.close()]);
     await expect(transport.post(address, "{}", 30_000)).rejects.toMatchObject({ failure: "broken" });
     await expect(transport.ask(address, "/health", {})).rejects.toThrow();
     expect(JSON.stringify(said)).toContain(cause);
   }
 });
 
-test("a misspelt or incomplete setting starts no node", async ({ lab }) => {
-  const { caFile, ...rest } = (await writeSet(lab.directory, own)).files;
+test("a misspelt or incomplete setting starts no node", async ({ sandbox }) => {
+  const { caFile, ...rest } = (await writeSet(sandbox.directory, own)).files;
   const misspelt = { ...rest, ca: caFile };
-  await expect(start(lab, "A", { tls: misspelt })).rejects.toMatchObject({ code: "wrong-usage" });
+  await expect(start(sandbox, "A", { tls: misspelt })).rejects.toMatchObject({ code: "wrong-usage" });
   const flags = { id: "A", port: "0", host: "127.0.0.1", log: "text", tlsCa: caFile };
-  expect(() => readNodeOptions(flags, {})).toThrow("both --tls-cert and --tls-key");
+  expect(() => readProcessSettings(flags, {})).toThrow("both --tls-cert and --tls-key");
 });
 
-test("a node that waits for room says so over TLS", async ({ lab }) => {
-  const tls = new NodeTls((await writeSet(lab.directory, own)).files, () => {});
-  const [port, clientPort] = await lab.ports(2);
+test("a node that waits for room says so over TLS", async ({ sandbox }) => {
+  const tls = new NodeTls((await writeSet(sandbox.directory, own)).files, () => {});
+  const [port, clientPort] = await sandbox.ports(2);
   const full = new RaftLiteError("storage-full", "no room", { cause: { errcode: SQLITE_FULL } });
-  const node = new LastingNode(
-    { ...readStartNodeOptions({ id: "A", dataDir: lab.folder("A"), port, clientPort }), tls },
+  const node = new DiskFullSupervisor(
+    { ...readStartNodeOptions({ id: "A", dataDir: sandbox.folder("A"), port, clientPort }), tls },
     {
       parts: () => {
         throw full;
@@ -161,19 +164,23 @@ test("a node that waits for room says so over TLS", async ({ lab }) => {
     },
   );
   void node.start();
-  lab.atEnd(() => node.stop().finally(() => tls.close()));
+  sandbox.atEnd(() => node.stop().finally(() => tls.close()));
   for (const one of [port, clientPort]) {
     const { body } = await until("an answer", () => ask(`https://127.0.0.1:${one}/health`, client));
     expect(body).toContain("its disk is full");
   }
 });
 
-test("a cluster changes to TLS node by node, and takes writes while each is away", async ({ lab }) => {
-  const { files } = await writeSet(lab.directory, own);
-  const ports = await lab.ports(4);
+test("a cluster changes to TLS node by node, and takes writes while each is away", async ({ sandbox }) => {
+  const { files } = await writeSet(sandbox.directory, own);
+  const ports = await sandbox.ports(4);
   // A has no list, so it knows the others by their http:// addresses in the log.
   const run = (at: number, more: Partial<StartNodeOptions> = {}) =>
-    start(lab, "ABC"[at]!, { port: ports[at]!, ...(at > 0 && { join: [`127.0.0.1:${ports[0]}`] }), ...more });
+    start(sandbox, "ABC"[at]!, {
+      port: ports[at]!,
+      ...(at > 0 && { join: [`127.0.0.1:${ports[0]}`] }),
+      ...more,
+    });
   const nodes = [await run(0), await run(1), await run(2)];
   const call = (at: number, path: string, init?: RequestInit) =>
     fetchTrusting([own.cert], new Request(nodes[at % 3]!.url + path, init));

@@ -15,17 +15,19 @@ async function outcome(running: Running): Promise<string> {
   return `${(await running.ended()).code}: ${running.stdout}${running.stderr}`;
 }
 
-test("three nodes with TLS serve all commands, and never let in a foreign certificate", async ({ lab }) => {
+test("three nodes with TLS serve all commands, and never let in a foreign certificate", async ({
+  sandbox,
+}) => {
   const cli = (line: string, env = {}) =>
-    outcome(lab.raftLite(line, line.split(" "), { env: { ...process.env, ...env } }));
+    outcome(sandbox.raftLite(line, line.split(" "), { env: { ...process.env, ...env } }));
   expect(await cli("certs own --hosts localhost,127.0.0.1")).toContain(flagsOf("own").join(" "));
-  await writeCertificates(lab.folder("foreign"), ["127.0.0.1"], 30);
-  const ca = readFileSync(join(lab.directory, "own/ca.pem"));
-  const ports = await lab.ports(6);
+  await writeCertificates(sandbox.folder("foreign"), ["127.0.0.1"], 30);
+  const ca = readFileSync(join(sandbox.directory, "own/ca.pem"));
+  const ports = await sandbox.ports(6);
   const listed = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`);
   const url = `https://${listed[0]}`;
   const start = (at: number, ...words: string[]) =>
-    lab
+    sandbox
       .node({
         id: "ABCDEF"[at]!,
         port: ports[at]!,
@@ -51,7 +53,7 @@ test("three nodes with TLS serve all commands, and never let in a foreign certif
 
   expect(
     await outcome(
-      lab.run("curl", "curl", ["-sS", "--noproxy", "*", "--cacert", "own/ca.pem", `${url}/health`]),
+      sandbox.run("curl", "curl", ["-sS", "--noproxy", "*", "--cacert", "own/ca.pem", `${url}/health`]),
     ),
   ).toMatch(/^0: .*"node":"A"/);
   const given = `--url ${url} --ca own/ca.pem`;

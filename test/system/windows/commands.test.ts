@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect } from "vitest";
 import { quotedForWindows, removalLine } from "../../../cli/support/shell-text.ts";
 import { probe } from "../../../ec2-node/peers/probe.ts";
 import { call, post } from "../../support/process/http.ts";
-import type { Lab } from "../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../support/process/timings.ts";
 import { until } from "../../support/process/until.ts";
@@ -27,9 +27,9 @@ const send = (port: number, cmd: string) =>
   });
 
 /** Writes `NAME.cmd`, which prints its arguments as JSON and exits with 3. */
-function writeEcho(lab: Lab, name: string): void {
-  writeFileSync(join(lab.directory, "echo.cjs"), "console.log(JSON.stringify(process.argv.slice(2)))");
-  writeFileSync(join(lab.directory, `${name}.cmd`), "@node echo.cjs %*\r\n@exit /b 3\r\n");
+function writeEcho(sandbox: Sandbox, name: string): void {
+  writeFileSync(join(sandbox.directory, "echo.cjs"), "console.log(JSON.stringify(process.argv.slice(2)))");
+  writeFileSync(join(sandbox.directory, `${name}.cmd`), "@node echo.cjs %*\r\n@exit /b 3\r\n");
 }
 
 describe.skipIf(!hasWine)("on Windows", () => {
@@ -40,38 +40,48 @@ describe.skipIf(!hasWine)("on Windows", () => {
   });
   afterAll(() => wine.remove());
 
-  async function singleNode(lab: Lab, ...flags: string[]) {
-    const [port] = (await lab.ports(1)) as [number];
-    const run = wine.raftLite(lab, "node", "--id", "A", "--host", "127.0.0.1", "--port", `${port}`, ...flags);
+  async function singleNode(sandbox: Sandbox, ...flags: string[]) {
+    const [port] = (await sandbox.ports(1)) as [number];
+    const run = wine.raftLite(
+      sandbox,
+      "node",
+      "--id",
+      "A",
+      "--host",
+      "127.0.0.1",
+      "--port",
+      `${port}`,
+      ...flags,
+    );
     await run.prints(/Leader/);
     return { run, port, url: urlOf(port) };
   }
 
-  test("the README: start, a write, a partition, a kill, CTRL+C, afresh", async ({ lab }) => {
-    const ports = await lab.ports(3);
+  test("the README: start, a write, a partition, a kill, CTRL+C, afresh", async ({ sandbox }) => {
+    const ports = await sandbox.ports(3);
     const [first] = ports as [number];
     const url = urlOf(first);
-    const start = () => wine.raftLite(lab, "start", "--port", `${first}`, "--data-dir", "my state/é");
+    const start = () => wine.raftLite(sandbox, "start", "--port", `${first}`, "--data-dir", "my state/é");
     const killed = start();
     for (const port of ports) await healthy(port);
 
-    writeEcho(lab, "curl");
-    const curl = await wine.typed(lab, await killed.prints(/^Try: +(.*)$/m)).ended();
+    writeEcho(sandbox, "curl");
+    const curl = await wine.typed(sandbox, await killed.prints(/^Try: +(.*)$/m)).ended();
     expect(JSON.parse(curl.output)).toEqual(["-X", "POST", `${url}/command`, "-d", '{"cmd":"SET x=5"}']);
-    await wine.typed(lab, await killed.prints(/in PowerShell: (.*)$/m)).succeeds();
-    const cut = wine.typed(lab, `npx raft-lite chaos cut leader --command "SET x=7" --url ${url}`);
+    await wine.typed(sandbox, await killed.prints(/in PowerShell: (.*)$/m)).succeeds();
+    const cut = wine.typed(sandbox, `npx raft-lite chaos cut leader --command "SET x=7" --url ${url}`);
     const isolated = await cut.prints(/chaos reconnect (\w)/);
     await cut.succeeds();
     const other = ports["ABC".indexOf(isolated) === 0 ? 1 : 0]!;
     await send(other, "SET y=1");
-    await wine.typed(lab, `npx raft-lite chaos reconnect --url ${url}`).succeeds();
+    await wine.typed(sandbox, `npx raft-lite chaos reconnect --url ${url}`).succeeds();
     for (const port of ports) {
       await until("the uncommitted write is dropped", async () => {
         const log = JSON.stringify((await statusAt(port)).log);
         return log.includes("SET y=1") && !log.includes("SET x=7");
       });
     }
-    expect(await wine.raftLite(lab, "status", ...ports.map(urlOf)).succeeds()).toContain("Leader");
+    expect(await wine.raftLite(sandbox, "status", ...ports.map(urlOf)).succeeds()).toContain("Leader");
 
     await killed.kill();
     for (const port of ports) await freed(port);
@@ -83,39 +93,41 @@ describe.skipIf(!hasWine)("on Windows", () => {
     expect(await stopped.succeeds()).not.toMatch(/unexpectedly/);
     // A node that was killed would have left its log and raft.pid.
     for (const id of "ABC")
-      expect(readdirSync(join(lab.directory, "my state/é", id)).sort()).toEqual(["raft.sqlite", "trace"]);
-    await wine.raftLite(lab, "verify", "my state\\é").succeeds();
+      expect(readdirSync(join(sandbox.directory, "my state/é", id)).sort()).toEqual(["raft.sqlite", "trace"]);
+    await wine.raftLite(sandbox, "verify", "my state\\é").succeeds();
 
-    await wine.typed(lab, await stopped.prints(/^Afresh: .* then (.*)$/m)).succeeds();
-    expect(readdirSync(join(lab.directory, "my state"))).toEqual([]);
+    await wine.typed(sandbox, await stopped.prints(/^Afresh: .* then (.*)$/m)).succeeds();
+    expect(readdirSync(join(sandbox.directory, "my state"))).toEqual([]);
   });
 
-  test("backup, restore, the lines that it prints, members, and a leader's hand-over", async ({ lab }) => {
-    const old = await singleNode(lab);
+  test("backup, restore, the lines that it prints, members, and a leader's hand-over", async ({
+    sandbox,
+  }) => {
+    const old = await singleNode(sandbox);
     await send(old.port, "SET x=5");
-    writeFileSync(join(lab.directory, "a backup"), "an older one");
-    await wine.raftLite(lab, "backup", "a backup", "--force", "--url", old.url).succeeds();
-    const refused = await wine.raftLite(lab, "backup", "b", "--data-dir", ".raft-lite\\A").ended();
+    writeFileSync(join(sandbox.directory, "a backup"), "an older one");
+    await wine.raftLite(sandbox, "backup", "a backup", "--force", "--url", old.url).succeeds();
+    const refused = await wine.raftLite(sandbox, "backup", "b", "--data-dir", ".raft-lite\\A").ended();
     expect(refused.output).toMatch(/^raft-lite: The node of \.raft-lite\\A runs \(process \d+\)[^\n]*\n$/);
     await old.run.kill();
     await freed(old.port);
-    await wine.typed(lab, "npx raft-lite backup - --data-dir .raft-lite/A > redirected").succeeds();
+    await wine.typed(sandbox, "npx raft-lite backup - --data-dir .raft-lite/A > redirected").succeeds();
 
-    const [port, second] = (await lab.ports(3)) as [number, number];
+    const [port, second] = (await sandbox.ports(3)) as [number, number];
     const restore = `npx raft-lite restore - --data-dir "R & D\\N" --id N --port ${port} < redirected`;
-    const lines = await wine.typed(lab, restore).succeeds();
-    await wine.raftLite(lab, "restore", "a backup", "--data-dir", "again", "--id", "N").succeeds();
+    const lines = await wine.typed(sandbox, restore).succeeds();
+    await wine.raftLite(sandbox, "restore", "a backup", "--data-dir", "again", "--id", "N").succeeds();
     const flags = ["--id", "N", "--port", `${port}`, "--data-dir", "R & D\\N", ...PATIENT];
-    const leader = wine.raftLite(lab, "node", ...flags);
+    const leader = wine.raftLite(sandbox, "node", ...flags);
     await healthy(port);
-    const joiner = wine.typed(lab, `${/^ {2}(.* --join .*)$/m.exec(lines)![1]} ${PATIENT.join(" ")}`);
+    const joiner = wine.typed(sandbox, `${/^ {2}(.* --join .*)$/m.exec(lines)![1]} ${PATIENT.join(" ")}`);
     await until(
       "two voters",
       async () => (await call(`${urlOf(port)}/v1/members`)).text.split('"voter"').length === 3,
     );
     expect((await send(second, "GET x")).result).toBe("5");
-    expect(await wine.raftLite(lab, "members", urlOf(second)).succeeds()).toMatch(/^A +voter/m);
-    expect(existsSync(join(lab.directory, "R & D/A-new/raft.sqlite"))).toBe(true);
+    expect(await wine.raftLite(sandbox, "members", urlOf(second)).succeeds()).toMatch(/^A +voter/m);
+    expect(existsSync(join(sandbox.directory, "R & D/A-new/raft.sqlite"))).toBe(true);
 
     expect((await send(port, "SET x=6")).leader).toBe("N");
     leader.pressCtrlC();
@@ -124,63 +136,65 @@ describe.skipIf(!hasWine)("on Windows", () => {
   });
 
   test("lock runs a batch file with its arguments, and ends a command's tree when the lock is lost", async ({
-    lab,
+    sandbox,
   }) => {
-    const { url } = await singleNode(lab);
-    const lock = (...words: string[]) => wine.raftLite(lab, "lock", "job", "--url", url, "--", ...words);
-    writeEcho(lab, "job");
+    const { url } = await singleNode(sandbox);
+    const lock = (...words: string[]) => wine.raftLite(sandbox, "lock", "job", "--url", url, "--", ...words);
+    writeEcho(sandbox, "job");
     const words = ["a b", "c&d", 'say "e"'];
     const { code, output } = await lock("job", ...words).ended();
     expect([code, JSON.parse(output)]).toEqual([3, words]);
     expect((await lock("nothing").ended()).code).toBe(127);
 
-    const [port] = (await lab.ports(1)) as [number];
+    const [port] = (await sandbox.ports(1)) as [number];
     const server = `require("net").createServer().listen(${port}, "127.0.0.1", () => console.log("in", process.env.RAFT_LOCK_SESSION))`;
-    writeFileSync(join(lab.directory, "server.cjs"), server);
-    writeFileSync(join(lab.directory, "serve.cmd"), "@node server.cjs\r\n");
+    writeFileSync(join(sandbox.directory, "server.cjs"), server);
+    writeFileSync(join(sandbox.directory, "serve.cmd"), "@node server.cjs\r\n");
     const held = lock("serve");
     await call(`${url}/v1/session/destroy/${await held.prints(/^in (\S+)\n/m)}`, { method: "PUT" });
     expect((await held.ended()).code).toBe(76);
     await freed(port);
   });
 
-  test("certs, its printed flags, and a renewal beside a running node", async ({ lab }) => {
-    const made = await wine.raftLite(lab, "certs", "my certs", "--hosts", "127.0.0.1").succeeds();
-    const [port] = await lab.ports(1);
+  test("certs, its printed flags, and a renewal beside a running node", async ({ sandbox }) => {
+    const made = await wine.raftLite(sandbox, "certs", "my certs", "--hosts", "127.0.0.1").succeeds();
+    const [port] = await sandbox.ports(1);
     const flags = /^Nodes: +(.*)$/m.exec(made)![1];
     await wine
-      .typed(lab, `npx raft-lite node --id A --host 127.0.0.1 --port ${port} ${flags}`)
+      .typed(sandbox, `npx raft-lite node --id A --host 127.0.0.1 --port ${port} ${flags}`)
       .prints(/Leader/);
-    await wine.raftLite(lab, "certs", "my certs").succeeds();
+    await wine.raftLite(sandbox, "certs", "my certs").succeeds();
     const trust = /^Clients: (.*), or/m.exec(made)![1];
     await wine
-      .typed(lab, `npx raft-lite command "SET x=5" --url https://127.0.0.1:${port} ${trust}`)
+      .typed(sandbox, `npx raft-lite command "SET x=5" --url https://127.0.0.1:${port} ${trust}`)
       .succeeds();
   });
 
-  test("lab --cmd crashes a program that cmd.exe has started, and leaves none running", async ({ lab }) => {
-    copyFileSync(join(CHECKOUT, "test/cli/lab/node.js"), join(lab.directory, "my node.mjs"));
+  test("lab --cmd crashes a program that cmd.exe has started, and leaves none running", async ({
+    sandbox,
+  }) => {
+    copyFileSync(join(CHECKOUT, "test/cli/lab/node.js"), join(sandbox.directory, "my node.mjs"));
     const template =
       'echo {port}>>ports && node "my node.mjs" --id {id} --port {port} --peers {addresses} --dir {dir}';
     const output = await wine
-      .raftLite(lab, "lab", "--cmd", template, "--out", "my report")
+      .raftLite(sandbox, "lab", "--cmd", template, "--out", "my report")
       .succeeds(LAB_WITHIN_MS);
     expect(output).toContain("8 of 8 scenarios held.");
-    expect(existsSync(join(lab.directory, "my report/report.html"))).toBe(true);
-    for (const port of readFileSync(join(lab.directory, "ports"), "utf8").match(/\d+/g)!)
+    expect(existsSync(join(sandbox.directory, "my report/report.html"))).toBe(true);
+    for (const port of readFileSync(join(sandbox.directory, "ports"), "utf8").match(/\d+/g)!)
       await freed(Number(port));
   });
 
-  test("startNode in a program of one's own", async ({ lab }) => {
+  test("startNode in a program of one's own", async ({ sandbox }) => {
     const entry = `file:///${onDriveZ(join(CHECKOUT, "exports/node-host.ts"))}`;
     const program = `
       const { startNode } = await import(${JSON.stringify(entry)});
       for (const round of [1, 2]) await (await startNode({ id: "A", host: "127.0.0.1", port: 0, dataDir: "a/b" })).stop();`;
-    writeFileSync(join(lab.directory, "program.mjs"), program);
-    await wine.node(lab, ["program.mjs"]).succeeds();
+    writeFileSync(join(sandbox.directory, "program.mjs"), program);
+    await wine.node(sandbox, ["program.mjs"]).succeeds();
   });
 
-  test("what Windows cannot do is refused in one line", async ({ lab }) => {
+  test("what Windows cannot do is refused in one line", async ({ sandbox }) => {
     const refusals = [
       [["service", "--id", "A"], /^raft-lite: .*systemd.*Linux/],
       [
@@ -188,24 +202,26 @@ describe.skipIf(!hasWine)("on Windows", () => {
         /^raft-lite: .*name NUL for a device.*\n$/,
       ],
       [
-        ["start", "--port", `${(await lab.ports(3))[0]}`, "--data-dir", "a?"],
+        ["start", "--port", `${(await sandbox.ports(3))[0]}`, "--data-dir", "a?"],
         /^raft-lite: .*not allow the name.*\n$/,
       ],
     ] as const;
     for (const [args, said] of refusals)
-      expect((await wine.raftLite(lab, ...args).ended()).output).toMatch(said);
-    expect(readdirSync(lab.directory)).toEqual([]);
+      expect((await wine.raftLite(sandbox, ...args).ended()).output).toMatch(said);
+    expect(readdirSync(sandbox.directory)).toEqual([]);
   });
 
   test("cmd.exe passes quoted words on as they are, and removes only the directory that was named", async ({
-    lab,
+    sandbox,
   }) => {
-    writeEcho(lab, "unused");
+    writeEcho(sandbox, "unused");
     const words = ["a b\\", "a&b|c", "a^b", "50%", "%PATH%", "x %PATH% y", "a,b=c", 'a"b&c', ""];
-    const output = await wine.typed(lab, `node echo.cjs ${words.map(quotedForWindows).join(" ")}`).succeeds();
+    const output = await wine
+      .typed(sandbox, `node echo.cjs ${words.map(quotedForWindows).join(" ")}`)
+      .succeeds();
     expect(JSON.parse(output)).toEqual(words);
-    for (const name of ["in/a", "in/a&b", "in/a,b"]) lab.folder(name);
-    for (const name of ["in/a&b", "in/a,b"]) await wine.typed(lab, removalLine(name, "win32")).succeeds();
-    expect(readdirSync(join(lab.directory, "in"))).toEqual(["a"]);
+    for (const name of ["in/a", "in/a&b", "in/a,b"]) sandbox.folder(name);
+    for (const name of ["in/a&b", "in/a,b"]) await wine.typed(sandbox, removalLine(name, "win32")).succeeds();
+    expect(readdirSync(join(sandbox.directory, "in"))).toEqual(["a"]);
   });
 });

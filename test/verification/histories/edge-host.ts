@@ -1,11 +1,11 @@
 import type { Random } from "../../../sim/random.ts";
-import type { Lab } from "../../support/process/sandbox.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
 import { until } from "../../support/process/until.ts";
 import { EdgeNode } from "../../system/edge/support/edge-node.ts";
 import { MiniflareEdge } from "../../system/edge/support/miniflare-edge.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
-import type { Stage } from "./harness.ts";
+import type { HistoryHarness } from "./harness.ts";
 import type { MemberHost } from "./member-changes.ts";
 import { memberChanges } from "./member-changes.ts";
 import { objectStrikes } from "./object-strikes.ts";
@@ -20,16 +20,24 @@ const TIMINGS = [
 ];
 
 /** Three Durable Objects: each loses its memory at any moment, or is stopped, or the whole runtime is killed. */
-export async function edgeStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<EdgeNode>> {
-  const edge = await MiniflareEdge.open(lab, { vars: random.pick(TIMINGS) });
+export async function edgeStage(
+  sandbox: Sandbox,
+  random: Random,
+  runs: Runs,
+): Promise<HistoryHarness<EdgeNode>> {
+  const edge = await MiniflareEdge.open(sandbox, { vars: random.pick(TIMINGS) });
   const watch = new PromiseWatch(edge);
   const faults = new Faults(edge.cluster, kinds(edge, watch, runs), random.fork("faults"));
   return { cluster: edge.cluster, faults, broken: () => watch.verdict() };
 }
 
 /** Objects that join, are replaced and are removed. A new name in RAFT_NODES starts all objects again, as a deployment does. */
-export async function edgeMembersStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<EdgeNode>> {
-  const edge = await MiniflareEdge.open(lab, { vars: random.pick(TIMINGS) });
+export async function edgeMembersStage(
+  sandbox: Sandbox,
+  random: Random,
+  runs: Runs,
+): Promise<HistoryHarness<EdgeNode>> {
+  const edge = await MiniflareEdge.open(sandbox, { vars: random.pick(TIMINGS) });
   const { cluster } = edge;
   const host: MemberHost<EdgeNode> = {
     async join(id, replaces) {

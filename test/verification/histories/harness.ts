@@ -4,7 +4,7 @@ import type { Faults } from "./faults.ts";
 import type { SteadyWrites } from "./steady-writes.ts";
 
 /** Three real nodes that have been started, and what befalls them. */
-export interface Stage<Node extends TestNode = TestNode> {
+export interface HistoryHarness<Node extends TestNode = TestNode> {
   readonly cluster: Cluster<Node>;
   readonly faults: Faults<Node>;
   /** Writes beside the history, of which none may be lost. */

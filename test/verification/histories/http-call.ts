@@ -2,8 +2,8 @@ import type {
   ReadAnswer,
   ReadOperation,
   SeenItem,
-  Step,
-  StepResult,
+  WriteStep,
+  WriteStepResult,
   StoreAnswer,
   StoreOperation,
   WriteOperation,
@@ -69,7 +69,7 @@ function command(cmd: string, timeout: string): HttpCall {
   return { method: "POST", path: `/command?${timeout}`, body: JSON.stringify({ cmd }) };
 }
 
-function single(step: Step, timeout: string): HttpCall {
+function single(step: WriteStep, timeout: string): HttpCall {
   if (step.type === "delete-under")
     return { method: "DELETE", path: `/v1/kv/${step.prefix}?recurse&${timeout}` };
   const cas = step.on !== null && "index" in step.on ? `&cas=${step.on.index}` : "";
@@ -77,7 +77,7 @@ function single(step: Step, timeout: string): HttpCall {
   return step.type === "delete" ? { method: "DELETE", path } : { method: "PUT", path, body: step.value };
 }
 
-function toJson(step: Step): Record<string, unknown> {
+function toJson(step: WriteStep): Record<string, unknown> {
   if (step.type === "delete-under") return { delete: step.prefix, recurse: true };
   const cas = step.on !== null && "index" in step.on ? { cas: step.on.index } : {};
   return step.type === "delete" ? { delete: step.key, ...cas } : { put: step.key, value: step.value, ...cas };
@@ -121,16 +121,16 @@ function writeAnswer(
   if ((status !== 200 || ok !== true) && !isRefused) return null;
   if (!Array.isArray(results)) return null;
   const read = results.map(batchResult);
-  return read.includes(null) ? null : { type: "write", index: null, results: read as StepResult[] };
+  return read.includes(null) ? null : { type: "write", index: null, results: read as WriteStepResult[] };
 }
 
-function textResult(result: unknown): StepResult | null {
+function textResult(result: unknown): WriteStepResult | null {
   if (result === "OK" || result === true || result === 1) return { ok: true, changed: true, index: null };
   if (result === 0) return { ok: true, changed: false, index: null };
   return result === false ? { ok: false, changed: false, index: null } : null;
 }
 
-function batchResult(result: unknown): StepResult | null {
+function batchResult(result: unknown): WriteStepResult | null {
   const { ok, ModifyIndex } = (result ?? {}) as { ok?: unknown; ModifyIndex?: unknown };
   if (typeof ok !== "boolean" || typeof ModifyIndex !== "number") return null;
   return { ok, changed: ok && ModifyIndex > 0, index: ModifyIndex };

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../../../sim/random.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import type { Lab } from "../../support/process/sandbox.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { EdgeNode } from "../../system/edge/support/edge-node.ts";
 import { MixedCluster } from "../../system/edge/support/mixed-cluster.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
-import type { Stage } from "./harness.ts";
+import type { HistoryHarness } from "./harness.ts";
 import { objectStrikes } from "./object-strikes.ts";
 import { PromiseWatch } from "./promise-watch.ts";
 import type { Runs } from "./runs.ts";
@@ -31,9 +31,9 @@ const LONGEST_ELECTION_MS = 1800;
 const SLOW_MS = 200;
 
 /** Durable Objects and processes in one cluster: each dies in the way of its kind, and what is between them fails. */
-export async function mixedStage(lab: Lab, random: Random, runs: Runs): Promise<Stage> {
+export async function mixedStage(sandbox: Sandbox, random: Random, runs: Runs): Promise<HistoryHarness> {
   const { delayMs, heartbeat, election } = random.pick(DISTANCES);
-  const mixed = await MixedCluster.open(lab, {
+  const mixed = await MixedCluster.open(sandbox, {
     ...random.pick(MEMBERS),
     wired: true,
     vars: { RAFT_HEARTBEAT: heartbeat, RAFT_ELECTION_TIMEOUT: election },

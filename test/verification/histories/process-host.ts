@@ -1,36 +1,44 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../../../sim/random.ts";
 import type { LabNode } from "../../support/process/node.ts";
-import type { Lab } from "../../support/process/sandbox.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
 import { DEFAULT_TIMING } from "../../support/process/timings.ts";
 import type { WiredCluster } from "../../support/process/wires.ts";
 import { wired } from "../../support/process/wires.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
-import type { Stage } from "./harness.ts";
+import type { HistoryHarness } from "./harness.ts";
 import type { MemberHost } from "./member-changes.ts";
 import { memberChanges } from "./member-changes.ts";
 import type { Runs } from "./runs.ts";
 import { SteadyWrites } from "./steady-writes.ts";
 
 /** Three processes, each reaching each other one through a wire of its own: killed, stopped, paused, cut off. */
-export async function processStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<LabNode>> {
-  const network = await wired(lab, "ABC", drawTiming(random));
+export async function processStage(
+  sandbox: Sandbox,
+  random: Random,
+  runs: Runs,
+): Promise<HistoryHarness<LabNode>> {
+  const network = await wired(sandbox, "ABC", drawTiming(random));
   const faults = new Faults(network.cluster, kinds(network, random, runs), random.fork("faults"));
   network.cluster.start();
   return { cluster: network.cluster, faults };
 }
 
 /** Processes that join, are replaced and are removed, and are killed meanwhile. */
-export async function processMembersStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<LabNode>> {
+export async function processMembersStage(
+  sandbox: Sandbox,
+  random: Random,
+  runs: Runs,
+): Promise<HistoryHarness<LabNode>> {
   const flags = ["--host", "127.0.0.1", ...drawTiming(random)];
-  const cluster = await lab.cluster("ABC", flags);
+  const cluster = await sandbox.cluster("ABC", flags);
   const host: MemberHost<LabNode> = {
     async join(id, replaces) {
-      const [port] = await lab.ports(1);
+      const [port] = await sandbox.ports(1);
       const words = [...flags, "--join", cluster.nodes.map(({ url }) => url).join()];
       if (replaces !== null) words.push("--replace", replaces.id);
-      const node = lab.node({ id, port: port!, words });
+      const node = sandbox.node({ id, port: port!, words });
       node.start();
       return node;
     },

@@ -2,12 +2,12 @@ import { Random } from "../../../sim/random.ts";
 import { drawShape, StoreLoad } from "../../../sim/workloads/store/load.ts";
 import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
 import type { Cluster } from "../../support/process/cluster.ts";
-import { Lab } from "../../support/process/sandbox.ts";
+import { Sandbox } from "../../support/process/sandbox.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 import { HttpClient } from "./client.ts";
 import { edgeMembersStage, edgeStage } from "./edge-host.ts";
-import type { Stage } from "./harness.ts";
+import type { HistoryHarness } from "./harness.ts";
 import { mixedStage } from "./mixed-host.ts";
 import { processMembersStage, processStage } from "./process-host.ts";
 import type { RecordedHistory } from "./recorded-history.ts";
@@ -32,7 +32,7 @@ export interface HistoryRun {
 export type HistoryHost = "process" | "edge" | "mixed";
 
 /** Makes the nodes, and starts them. */
-export type OpenStage = (lab: Lab, random: Random, runs: Runs) => Promise<Stage>;
+export type OpenStage = (sandbox: Sandbox, random: Random, runs: Runs) => Promise<HistoryHarness>;
 
 const STAGES: Readonly<Record<HistoryHost, OpenStage>> = {
   process: processStage,
@@ -57,33 +57,39 @@ export function runHistory(seed: number, host: HistoryHost, members = false): Pr
 
 /** The same with nodes of the caller's; `name` is a part of the seed. */
 export async function runHistoryOn(open: OpenStage, seed: number, name: string): Promise<HistoryRun> {
-  const lab = new Lab();
+  const sandbox = new Sandbox();
   const random = new Random(seed, `${name} history`);
   const recorder = new Recorder();
   const runs = new Runs();
   let leaderChanges = 0;
-  let stage: Stage | null = null;
+  let harness: HistoryHarness | null = null;
   let failure: string | null = null;
   try {
-    stage = await open(lab, random, runs);
-    const { cluster } = stage;
+    harness = await open(sandbox, random, runs);
+    const { cluster } = harness;
     await cluster.leader();
     const before = termsLed(cluster);
-    await use(stage, recorder, runs, random, () => termsLed(cluster) > before);
+    await use(harness, recorder, runs, random, () => termsLed(cluster) > before);
     leaderChanges = termsLed(cluster) - before;
-    failure = (await stage.broken?.()) ?? (await stage.writes?.loss()) ?? null;
+    failure = (await harness.broken?.()) ?? (await harness.writes?.loss()) ?? null;
   } catch (error) {
     failure = String((error as Error)?.stack ?? error);
   }
-  const transcript = lab.transcript();
-  await lab.dispose();
+  const transcript = sandbox.transcript();
+  await sandbox.dispose();
   const { calls } = recorder;
-  const history: RecordedHistory = { format, seed, leaderChanges, faults: stage?.faults.counts ?? {}, calls };
-  return { history, failure, transcript, writes: stage?.writes?.summary ?? null };
+  const history: RecordedHistory = {
+    format,
+    seed,
+    leaderChanges,
+    faults: harness?.faults.counts ?? {},
+    calls,
+  };
+  return { history, failure, transcript, writes: harness?.writes?.summary ?? null };
 }
 
 async function use(
-  { cluster, faults }: Stage,
+  { cluster, faults }: HistoryHarness,
   recorder: Recorder,
   runs: Runs,
   random: Random,

@@ -3,9 +3,9 @@ import { FIRST_LEVEL } from "../../../raft/level.ts";
 import type { Learner, NodeId, StepResult } from "../../../raft/types.ts";
 import type { NodeContext } from "../../node-context.ts";
 import type { ExchangeRequest } from "../../wire/messages.ts";
-import type { Refusal } from "../identity/peer-refusals.ts";
+import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { joinRefusal, joinRefused } from "./joining.ts";
-import type { MemberAddress, Probe } from "./member-addresses.ts";
+import type { MemberAddress, AddressProbe } from "./member-addresses.ts";
 import { candidatesOf, correctionsFor, OutdatedAddresses } from "./member-addresses.ts";
 import { asSeenFrom } from "./object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
@@ -27,7 +27,7 @@ interface Applicant {
     readonly corrections: readonly MemberAddress[];
     readonly until: number;
   } | null;
-  refusal: Refusal | null;
+  refusal: PeerRefusal | null;
 }
 
 /**
@@ -37,12 +37,12 @@ interface Applicant {
 export class Admissions {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
-  readonly #probe: Probe;
+  readonly #probe: AddressProbe;
   readonly #outdated: OutdatedAddresses;
   /** By data directory. */
   readonly #applicants = new Map<string, Applicant>();
 
-  constructor(context: NodeContext, directory: PeerDirectory, probe: Probe) {
+  constructor(context: NodeContext, directory: PeerDirectory, probe: AddressProbe) {
     this.#context = context;
     this.#directory = directory;
     this.#probe = probe;
@@ -53,7 +53,7 @@ export class Admissions {
   consider(
     request: ExchangeRequest,
     from: string | undefined,
-  ): { readonly leaderAt?: string; readonly refused: Refusal | null } {
+  ): { readonly leaderAt?: string; readonly refused: PeerRefusal | null } {
     const context = this.#context;
     const directory = this.#directory;
     const { raft } = context;
@@ -79,7 +79,7 @@ export class Admissions {
   }
 
   /** Calls the node back. Returns the refusal that earlier calls have led to. */
-  #apply(request: ExchangeRequest, from: string | undefined): Refusal | null {
+  #apply(request: ExchangeRequest, from: string | undefined): PeerRefusal | null {
     const { id, storeId, run } = request;
     const candidates = candidatesOf(this.#directory, request, from);
     if (candidates.length === 0)
@@ -168,7 +168,7 @@ export class Admissions {
   }
 }
 
-function removalRefusal(id: NodeId, result: StepResult): Refusal | null {
+function removalRefusal(id: NodeId, result: StepResult): PeerRefusal | null {
   if (result.accepted) return null;
   const first = `the earlier ${id} must be removed first, and`;
   if (result.reason === "last-voter")

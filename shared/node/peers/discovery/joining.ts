@@ -3,12 +3,12 @@ import { findMember, members } from "../../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../../raft/types.ts";
 import type { Introduction } from "../../wire/messages.ts";
 import type { MemberLevels } from "../identity/member-levels.ts";
-import type { Refusal } from "../identity/peer-refusals.ts";
+import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { keepIdAdvice, refuse, removedRefusal } from "../identity/peer-refusals.ts";
 
 const WAITS = "or has not answered; upgrade or start it. The leader waits ten minutes for one that is away";
 
-export function joinRefused(id: NodeId, why: string): Refusal {
+export function joinRefused(id: NodeId, why: string): PeerRefusal {
   return refuse("join-refused", `node ${id} cannot join: ${why}`);
 }
 
@@ -17,7 +17,7 @@ export function joinRefusal(
   configuration: Configuration,
   levels: MemberLevels,
   { id, storeId, joins }: Introduction,
-): Refusal | null {
+): PeerRefusal | null {
   const no = (why: string) => joinRefused(id, why);
   if (!levels.allowChanges) return no(`a member runs a release that does not know how nodes join, ${WAITS}`);
   // Not the code of a committed removal, which ends a node for good.

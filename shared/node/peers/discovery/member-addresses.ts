@@ -13,7 +13,7 @@ const MOST_CANDIDATES = 16;
 export type MemberAddress = Pick<Member, "id" | "address">;
 
 /** Resolves with why the data directory `storeId` does not answer at `address`, in words that follow it; null: it does. */
-export type Probe = (address: string, storeId: string) => Promise<string | null>;
+export type AddressProbe = (address: string, storeId: string) => Promise<string | null>;
 
 /** Where a joining node may be, the best address first. `from`: the IP address that its call came from. */
 export function candidatesOf(
@@ -37,7 +37,7 @@ export async function correctionsFor(
   dialled: string,
   { id, raft, log, options }: NodeContext,
   directory: PeerDirectory,
-  probe: Probe,
+  probe: AddressProbe,
 ): Promise<MemberAddress[]> {
   const nodes = nodesOf(raft.configuration!);
   const reachedAt = baseUrlOf(directory.asCalled(dialled));
@@ -78,11 +78,11 @@ interface AddressCheck extends MemberAddress {
 export class OutdatedAddresses {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
-  readonly #probe: Probe;
+  readonly #probe: AddressProbe;
   #checks: AddressCheck[] = [];
   #checkAt = 0;
 
-  constructor(context: NodeContext, directory: PeerDirectory, probe: Probe) {
+  constructor(context: NodeContext, directory: PeerDirectory, probe: AddressProbe) {
     this.#context = context;
     this.#directory = directory;
     this.#probe = probe;

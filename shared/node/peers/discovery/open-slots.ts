@@ -2,9 +2,9 @@ import { findNode } from "../../../raft/configuration.ts";
 import { findMember } from "../../../raft/quorum.ts";
 import type { Configuration, Member, NodeId } from "../../../raft/types.ts";
 import type { Introduction } from "../../wire/messages.ts";
-import type { Refusal } from "../identity/peer-refusals.ts";
+import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { named, refuse } from "../identity/peer-refusals.ts";
-import type { Listed } from "./peer-list.ts";
+import type { ListedAddress } from "./peer-list.ts";
 
 /** The slots of a cluster: which node may take an open one, and which node finds none. */
 
@@ -19,12 +19,12 @@ export function hasOpenPlace({ slots }: Configuration): boolean {
  * Whether this node and the one at a listed address have no place in each other's cluster. A hint says nothing about that:
  * another cluster may have got the address of a dead member.
  */
-export function hasNoPlace(listed: Listed | undefined): boolean {
+export function hasNoPlace(listed: ListedAddress | undefined): boolean {
   return listed?.problem?.code === NOT_A_MEMBER && !listed.isHint;
 }
 
 /** The first of these nodes that was found and is not a member yet. To be called while there is an open slot. */
-export function claimantAmong(listed: readonly Listed[], configuration: Configuration): Member | null {
+export function claimantAmong(listed: readonly ListedAddress[], configuration: Configuration): Member | null {
   for (const { address, found, problem } of listed) {
     if (!found || problem !== null || findMember(configuration, found.id)) continue;
     // Where a member answers there is no open slot: a node that replaced it is a new member, not the missing one.
@@ -35,7 +35,7 @@ export function claimantAmong(listed: readonly Listed[], configuration: Configur
 }
 
 /** This node and its cluster. */
-interface Self {
+interface OwnCluster {
   readonly id: NodeId;
   readonly clusterId: string | null;
   readonly configuration: Configuration | null;
@@ -45,10 +45,10 @@ interface Self {
  * Refuses a node that looks for a cluster and finds no place in this one; or the cluster in which this node finds none.
  */
 export function placeRefusal(
-  { id, clusterId, configuration }: Self,
+  { id, clusterId, configuration }: OwnCluster,
   other: Introduction,
   address: string | null,
-): Refusal | null {
+): PeerRefusal | null {
   if (clusterId === null) {
     if (!other.noPlace || configuration !== null) return null;
     return refuse(

@@ -5,7 +5,7 @@ import type { Introduction, NodeMessage } from "../../wire/messages.ts";
 import { MemberLevels } from "../identity/member-levels.ts";
 import type { MembershipOptions } from "../identity/own-membership.ts";
 import { OwnMembership } from "../identity/own-membership.ts";
-import type { Refusal } from "../identity/peer-refusals.ts";
+import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import {
   FOREIGN_CLUSTER,
   introductionRefusal,
@@ -20,7 +20,7 @@ import { SelfIntroduction } from "../identity/self-introduction.ts";
 import type { KnownPeersOptions } from "./known-peers.ts";
 import { KnownPeers } from "./known-peers.ts";
 import { claimantAmong, hasNoPlace, NOT_A_MEMBER, placeRefusal } from "./open-slots.ts";
-import type { Listed } from "./peer-list.ts";
+import type { ListedAddress } from "./peer-list.ts";
 
 /**
  * Finds peers, and admits or refuses them. A node is started with addresses, and learns by asking which nodes answer there.
@@ -142,7 +142,7 @@ export class PeerDirectory extends KnownPeers {
     return addresses;
   }
 
-  #isUnclaimed(listed: Listed): boolean {
+  #isUnclaimed(listed: ListedAddress): boolean {
     if (listed.found === null) return false;
     // This node is in no cluster, and the other is in one: it asks again until it is let in, or told why not.
     if (this.configuration === null) return this.#clusterId === null && listed.clusterId !== null;
@@ -153,7 +153,7 @@ export class PeerDirectory extends KnownPeers {
    * Whether the node found there counts as many nodes as this one, or is in a cluster already. A node that has not
    * looked at its own list yet is asked again before it gets a place: its list may be wrong.
    */
-  #agrees({ clusterId, size }: Listed): boolean {
+  #agrees({ clusterId, size }: ListedAddress): boolean {
     return clusterId !== null || size === this.clusterSize();
   }
 
@@ -178,7 +178,7 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /** This node is in no cluster, and the one that it found is complete: why it takes no part. */
-  get outside(): Refusal | null {
+  get outside(): PeerRefusal | null {
     if (!this.#isUnfounded()) return null;
     return this.list.all.find(hasNoPlace)?.problem ?? null;
   }
@@ -206,7 +206,7 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /** The node at `address` refused this one. `clusterId`: its cluster, where it is known to be in one. */
-  recordRefusedBy(address: string, refusal: Refusal, clusterId?: string | null): void {
+  recordRefusedBy(address: string, refusal: PeerRefusal, clusterId?: string | null): void {
     const listed = this.list.at(address);
     if (!listed) return;
     listed.tried = true;
@@ -218,7 +218,7 @@ export class PeerDirectory extends KnownPeers {
    * A node answered at `address`. Returns why that cannot be right, or null; `claimant` then names a member that may
    * claim an open slot.
    */
-  recordAnswer(address: string, other: Introduction): Refusal | null {
+  recordAnswer(address: string, other: Introduction): PeerRefusal | null {
     this.notice(other);
     if (this.knows(other) && this.moved.recordAnswer(address, other)) return this.refusalOf(other, address);
     const listed = this.list.at(address);
@@ -264,7 +264,7 @@ export class PeerDirectory extends KnownPeers {
    * Why this node does not deal with the one introduced; null when it does. `address`: where that one was found; null
    * for a caller.
    */
-  refusalOf(other: Introduction, address: string | null): Refusal | null {
+  refusalOf(other: Introduction, address: string | null): PeerRefusal | null {
     const { id, storeId } = this.#options;
     const self = { id, storeId, clusterId: this.#clusterId, level: this.levels.inForce };
     if (address === null && this.#countsTooMany()) return wrongListRefusal(id);
@@ -280,7 +280,7 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /** Whether one of the two is in a complete cluster, and the other looks for one. */
-  placeRefusalOf(other: Introduction, address: string | null): Refusal | null {
+  placeRefusalOf(other: Introduction, address: string | null): PeerRefusal | null {
     const self = { id: this.#options.id, clusterId: this.#clusterId, configuration: this.configuration };
     return placeRefusal(self, other, address);
   }
@@ -419,7 +419,7 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /** The address has served for joining only, or its node was removed. */
-  #isOutdated({ expectedId, found, problem, isHint }: Listed): boolean {
+  #isOutdated({ expectedId, found, problem, isHint }: ListedAddress): boolean {
     if (!this.own.isTakenIn) return false;
     if (isHint || problem?.code === REMOVED) return true;
     // An earlier member with this node's id was there, and had not heard of its removal.

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../../raft/types.ts";
 import type { Introduction } from "../../wire/messages.ts";
-import type { Refusal } from "../identity/peer-refusals.ts";
+import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { refuse } from "../identity/peer-refusals.ts";
 
 /** The list of peers that a node was started with, and what it has found out about each of them. */
@@ -13,7 +13,7 @@ export interface ListedPeer {
 }
 
 /** What is known of a listed address. */
-export interface Listed {
+export interface ListedAddress {
   readonly address: string;
   readonly expectedId: NodeId | null;
   /** Whether the address has been asked since the newest of the other nodes was found. */
@@ -26,7 +26,7 @@ export interface Listed {
   size: number | undefined;
   /** The cluster that the one found there belongs to; null while it has none. */
   clusterId: string | null;
-  problem: Refusal | null;
+  problem: PeerRefusal | null;
   /** Another entry of the list leads to the same node. */
   isTwin: boolean;
   /** A member named it as the leader's. It may be a second address of a listed node, and is then no mistake of the list. */
@@ -36,7 +36,7 @@ export interface Listed {
 }
 
 export class PeerList {
-  readonly all: Listed[];
+  readonly all: ListedAddress[];
 
   constructor(self: {
     readonly id: NodeId;
@@ -54,7 +54,7 @@ export class PeerList {
   }
 
   /** Without entries that have turned out to be this node itself. */
-  get others(): Listed[] {
+  get others(): ListedAddress[] {
     return this.all.filter(({ isSelf }) => !isSelf);
   }
 
@@ -63,12 +63,12 @@ export class PeerList {
     return 1 + this.others.filter(({ isHint }) => !isHint).length;
   }
 
-  at(address: string): Listed | undefined {
+  at(address: string): ListedAddress | undefined {
     return this.all.find((listed) => listed.address === address);
   }
 
   /** The node that was first found under an id, even if it was refused later. */
-  foundAs(id: NodeId): Listed["found"] {
+  foundAs(id: NodeId): ListedAddress["found"] {
     return this.all.find((listed) => listed.found?.id === id)?.found ?? null;
   }
 
@@ -86,7 +86,7 @@ export class PeerList {
   }
 
   /** Why the list contradicts the node found at an address; null when it does not. */
-  refusalOf(address: string, other: Introduction): Refusal | null {
+  refusalOf(address: string, other: Introduction): PeerRefusal | null {
     const listed = this.at(address);
     if (!listed || listed.isHint || listed.isShared) return null;
     if (listed.expectedId !== null && listed.expectedId !== other.id) {
@@ -133,7 +133,7 @@ export class PeerList {
   }
 }
 
-function newlyListed(address: string, expectedId: NodeId | null, isSelf: boolean): Listed {
+function newlyListed(address: string, expectedId: NodeId | null, isSelf: boolean): ListedAddress {
   return {
     address,
     expectedId,

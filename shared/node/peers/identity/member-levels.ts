@@ -3,7 +3,7 @@ import { members } from "../../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../../raft/types.ts";
 import type { Introduction } from "../../wire/messages.ts";
 
-interface Self {
+interface OwnVersions {
   readonly id: NodeId;
   /** Of this node's state machine; 1 unless given. */
   readonly stateMachineVersion?: number;
@@ -14,14 +14,14 @@ interface Self {
  * machine. The log holds what is in force. Both rise once all members are known to understand more.
  */
 export class MemberLevels {
-  readonly #self: Self;
+  readonly #self: OwnVersions;
   #configuration: Configuration | null = null;
   /** The highest level that each known node understands; kept while the cluster may rise to it. */
   readonly #levels = new Map<NodeId, number>();
   /** The version of each known node's state machine; kept while the cluster may rise to this node's. */
   readonly #versions = new Map<NodeId, number>();
 
-  constructor(self: Self) {
+  constructor(self: OwnVersions) {
     this.#self = self;
   }
 

@@ -7,14 +7,14 @@ import type { Introduction } from "../../wire/messages.ts";
 
 /** Why a node does not deal with another: each reason is one line that makes sense by itself. */
 
-export interface Refusal {
+export interface PeerRefusal {
   readonly code: string;
   /** One line that makes sense by itself. */
   readonly message: string;
 }
 
 /** This node's own list is wrong; it refuses every caller. */
-export function wrongListRefusal(id: NodeId): Refusal {
+export function wrongListRefusal(id: NodeId): PeerRefusal {
   return refuse(
     "peer-list-wrong",
     `node ${id} lists one node at two addresses and takes no part until that is mended`,
@@ -22,7 +22,7 @@ export function wrongListRefusal(id: NodeId): Refusal {
 }
 
 /** This node was given the addresses of others and reaches only itself there. */
-export function onlyItselfRefusal(id: NodeId, address: string): Refusal {
+export function onlyItselfRefusal(id: NodeId, address: string): PeerRefusal {
   return refuse(
     "only-itself",
     `node ${id} finds only itself at the addresses of its peers (${address}) and waits: list the address of each ` +
@@ -35,12 +35,12 @@ export const REMOVED = "removed";
 
 export const FOREIGN_CLUSTER = "foreign-cluster";
 
-export function removedRefusal(id: NodeId): Refusal {
+export function removedRefusal(id: NodeId): PeerRefusal {
   return refuse(REMOVED, `node ${id} was removed from the cluster`);
 }
 
 /** The node that judges others. */
-interface Self {
+interface OwnIdentity {
   readonly id: NodeId;
   readonly storeId: string;
   readonly clusterId: string | null;
@@ -53,12 +53,12 @@ interface Self {
  * `sharesId`: one of the two nodes is about to take over the id.
  */
 export function introductionRefusal(
-  { id, storeId, clusterId, level }: Self,
+  { id, storeId, clusterId, level }: OwnIdentity,
   other: Introduction,
   address: string | null,
   knownStoreId: string | null,
   sharesId: boolean,
-): Refusal | null {
+): PeerRefusal | null {
   const who = named(other, address);
   if (other.version > KNOWN_LEVEL) {
     return refuse(
@@ -100,7 +100,7 @@ export function sizeRefusal(
   size: number | undefined,
   other: Introduction,
   address: string | null,
-): Refusal | null {
+): PeerRefusal | null {
   if (other.size === undefined || size === undefined || other.size === size) return null;
   return refuse(
     "peer-lists-differ",
@@ -109,7 +109,7 @@ export function sizeRefusal(
 }
 
 /** The node `caller` expects another data directory under this node's id. */
-export function wipedRefusal(id: NodeId, caller: NodeId): Refusal {
+export function wipedRefusal(id: NodeId, caller: NodeId): PeerRefusal {
   return refuse(
     "wrong-store",
     `node ${caller} knows this node, ${id}, with another data directory: ${wipedText(id)}`,
@@ -128,7 +128,7 @@ export function keepIdAdvice(id: NodeId): string {
 }
 
 /** A refusal as node `id` understands it while it takes over its id. Commit 6b8edf9 knows no such wish, and calls the node wiped. */
-export function refusalOfReturn(id: NodeId, address: string, refusal: Refusal): Refusal {
+export function refusalOfReturn(id: NodeId, address: string, refusal: PeerRefusal): PeerRefusal {
   if (refusal.code !== "wrong-store" || refusal.message.includes(KEEPS_ID)) return refusal;
   return refuse(
     "join-refused",
@@ -137,13 +137,13 @@ export function refusalOfReturn(id: NodeId, address: string, refusal: Refusal): 
 }
 
 /** `expected`: the node that was called at `address`; null when the call asked which node is there. */
-export function expectedIdRefusal(expected: NodeId | null, id: NodeId, address: string): Refusal | null {
+export function expectedIdRefusal(expected: NodeId | null, id: NodeId, address: string): PeerRefusal | null {
   if (expected === null || id === expected) return null;
   return refuse("wrong-id", `${address} answers as node ${id}, not as node ${expected}`);
 }
 
 /** The reply from `address` was not sent by a node. */
-export function unreadableRefusal(address: string, error: unknown): Refusal {
+export function unreadableRefusal(address: string, error: unknown): PeerRefusal {
   const message = error instanceof RaftLiteError ? error.message : "its reply could not be read";
   return refuse("not-a-node", `${address} is no node of ours: ${message}`);
 }
@@ -153,7 +153,7 @@ export function refusalBy(
   address: string,
   status: number,
   body: ExchangeBody,
-): { readonly refusal: Refusal; readonly clusterId: string | null } {
+): { readonly refusal: PeerRefusal; readonly clusterId: string | null } {
   let code = `status-${status}`;
   let detail = `it answered with status ${status}`;
   let clusterId: string | null = null;
@@ -172,7 +172,7 @@ export function named({ id }: Introduction, address: string | null): string {
   return `node ${id}${at(address)}`;
 }
 
-export function refuse(code: string, message: string): Refusal {
+export function refuse(code: string, message: string): PeerRefusal {
   return { code, message };
 }
 

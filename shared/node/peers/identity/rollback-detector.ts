@@ -4,7 +4,7 @@ import type { KnownStore } from "../../../storage/peer-records.ts";
 import { PeerRecords } from "../../../storage/peer-records.ts";
 import type { NodeContext } from "../../node-context.ts";
 import type { Histories, Introduction } from "../../wire/messages.ts";
-import type { Refusal } from "./peer-refusals.ts";
+import type { PeerRefusal } from "./peer-refusals.ts";
 import { REMOVED } from "./peer-refusals.ts";
 
 /**
@@ -25,7 +25,7 @@ import { REMOVED } from "./peer-refusals.ts";
 /** Positions are told anew at most so often: each change makes every peer pack and read the introduction again. */
 const TELL_EVERY_MS = 1000;
 
-export class PeerHistory {
+export class RollbackDetector {
   readonly #context: NodeContext;
   readonly #records: PeerRecords;
   #told: Histories = {};
@@ -95,7 +95,7 @@ export class PeerHistory {
   }
 
   /** Why messages of this peer are not taken in; null when they are. */
-  refusalOf(peer: Introduction): Refusal | null {
+  refusalOf(peer: Introduction): PeerRefusal | null {
     this.#compare(peer);
     const { problem } = this;
     if (problem !== null) return { code: "older-copy", message: problem };

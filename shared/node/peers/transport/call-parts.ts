@@ -130,7 +130,7 @@ function isTaken({ status, body }: TransportReply): boolean {
   return status === PART_TAKEN.status && body === PART_TAKEN.body;
 }
 
-interface OpenCall {
+interface PartialCall {
   readonly parts: Uint8Array[];
   bytes: number;
   at: number;
@@ -139,7 +139,7 @@ interface OpenCall {
 /** Joins the parts of peers' calls. */
 export class PartReceiver {
   /** By caller and call, oldest first. */
-  readonly #open = new Map<string, OpenCall>();
+  readonly #open = new Map<string, PartialCall>();
 
   /** Returns the whole call with its last part, and otherwise the reply to this part. */
   take(from: NodeId, { call, offset, total, data }: CallPart, now: number): string | ExchangeReply {

@@ -3,7 +3,7 @@ import type { LogIndex, NodeId } from "../../../raft/types.ts";
 import type { NodeContext } from "../../node-context.ts";
 import type { LeaderNotes, RequestHead } from "../../wire/messages.ts";
 import type { PeerDirectory } from "../discovery/peer-directory.ts";
-import type { PeerReach } from "./peer-health.ts";
+import type { PeerHealth } from "./peer-health.ts";
 
 /** Entries that wait for so many election timeouts, while none is committed, are stuck. */
 const STUCK_AFTER_TIMEOUTS = 2;
@@ -23,7 +23,7 @@ interface LeaderCall {
 export class CommitWatch {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
-  readonly #reach: PeerReach;
+  readonly #reach: PeerHealth;
   /** Since when this node leads and is awake; null while it does not. */
   #leadsSince: number | null = null;
   /** Since when entries wait while the commit index stays at `index`; null while none waits. */
@@ -32,7 +32,7 @@ export class CommitWatch {
   #said: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
   #told: LeaderCall | null = null;
 
-  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerReach) {
+  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerHealth) {
     this.#context = context;
     this.#directory = directory;
     this.#reach = reach;

@@ -2,8 +2,8 @@ import type { NodeContext } from "../../node-context.ts";
 import type { AwaitedPeer } from "../../observe/events.ts";
 import { awaitedText } from "../../observe/log-text.ts";
 import type { PeerDirectory } from "../discovery/peer-directory.ts";
-import type { PeerHistory } from "../identity/rollback-detector.ts";
-import type { PeerReach } from "./peer-health.ts";
+import type { RollbackDetector } from "../identity/rollback-detector.ts";
+import type { PeerHealth } from "./peer-health.ts";
 
 /** How often a node without a leader says whom it waits for. */
 const SAID_EVERY_MS = 10_000;
@@ -20,12 +20,12 @@ const NOT_ADDED = "answers, but no leader has added and reached this node";
 export class MajorityWatch {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
-  readonly #reach: PeerReach;
-  readonly #history: PeerHistory;
+  readonly #reach: PeerHealth;
+  readonly #history: RollbackDetector;
   /** When to report next; null while there is a leader, or this node looks for none. */
   #reportAt: number | null = null;
 
-  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerReach, history: PeerHistory) {
+  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerHealth, history: RollbackDetector) {
     this.#context = context;
     this.#directory = directory;
     this.#reach = reach;

@@ -5,7 +5,7 @@ import type { ExchangeHead, ExchangeResponse, NodeMessage, RequestHead } from ".
 import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
 import { KnownHeads, packExchange, unpackResponse } from "../../wire/wire-packed.ts";
 import { PartSender } from "./call-parts.ts";
-import type { CallFailure, PeerReach } from "./peer-health.ts";
+import type { CallFailure, PeerHealth } from "./peer-health.ts";
 import { errorCodeOf, failureOfError, failureOfReply } from "./peer-health.ts";
 import { hasPayload } from "./peer-link.ts";
 
@@ -18,12 +18,12 @@ export type CallEnd =
 /** Brings one call to a peer and reads its reply. Notes whether it got through, and has later ones cut where that helps. */
 export class PeerCalls {
   readonly #context: NodeContext;
-  readonly #reach: PeerReach;
+  readonly #reach: PeerHealth;
   readonly #parts: PartSender;
   readonly #knownReplies = new KnownHeads();
   #closed = false;
 
-  constructor(context: NodeContext, reach: PeerReach) {
+  constructor(context: NodeContext, reach: PeerHealth) {
     this.#context = context;
     this.#reach = reach;
     this.#parts = new PartSender(context);

@@ -50,7 +50,7 @@ interface Trouble {
   isReported: boolean;
 }
 
-export class PeerReach {
+export class PeerHealth {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
   /** By address. */

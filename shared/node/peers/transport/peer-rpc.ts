@@ -16,7 +16,7 @@ import { KnownHeads, unpackRequest } from "../../wire/wire-packed.ts";
 import { Admissions } from "../discovery/admissions.ts";
 import { Dialing } from "../discovery/dialing.ts";
 import type { PeerDirectory } from "../discovery/peer-directory.ts";
-import type { Refusal } from "../identity/peer-refusals.ts";
+import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import {
   expectedIdRefusal,
   REMOVED,
@@ -25,13 +25,13 @@ import {
   unreadableRefusal,
   wipedRefusal,
 } from "../identity/peer-refusals.ts";
-import type { PeerHistory } from "../identity/rollback-detector.ts";
+import type { RollbackDetector } from "../identity/rollback-detector.ts";
 import { PartReceiver } from "./call-parts.ts";
 import type { CommitWatch } from "./commit-watch.ts";
 import { OpenReplies } from "./open-replies.ts";
 import type { CallEnd } from "./peer-calls.ts";
 import { encode, PeerCalls } from "./peer-calls.ts";
-import type { PeerReach } from "./peer-health.ts";
+import type { PeerHealth } from "./peer-health.ts";
 import type { Lane } from "./peer-link.ts";
 import { PeerLink } from "./peer-link.ts";
 import { probe } from "./probe.ts";
@@ -42,13 +42,13 @@ const lanes: readonly Lane[] = ["control", "entries"];
 /**
  * This node's side of all exchanges: it calls peers, answers their calls, and learns which node is at which address.
  */
-export class Exchanges {
+export class PeerRpc {
   readonly admissions: Admissions;
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
   readonly #calls: PeerCalls;
   readonly #commits: CommitWatch;
-  readonly #history: PeerHistory;
+  readonly #history: RollbackDetector;
   /** Of one call on the control lane; entries may take twice as long. */
   readonly #callTimeoutMs: number;
   readonly #self: Introduction;
@@ -66,8 +66,8 @@ export class Exchanges {
   constructor(
     context: NodeContext,
     directory: PeerDirectory,
-    reach: PeerReach,
-    history: PeerHistory,
+    reach: PeerHealth,
+    history: RollbackDetector,
     commits: CommitWatch,
   ) {
     this.#context = context;
@@ -237,12 +237,17 @@ export class Exchanges {
     this.#recordRefusal(peer, address, meant, clusterId);
   }
 
-  #recordRefusal(peer: NodeId | null, address: string, refusal: Refusal, clusterId?: string | null): void {
+  #recordRefusal(
+    peer: NodeId | null,
+    address: string,
+    refusal: PeerRefusal,
+    clusterId?: string | null,
+  ): void {
     this.#directory.recordRefusedBy(address, refusal, clusterId);
     this.#reportRefusal(peer, address, refusal);
   }
 
-  #reportRefusal(peer: NodeId | null, address: string | null, refusal: Refusal): void {
+  #reportRefusal(peer: NodeId | null, address: string | null, refusal: PeerRefusal): void {
     // A node that takes no part reports that once, not once for each peer.
     const about = this.#history.problem === null ? { peer, address } : { peer: null, address: null };
     this.#context.reporter.report({ type: "refused", ...about, ...refusal });
@@ -351,7 +356,7 @@ export class Exchanges {
     return problemReply(new RaftLiteError("not-confirmed", message, { status: 503 }));
   }
 
-  #refuse({ id }: ExchangeRequest, refusal: Refusal): ExchangeReply {
+  #refuse({ id }: ExchangeRequest, refusal: PeerRefusal): ExchangeReply {
     this.#reportRefusal(id, null, refusal);
     // A node without a cluster has to learn that there is one, or it may found another.
     const options = { status: 403, details: { clusterId: this.#directory.clusterId } };

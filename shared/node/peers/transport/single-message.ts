@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../../errors.ts";
 import { KNOWN_LEVEL } from "../../../raft/level.ts";
 import type { Message, NodeId } from "../../../raft/types.ts";
 import type { ExchangeReply, SingleMessageType } from "../../api.ts";
-import type { Fields } from "../../wire/fields.ts";
+import type { MessageFields } from "../../wire/fields.ts";
 import { badMessage, parseObject } from "../../wire/fields.ts";
 import { decodeMessage } from "../../wire/message-forms.ts";
 import type { Introduction, NodeMessage } from "../../wire/messages.ts";
@@ -59,7 +59,7 @@ export async function answerSingle(
 
 function readSender(
   type: SingleMessageType,
-  fields: Fields,
+  fields: MessageFields,
   { introduction, directory }: SingleMessageContext,
 ): Introduction {
   if (!fields.has("clusterId")) {

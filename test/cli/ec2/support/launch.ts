@@ -1,4 +1,4 @@
-import type { NodeId } from "../../../../cli/ec2/names.ts";
+import type { NodeName } from "../../../../cli/ec2/names.ts";
 import { NODE_IDS, resourceNames } from "../../../../cli/ec2/names.ts";
 import type { NodeLaunch } from "../../../../cli/ec2/user-data.ts";
 
@@ -15,7 +15,7 @@ export interface CloudConfig {
 export const SHA256 = "0123456789abcdef".repeat(4);
 
 /** The launch of a node of a cluster with so many, its names as long as they may be. */
-export function launchOf(id: NodeId = "A", count = 3, cluster = "abcdefghijklmnopqrstuvwx"): NodeLaunch {
+export function launchOf(id: NodeName = "A", count = 3, cluster = "abcdefghijklmnopqrstuvwx"): NodeLaunch {
   const region = "ap-southeast-2";
   const { bucket, secret } = resourceNames(cluster, "123456789012", region);
   const nodes = NODE_IDS.slice(0, count).map((id, at) => ({ id, address: `172.31.100.${10 + at}` }));

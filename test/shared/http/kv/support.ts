@@ -1,6 +1,6 @@
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
 import type { NodeApi } from "../../../../shared/node/api.ts";
-import { Waits } from "../../../../shared/node/requests/blocking-queries.ts";
+import { BlockingQueries } from "../../../../shared/node/requests/blocking-queries.ts";
 import { describeCommand } from "../../../../shared/store/commands/describe.ts";
 import { Bench } from "../../store/support.ts";
 import type { Asked, Face, OpenFace, Reply } from "../support.ts";
@@ -19,7 +19,7 @@ export interface Row {
 export class SoloNode {
   readonly bench = new Bench();
   readonly api: NodeApi & { readonly asked: Asked[] };
-  readonly waits: Waits;
+  readonly waits: BlockingQueries;
   /** What the log shows. */
   readonly log: string[] = [];
   now = 0;
@@ -27,7 +27,7 @@ export class SoloNode {
   beforeRead: () => void | Promise<void> = () => undefined;
 
   constructor(overrides: Partial<NodeApi> = {}, maxWaits = 100) {
-    this.waits = new Waits(maxWaits);
+    this.waits = new BlockingQueries(maxWaits);
     const { bench, log, waits } = this;
     // A real log begins with the entry that founds the cluster.
     bench.last = 1;

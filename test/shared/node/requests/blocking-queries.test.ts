@@ -2,15 +2,15 @@ import { getEventListeners } from "node:events";
 import { beforeEach, describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import type { WaitOptions } from "../../../../shared/node/api.ts";
-import { Waits } from "../../../../shared/node/requests/blocking-queries.ts";
+import { BlockingQueries } from "../../../../shared/node/requests/blocking-queries.ts";
 import { settled, Waiting } from "../support/waiting.ts";
 
-let waits: Waits;
+let waits: BlockingQueries;
 /** Who is subscribed. */
 let wakes: Set<() => void>;
 
 beforeEach(() => {
-  waits = new Waits(3);
+  waits = new BlockingQueries(3);
   wakes = new Set();
 });
 

@@ -4,20 +4,20 @@ import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { CommandOutcome } from "../../../../shared/node/api.ts";
 import type { PendingCommand } from "../../../../shared/node/requests/pending-proposals.ts";
-import { Commands } from "../../../../shared/node/requests/pending-proposals.ts";
+import { PendingProposals } from "../../../../shared/node/requests/pending-proposals.ts";
 import { SequenceMap } from "../../../../shared/node/requests/sequence-map.ts";
 import type { Forward, ForwardResult } from "../../../../shared/node/wire/messages.ts";
 import { commandEntry, origin } from "../support/entries.ts";
 import { settled, Waiting } from "../support/waiting.ts";
 
 const boot = 4;
-let commands: Commands;
+let commands: PendingProposals;
 /** The leader's present start; undefined: it is of the first release, which has no name for it. */
 let run: string | undefined;
 
 beforeEach(() => {
   run = "first";
-  commands = new Commands("N", boot, () => null);
+  commands = new PendingProposals("N", boot, () => null);
 });
 
 afterEach(() => {
@@ -319,7 +319,7 @@ describe("a command whose time is over", () => {
         fc.array(fc.constantFrom(...ends), { maxLength: 6 }),
         fc.boolean(),
         async (history, late) => {
-          commands = new Commands("N", boot, () => null);
+          commands = new PendingProposals("N", boot, () => null);
           const waiting = add({ deadline: 10_000 });
           const calls = history.map((end) => {
             // What is appended is not sent again before the leader changes and its index is applied by another.

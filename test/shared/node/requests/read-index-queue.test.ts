@@ -1,13 +1,13 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
-import { ClientReads } from "../../../../shared/node/requests/read-index-queue.ts";
+import { ReadIndexQueue } from "../../../../shared/node/requests/read-index-queue.ts";
 import { settled, Waiting } from "../support/waiting.ts";
 import { cluster } from "../support/world.ts";
 
-let reads: ClientReads;
+let reads: ReadIndexQueue;
 
 beforeEach(() => {
-  reads = new ClientReads(3, () => null);
+  reads = new ReadIndexQueue(3, () => null);
 });
 
 const add = (deadline = 5000) =>
@@ -44,7 +44,7 @@ test("a read is answered when its index is applied, not by one applied before it
 test("attempts of different starts of a node are never taken for each other", async () => {
   const waiting = add();
   const readId = reads.start(0);
-  const earlier = new ClientReads(2, () => null);
+  const earlier = new ReadIndexQueue(2, () => null);
   earlier.add({ deadline: 1, resolve: () => {}, reject: () => {} });
   expect(earlier.start(0)).not.toBe(readId);
   reads.recordOutcome(earlier.start(0), 1);

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { FrameReader } from "../../../../shared/node/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../../../shared/node/snapshots/frames.ts";
 import { restoreBackup } from "../../../../shared/node/snapshots/restore.ts";
 import { LogStore } from "../../../../shared/storage/log-store.ts";
 import type { Operation } from "../../../../shared/store/commands/operations.ts";
@@ -59,7 +59,7 @@ test.each([1, 2, 3, 4, 5, 6])("a backup during random writes is what the log say
   backup.end();
   await write(50);
 
-  const frames = [...new FrameReader().read(Buffer.concat(parts))];
+  const frames = [...new SnapshotFrameReader().read(Buffer.concat(parts))];
   const end = frames.at(-1)!;
   if (end.kind !== "end") throw new Error("it has no end");
   const expected = new KeyValueStore();

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Backup } from "../../../../shared/node/api.ts";
-import { FrameReader } from "../../../../shared/node/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../../../shared/node/snapshots/frames.ts";
 import { IncomingTables } from "../../../../shared/node/snapshots/incoming-tables.ts";
 import { isInstalling } from "../../../../shared/node/state-machine/staged-tables.ts";
 import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
@@ -61,7 +61,7 @@ const count = (sql: SqlStorage, table: string) => sql.exec(`SELECT count(*) AS n
 
 /** Reads a whole backup, and returns the index of its last entry. */
 function lastEntryOf(backup: Backup): unknown {
-  const reader = new FrameReader();
+  const reader = new SnapshotFrameReader();
   let index: unknown;
   for (let part = backup.next(); part !== null; part = backup.next()) {
     for (const frame of reader.read(part))

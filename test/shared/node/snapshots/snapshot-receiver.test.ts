@@ -1,11 +1,11 @@
 import { expect, test } from "vitest";
 import { joinBytes } from "../../../../shared/join-bytes.ts";
-import { DiskRoom } from "../../../../shared/node/disk-quota.ts";
+import { DiskQuota } from "../../../../shared/node/disk-quota.ts";
 import type { NodeContext } from "../../../../shared/node/node-context.ts";
-import type { Exchanges } from "../../../../shared/node/peers/transport/peer-rpc.ts";
+import type { PeerRpc } from "../../../../shared/node/peers/transport/peer-rpc.ts";
 import type { Frame } from "../../../../shared/node/snapshots/frames.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "../../../../shared/node/snapshots/frames.ts";
-import { FetchedSnapshot } from "../../../../shared/node/snapshots/snapshot-receiver.ts";
+import { SnapshotReceiver } from "../../../../shared/node/snapshots/snapshot-receiver.ts";
 import type { NodeMessage, SnapshotRequest } from "../../../../shared/node/wire/messages.ts";
 import { ENTRY_COLUMNS } from "../../../../shared/storage/entry-row.ts";
 import { LogStore } from "../../../../shared/storage/log-store.ts";
@@ -21,7 +21,7 @@ class Reader {
   readonly log = LogStore.open(this.storage, { id: "F", mintStoreId: () => "store" });
   readonly raft: { snapshotFrom: string | null } = { snapshotFrom: null };
   readonly #sent: NodeMessage[] = [];
-  readonly #fetched: FetchedSnapshot;
+  readonly #fetched: SnapshotReceiver;
 
   constructor() {
     const context = {
@@ -30,14 +30,14 @@ class Reader {
       applier: { dropUnflushed() {} },
       raft: this.raft,
       log: this.log,
-      room: new DiskRoom(undefined),
+      room: new DiskQuota(undefined),
       clock: { now: () => this.now },
       reporter: {
         report: ({ problem }: { problem?: string }) => problem !== undefined && this.problems.push(problem),
       },
     };
     const exchanges = { post: (message: NodeMessage) => this.#sent.push(message) };
-    this.#fetched = new FetchedSnapshot(context as unknown as NodeContext, exchanges as unknown as Exchanges);
+    this.#fetched = new SnapshotReceiver(context as unknown as NodeContext, exchanges as unknown as PeerRpc);
   }
 
   /** What it asks for now, if anything. */

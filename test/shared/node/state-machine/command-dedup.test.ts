@@ -1,11 +1,11 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { Sessions } from "../../../../shared/node/state-machine/command-dedup.ts";
+import { CommandDedup } from "../../../../shared/node/state-machine/command-dedup.ts";
 import { CrashingStorage } from "../../../../sim/cluster/crashing-storage.ts";
 import { origin } from "../support/entries.ts";
 
-const open = () => Sessions.open(new CrashingStorage());
-const has = (sessions: Sessions, sequences: readonly number[], boot = 1) =>
+const open = () => CommandDedup.open(new CrashingStorage());
+const has = (sessions: CommandDedup, sequences: readonly number[], boot = 1) =>
   sequences.filter((sequence) => sessions.has({ node: "N", boot, sequence }));
 
 test("a command is known once it was applied, and no other", () => {
@@ -77,9 +77,9 @@ test("sessions match a set of all commands for any commands in any order, in mem
   fc.assert(
     fc.property(history, fc.nat(120), (origins, flushAfter) => {
       const storage = new CrashingStorage();
-      const sessions = Sessions.open(storage);
+      const sessions = CommandDedup.open(storage);
       const model = new Model();
-      const agree = (one: Sessions) => {
+      const agree = (one: CommandDedup) => {
         for (const node of ["A", "B"]) {
           for (const boot of [1, 2, 3]) {
             for (let sequence = 0; sequence <= sequences + 1; sequence++) {
@@ -99,7 +99,7 @@ test("sessions match a set of all commands for any commands in any order, in mem
       });
       agree(sessions);
       storage.transactionSync(() => sessions.flush());
-      const reopened = Sessions.open(storage);
+      const reopened = CommandDedup.open(storage);
       agree(reopened);
       expect(reopened.dump()).toEqual(sessions.dump());
     }),
@@ -116,12 +116,12 @@ test("ranges are kept, not single sequences", () => {
 
 test("what was not flushed is gone after a crash, with what it belongs to", async () => {
   const storage = new CrashingStorage();
-  const sessions = Sessions.open(storage);
+  const sessions = CommandDedup.open(storage);
   sessions.add(origin(1));
   storage.transactionSync(() => sessions.flush());
   await storage.sync();
   sessions.add(origin(2));
   storage.transactionSync(() => sessions.flush());
-  const after = Sessions.open(storage.crash(() => 0, "none"));
+  const after = CommandDedup.open(storage.crash(() => 0, "none"));
   expect(has(after, [1, 2])).toEqual([1]);
 });

@@ -1,6 +1,6 @@
 import { programState } from "../../../../cli/backup/program-state.ts";
 import type { Backup } from "../../../../shared/node/api.ts";
-import { FrameReader } from "../../../../shared/node/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../../../shared/node/snapshots/frames.ts";
 import { restoreBackup } from "../../../../shared/node/snapshots/restore.ts";
 import type { DurableStorage } from "../../../../shared/storage/port.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
@@ -30,7 +30,7 @@ export async function restored(
   if (machine.isUp) machine.crash();
   machine.crash({ wipe: true });
   machine.peers = [];
-  const reader = new FrameReader();
+  const reader = new SnapshotFrameReader();
   async function* frames() {
     for (const part of parts) yield* reader.read(part);
   }

@@ -16,7 +16,7 @@ import { configurationEntry, configurationOf, entry, timings } from "./settings.
 type Words = readonly string[];
 
 /** Carries out the commands of a script, one by one, and says what came of each. */
-export class Stage {
+export class CoreHarness {
   #cluster = new Cluster(1);
   #configuration: Configuration = configurationOf([]);
   #settings: SettingOverrides = {};

@@ -1,5 +1,5 @@
 import { readFileSync, writeFileSync } from "node:fs";
-import { Stage } from "./harness.ts";
+import { CoreHarness } from "./harness.ts";
 
 /**
  * A script is a text that a reader can follow: a command on a line of its own, beneath it, indented, everything that
@@ -8,7 +8,7 @@ import { Stage } from "./harness.ts";
  */
 export function runScript(path: string): { readonly expected: string; readonly actual: string } {
   const expected = readFileSync(path, "utf8");
-  const stage = new Stage();
+  const harness = new CoreHarness();
   const actual: string[] = [];
   for (const line of expected.trimEnd().split("\n")) {
     if (line.startsWith("  ")) continue;
@@ -17,11 +17,11 @@ export function runScript(path: string): { readonly expected: string; readonly a
     if (command === "") continue;
     const quiet = command.startsWith("quietly ");
     try {
-      const came = stage.perform(command.replace(/^quietly /, ""));
+      const came = harness.perform(command.replace(/^quietly /, ""));
       if (!quiet) actual.push(...came.map((what) => `  ${what}`));
     } catch (error) {
       // Among what came: the difference shows where the script ended, and why.
-      actual.push(...stage.log.map((what) => `  ${what}`), `  ${String(error)}`);
+      actual.push(...harness.log.map((what) => `  ${what}`), `  ${String(error)}`);
       break;
     }
   }

@@ -1,8 +1,8 @@
 import type { Command } from "../../../../shared/node/state-machine/command.ts";
-import { UNLISTED_SCHEMA } from "../../../../shared/storage/entry.ts";
+import { SESSION_SCHEMA } from "../../../../shared/storage/entry.ts";
 import type { SessionCommand, SessionTerms } from "../../../../shared/store/locks/session-command.ts";
 import { encodeSessionCommand } from "../../../../shared/store/locks/session-command.ts";
-import type { Step, Verb } from "../../../../shared/store/locks/transaction.ts";
+import type { TransactionStep, Verb } from "../../../../shared/store/locks/transaction.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../../../shared/store/locks/transaction.ts";
 import { utf8 } from "../text.ts";
 
@@ -12,7 +12,7 @@ export const ONE: string = sessionId(1);
 export const TWO: string = sessionId(2);
 
 function unlisted(command: SessionCommand): Command {
-  return { schema: UNLISTED_SCHEMA, bytes: encodeSessionCommand(command) };
+  return { schema: SESSION_SCHEMA, bytes: encodeSessionCommand(command) };
 }
 
 export function create(id: string, terms: Partial<SessionTerms> = {}): Command {
@@ -26,11 +26,11 @@ export function create(id: string, terms: Partial<SessionTerms> = {}): Command {
 export const destroy = (id: string): Command => unlisted({ type: "destroy", id });
 export const expire = (...timers: string[]): Command => unlisted({ type: "expire", timers });
 
-export function step(verb: Verb, key: string, rest: Partial<Step> = {}): Step {
+export function step(verb: Verb, key: string, rest: Partial<TransactionStep> = {}): TransactionStep {
   return { verb, key, value: utf8("v"), flags: 0, index: 0, session: "", ...rest };
 }
 
-export function transaction(...steps: Step[]): Command {
+export function transaction(...steps: TransactionStep[]): Command {
   return { schema: TRANSACTION_SCHEMA, bytes: encodeTransaction(steps) };
 }
 

@@ -5,7 +5,7 @@ import { LEVEL_WITH_LOCKS } from "../../../../shared/raft/level.ts";
 import { writeMeta } from "../../../../shared/storage/meta.ts";
 import { SCHEMA_VERSION } from "../../../../shared/storage/schema.ts";
 import { delayTimer } from "../../../../shared/store/locks/session-timers.ts";
-import type { Step, TransactionResult } from "../../../../shared/store/locks/transaction.ts";
+import type { TransactionStep, TransactionResult } from "../../../../shared/store/locks/transaction.ts";
 import { VERBS } from "../../../../shared/store/locks/transaction.ts";
 import { Random } from "../../../../sim/random.ts";
 import { seeds } from "../../../support/seed.ts";
@@ -19,7 +19,7 @@ const SEEDS = Number(process.env.LOCK_SEEDS ?? 8);
 const KEYS = ["a", "a/1", "a/2", "a/2/x", "a/\0", "b/1", "b/é", "c"];
 const PREFIXES = ["", "a/", "a/2", "b/", "c", "d"];
 
-function anyStep(random: Random, model: LockModel): Step {
+function anyStep(random: Random, model: LockModel): TransactionStep {
   const verb = random.pick(random.chance(0.5) ? VERBS : (["lock", "set"] as const));
   const key = random.pick(verb.endsWith("tree") ? PREFIXES : KEYS);
   const { modifyRevision, session } = model.get(key);

@@ -1,5 +1,5 @@
 import type { SessionTerms } from "../../../../shared/store/locks/session-command.ts";
-import type { Step } from "../../../../shared/store/locks/transaction.ts";
+import type { TransactionStep } from "../../../../shared/store/locks/transaction.ts";
 import type { StoredKey } from "../../../../shared/store/stored-key.ts";
 import { text } from "../text.ts";
 
@@ -59,7 +59,11 @@ export class LockModel {
     for (const [key, session] of this.delayed) if (session === id) this.delayed.delete(key);
   }
 
-  transact(steps: readonly Step[]): { rows: Row[]; refused: number[]; token?: number | undefined } {
+  transact(steps: readonly TransactionStep[]): {
+    rows: Row[];
+    refused: number[];
+    token?: number | undefined;
+  } {
     const before = [new Map(this.#keys), new Map(this.#tokens)] as const;
     const rows: Row[] = [];
     const refused: number[] = [];
@@ -73,10 +77,10 @@ export class LockModel {
     return { rows: [], refused };
   }
 
-  #allows({ verb, key, index, session }: Step): boolean {
+  #allows({ verb, key, index, session }: TransactionStep): boolean {
     const { modifyRevision, session: holder } = this.get(key);
     const isThere = this.#keys.has(key);
-    const conditions: Partial<Record<Step["verb"], boolean>> = {
+    const conditions: Partial<Record<TransactionStep["verb"], boolean>> = {
       cas: index === modifyRevision,
       lock: this.sessions.has(session) && !this.delayed.has(key) && ["", session].includes(holder),
       unlock: holder === session,
@@ -89,7 +93,7 @@ export class LockModel {
     return conditions[verb] ?? true;
   }
 
-  #carryOut(step: Step): Row[] {
+  #carryOut(step: TransactionStep): Row[] {
     const { verb, key } = step;
     const found = verb.endsWith("tree") ? this.under(key) : [this.get(key)];
     if (verb.startsWith("get")) return found;
@@ -98,7 +102,7 @@ export class LockModel {
     return this.#keys.has(key) ? [{ ...this.get(key), value: "" }] : [];
   }
 
-  #put({ verb, key, session, value, flags, exactFlags }: Step): void {
+  #put({ verb, key, session, value, flags, exactFlags }: TransactionStep): void {
     const content = { value: text(value), flags: exactFlags ?? String(flags) };
     const before = this.get(key);
     if (verb === "unlock") this.#change(key, { ...content, session: "" });

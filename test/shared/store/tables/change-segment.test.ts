@@ -1,19 +1,19 @@
 import { expect, test } from "vitest";
-import type { Change } from "../../../../shared/store/key-state.ts";
+import type { KeyChange } from "../../../../shared/store/key-state.ts";
 import { readSegment, SegmentWriter } from "../../../../shared/store/tables/change-segment.ts";
 import { utf8 } from "../support.ts";
 
 const LARGEST = 2 ** 53 - 1;
 
-function change(key: string, revision: number, numbers: Partial<Change> = {}): Change {
+function change(key: string, revision: number, numbers: Partial<KeyChange> = {}): KeyChange {
   const first = { previousRevision: 0, version: 1, valueOffset: 0, valueLength: 0, createRevision: revision };
   return { key, keyBytes: utf8(key), revision, flags: 0, extra: null, ...first, ...numbers };
 }
 
 test("the largest change has room in a segment that is full but for one byte", () => {
   const writer = new SegmentWriter();
-  const written: Change[] = [];
-  const add = (next: Change): void => {
+  const written: KeyChange[] = [];
+  const add = (next: KeyChange): void => {
     expect(writer.isFull).toBe(false);
     writer.add({ ...next, keys: next.keyBytes, keyOffset: 0, keyLength: next.keyBytes.length });
     written.push(next);

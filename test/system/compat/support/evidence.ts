@@ -3,14 +3,18 @@ import type { Verdict } from "../../../../shared/recording/verdict.ts";
 import type { Cluster } from "../../../support/process/cluster.ts";
 import { call } from "../../../support/process/http.ts";
 import type { LabNode } from "../../../support/process/node.ts";
-import type { Lab } from "../../../support/process/sandbox-test.ts";
+import type { Sandbox } from "../../../support/process/sandbox-test.ts";
 import type { Writers } from "../../../support/process/writers.ts";
 
 /**
  * After any course of events: no acknowledged write is lost, all nodes answer with equal data, and what they recorded
  * keeps to Raft's rules.
  */
-export async function expectSound(lab: Lab, cluster: Cluster<LabNode>, writers: Writers): Promise<void> {
+export async function expectSound(
+  sandbox: Sandbox,
+  cluster: Cluster<LabNode>,
+  writers: Writers,
+): Promise<void> {
   await writers.stop();
   await writers.expectNothingLost();
   const lists = await Promise.all(
@@ -19,7 +23,7 @@ export async function expectSound(lab: Lab, cluster: Cluster<LabNode>, writers: 
   expect(JSON.parse(lists[0]!).length).toBeGreaterThanOrEqual(writers.acknowledged.length);
   expect(new Set(lists).size, "different lists of all keys").toBe(1);
 
-  const verify = lab.raftLite("verify", ["verify", ".raft-lite", "--json"]);
+  const verify = sandbox.raftLite("verify", ["verify", ".raft-lite", "--json"]);
   await verify.ended();
   expect((JSON.parse(verify.stdout) as Verdict).findings).toEqual([]);
 }

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../../../../sim/random.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { DEFAULT_TIMING } from "../../../support/process/timings.ts";
 import { Faults } from "../../../verification/histories/faults.ts";
-import type { Stage } from "../../../verification/histories/harness.ts";
+import type { HistoryHarness } from "../../../verification/histories/harness.ts";
 import type { Runs } from "../../../verification/histories/runs.ts";
 import type { ReleasedNode } from "./mixed-cluster.ts";
 import { mixedCluster } from "./mixed-cluster.ts";
@@ -13,9 +13,17 @@ import { PRESENT, unpackRelease } from "./release.ts";
  * Three processes that are killed, stopped for a while, and upgraded or taken back to the first release. Node A stays
  * with the first release, so that the cluster's level does not rise and the others can go back.
  */
-export async function releasesStage(lab: Lab, random: Random, runs: Runs): Promise<Stage<ReleasedNode>> {
-  const first = unpackRelease(lab, "first");
-  const cluster = await mixedCluster(lab, [first, PRESENT, random.pick([first, PRESENT])], DEFAULT_TIMING);
+export async function releasesStage(
+  sandbox: Sandbox,
+  random: Random,
+  runs: Runs,
+): Promise<HistoryHarness<ReleasedNode>> {
+  const first = unpackRelease(sandbox, "first");
+  const cluster = await mixedCluster(
+    sandbox,
+    [first, PRESENT, random.pick([first, PRESENT])],
+    DEFAULT_TIMING,
+  );
   const restart = async (node: ReleasedNode, forMs: number) => {
     await node.kill();
     await sleep(forMs);

@@ -3,7 +3,7 @@ import { Cluster } from "../../../support/process/cluster.ts";
 import type { Launcher, NodeSpec } from "../../../support/process/node.ts";
 import { LabNode } from "../../../support/process/node.ts";
 import type { Running, RunOptions } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { PINNED_NODE } from "../../../support/process/sandbox.ts";
 import type { Writers } from "../../../support/process/writers.ts";
 import type { Release } from "./release.ts";
@@ -11,7 +11,7 @@ import { compileCacheOf } from "./release.ts";
 
 /** `raft-lite …` of that release. */
 export function runRelease(
-  lab: Lab,
+  sandbox: Sandbox,
   { name: release, folder }: Release,
   name: string,
   args: readonly string[],
@@ -20,23 +20,23 @@ export function runRelease(
   const env =
     release === "present" ? process.env : { ...process.env, NODE_COMPILE_CACHE: compileCacheOf(folder) };
   const words = [join(folder, "bin/raft-lite.js"), ...args];
-  return lab.run(`${name}, ${release} release`, PINNED_NODE, words, { env, ...options });
+  return sandbox.run(`${name}, ${release} release`, PINNED_NODE, words, { env, ...options });
 }
 
 /** What is installed on one machine: the next start runs it. */
 class Installation implements Launcher {
   readonly directory: string;
   release: Release;
-  readonly #lab: Lab;
+  readonly #sandbox: Sandbox;
 
-  constructor(lab: Lab, release: Release) {
-    this.#lab = lab;
-    this.directory = lab.directory;
+  constructor(sandbox: Sandbox, release: Release) {
+    this.#sandbox = sandbox;
+    this.directory = sandbox.directory;
     this.release = release;
   }
 
   raftLite(name: string, args: readonly string[], options: Partial<RunOptions> = {}): Running {
-    return runRelease(this.#lab, this.release, name, args, options);
+    return runRelease(this.#sandbox, this.release, name, args, options);
   }
 }
 
@@ -44,8 +44,8 @@ class Installation implements Launcher {
 export class ReleasedNode extends LabNode {
   readonly #installation: Installation;
 
-  constructor(lab: Lab, release: Release, spec: NodeSpec) {
-    const installation = new Installation(lab, release);
+  constructor(sandbox: Sandbox, release: Release, spec: NodeSpec) {
+    const installation = new Installation(sandbox, release);
     super(installation, spec);
     this.#installation = installation;
   }
@@ -70,16 +70,16 @@ export class ReleasedNode extends LabNode {
 
 /** Nodes A, B, C, … that list each other, one for each of `releases`. */
 export async function mixedCluster(
-  lab: Lab,
+  sandbox: Sandbox,
   releases: readonly Release[],
   flags: readonly string[] = [],
 ): Promise<Cluster<ReleasedNode>> {
-  const ports = await lab.ports(releases.length);
+  const ports = await sandbox.ports(releases.length);
   const nodes = releases.map((release, at) => {
     const peers = ports.filter((port) => port !== ports[at]).map((port) => `http://127.0.0.1:${port}`);
     const id = String.fromCharCode("A".charCodeAt(0) + at);
     const words = [...(peers.length === 0 ? [] : ["--peers", peers.join(",")]), ...flags];
-    return new ReleasedNode(lab, release, { id, port: ports[at]!, words });
+    return new ReleasedNode(sandbox, release, { id, port: ports[at]!, words });
   });
   return new Cluster(nodes);
 }

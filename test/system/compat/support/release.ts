@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 
 /** The last state of the project whose nodes know no cluster level. Its clusters and its data must go on working. */
@@ -32,8 +32,12 @@ function findProblem(): string | null {
 }
 
 /** Puts a release's sources into the lab's directory, with the dependencies of this checkout. */
-export function unpackRelease(lab: Lab, name: keyof typeof COMMITS, folderName = `${name}-release`): Release {
-  const folder = lab.folder(folderName);
+export function unpackRelease(
+  sandbox: Sandbox,
+  name: keyof typeof COMMITS,
+  folderName = `${name}-release`,
+): Release {
+  const folder = sandbox.folder(folderName);
   unpackCommit(COMMITS[name], folder);
   mkdirSync(compileCacheOf(folder));
   return { name, folder };

@@ -4,7 +4,7 @@ import type { Cluster } from "../../../support/process/cluster.ts";
 import { findTool } from "../../../support/process/find-tool.ts";
 import type { StartCluster } from "../../../support/process/hosts.ts";
 import type { Running } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 import type { TestNode } from "../../../support/process/test-node.ts";
 
@@ -18,8 +18,8 @@ export interface Store {
   readonly address: string;
 }
 
-export async function openStore(lab: Lab, start: StartCluster, ids: string): Promise<Store> {
-  const cluster = await start(lab, ids);
+export async function openStore(sandbox: Sandbox, start: StartCluster, ids: string): Promise<Store> {
+  const cluster = await start(sandbox, ids);
   const leader = await cluster.leader();
   const node = cluster.others(leader)[0] ?? leader;
   return { cluster, node, address: new URL(node.url).host };
@@ -40,13 +40,13 @@ export function isMissing(name: string): boolean {
 /** A program of the PATH, in a folder of its own. It has none of the user's settings, and checks for no updates. */
 export class Program {
   readonly folder: string;
-  readonly #lab: Lab;
+  readonly #sandbox: Sandbox;
   readonly #name: string;
   readonly #env: NodeJS.ProcessEnv;
 
-  constructor(lab: Lab, name: string, { address }: Store) {
-    this.folder = lab.folder(name);
-    this.#lab = lab;
+  constructor(sandbox: Sandbox, name: string, { address }: Store) {
+    this.folder = sandbox.folder(name);
+    this.#sandbox = sandbox;
     this.#name = name;
     this.#env = {
       PATH: process.env.PATH,
@@ -61,7 +61,7 @@ export class Program {
   }
 
   start(...words: string[]): Running {
-    return this.#lab.run(this.#name, this.#name, words, { cwd: this.folder, env: this.#env });
+    return this.#sandbox.run(this.#name, this.#name, words, { cwd: this.folder, env: this.#env });
   }
 
   /** Its output. Rejects unless it ends with exit code 0. */

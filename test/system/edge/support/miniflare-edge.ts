@@ -1,6 +1,6 @@
 import type { Miniflare } from "miniflare";
 import { Cluster } from "../../../support/process/cluster.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../../support/process/timings.ts";
 import { bundle, compatibility } from "./bundle.ts";
 import type { EdgeHost } from "./edge-node.ts";
@@ -57,9 +57,9 @@ export class MiniflareEdge implements EdgeHost {
   }
 
   /** A Worker that runs. Its objects begin to live at their first call. */
-  static async open(lab: Lab, options: Partial<EdgeOptions> = {}): Promise<MiniflareEdge> {
-    const [port] = await lab.ports(1);
-    const edge = new MiniflareEdge(port!, lab.folder(`edge-${port}`), {
+  static async open(sandbox: Sandbox, options: Partial<EdgeOptions> = {}): Promise<MiniflareEdge> {
+    const [port] = await sandbox.ports(1);
+    const edge = new MiniflareEdge(port!, sandbox.folder(`edge-${port}`), {
       entry: options.entry ?? "worker/main.ts",
       knowsUrl: options.knowsUrl ?? false,
       path: options.path ?? "",
@@ -71,8 +71,8 @@ export class MiniflareEdge implements EdgeHost {
       isCalm: options.isCalm ?? false,
       vars: { RAFT_NODES: "A=do,B=do,C=do", ...(options.isCalm ? {} : TEST_VARS), ...options.vars },
     });
-    lab.witness(() => `--- Worker at ${edge.url}\n${edge.lines.join("\n")}`);
-    lab.atEnd(() => edge.stop());
+    sandbox.witness(() => `--- Worker at ${edge.url}\n${edge.lines.join("\n")}`);
+    sandbox.atEnd(() => edge.stop());
     await edge.start();
     return edge;
   }

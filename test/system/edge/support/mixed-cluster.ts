@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { Cluster } from "../../../support/process/cluster.ts";
 import type { LabNode } from "../../../support/process/node.ts";
 import type { TcpProxy } from "../../../support/process/proxy.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import type { TestNode } from "../../../support/process/test-node.ts";
 import { EdgeNode } from "./edge-node.ts";
 import { MiniflareEdge } from "./miniflare-edge.ts";
@@ -48,26 +48,26 @@ export class MixedCluster {
   }
 
   /** The Worker runs and the processes have been started. */
-  static async open(lab: Lab, options: MixedOptions): Promise<MixedCluster> {
+  static async open(sandbox: Sandbox, options: MixedOptions): Promise<MixedCluster> {
     const { objects, processes, wired = false, words = [] } = options;
     const wires: Wired[] = [];
     /** The URL under which one of those at the ends reaches `port`. */
     const wire = async (port: number, ends: string): Promise<string> => {
       if (!wired) return `http://127.0.0.1:${port}`;
-      const proxy = await lab.proxy(port);
+      const proxy = await sandbox.proxy(port);
       wires.push({ proxy, ends });
       return proxy.url;
     };
-    const ports = await lab.ports(processes.length);
+    const ports = await sandbox.ports(processes.length);
     const portOf = (id: string) => ports[processes.indexOf(id)]!;
     const members = [...objects].map((id) => `${id}=do`);
     for (const id of processes) members.push(`${id}=${await wire(portOf(id), id + objects)}`);
-    const edge = await MiniflareEdge.open(lab, {
+    const edge = await MiniflareEdge.open(sandbox, {
       vars: { ...options.vars, RAFT_NODES: members.join(","), RAFT_SECRET: SECRET },
       knowsUrl: true,
       ...(options.entry !== undefined && { entry: options.entry }),
     });
-    const secretFile = join(lab.directory, "secret");
+    const secretFile = join(sandbox.directory, "secret");
     writeFileSync(secretFile, SECRET);
     const nodes: LabNode[] = [];
     for (const id of processes) {
@@ -77,7 +77,7 @@ export class MixedCluster {
         if (other !== id) peers.push(`${other}=${await wire(portOf(other), id + other)}`);
       }
       const own = ["--peers", peers.join(","), "--secret-file", secretFile, ...words];
-      nodes.push(lab.node({ id, port: portOf(id), words: own }));
+      nodes.push(sandbox.node({ id, port: portOf(id), words: own }));
     }
     for (const node of nodes) node.start();
     return new MixedCluster(edge, nodes, wires);

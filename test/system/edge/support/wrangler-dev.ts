@@ -1,6 +1,6 @@
 import { Cluster } from "../../../support/process/cluster.ts";
 import type { Running } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
 import type { EdgeHost } from "./edge-node.ts";
 import { EdgeNode } from "./edge-node.ts";
@@ -12,21 +12,21 @@ const READY_WITHIN_MS = 20_000;
 export class WranglerDev implements EdgeHost {
   readonly url: string;
   readonly cluster: Cluster<EdgeNode>;
-  readonly #lab: Lab;
+  readonly #sandbox: Sandbox;
   readonly #words: readonly string[];
   readonly #runs: Running[] = [];
 
-  private constructor(lab: Lab, port: number, words: readonly string[]) {
+  private constructor(sandbox: Sandbox, port: number, words: readonly string[]) {
     this.url = `http://127.0.0.1:${port}`;
-    this.#lab = lab;
-    this.#words = ["--port", String(port), "--persist-to", lab.folder(`dev-${port}`), ...words];
+    this.#sandbox = sandbox;
+    this.#words = ["--port", String(port), "--persist-to", sandbox.folder(`dev-${port}`), ...words];
     this.cluster = new Cluster(["A", "B", "C"].map((id) => new EdgeNode(this, id)));
   }
 
   /** `words` go to wrangler. Fails when it is not ready in time. */
-  static async open(lab: Lab, words: readonly string[] = []): Promise<WranglerDev> {
-    const [port] = await lab.ports(1);
-    const dev = new WranglerDev(lab, port!, words);
+  static async open(sandbox: Sandbox, words: readonly string[] = []): Promise<WranglerDev> {
+    const [port] = await sandbox.ports(1);
+    const dev = new WranglerDev(sandbox, port!, words);
     await dev.#start();
     return dev;
   }
@@ -52,7 +52,7 @@ export class WranglerDev implements EdgeHost {
 
   async #start(): Promise<void> {
     const args = ["scripts/dev.ts", ...this.#words];
-    const run = this.#lab.run("npm run dev", PINNED_NODE, args, { cwd: CHECKOUT });
+    const run = this.#sandbox.run("npm run dev", PINNED_NODE, args, { cwd: CHECKOUT });
     this.#runs.push(run);
     await run.line(/^Nodes: .*\/A /, READY_WITHIN_MS);
   }

@@ -3,15 +3,15 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } fr
 import { dirname, join } from "node:path";
 import { bundleKey } from "../../../../cli/ec2/names.ts";
 import type { BundleSource } from "../../../../cli/ec2/user-data.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 
 /** What AWS has for an instance, as files that the hosts' stand-ins for its tools read. */
 export class Cloud {
   readonly directory: string;
   readonly #bucket: string;
 
-  constructor(lab: Lab, bucket: string) {
-    this.directory = lab.folder("cloud");
+  constructor(sandbox: Sandbox, bucket: string) {
+    this.directory = sandbox.folder("cloud");
     this.#bucket = bucket;
     for (const tool of ["aws", "dnf"]) cpSync(join(import.meta.dirname, tool), join(this.directory, tool));
   }

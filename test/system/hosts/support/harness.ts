@@ -5,7 +5,7 @@ import { CLIENT_PORT, PEER_PORT } from "../../../../cli/ec2/names.ts";
 import type { BundleSource } from "../../../../cli/ec2/user-data.ts";
 import { userData } from "../../../../cli/ec2/user-data.ts";
 import { Cluster } from "../../../support/process/cluster.ts";
-import { CHECKOUT, Lab } from "../../../support/process/sandbox.ts";
+import { CHECKOUT, Sandbox } from "../../../support/process/sandbox.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../../support/process/timings.ts";
 import { Cloud } from "./cloud.ts";
 import type { Outcome } from "./host.ts";
@@ -30,8 +30,8 @@ function longTimeoutDropIn(): string {
 }
 
 /** Three nodes' places in a network, and what the cloud has for the machines that are going to stand there. */
-export class Stage {
-  readonly lab: Lab;
+export class HostsHarness {
+  readonly sandbox: Sandbox;
   readonly vpc: Vpc;
   readonly cloud: Cloud;
   readonly bundle: BundleSource;
@@ -42,10 +42,10 @@ export class Stage {
   #volumes = 0;
 
   private constructor(
-    parts: Pick<Stage, "lab" | "vpc" | "cloud" | "bundle" | "cluster" | "newcomer">,
+    parts: Pick<HostsHarness, "sandbox" | "vpc" | "cloud" | "bundle" | "cluster" | "newcomer">,
     interfaces: Map<string, NetworkInterface>,
   ) {
-    this.lab = parts.lab;
+    this.sandbox = parts.sandbox;
     this.vpc = parts.vpc;
     this.cloud = parts.cloud;
     this.bundle = parts.bundle;
@@ -54,11 +54,11 @@ export class Stage {
     this.#interfaces = interfaces;
   }
 
-  static async set(): Promise<Stage> {
-    const lab = new Lab();
+  static async set(): Promise<HostsHarness> {
+    const sandbox = new Sandbox();
     try {
-      const vpc = await Vpc.open(lab);
-      const cloud = new Cloud(lab, "raft-lite-lab-123456789012-us-east-1");
+      const vpc = await Vpc.open(sandbox);
+      const cloud = new Cloud(sandbox, "raft-lite-lab-123456789012-us-east-1");
       cloud.setParameter(SECRET_PARAMETER, SECRET);
       const bundle = cloud.upload((await loadBundle()).bytes);
       const interfaces = new Map<string, NetworkInterface>();
@@ -85,12 +85,15 @@ export class Stage {
           bundle,
           secretParameter: SECRET_PARAMETER,
         };
-        nodes.push(new HostNode(lab, launch, await vpc.door(ADDRESSES[id], CLIENT_PORT)));
+        nodes.push(new HostNode(sandbox, launch, await vpc.door(ADDRESSES[id], CLIENT_PORT)));
       }
       const newcomer = nodes.pop()!;
-      return new Stage({ lab, vpc, cloud, bundle, cluster: new Cluster(nodes), newcomer }, interfaces);
+      return new HostsHarness(
+        { sandbox, vpc, cloud, bundle, cluster: new Cluster(nodes), newcomer },
+        interfaces,
+      );
     } catch (error) {
-      await lab.dispose();
+      await sandbox.dispose();
       throw error;
     }
   }
@@ -100,12 +103,12 @@ export class Stage {
   }
 
   createVolume(): Promise<Volume> {
-    return Volume.create(this.lab, `vol-${String(this.#volumes++).padStart(17, "0")}`);
+    return Volume.create(this.sandbox, `vol-${String(this.#volumes++).padStart(17, "0")}`);
   }
 
   /** A fresh machine at a node's place, with nothing on it. */
   async boot(node: HostNode): Promise<Host> {
-    return Host.boot(this.lab, node.id, this.networkOf(node), this.cloud);
+    return Host.boot(this.sandbox, node.id, this.networkOf(node), this.cloud);
   }
 
   userData(node: HostNode, volume: Volume, more: Partial<Launch> = {}): string {

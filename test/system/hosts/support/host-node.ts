@@ -1,6 +1,6 @@
 import type { NodeLaunch } from "../../../../cli/ec2/user-data.ts";
 import type { Running } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { TestNode } from "../../../support/process/test-node.ts";
 import { until } from "../../../support/process/until.ts";
 import type { Host } from "./host.ts";
@@ -11,15 +11,15 @@ export type Launch = Omit<NodeLaunch, "volumeId">;
 /** A node as a service of a host, over all the hosts that it has had. */
 export class HostNode extends TestNode {
   readonly launch: Launch;
-  readonly #lab: Lab;
+  readonly #sandbox: Sandbox;
   #host: Host | null = null;
   #running = false;
   readonly #journals: Running[] = [];
 
-  constructor(lab: Lab, launch: Launch, url: string) {
+  constructor(sandbox: Sandbox, launch: Launch, url: string) {
     super(launch.id, url);
     this.launch = launch;
-    this.#lab = lab;
+    this.#sandbox = sandbox;
   }
 
   /** It is on this host from now on. */
@@ -27,7 +27,7 @@ export class HostNode extends TestNode {
     this.#host = host;
     this.#running = true;
     const words = ["journalctl", "--follow", "--lines", "all", "--output", "cat", "--unit", "raft-lite"];
-    this.#journals.push(host.spawn(this.#lab, `journal of ${this.id}`, ...words));
+    this.#journals.push(host.spawn(this.#sandbox, `journal of ${this.id}`, ...words));
   }
 
   get host(): Host {

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { parse } from "yaml";
 import type { CloudConfig } from "../../../cli/ec2/support/launch.ts";
 import type { Running } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { PINNED_NODE } from "../../../support/process/sandbox.ts";
 import { until } from "../../../support/process/until.ts";
 import type { Cloud } from "./cloud.ts";
@@ -36,12 +36,17 @@ export class Host {
     this.#pid = pid;
   }
 
-  static async boot(lab: Lab, name: string, networkInterface: NetworkInterface, cloud: Cloud): Promise<Host> {
-    const place = mkdtempSync(join(lab.directory, `${name}-`));
+  static async boot(
+    sandbox: Sandbox,
+    name: string,
+    networkInterface: NetworkInterface,
+    cloud: Cloud,
+  ): Promise<Host> {
+    const place = mkdtempSync(join(sandbox.directory, `${name}-`));
     const unique = place.replaceAll("/", "-").replace(/^-/, "");
     const words = [join(import.meta.dirname, "enter-host"), unique, place, PINNED_NODE, cloud.directory];
     const process = networkInterface.spawn(`host ${name}`, words[0]!, words.slice(1));
-    lab.atEnd(async () => {
+    sandbox.atEnd(async () => {
       await process.ended();
       await removeGroups(unique);
     });
@@ -88,8 +93,8 @@ export class Host {
   }
 
   /** A process that goes on. */
-  spawn(lab: Lab, name: string, ...command: string[]): Running {
-    return lab.run(name, "nsenter", [...this.#enter, ...command]);
+  spawn(sandbox: Sandbox, name: string, ...command: string[]): Running {
+    return sandbox.run(name, "nsenter", [...this.#enter, ...command]);
   }
 
   read(path: string): string {

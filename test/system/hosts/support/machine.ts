@@ -2,7 +2,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import type { Running } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT, PINNED_NODE } from "../../../support/process/sandbox.ts";
 import type { NetworkInterface } from "./vpc.ts";
 
@@ -32,17 +32,17 @@ export class Machine {
   readonly directory: string;
   /** Every start of a node here. */
   readonly starts: StartedNode[] = [];
-  readonly #lab: Lab;
+  readonly #sandbox: Sandbox;
   readonly #network: NetworkInterface;
 
   /** `hosts`: the lines of its /etc/hosts. */
-  constructor(lab: Lab, network: NetworkInterface, hosts: readonly string[]) {
-    this.#lab = lab;
+  constructor(sandbox: Sandbox, network: NetworkInterface, hosts: readonly string[]) {
+    this.#sandbox = sandbox;
     this.#network = network;
     this.address = network.address;
-    this.directory = lab.folder(network.address);
+    this.directory = sandbox.folder(network.address);
     writeFileSync(join(this.directory, ".hosts"), ["127.0.0.1 localhost", ...hosts, ""].join("\n"));
-    const programs = lab.folder(join(network.address, ".bin"));
+    const programs = sandbox.folder(join(network.address, ".bin"));
     for (const [name, script] of Object.entries(PROGRAMS))
       writeFileSync(join(programs, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
   }
@@ -57,7 +57,7 @@ export class Machine {
     const prepare = 'mount --bind .hosts /etc/hosts && exec bash -e -o pipefail -c "$0"';
     const words = [...enter, "unshare", "--mount", "sh", "-c", prepare, script];
     const env = { PATH: `${join(this.directory, ".bin")}:${process.env.PATH}`, HOME: this.directory };
-    return this.#lab.run(this.address, program!, words, { cwd: this.directory, env });
+    return this.#sandbox.run(this.address, program!, words, { cwd: this.directory, env });
   }
 
   /** Runs a script that must succeed, and returns its standard output. */

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import type { MemberStatus } from "../../../../shared/node/api.ts";
 import type { Running } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import type { Status } from "../../../support/process/test-node.ts";
 import { until } from "../../../support/process/until.ts";
 import type { StartedNode } from "./machine.ts";
@@ -35,13 +35,13 @@ export class Site {
     this.#adapt = adapt;
   }
 
-  static async open(lab: Lab, adapt: Adaptation): Promise<Site> {
-    const vpc = await Vpc.open(lab, "10.0.0.10");
+  static async open(sandbox: Sandbox, adapt: Adaptation): Promise<Site> {
+    const vpc = await Vpc.open(sandbox, "10.0.0.10");
     const hosts = Object.entries(NAMES).map((entry) => entry.join(" "));
     const machines = [];
     for (const [address, name] of Object.entries(NAMES))
-      machines.push(new Machine(lab, await vpc.attach(name, address), hosts));
-    return new Site(machines, new Machine(lab, vpc.client, hosts), adapt);
+      machines.push(new Machine(sandbox, await vpc.attach(name, address), hosts));
+    return new Site(machines, new Machine(sandbox, vpc.client, hosts), adapt);
   }
 
   get nodes(): StartedNode[] {

@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { closeSync, openSync, readFileSync, statSync, truncateSync, writeFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { run } from "./vpc.ts";
 
 const SIZE_BYTES = 64 << 20;
@@ -17,12 +17,12 @@ export class Volume {
     this.#device = device;
   }
 
-  static async create(lab: Lab, id: string): Promise<Volume> {
-    const file = join(lab.directory, id);
+  static async create(sandbox: Sandbox, id: string): Promise<Volume> {
+    const file = join(sandbox.directory, id);
     writeFileSync(file, "");
     truncateSync(file, SIZE_BYTES);
     const device = (await run("losetup", "--find", "--show", file)).trim();
-    lab.atEnd(() => spawnSync("losetup", ["--detach", device]));
+    sandbox.atEnd(() => spawnSync("losetup", ["--detach", device]));
     return new Volume(id, device);
   }
 

@@ -5,7 +5,7 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Running } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { PINNED_NODE } from "../../../support/process/sandbox.ts";
 import { until } from "../../../support/process/until.ts";
 
@@ -22,25 +22,25 @@ const CLIENT_ADDRESS = "172.31.31.10";
 
 /** A network of hosts with addresses that no machine outside of it has, and one client in it. */
 export class Vpc {
-  readonly #lab: Lab;
+  readonly #sandbox: Sandbox;
   readonly #switch: Running;
   #client!: NetworkInterface;
   #gate = "";
   #count = 0;
 
-  private constructor(lab: Lab) {
-    this.#lab = lab;
-    this.#switch = namespace(lab, "switch");
+  private constructor(sandbox: Sandbox) {
+    this.#sandbox = sandbox;
+    this.#switch = namespace(sandbox, "switch");
   }
 
   /** The hosts' addresses must be in the client's network. */
-  static async open(lab: Lab, clientAddress = CLIENT_ADDRESS): Promise<Vpc> {
-    const vpc = new Vpc(lab);
+  static async open(sandbox: Sandbox, clientAddress = CLIENT_ADDRESS): Promise<Vpc> {
+    const vpc = new Vpc(sandbox);
     await isApart(vpc.#switch);
     await vpc.#onSwitch("link", "add", "br0", "type", "bridge");
     await vpc.#onSwitch("link", "set", "br0", "up");
     vpc.#client = await vpc.attach("client", clientAddress);
-    vpc.#gate = join(mkdtempSync(join(lab.directory, "gate-")), "socket");
+    vpc.#gate = join(mkdtempSync(join(sandbox.directory, "gate-")), "socket");
     const gate = vpc.#client.spawn("gate", PINNED_NODE, [join(import.meta.dirname, "gate.ts"), vpc.#gate]);
     await gate.line("open");
     return vpc;
@@ -48,7 +48,7 @@ export class Vpc {
 
   /** A network interface with an address that stays, in a namespace that outlives the machines it is given to. */
   async attach(name: string, address: string): Promise<NetworkInterface> {
-    const holder = namespace(this.#lab, `network of ${name}`);
+    const holder = namespace(this.#sandbox, `network of ${name}`);
     await isApart(holder);
     const port = `port${this.#count++}`;
     await this.#onSwitch(
@@ -64,7 +64,7 @@ export class Vpc {
       String(holder.pid),
     );
     await this.#onSwitch("link", "set", port, "master", "br0", "up");
-    const networkInterface = new NetworkInterface(this.#lab, holder, address, (state) =>
+    const networkInterface = new NetworkInterface(this.#sandbox, holder, address, (state) =>
       this.#onSwitch("link", "set", port, state),
     );
     await networkInterface.run("ip", "addr", "add", `${address}/${PREFIX_BITS}`, "dev", "eth0");
@@ -81,7 +81,7 @@ export class Vpc {
   async door(address: string, port: number): Promise<string> {
     const server = createServer({ allowHalfOpen: true }, (near) => this.#pass(near, address, port));
     await listening(server);
-    this.#lab.atEnd(() => server.close());
+    this.#sandbox.atEnd(() => server.close());
     const at = server.address();
     if (at === null || typeof at === "string") throw new Error("no port");
     return `http://127.0.0.1:${at.port}`;
@@ -122,13 +122,18 @@ export class Vpc {
 
 export class NetworkInterface {
   readonly address: string;
-  readonly #lab: Lab;
+  readonly #sandbox: Sandbox;
   readonly #holder: Running;
   readonly #setLink: (state: "up" | "down") => Promise<void>;
 
-  constructor(lab: Lab, holder: Running, address: string, setLink: (state: "up" | "down") => Promise<void>) {
+  constructor(
+    sandbox: Sandbox,
+    holder: Running,
+    address: string,
+    setLink: (state: "up" | "down") => Promise<void>,
+  ) {
     this.address = address;
-    this.#lab = lab;
+    this.#sandbox = sandbox;
     this.#holder = holder;
     this.#setLink = setLink;
   }
@@ -145,7 +150,7 @@ export class NetworkInterface {
 
   spawn(name: string, command: string, args: readonly string[]): Running {
     const [program, ...words] = this.enter;
-    return this.#lab.run(name, program!, [...words, command, ...args]);
+    return this.#sandbox.run(name, program!, [...words, command, ...args]);
   }
 
   /** Pulls the plug at the switch: nothing comes and nothing goes, and neither side is told. */
@@ -189,8 +194,8 @@ export class NetworkInterface {
 }
 
 /** A network namespace, as long as the process lives that holds it: with the test it is gone. */
-function namespace(lab: Lab, name: string): Running {
-  return lab.run(name, "unshare", ["--net", "sleep", "infinity"]);
+function namespace(sandbox: Sandbox, name: string): Running {
+  return sandbox.run(name, "unshare", ["--net", "sleep", "infinity"]);
 }
 
 async function isApart({ pid }: Running): Promise<void> {

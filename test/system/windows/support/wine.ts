@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findTool } from "../../../support/process/find-tool.ts";
 import type { Running } from "../../../support/process/running.ts";
-import type { Lab } from "../../../support/process/sandbox.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 import { until } from "../../../support/process/until.ts";
 
@@ -49,7 +49,7 @@ export class Wine {
     rmSync(this.#prefix, { recursive: true, force: true, maxRetries: 5 });
   }
 
-  node(lab: Lab, args: readonly string[], variables: NodeJS.ProcessEnv = {}): WindowsRun {
+  node(sandbox: Sandbox, args: readonly string[], variables: NodeJS.ProcessEnv = {}): WindowsRun {
     // Under Wine, Node cannot use the pipes of a Unix process.
     const log = join(this.#prefix, `${++this.#runs}.log`);
     for (const file of [log, `${log}.in`]) writeFileSync(file, "");
@@ -60,20 +60,23 @@ export class Wine {
       join(NODE_DIRECTORY, "node.exe"),
       ...args,
     ];
-    const run = new WindowsRun(lab.run("wine", "sh", words, { env: { ...this.#env, ...variables } }), log);
-    lab.witness(() => `--- ${variables.TYPED ?? args.join(" ")}\n${run.output}`);
+    const run = new WindowsRun(
+      sandbox.run("wine", "sh", words, { env: { ...this.#env, ...variables } }),
+      log,
+    );
+    sandbox.witness(() => `--- ${variables.TYPED ?? args.join(" ")}\n${run.output}`);
     return run;
   }
 
-  raftLite(lab: Lab, ...args: string[]): WindowsRun {
-    return this.node(lab, [BIN, ...args]);
+  raftLite(sandbox: Sandbox, ...args: string[]): WindowsRun {
+    return this.node(sandbox, [BIN, ...args]);
   }
 
   /** A line as typed into cmd.exe. There is no npm here, so Node runs the program in place of npx. */
-  typed(lab: Lab, line: string): WindowsRun {
+  typed(sandbox: Sandbox, line: string): WindowsRun {
     const program =
       'process.exit(require("child_process").spawnSync(process.env.TYPED, { shell: true, stdio: "inherit" }).status)';
-    return this.node(lab, ["-e", program], { TYPED: line.replace("npx raft-lite", `node "${BIN}"`) });
+    return this.node(sandbox, ["-e", program], { TYPED: line.replace("npx raft-lite", `node "${BIN}"`) });
   }
 
   #tool(program: string, ...args: string[]): void {

@@ -2,7 +2,7 @@ import { deepEqual, equal, ok } from "node:assert/strict";
 import type { BackupContent } from "../../../../cli/backup/backup-file.ts";
 import { inspectBackup } from "../../../../cli/backup/backup-file.ts";
 import { isCount } from "../../../../shared/json.ts";
-import { FrameReader } from "../../../../shared/node/snapshots/frames.ts";
+import { SnapshotFrameReader } from "../../../../shared/node/snapshots/frames.ts";
 import { crc32c } from "../../../../shared/storage/crc32c.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../../shared/store/commands/operations.ts";
 import { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
@@ -67,7 +67,7 @@ export async function mendedBackups(seed: number): Promise<Check> {
     const changed = (isJson ? withOtherJson : mutate)(random, valid[at]!);
     const bytes = seal(random.chance(0.1) ? disorder(random, valid) : valid.with(at, changed));
     // As a node reads a snapshot.
-    const frames = unlessRefused(["snapshot-damaged"], () => [...new FrameReader().read(bytes)]);
+    const frames = unlessRefused(["snapshot-damaged"], () => [...new SnapshotFrameReader().read(bytes)]);
     const content = await inspect(chunks(random, bytes));
     if (random.chance(0.2)) deepEqual(await inspect([bytes]), content);
     if (typeof content === "string") return false;

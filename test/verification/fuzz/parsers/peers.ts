@@ -1,6 +1,6 @@
 import { deepEqual, equal, ok } from "node:assert/strict";
 import fc from "fast-check";
-import { encodeFrame, FrameReader } from "../../../../ec2-node/peers/peer-frames.ts";
+import { encodeFrame, PeerFrameReader } from "../../../../ec2-node/peers/peer-frames.ts";
 import type { ExchangeBody } from "../../../../shared/node/ports.ts";
 import type { ExchangeRequest } from "../../../../shared/node/wire/messages.ts";
 import { decodeRequest, encodeExchange } from "../../../../shared/node/wire/wire.ts";
@@ -80,7 +80,7 @@ export function peerFrames(random: Random): boolean {
 function readFrames(limit: number, parts: readonly Buffer[]): { frames: Frame[]; end: string } {
   const frames: Frame[] = [];
   const faults: string[] = [];
-  const reader = new FrameReader(limit, {
+  const reader = new PeerFrameReader(limit, {
     frame(status, body) {
       ok(faults.length === 0 && body.length <= limit, "no frame follows a fault, or is above the limit");
       frames.push([status, body]);

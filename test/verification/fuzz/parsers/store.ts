@@ -6,13 +6,13 @@ import { encodeOperations } from "../../../../shared/store/commands/operations.t
 import { decodeOperations } from "../../../../shared/store/commands/placed-operations.ts";
 import { acceptCommand, parseCommand } from "../../../../shared/store/commands/text-commands.ts";
 import { parseFlags } from "../../../../shared/store/flags.ts";
-import type { Change } from "../../../../shared/store/key-state.ts";
+import type { KeyChange } from "../../../../shared/store/key-state.ts";
 import type { SessionCommand } from "../../../../shared/store/locks/session-command.ts";
 import {
   decodeSessionCommand,
   encodeSessionCommand,
 } from "../../../../shared/store/locks/session-command.ts";
-import type { Step } from "../../../../shared/store/locks/transaction.ts";
+import type { TransactionStep } from "../../../../shared/store/locks/transaction.ts";
 import {
   decodeTransaction,
   encodeTransaction,
@@ -77,9 +77,10 @@ export const operations = roundTrips<ReturnType<typeof decodeOperations>>({
 });
 
 /** Only a put has a use for its value. */
-const essential = (step: Step): Step => (isPut(step) ? step : { ...step, value: new Uint8Array() });
+const essential = (step: TransactionStep): TransactionStep =>
+  isPut(step) ? step : { ...step, value: new Uint8Array() };
 
-export const transactions = roundTrips<Step[]>({
+export const transactions = roundTrips<TransactionStep[]>({
   make: (random) =>
     several(random, () => ({
       verb: random.pick(VERBS),
@@ -113,7 +114,7 @@ export const sessionCommands = roundTrips<SessionCommand>({
 
 const writer = new SegmentWriter();
 
-export const segments = roundTrips<Change[]>({
+export const segments = roundTrips<KeyChange[]>({
   make: (random) =>
     several(random, (at) => {
       const key = anyKey(random);
@@ -139,7 +140,7 @@ export const segments = roundTrips<Change[]>({
         createRevision: 1,
         flags: anyCount(random),
       };
-      return random.pick<Change>([
+      return random.pick<KeyChange>([
         deletion,
         { ...deletion, ...put, extra: random.pick([null, '{"lockIndex":1}']) },
       ]);
