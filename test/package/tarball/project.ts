@@ -16,7 +16,7 @@ const VERSIONS = ["22.12.0", ...(process.env.RAFT_LITE_TEST_NODES?.split(" ") ??
 
 /** What the documents have a user type before `npm install`. */
 const FIRST_STEPS = /^```sh\n(npm init.*?)npm install/ms.exec(
-  readFileSync(join(CHECKOUT, "docs/embedding.md"), "utf8"),
+  readFileSync(join(CHECKOUT, "docs/guides/embedding.md"), "utf8"),
 )![1]!;
 
 const PINNED = "the pinned Node";

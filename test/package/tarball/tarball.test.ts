@@ -166,8 +166,8 @@ test("what the documents show compiles", () => {
     module: "nodenext",
     types: ["node"],
   };
-  const files = ["docs/embedding.md"].map((document, at) => {
-    const blocks = blocksOf(document, "ts").filter((code) => !isWorker(code));
+  const files = [["docs/guides/embedding.md", "docs/guides/state-machines.md"]].map((pages, at) => {
+    const blocks = pages.flatMap((page) => blocksOf(page, "ts"));
     expect(blocks.length).toBeGreaterThan(1);
     // What a block leaves to the reader.
     blocks.unshift(
@@ -177,7 +177,7 @@ test("what the documents show compiles", () => {
     project.write(`document${at}.ts`, blocks.join("\n"));
     return `document${at}.ts`;
   });
-  for (const [at, program] of blocksOf("docs/locks.md", "ts").entries()) {
+  for (const [at, program] of blocksOf("docs/guides/locks.md", "ts").entries()) {
     project.write(`locks${at}.ts`, program);
     files.push(`locks${at}.ts`);
   }
@@ -189,14 +189,14 @@ test("what the documents show compiles", () => {
 });
 
 test("the first program of the documents runs alone, and keeps its count", () => {
-  project.write("first.ts", blocksOf("docs/embedding.md", "ts")[0]!);
+  project.write("first.ts", blocksOf("docs/guides/embedding.md", "ts")[0]!);
   const count = () => run(PINNED_NODE, ["first.ts"], project.directory).trim();
   expect([count(), count()]).toEqual(["5 (0 waiting)", "10 (0 waiting)"]);
 });
 
 describe("in a Worker project", () => {
-  const [whole, withMachine] = blocksOf("docs/embedding.md", "ts").filter(isWorker) as [string, string];
-  const [settings] = blocksOf("docs/embedding.md", "toml") as [string];
+  const [whole, withMachine] = blocksOf("docs/guides/workers.md", "ts").filter(isWorker) as [string, string];
+  const [settings] = blocksOf("docs/guides/workers.md", "toml") as [string];
 
   test("what the documents show, and the example, check against the platform's types", () => {
     project.write("worker-tally.ts", readFileSync(join(CHECKOUT, "examples/tally.ts"), "utf8"));

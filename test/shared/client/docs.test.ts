@@ -7,7 +7,7 @@ import * as library from "../../../exports/client.ts";
 import type { ClientOptions } from "../../../shared/client/client.ts";
 import { realCluster } from "./real-cluster.ts";
 
-/** The examples of docs/client.md and locks.md, as they stand there, against real nodes: they print what they say they print. */
+/** The examples of docs/guides/client.md and locks.md, as they stand, against real nodes: they print what they say they print. */
 
 afterEach(() => {
   vi.unstubAllGlobals();
@@ -15,7 +15,7 @@ afterEach(() => {
 });
 
 const page = ["client", "locks"]
-  .map((name) => readFileSync(join(import.meta.dirname, `../../../docs/${name}.md`), "utf8"))
+  .map((name) => readFileSync(join(import.meta.dirname, `../../../docs/guides/${name}.md`), "utf8"))
   .join("");
 const examples = [...page.matchAll(/^```ts\n(.*?)^```$/gms)].map(([, source]) => source!);
 

@@ -25,9 +25,10 @@ export async function openStore(lab: Lab, start: StartCluster, ids: string): Pro
   return { cluster, node, address: new URL(node.url).host };
 }
 
-/** The first block of code below a heading of docs/consul.md, with the store's address. */
+/** The first block of code below a heading of docs/guides/consul.md, with the store's address. */
 export function linesOfDocs(heading: string, { address }: Store): string {
-  const [, section = ""] = readFileSync(join(CHECKOUT, "docs/consul.md"), "utf8").split(`### ${heading}\n`);
+  const page = readFileSync(join(CHECKOUT, "docs/guides/consul.md"), "utf8");
+  const [, section = ""] = page.split(`### ${heading}\n`);
   const [, lines = ""] = /^```\w+\n(.*?)^```/ms.exec(section) ?? [];
   if (!lines.includes(ADDRESS_IN_DOCS)) throw new Error(`no lines with ${ADDRESS_IN_DOCS} below ${heading}`);
   return lines.replaceAll(ADDRESS_IN_DOCS, address);
