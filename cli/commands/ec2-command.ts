@@ -15,7 +15,7 @@ type Options<Chosen extends Name> = Parameters<Commands[Chosen]>[0];
 /** `raft-lite ec2 …`: a cluster on EC2. */
 export function ec2Command(): Command {
   const parent = new Command("ec2").description(
-    "a cluster on EC2: three instances in three zones (docs/ec2.md)",
+    "a cluster on EC2: three instances in three zones (docs/operating/ec2.md)",
   );
   /** The flags, once read, are the options of the command in cli/ec2/commands. A later `action` replaces this one. */
   const subcommand = (name: Name, description: string): Command =>

@@ -5,17 +5,18 @@ import { ec2Command } from "../../../cli/commands/ec2-command.ts";
 import { costLines, estimateCost, PRICES_OF } from "../../../cli/ec2/prices.ts";
 
 const root = join(import.meta.dirname, "../../..");
-const page = readFileSync(join(root, "docs/ec2.md"), "utf8");
+const page = readFileSync(join(root, "docs/operating/ec2.md"), "utf8");
 const readme = readFileSync(join(root, "README.md"), "utf8");
+const troubleshooting = readFileSync(join(root, "docs/operating/troubleshooting.md"), "utf8");
 
 const commands = new Map(ec2Command().commands.map((command) => [command.name(), command]));
 
 /** Everything that stands behind `raft-lite ec2` in the text, up to the end of the line or of the quotation. */
-const typed = [...`${page}\n${readme}`.matchAll(/npx raft-lite ec2 ([a-z]+)([^`#\n]*)/g)].map(
-  ([, name = "", rest = ""]) => [name, rest.trim()] as const,
-);
+const typed = [
+  ...`${page}\n${readme}\n${troubleshooting}`.matchAll(/npx raft-lite ec2 ([a-z]+)([^`#\n]*)/g),
+].map(([, name = "", rest = ""]) => [name, rest.trim()] as const);
 
-describe("docs/ec2.md", () => {
+describe("docs/operating/ec2.md", () => {
   test.each(typed)("ec2 %s %s: is a command, with options that it has", (name, rest) => {
     const command = commands.get(name);
     expect(command, name).toBeDefined();

@@ -7,7 +7,7 @@ import { Manual } from "./support/manual.ts";
 import type { Adaptation } from "./support/site.ts";
 import { NAMES, Site } from "./support/site.ts";
 
-/** The procedures of docs/operations.md and docs/upgrading.md, typed as they stand on three machines. */
+/** The procedures of docs/operating, typed as they stand on three machines. */
 
 const TRUST = "export RAFT_CA=tls/ca.pem CURL_CA_BUNDLE=tls/ca.pem";
 const TLS_FLAGS = "--tls-cert tls/node.pem --tls-key tls/node-key.pem --tls-ca tls/ca.pem";

@@ -16,7 +16,7 @@ import { until } from "../../support/process/until.ts";
 
 /** promtool evaluates the documented rules over samples of real nodes. Each scrape counts as a minute. */
 
-const MANUAL = readFileSync(join(CHECKOUT, "docs/operations.md"), "utf8");
+const MANUAL = readFileSync(join(CHECKOUT, "docs/operating/monitoring.md"), "utf8");
 const RULES = /```yaml\n(groups:.*?)```/s.exec(MANUAL)![1]!;
 /** Longer than every `for`. */
 const MINUTES = 14;

@@ -2,7 +2,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 
-const PAGES = ["docs/operations.md", "docs/upgrading.md"];
+const PAGES = ["machines", "members", "backup", "monitoring", "disks", "upgrading"].map(
+  (name) => `docs/operating/${name}.md`,
+);
 
 /** A line of a procedure, and the address of the machine that its comment names. */
 export interface Step {
