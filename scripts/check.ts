@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 /** `npm run check`: the quickest steps first. It ends with the first that fails. */
 const STEPS: readonly (readonly [name: string, command: string])[] = [
   ["page", "node scripts/build-page.ts"],
+  ["links and names", "node scripts/check-names.ts"],
   ["format", "biome check --linter-enabled=false --error-on-warnings"],
   ["lint", "biome lint --error-on-warnings"],
   ["types", "tsc -b"],

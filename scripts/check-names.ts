@@ -1,0 +1,16 @@
+import { globSync, readFileSync, statSync } from "node:fs";
+import { brokenReferences } from "./references.ts";
+import { repeatedTypeNames } from "./type-names.ts";
+
+/** Checks that links and file names lead somewhere, and that a type's name means one thing. */
+
+const NOT_WRITTEN = /^(node_modules|dist|coverage|lab-report|failed-histories)$/;
+const files = globSync(["**/*", ".ci/*"], { exclude: (path) => NOT_WRITTEN.test(path) })
+  .filter((path) => statSync(path).isFile())
+  .map((path) => path.replaceAll("\\", "/"));
+const checkout = { files, read: (file: string) => readFileSync(file, "utf8") };
+const problems = [...brokenReferences(checkout), ...repeatedTypeNames(checkout)];
+for (const problem of problems) console.error(problem);
+if (problems.length === 0)
+  console.log(`${files.length} files have no broken reference and no repeated type name`);
+else process.exitCode = 1;

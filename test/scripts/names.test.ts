@@ -1,0 +1,49 @@
+import { expect, test } from "vitest";
+import { brokenReferences } from "../../scripts/references.ts";
+import { repeatedTypeNames } from "../../scripts/type-names.ts";
+
+function checkout(more: Record<string, string>) {
+  const texts: Record<string, string> = {
+    "package.json": '{ "scripts": { "sim": "" } }',
+    "docs/disks.md": "# Disks\n\n## A `full` disk, or none\n\n```sh\n# No heading\n```\n",
+    "shared/raft/raft.ts": "export class Raft {}\n",
+    ...more,
+  };
+  return { files: Object.keys(texts), read: (file: string) => texts[file]! };
+}
+
+const PAGE = "docs/start/lab.md";
+const CODE = "cli/main.ts";
+/** Written apart, because this file is checked too. */
+const NO_PAGE = ["docs", "gone.md"].join("/");
+
+test.each([
+  "[a](../disks.md#a-full-disk-or-none), [b](https://raft.github.io/x.md), [c](../../shared/raft/)",
+  "# Own\n[a](#own)",
+  "`shared/raft`, `raft/raft.ts`, `shared/*/x`, `app.ts`, `npm run sim`",
+])("a page may say %j", (text) => {
+  expect(brokenReferences(checkout({ [PAGE]: text }))).toEqual([]);
+});
+
+test.each([
+  [PAGE, "[a](disks.md)", "disks.md"],
+  [PAGE, "[a](../disks.md#no-heading)", "../disks.md#no-heading"],
+  [PAGE, "[a](#gone)", "#gone"],
+  [PAGE, "See `shared/node`.", "shared/node"],
+  [PAGE, "See `core.ts`.", "core.ts"],
+  [PAGE, "```\nnpm run gone\n```", "npm run gone"],
+  [CODE, "/** As in core.ts. */", "core.ts"],
+  [CODE, `throw new Error("see ${NO_PAGE}");`, NO_PAGE],
+])("%s may not say %j", (file, text, target) => {
+  expect(brokenReferences(checkout({ [file]: text }))).toEqual([`${file}: ${target} does not exist`]);
+});
+
+test("two types have the same name only where the package exports both", () => {
+  const exports = 'export { Raft } from "../shared/raft/raft.ts";\n';
+  const twice = { "exports/core.ts": exports, "sim/raft.ts": "interface Raft {}\n" };
+  expect(repeatedTypeNames(checkout(twice))).toEqual([
+    expect.stringMatching(/^sim.raft.ts: .* type Raft too/),
+  ]);
+  const both = { ...twice, "exports/sim.ts": 'export type { Raft } from "../sim/raft.ts";\n' };
+  expect(repeatedTypeNames(checkout(both))).toEqual([]);
+});
