@@ -2,7 +2,7 @@ import type { Import } from "./imports.ts";
 import { importsOf } from "./imports.ts";
 
 /**
- * Which folder may import which (docs/architecture.md). The compiler and the linter do not know these rules; they are
+ * Which folder may import which (docs/internals/overview.md). The compiler and the linter do not know these rules; they are
  * checked here on resolved paths.
  */
 

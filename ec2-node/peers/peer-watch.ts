@@ -11,7 +11,7 @@ export interface KnownLeader {
 }
 
 /**
- * Tells a leader that crashed from a connection that merely closed (docs/architecture.md, "Peer lost"): its process
+ * Tells a leader that crashed from a connection that merely closed (docs/internals/consensus.md, "Elections"): its process
  * is gone when the connection of the *current* leader closed and one immediate redial is refused. A silent host, a
  * reset or an idle close prove nothing, nor does a refusal by a proxy.
  */

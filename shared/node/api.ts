@@ -194,7 +194,7 @@ export interface NodeApi {
   /**
    * Waits until the state machine has changed, or for one of the other ends. `subscribe` is called at once: a change
    * after what the caller has just read is not missed. However it ends, the local state machine is then at least where
-   * it was at the call, and what it holds is committed (docs/architecture.md, "Blocking reads"). Rejects with
+   * it was at the call, and what it holds is committed (docs/internals/store.md, "Blocking reads"). Rejects with
    * `overloaded` 429, `stopping` 503 and `failed` 503.
    */
   wait(subscribe: Subscribe, options: WaitOptions): Promise<WaitEnd>;

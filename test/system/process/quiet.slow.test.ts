@@ -5,7 +5,7 @@ import type { LabNode } from "../../support/process/node.ts";
 import { allQuiet } from "../../support/process/quiet.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
-/** Nodes that may go quiet do, and lose nothing by it (docs/architecture.md, "Going quiet"). */
+/** Nodes that may go quiet do, and lose nothing by it (docs/internals/consensus.md, "Quiet clusters"). */
 
 const QUIET = ["--quiesce-after", "300"];
 
