@@ -10,7 +10,7 @@ import { PUT } from "./requests.ts";
 import { measureOnce } from "./speed.ts";
 import { markdownHead, markdownRow } from "./tables.ts";
 
-const USAGE = `npx node bench/blocking-readers.ts [--readers 5000] [--rounds 7] [--seconds 2] [--puts 500] [--only memory,wake,writes]
+const USAGE = `npm run bench -- blocking-readers [--readers 5000] [--rounds 7] [--seconds 2] [--puts 500] [--only memory,wake,writes]
 
 What blocking readers cost three nodes with their default settings: the memory of a waiting reader, the time from a put to the
 answer that shows it, and writes beside thousands of waiting readers. Every reader is a connection: "ulimit -n" must be above

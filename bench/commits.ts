@@ -9,7 +9,7 @@ import type { Sample } from "./speed.ts";
 import { measureOnce } from "./speed.ts";
 import { markdownHead, markdownRow } from "./tables.ts";
 
-const USAGE = `npx node bench/commits.ts [--with HEAD,HEAD~5] [--clients 64] [--rounds 30] [--seconds 1]
+const USAGE = `npm run bench -- commits [--with HEAD,HEAD~5] [--clients 64] [--rounds 30] [--seconds 1]
 
 A put to the nodes of this checkout, to those of other commits, and to etcd where it is installed. All take turns in short
 rounds, because a machine's speed changes within seconds. The figures are means. Linux only.`;

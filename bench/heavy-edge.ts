@@ -7,7 +7,7 @@ import { Isolate, NAME_TASKS } from "./isolate.ts";
 import { executeMany, writeCommandsWorker } from "./many-commands.ts";
 import { KEY_COUNT, VALUE_BYTES } from "./requests.ts";
 
-const USAGE = `npx node bench/heavy-edge.ts [--only TEXT] [--scale 0.1]
+const USAGE = `npm run bench -- heavy-edge [--only TEXT] [--scale 0.1]
 
 What requests that ask for a lot cost three Durable Objects under Miniflare, which share one isolate, beside four clients that
 put. Each request is sent to two clusters: one is timed, the other is watched by a debugger.`;

@@ -7,7 +7,7 @@ import { measureAll, otherPuts, sendBeside, WARM_UP_MS } from "./heavy-run.ts";
 import { holdFile } from "./loop-watch.ts";
 import { forgetMostMemory, memoryOf } from "./process-usage.ts";
 
-const USAGE = `npx node bench/heavy.ts [--only TEXT] [--scale 0.1]
+const USAGE = `npm run bench -- heavy [--only TEXT] [--scale 0.1]
 
 What requests that ask for a lot cost the nodes and their other clients. Each is sent to three fresh nodes on this machine,
 beside four clients that put. Linux only.`;

@@ -9,8 +9,8 @@ import { compacting, join, overwrites, upgrade } from "./lasting/scenarios.ts";
 import type { Goal } from "./results.ts";
 import { markdownHead, markdownRow } from "./tables.ts";
 
-const USAGE = `npx node bench/lasting.ts [--edge] [--only overwrites,compacting,join,upgrade,etcd] [--scale 0.1]
-                          [--batch 100] [--rate 1000] [--idle 60]
+const USAGE = `npm run bench -- lasting [--edge] [--only overwrites,compacting,join,upgrade,etcd] [--scale 0.1]
+                         [--batch 100] [--rate 1000] [--idle 60]
 
 Whether a cluster lasts: prints each figure beside its goal, and ends with exit code 1 when one is missed. Linux only.
   --edge   Durable Objects under Miniflare in the place of processes, without the comparison with etcd

@@ -12,7 +12,7 @@ import { PUT } from "./requests.ts";
 
 /** What TLS costs a put: two clusters of three, loaded in turn at their leaders over kept-open connections. */
 
-const { rounds, seconds } = readFlags("node bench/tls.ts [--rounds 5] [--seconds 2]", {
+const { rounds, seconds } = readFlags("npm run bench -- tls [--rounds 5] [--seconds 2]", {
   rounds: 5,
   seconds: 2,
 });

@@ -108,7 +108,6 @@ const ROOMS: readonly Room[] = [
       "test/system/compat/support",
       "test/system/edge/support",
       "test/support/process",
-      "test/shared/recording",
     ),
     packages: ["node:*", "*"],
   },

@@ -1,0 +1,27 @@
+import { refuse } from "./flags.ts";
+
+/** `npm run bench -- [NAME] [flags]`. Each benchmark is a script that reads its own flags when it is imported. */
+const BENCHMARKS = new Map<string, readonly [what: string, run: () => Promise<unknown>]>([
+  ["etcd", ["rates, failover and memory beside etcd; the default", () => import("./run.ts")]],
+  ["report", ["writes the results of etcd into docs/benchmarks.md", () => import("./report.ts")]],
+  ["commits", ["a put at this checkout and at other commits", () => import("./commits.ts")]],
+  ["tls", ["a put with and without TLS", () => import("./tls.ts")]],
+  ["blocking-readers", ["thousands of blocking reads", () => import("./blocking-readers.ts")]],
+  ["heavy", ["very large requests", () => import("./heavy.ts")]],
+  ["heavy-edge", ["the same on Durable Objects", () => import("./heavy-edge.ts")]],
+  ["lasting", ["compaction, snapshots and restarts at full size", () => import("./lasting.ts")]],
+  ["edge", ["commands on Durable Objects", () => import("./edge.ts")]],
+  ["edge-cost", ["what Durable Objects cost a month", () => import("./edge-cost.ts")]],
+]);
+
+const USAGE = [
+  "npm run bench -- [NAME] [flags]; NAME --help lists the flags",
+  ...[...BENCHMARKS].map(([name, [what]]) => `  ${name.padEnd(18)}${what}`),
+].join("\n");
+
+const first = process.argv[2];
+const isNamed = first !== undefined && !first.startsWith("-");
+const [, run] = BENCHMARKS.get(isNamed ? first : "etcd") ?? refuse(`there is no benchmark "${first}"`, USAGE);
+if (isNamed) process.argv.splice(2, 1);
+else if (process.argv.includes("--help")) console.log(`${USAGE}\n`);
+await run();
