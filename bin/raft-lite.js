@@ -20,7 +20,7 @@ const STANDS_IN_FOR = "RAFT_LITE_STANDS_IN_FOR";
 /** How long a signal of the parent's may come after the same signal of the child's own and still be the same one. */
 const SAME_SIGNAL_MS = 1000;
 
-/** For the commands that run long; docs/performance.md has what they gain. V8 takes them only when a process starts. */
+/** For the commands that run long; docs/benchmarks.md has what they gain. V8 takes them only when a process starts. */
 const V8_FLAGS = [
   // A put leaves some 12 KB of dead objects, a batch of 100 some 180 KB. A larger young generation is collected less often.
   "--min-semi-space-size=16",

@@ -8,8 +8,8 @@ import type { UnreadAnswers } from "./unread-answers.ts";
 
 /**
  * The short way for the requests that come by the thousand: reads and writes of keys over kept-open connections, read
- * from the socket and answered to it. node:http takes two and a half times the processor for the same
- * (docs/performance.md).
+ * from the socket and answered to it. node:http takes 1.8 times the processor time for the same
+ * (docs/benchmarks.md).
  *
  * Every connection begins here. With the first request that is not of the plainest form (lane-request.ts) it goes over
  * to node:http for good, with all of that request still unread. So long, odd, malformed and slow requests meet

@@ -15,7 +15,7 @@ interface Stored {
   readonly flags?: number | bigint | undefined;
 }
 
-/** One operation in Consul's verbs (docs/http.md). `key` is a prefix for the two `-tree` verbs; `index` is a `modifyIndex`. */
+/** One operation in Consul's verbs (docs/reference/http.md). `key` is a prefix for the two `-tree` verbs; `index` is a `modifyIndex`. */
 export type TxnOperation = { readonly key: string } & (
   | { readonly verb: "get" | "get-or-empty" | "get-tree" | "check-not-exists" | "delete" | "delete-tree" }
   | { readonly verb: "check-index" | "delete-cas"; readonly index: number }

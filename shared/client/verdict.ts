@@ -80,7 +80,7 @@ function judgeReply({ status, headers, body }: Reply): Verdict {
     replyStatus: status,
     details: isNode ? details(said) : {},
   };
-  // By docs/http.md a node has certainly not carried out a request that it answers with 4xx. But a 408 may come from a
+  // A node has certainly not executed a request that it answers with 4xx (docs/reference/guarantees.md). But a 408 may come from a
   // proxy that waited for a node in vain.
   if (status >= 400 && status < 500 && (isNode || status !== 408)) {
     return { ...reply, outcome: "none", again: status === 429 || code === "not-leader" };

@@ -4,7 +4,7 @@ import type { HttpRequest } from "./request.ts";
 
 /**
  * Where a runtime's own way is much cheaper than fetch's objects, or knows more. `webHost` is right everywhere; a
- * host that has a shorter path brings its own (docs/performance.md, "The way into a node").
+ * host that has a shorter path brings its own (docs/benchmarks.md, "Design choices").
  */
 export interface HttpHost {
   /**

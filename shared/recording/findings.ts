@@ -1,4 +1,4 @@
-/** The names of the rules, which docs/flight-recorder.md explains. A rule that the simulator checks too has the same name there. */
+/** The names of the rules, which docs/reference/recording-format.md explains. The simulator uses the same names. */
 export type Rule =
   | "recording-chain"
   | "recording-is-consistent"

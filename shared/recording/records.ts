@@ -18,7 +18,7 @@ import {
 } from "./shape.ts";
 
 /**
- * The records of a recording, as they stand in its files: one JSON object a line (docs/flight-recorder.md). Files stay
+ * The records of a recording, as they stand in its files: one JSON object a line (docs/reference/recording-format.md). Files stay
  * readable for ever: a new event, or another meaning of a member, needs a new version. In every version the first line
  * of a file has `format` and `version`, and each line ends with a checksum.
  */
