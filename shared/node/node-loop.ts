@@ -1,13 +1,13 @@
-import type { LogIndex, Message, RaftTrace, Work } from "../raft/types.ts";
+import type { LogIndex, RaftTrace, Work } from "../raft/types.ts";
 import { runYielding } from "../run-steps.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import { IncarnationHistory } from "../storage/incarnation-history.ts";
 import { LogStore } from "../storage/log-store.ts";
 import { Compaction } from "./compaction.ts";
 import { DiskWatch } from "./disk-watch.ts";
+import { EventDispatcher } from "./event-dispatcher.ts";
 import { GracefulShutdown } from "./graceful-shutdown.ts";
 import { GroupCommit } from "./group-commit.ts";
-import type { CallFailed, LoopEvent } from "./node-context.ts";
 import { NodeContext } from "./node-context.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { Peers } from "./peers/peers.ts";
@@ -45,8 +45,8 @@ export class NodeLoop {
   readonly #startFrom: StartFrom;
   readonly #leaving: GracefulShutdown;
   readonly #disk: DiskWatch;
+  readonly #dispatcher: EventDispatcher;
   #deadline = 0;
-  #provisionalKey = "";
   #wasQuiet = false;
   #isTooOld = false;
   readonly #lookedAround = Promise.withResolvers<void>();
@@ -76,6 +76,14 @@ export class NodeLoop {
     this.status = new StatusReader(context, this.peers, this.clients, this.#writer);
     this.#leaving = new GracefulShutdown(context, this.clients, this.#writer);
     this.#disk = new DiskWatch(context, this.peers);
+    this.#dispatcher = new EventDispatcher(
+      context,
+      this.peers,
+      this.clients,
+      this.#writes,
+      this.#served,
+      this.#fetched,
+    );
   }
 
   /** Opens the node's data and makes its start count. Throws what `LogStore.open` throws; nothing has been sent then. */
@@ -152,26 +160,45 @@ export class NodeLoop {
     this.#end("stopping");
   }
 
+  /** One turn. The order of the phases, and of the calls in each, is the order of the node's effects. */
   #runOnce(): void {
     const context = this.context;
-    const { clock, raft, reporter, applier, tail } = context;
-    const { recorder } = context.options;
-    const { directory, history, majority, exchanges } = this.peers;
-    const now = clock.now();
-    context.wallTime = clock.wallTime();
-    reporter.turnBegins(now);
+    const now = context.clock.now();
+    context.wallTime = context.clock.wallTime();
+    context.reporter.turnBegins(now);
+    this.#receive(now);
+    this.#step(now);
+    this.#send(now);
+    if (this.#restartFromSnapshot()) return;
+    this.#persist(now);
+    // The write has failed. Such a storage cannot be trusted for reads either, so no entry is applied.
+    if (!context.isRunning) return;
+    this.#apply(now);
+    this.#armTimer();
+    context.reporter.turnEnds();
+    this.#leaving.turned();
+  }
+
+  /** Phase 1: handles the queued events, and refuses waiting clients if this node cannot serve them. */
+  #receive(now: number): void {
+    const { directory } = this.peers;
     if (this.#writer.isEmpty) this.#disk.poll(now, this.#fetched.takesSpace);
-    for (const event of context.takeEvents()) this.#take(event, now);
-    this.#reportDirectory(now);
+    for (const event of this.context.takeEvents()) this.#dispatcher.dispatch(event, now);
+    this.#dispatcher.reportDirectory(now);
     if (!directory.isLooking) this.#lookedAround.resolve();
     const { outside } = directory;
     if (outside !== null) this.clients.rejectAll((outcome) => notAMemberError(outside.message, outcome));
     this.#refuseAtOldProgram();
-    if (outside === null && this.clients.timers.areAny) raft.step({ type: "stay-awake" }, now);
-    // What has arrived comes before what is late: a deadline that passed while this node slept proves nothing.
+    if (outside === null && this.clients.timers.areAny) this.context.raft.step({ type: "stay-awake" }, now);
+  }
+
+  /** Phase 2: steps the core through expired deadlines and clients' requests, and queues the resulting work. */
+  #step(now: number): void {
+    const { raft, options } = this.context;
+    // Deadlines come after messages: a deadline that passed while this node was paused proves nothing.
     if (now >= this.#deadline) raft.step({ type: "deadline" }, now);
     if (this.#writes.takeStall(now)) {
-      recorder?.stalled();
+      options.recorder?.stalled();
       raft.step({ type: "storage-stalled" }, now);
     }
     this.clients.expire(now);
@@ -179,44 +206,72 @@ export class NodeLoop {
     // The cluster may have become quiet after a request came that still waits.
     if (raft.quiet && this.clients.waiting > 0) raft.step({ type: "wake" }, now);
     this.clients.router.route(now);
-    this.#work(raft.takeWork());
+    this.#handleWork(raft.takeWork());
+  }
+
+  /** Phase 3: sends the queued messages. It precedes the write, so that all nodes write in parallel (thesis 10.2.1). */
+  #send(now: number): void {
+    const { majority, commits, exchanges } = this.peers;
     majority.poll(now);
-    this.peers.commits.poll(now);
+    commits.poll(now);
     exchanges.settle(this.#writes.durable, now);
-    if (!raft.quiet) exchanges.dial(now);
+    if (!this.context.raft.quiet) exchanges.dial(now);
     this.#served.expire(now);
     this.backups.poll();
     this.#fetched.poll(now);
-    // Before the write: the others write the same entries meanwhile.
     exchanges.flush();
+  }
+
+  /** Ends this loop if a snapshot has arrived completely and no write is in flight. Returns whether it did. */
+  #restartFromSnapshot(): boolean {
     const installSnapshot = this.#writer.startedAt === null ? this.#fetched.finish() : null;
-    if (installSnapshot !== null) {
-      this.#startFrom(installSnapshot);
-      return;
-    }
+    if (installSnapshot === null) return false;
+    this.#startFrom(installSnapshot);
+    return true;
+  }
+
+  /** Phase 4: starts one transaction and one sync for everything that is queued. Does not wait for the sync. */
+  #persist(now: number): void {
     const becomesQuiet = this.#becomesQuiet();
     if (becomesQuiet) this.#applySome(now);
     this.#compaction.poll(now);
-    const writesAt = clock.now();
+    const writesAt = this.context.clock.now();
     const isDue =
       this.#isNewlyBound() ||
-      history.needsWrite ||
+      this.peers.history.needsWrite ||
       this.#compaction.needsWrite ||
       this.backups.needFlush ||
       this.#fetched.needsWrite ||
       this.#flushIsDue(writesAt);
     this.#writer.start(writesAt, becomesQuiet || isDue);
-    // What cannot be written cannot be relied on to read either: entries are not applied to it.
-    if (!context.isRunning) return;
-    // Beside the write, here and at the others; what it takes is not the disk's time.
+  }
+
+  /** Phase 5: applies committed entries and answers their clients, while the sync is in flight. */
+  #apply(now: number): void {
+    const { clock, raft, applier, tail, catchUp } = this.context;
     const appliesAt = clock.now();
     this.#applySome(appliesAt);
+    // The time spent on applying must not count as disk latency.
     this.#writer.excuse(clock.now() - appliesAt);
-    context.catchUp.poll(now);
+    catchUp.poll(now);
     tail.evict(Math.min(raft.durableIndex, applier.passed), raft.replicatedIndex);
-    this.#setTimer();
-    reporter.turnEnds();
-    this.#leaving.turned();
+  }
+
+  /** Phase 6: schedules a turn for the earliest deadline. */
+  #armTimer(): void {
+    const { raft, applier, options } = this.context;
+    const { exchanges } = this.peers;
+    const at = Math.min(
+      this.isQuiet ? Number.POSITIVE_INFINITY : this.#deadline,
+      this.#writes.stallAt,
+      this.#writer.startedAt === null ? applier.flushAt : Number.POSITIVE_INFINITY,
+      this.clients.deadline,
+      exchanges.replyAt,
+      raft.quiet ? Number.POSITIVE_INFINITY : exchanges.askAt,
+      this.#leaving.deadline,
+      this.#fetched.restsUntil,
+    );
+    options.host.timer.set(at, () => this.context.schedule());
   }
 
   /** A program that does not know all commands of the log could answer with wrong data. */
@@ -250,104 +305,7 @@ export class NodeLoop {
     return raft.quiet ? applier.isDirty : now >= applier.flushAt;
   }
 
-  #take(event: LoopEvent, now: number): void {
-    const { raft, reporter, options } = this.context;
-    switch (event.type) {
-      case "Forward":
-        reporter.counters.messages++;
-        raft.step({ type: "wake" }, now);
-        this.clients.router.takeForward(event, now);
-        return;
-      case "ForwardResponse":
-        reporter.counters.messages++;
-        this.clients.commands.recordAnswer(event, now);
-        return;
-      case "RequestVote":
-      case "RequestVoteResponse":
-      case "AppendEntries":
-      case "AppendEntriesResponse":
-      case "TimeoutNow":
-      case "ReadIndex":
-      case "ReadIndexResponse":
-        reporter.counters.messages++;
-        this.#takeMessage(event, now);
-        return;
-      case "MembersRequest":
-        this.clients.members.answer(event, now);
-        return;
-      case "MembersResponse":
-        this.clients.members.take(event, now);
-        return;
-      case "RenewRequest":
-        this.clients.renewals.answer(event);
-        return;
-      case "RenewResponse":
-        this.clients.renewals.recordAnswer(event.call, event.index);
-        return;
-      case "LevelRequest":
-        raft.step({ type: "level-needed" }, now);
-        return;
-      case "SnapshotRequest":
-        this.#served.answer(event, now);
-        return;
-      case "SnapshotPart":
-        this.#fetched.take(event);
-        return;
-      case "call-failed":
-        this.#takeFailedCall(event, now);
-        return;
-      case "persisted":
-        this.#writes.recordDurable(event.number);
-        options.recorder?.durable(event.number);
-        raft.step(event, now);
-        this.#writes.sendWaiting();
-        return;
-      default:
-        raft.step(event, now);
-    }
-  }
-
-  #takeMessage(message: Message, now: number): void {
-    const { raft, catchUp } = this.context;
-    // Another exchange may have bound this node since the message arrived.
-    if (!this.peers.directory.admits(message)) return;
-    raft.step({ type: "message", message }, now);
-    if (message.type === "ReadIndexResponse") catchUp.recordReadIndex(message, now);
-    const question = message.type === "AppendEntries" ? catchUp.recordAppend(message, now) : null;
-    if (question !== null) this.peers.exchanges.post(question, false);
-  }
-
-  #takeFailedCall({ peer, messages, neverArrived }: CallFailed, now: number): void {
-    for (const message of messages) {
-      if (message.type === "SnapshotRequest") this.#fetched.recordFailure(now);
-      if (message.type === "Forward") this.clients.commands.recordFailedCall(message, neverArrived, now);
-    }
-    this.context.raft.step({ type: "unreachable", peer }, now);
-  }
-
-  /** What was learned of the peers: a stand-in configuration before the first one, a claim after it. */
-  #reportDirectory(now: number): void {
-    const { raft } = this.context;
-    const { directory } = this.peers;
-    this.peers.checkCluster();
-    if (raft.configurationIndex === 0) {
-      const configuration = directory.provisional();
-      const key = JSON.stringify(configuration);
-      if (key === this.#provisionalKey) return;
-      this.#provisionalKey = key;
-      raft.step({ type: "discovered", configuration }, now);
-      return;
-    }
-    if (raft.role !== "Leader") return;
-    const member = directory.claimant();
-    if (member) raft.step({ type: "claim", member }, now);
-    this.peers.exchanges.admissions.poll(now);
-    for (const level of directory.levels.next()) raft.step({ type: "level", ...level }, now);
-    const version = directory.levels.nextStateMachineVersion();
-    if (version) raft.step({ type: "state-machine-version", ...version }, now);
-  }
-
-  #work(work: Work): void {
+  #handleWork(work: Work): void {
     const { raft, options } = this.context;
     this.#deadline = work.deadline;
     const staged = this.#writes.stage(work.persist);
@@ -422,22 +380,6 @@ export class NodeLoop {
   #onWritten(number: number): void {
     if (number > 0) this.context.enqueue({ type: "persisted", number });
     else this.context.schedule();
-  }
-
-  #setTimer(): void {
-    const { raft, applier, options } = this.context;
-    const { exchanges } = this.peers;
-    const at = Math.min(
-      this.isQuiet ? Number.POSITIVE_INFINITY : this.#deadline,
-      this.#writes.stallAt,
-      this.#writer.startedAt === null ? applier.flushAt : Number.POSITIVE_INFINITY,
-      this.clients.deadline,
-      exchanges.replyAt,
-      raft.quiet ? Number.POSITIVE_INFINITY : exchanges.askAt,
-      this.#leaving.deadline,
-      this.#fetched.restsUntil,
-    );
-    options.host.timer.set(at, () => this.context.schedule());
   }
 
   #fail(error: unknown): void {

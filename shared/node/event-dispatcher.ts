@@ -1,0 +1,135 @@
+import type { Message } from "../raft/types.ts";
+import type { CallFailed, LoopEvent, NodeContext } from "./node-context.ts";
+import type { Peers } from "./peers/peers.ts";
+import type { PersistAndSend } from "./persist-and-send.ts";
+import type { ClientRequests } from "./requests/client-requests.ts";
+import type { SnapshotReceiver } from "./snapshots/snapshot-receiver.ts";
+import type { SnapshotSender } from "./snapshots/snapshot-sender.ts";
+
+/** Routes the input of a turn (node-loop.ts): peers' messages, failed calls, completed writes and discovered peers. */
+export class EventDispatcher {
+  readonly #context: NodeContext;
+  readonly #peers: Peers;
+  readonly #clients: ClientRequests;
+  readonly #writes: PersistAndSend;
+  readonly #served: SnapshotSender;
+  readonly #fetched: SnapshotReceiver;
+  #provisionalKey = "";
+
+  constructor(
+    context: NodeContext,
+    peers: Peers,
+    clients: ClientRequests,
+    writes: PersistAndSend,
+    served: SnapshotSender,
+    fetched: SnapshotReceiver,
+  ) {
+    this.#context = context;
+    this.#peers = peers;
+    this.#clients = clients;
+    this.#writes = writes;
+    this.#served = served;
+    this.#fetched = fetched;
+  }
+
+  /** Passes one event to the core, or to the part of the node that handles it. */
+  dispatch(event: LoopEvent, now: number): void {
+    const { raft, reporter, options } = this.#context;
+    switch (event.type) {
+      case "Forward":
+        reporter.counters.messages++;
+        raft.step({ type: "wake" }, now);
+        this.#clients.router.takeForward(event, now);
+        return;
+      case "ForwardResponse":
+        reporter.counters.messages++;
+        this.#clients.commands.recordAnswer(event, now);
+        return;
+      case "RequestVote":
+      case "RequestVoteResponse":
+      case "AppendEntries":
+      case "AppendEntriesResponse":
+      case "TimeoutNow":
+      case "ReadIndex":
+      case "ReadIndexResponse":
+        reporter.counters.messages++;
+        this.#onMessage(event, now);
+        return;
+      case "MembersRequest":
+        this.#clients.members.answer(event, now);
+        return;
+      case "MembersResponse":
+        this.#clients.members.take(event, now);
+        return;
+      case "RenewRequest":
+        this.#clients.renewals.answer(event);
+        return;
+      case "RenewResponse":
+        this.#clients.renewals.recordAnswer(event.call, event.index);
+        return;
+      case "LevelRequest":
+        raft.step({ type: "level-needed" }, now);
+        return;
+      case "SnapshotRequest":
+        this.#served.answer(event, now);
+        return;
+      case "SnapshotPart":
+        this.#fetched.take(event);
+        return;
+      case "call-failed":
+        this.#onCallFailed(event, now);
+        return;
+      case "persisted":
+        this.#writes.recordDurable(event.number);
+        options.recorder?.durable(event.number);
+        raft.step(event, now);
+        this.#writes.sendWaiting();
+        return;
+      default:
+        raft.step(event, now);
+    }
+  }
+
+  #onMessage(message: Message, now: number): void {
+    const { raft, catchUp } = this.#context;
+    // Another exchange may have bound this node to a cluster since the message arrived.
+    if (!this.#peers.directory.admits(message)) return;
+    raft.step({ type: "message", message }, now);
+    if (message.type === "ReadIndexResponse") catchUp.recordReadIndex(message, now);
+    const question = message.type === "AppendEntries" ? catchUp.recordAppend(message, now) : null;
+    if (question !== null) this.#peers.exchanges.post(question, false);
+  }
+
+  #onCallFailed({ peer, messages, neverArrived }: CallFailed, now: number): void {
+    for (const message of messages) {
+      if (message.type === "SnapshotRequest") this.#fetched.recordFailure(now);
+      if (message.type === "Forward") this.#clients.commands.recordFailedCall(message, neverArrived, now);
+    }
+    this.#context.raft.step({ type: "unreachable", peer }, now);
+  }
+
+  /**
+   * Passes the results of peer discovery to the core. While the log has no configuration, that is a provisional one.
+   * After that, a leader gets slot claims, join requests and the members' versions.
+   */
+  reportDirectory(now: number): void {
+    const { raft } = this.#context;
+    const { directory } = this.#peers;
+    this.#peers.checkCluster();
+    if (raft.configurationIndex === 0) {
+      const configuration = directory.provisional();
+      const key = JSON.stringify(configuration);
+      if (key === this.#provisionalKey) return;
+      this.#provisionalKey = key;
+      raft.step({ type: "discovered", configuration }, now);
+      return;
+    }
+    if (raft.role !== "Leader") return;
+    const member = directory.claimant();
+    if (member) raft.step({ type: "claim", member }, now);
+    this.#peers.exchanges.admissions.poll(now);
+    for (const level of directory.levels.next()) raft.step({ type: "level", ...level }, now);
+    const version = directory.levels.nextStateMachineVersion();
+    if (version) raft.step({ type: "state-machine-version", ...version }, now);
+  }
+}
