@@ -11,7 +11,6 @@ import { badMessage } from "../../wire/fields.ts";
 import type { CallPart, RequestHead } from "../../wire/messages.ts";
 import { encodeExchange } from "../../wire/wire.ts";
 import { problemReply } from "./problem-reply.ts";
-import { transferMs } from "./transfer-time.ts";
 
 /**
  * Calls that are too large for a proxy on their way go in parts. Each part is an exchange without messages. The receiver
@@ -35,11 +34,20 @@ const MOST_OPEN_CALLS = 16;
 const MOST_OPEN_BYTES = 2 * MOST_CALL_BYTES;
 /** A call whose next part has not come within this time was given up. */
 const PATIENCE_MS = 30_000;
+/** A link slower than this cannot carry large messages. Their time-out grows with their size at this speed. */
+const slowestBytesPerMs = 200;
+/** Time-outs grow in steps: hosts keep one list of timers for each duration. */
+const transferStepMs = 50;
 
 const utf8 = new TextEncoder();
 
 function byteLength(body: ExchangeBody): number {
   return typeof body === "string" ? utf8.encode(body).length : body.length;
+}
+
+/** How much longer than a short message one of this size may take. */
+function transferMs(bytes: number): number {
+  return Math.ceil(bytes / slowestBytesPerMs / transferStepMs) * transferStepMs;
 }
 
 /** Posts calls, whole or in parts, and learns how large a body may be at each address. */
