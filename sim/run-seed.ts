@@ -37,7 +37,7 @@ const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 /** Small, so that the store writes its table of keys in so short a run, while nodes crash. */
 const storeLimits = { dirtyKeys: 5, dirtyChanges: 30, keysPerFlush: 1, deletedKeys: 1, trimmedBytes: 0 };
 
-/** Looks keys up before any prefix is deleted. Others have their turn before an entry is applied. */
+/** Looks up keys before any prefix deletion, and yields to other work before an entry is applied. */
 class PreparingStore extends KeyValueStore {
   #prepared = 0;
 

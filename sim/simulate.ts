@@ -66,12 +66,12 @@ const faultsMs = { low: 10_000, high: 30_000 };
 /** The faults last no longer than this, also when the cluster has answered too few operations by then. */
 const longestFaultsMs = 40_000;
 const eventsPerTurn = 256;
-const eventsPerLook = 40;
+const eventsPerObservation = 40;
 
 /**
- * Runs a cluster of whole nodes with this state machine through crashes, partitions and the other faults of `faults.ts`,
- * while `clients` use it. Then the cluster recovers, and the clients' history is judged. Throws `bad-seed` for a seed that is
- * out of range.
+ * Runs a cluster of whole nodes with this state machine through crashes, partitions and the other faults of
+ * `faults.ts`, while `clients` use it. Then the cluster recovers, and the clients' history is checked. Throws
+ * `bad-seed` for a seed that is out of range.
  */
 export async function simulate<Machine extends StateMachine, Op extends Operation<Machine>>(
   createStateMachine: () => Machine,
@@ -99,7 +99,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   /** Machines that are first started after the faults have ended. */
   const latecomers: SimulatedMachine<Machine>[] = [];
   cluster.machines.push(...createMachines());
-  const lookRandom = random.fork("looks");
+  const observeRandom = random.fork("looks");
   const faults = new Faults(cluster, random.fork("faults"), options.faultRate);
   const history = new History<Op>();
   const ground = { clients, cluster, history, lulls };
@@ -194,11 +194,11 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     if (serves && changes !== null) await awaitAddresses(recovery, () => changes.addresses.outdated());
     if (serves) await finish(recovery, changes?.waitsForLevel());
 
-    judge("linearizability", () => clients.judge(history.records));
-    judge("answers-follow-log", () => clients.compare?.(history.records, monitor.log) ?? null);
+    check("linearizability", () => clients.judge(history.records));
+    check("answers-follow-log", () => clients.compare?.(history.records, monitor.log) ?? null);
   }
 
-  function judge(invariant: InvariantName, refute: () => string | null): void {
+  function check(invariant: InvariantName, refute: () => string | null): void {
     const refutation = isWatched(invariant) ? refute() : null;
     if (refutation !== null) throw new Violation(invariant, refutation, scheduler.now);
   }
@@ -216,15 +216,15 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     const end = scheduler.now + withinMs;
     while (!isDone()) {
       if (scheduler.now > end || !(await scheduler.step())) return false;
-      if (scheduler.events % eventsPerLook === 0) look();
+      if (scheduler.events % eventsPerObservation === 0) observe();
       if (monitor.violation !== null) throw monitor.violation;
     }
     return true;
   }
 
   /** Reads /status, /health and /metrics of a node. */
-  function look(): void {
-    const { id, node } = lookRandom.pick(cluster.machines);
+  function observe(): void {
+    const { id, node } = observeRandom.pick(cluster.machines);
     if (node === null) return;
     monitor.shown(node.status(3), id);
     node.health();

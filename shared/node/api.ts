@@ -10,14 +10,14 @@ export type { Metric, MetricFamily } from "./observe/metrics.ts";
 export type { MemberStatus } from "./wire/messages.ts";
 
 /**
- * What a running node offers to the HTTP routes, its host and an embedding program. All failures are RaftLiteErrors
- * whose code, status and details go to the client as they are.
+ * The interface of a running node for the HTTP routes, the host and an embedding program. All failures are
+ * RaftLiteErrors. Their code, status and details reach the client unchanged.
  */
 
 export interface RequestOptions {
   /** How long the caller waits, 1 to 60,000 ms. */
   readonly timeoutMs: number;
-  /** false: answer `not-leader` (403, with `leader` and `leaderUrl`) instead of asking the leader on its behalf. */
+  /** false: answer `not-leader` (403, with `leader` and `leaderUrl`) instead of forwarding the request to the leader. */
   readonly forward: boolean;
 }
 
@@ -40,8 +40,8 @@ export interface ReadPoint {
 }
 
 /**
- * Registers `wake` with the state machine, to be called at every change that the caller waits for, and returns what
- * takes it back. Neither may throw.
+ * Registers `wake` with the state machine, which calls it at every change that the caller waits for. Returns the
+ * function that unsubscribes. Neither may throw.
  */
 export type Subscribe = (wake: () => void) => () => void;
 
@@ -53,8 +53,8 @@ export interface WaitOptions {
 }
 
 /**
- * Why a wait is over. `woken`: the state machine has changed. `leader-change`: this node knows of another leader or
- * term, or has lost the one it had. `stopping`: it answers what it can and stops. `aborted`: by the caller's signal.
+ * Why a blocking query ended. `woken`: the state machine has changed. `leader-change`: this node has a new leader or
+ * term, or has lost its leader. `stopping`: the node is shutting down. `aborted`: by the caller's signal.
  */
 export type WaitEnd = "woken" | "timeout" | "leader-change" | "stopping" | "aborted";
 
@@ -72,13 +72,13 @@ export interface PeerStatus {
   /** Entries behind the leader's last; null where only the leader knows. */
   readonly lag: number | null;
   readonly contactMs: number | null;
-  /** What its address does while calls to it fail: "refuses connections". Absent while they do not, or none is made. */
+  /** Why calls to the peer fail: "refuses connections". Absent while they succeed, or none is made. */
   readonly problem?: string;
 }
 
 /**
- * One consistent snapshot. `term`, `state` and `leader` are those of the newest term that is durable here; the log
- * reaches as far as entries are durable or committed.
+ * A consistent view of the node. `term`, `state` and `leader` belong to the newest term that is durable here. The log
+ * ends at the last entry that is durable or committed.
  */
 export interface NodeStatus {
   readonly node: NodeId;
@@ -97,8 +97,8 @@ export interface NodeStatus {
     readonly leaderAddress: string | null;
     readonly clusterSize: number;
     /**
-     * What all members understand: it rises once no older release is left among them (docs/upgrading.md). A number at every
-     * RaftNode; a NodeApi written against 6143ac1 has none.
+     * The cluster's level. It rises once no member runs an older release (docs/upgrading.md). Every RaftNode reports a
+     * number; a NodeApi written against 6143ac1 has none.
      */
     // biome-ignore lint/suspicious/noExplicitAny: programs written against 6b8edf9 read it as a number, without a check.
     readonly level?: any;
@@ -114,7 +114,7 @@ export interface NodeStatus {
     readonly lacksEntries?: true;
     /** Why writes cannot commit although there is a leader, in one line; null when they can. Absent in earlier releases. */
     readonly writeProblem?: string | null;
-    /** Room for this node's data. Absent where the host does not tell. */
+    /** Disk space for this node's data. Absent if the host does not report it. */
     readonly disk?: DiskStatus;
     readonly peers: readonly PeerStatus[];
     /** Why this node does not take part, in one line (a refused peer list, another cluster); null when all is well. */
@@ -122,15 +122,15 @@ export interface NodeStatus {
   };
 }
 
-/** The same with a log that is read as it is asked for: it may be very long. */
+/** A status whose log is read lazily, because it may be very long. */
 export interface StatusPicture extends Omit<NodeStatus, "log"> {
   readonly log: Iterable<LogLine>;
 }
 
 export type Health =
   /**
-   * `quiet`: the cluster sends no heartbeats, because it has no work; the next request wakes it. `diskFull`: new values are
-   * refused here. `warning`: calls between nodes are refused on their way, or the leader cannot commit.
+   * `quiet`: the cluster is idle and sends no heartbeats; the next request wakes it. `diskFull`: new values are refused
+   * here. `warning`: an intermediary refuses calls between nodes, or the leader cannot commit.
    */
   | { readonly healthy: true; readonly quiet?: true; readonly diskFull?: true; readonly warning?: string }
   /** `reason` says what is missing, e.g. "no leader heard for 2.1 s". */
@@ -140,14 +140,14 @@ export interface ExchangeReply {
   readonly status: number;
   /** JSON, or packed as the request was. */
   readonly body: ExchangeBody;
-  /** The member that called, when it is one of ours: lets a host tie a connection to a peer. */
+  /** The caller, if it is a member. Lets a host associate a connection with a peer. */
   readonly peer: NodeId | null;
 }
 
 /** The single-message routes, by the paper's names. */
 export type SingleMessageType = "RequestVote" | "AppendEntries" | "TimeoutNow";
 
-/** Clients' commands of which a node has not found out since its start whether they were committed. */
+/** Client commands from before the node's start that are not yet known to be committed or replaced. */
 export interface Undecided extends Iterable<LogEntry> {
   /** The state machine has everything up to here: earlier commands are decided. */
   readonly appliedIndex: LogIndex;
@@ -157,7 +157,7 @@ export interface Undecided extends Iterable<LogEntry> {
 export interface Backup {
   /** The next part; null: there is none. Throws `stopping` 503 when the node has ended. */
   next(): Uint8Array | null;
-  /** To be called in any case, because the log cannot be shortened before. */
+  /** Must always be called: the log cannot be compacted until then. */
   end(): void;
 }
 
@@ -171,58 +171,67 @@ export interface NodeApi {
   /** Index of the cluster's first entry. Above 1 in a cluster that was made from a backup. Left out: 1. */
   readonly firstIndex?: LogIndex;
   /**
-   * Commits and applies one command. Throws: `not-leader` 403 (only without forwarding), `no-leader` 503 and
-   * `timeout` 503 with `outcome` none or unknown, `overloaded` 429, `stopping` 503, `command-too-large` 413,
-   * `storage-full` 507 for all but deletions, `unknown-command` 400, `older-members` 409 for a command that not all members are
-   * known to know, `program-too-old` 503 where this node's program cannot apply what is committed.
+   * Commits and applies one command. Throws:
+   *
+   * - `not-leader` 403, only without forwarding
+   * - `no-leader` 503 and `timeout` 503, with `outcome` none or unknown
+   * - `overloaded` 429, `stopping` 503, `command-too-large` 413, `unknown-command` 400
+   * - `storage-full` 507, except for deletions
+   * - `older-members` 409, until all members are known to support the command
+   * - `program-too-old` 503, if this node's program cannot apply the committed log
    */
   execute(schema: number, bytes: Uint8Array, options: RequestOptions): Promise<CommandOutcome>;
   /** Waits until the local state machine has everything that was committed anywhere before the call. */
   read(options: RequestOptions): Promise<ReadPoint>;
   /**
-   * Has the leader start a timer of the state machine anew, without an entry in the log. Also a `read`: if the local state
-   * machine has the timer afterwards, it runs for its whole length from this call on. Left out: the node has no timers.
+   * Makes the leader restart a timer of the state machine, without a log entry. It is also a `read`: if the local state
+   * machine still has the timer afterwards, the timer runs for its full length from this call on. Left out: the node
+   * has no timers.
    */
   renew?(timer: string, options: RequestOptions): Promise<void>;
   /** When a timer runs out unless it is renewed. null: only the leader knows. */
   timeLeftMs?(timer: string): number | null;
   /**
-   * Milliseconds since the leader was heard; 0 at the leader, and in a quiet cluster. null: none is known. At a node that is
-   * catching up: since it was last up to date, and 2^31-1 if it has not been since its start.
+   * Milliseconds since the last contact with the leader; 0 at the leader, and in a quiet cluster. null: no leader is
+   * known. A node that is catching up reports the time since it was last up to date, or 2^31-1 if that was before its
+   * start.
    */
   leaderContactMs?(): number | null;
   /**
-   * Waits until the state machine has changed, or for one of the other ends. `subscribe` is called at once: a change
-   * after what the caller has just read is not missed. However it ends, the local state machine is then at least where
-   * it was at the call, and what it holds is committed (docs/architecture.md, "Blocking reads"). Rejects with
-   * `overloaded` 429, `stopping` 503 and `failed` 503.
+   * Waits until the state machine has changed, or for another `WaitEnd`. `subscribe` is called at once, so no change
+   * after the caller's last read is missed. Afterwards the local state is at least as new as at the call, and is
+   * committed (docs/architecture.md, "Blocking reads"). Rejects with `overloaded` 429, `stopping` 503 and `failed` 503.
    */
   wait(subscribe: Subscribe, options: WaitOptions): Promise<WaitEnd>;
   /**
-   * For a read that does not ask the others: what it may lack although it was acknowledged. null when it lacks nothing
-   * that is in this node's own log; the same object each time until then. Left out: never anything. Throws `not-a-member`
-   * 503 at a node that is in no cluster and finds no place in one, and `no-data` 503 at one that has no data yet.
+   * The commands that a stale read may miss although they were acknowledged. null once the state lacks nothing from
+   * this node's own log; until then always the same object. Left out: there never are any. Throws `not-a-member` 503 if
+   * the node is in no cluster and finds no open slot, and `no-data` 503 if it has no data yet.
    */
   undecided?(): Undecided | null;
   /**
-   * Begins a copy of everything that was committed before the call. Left out: the node gives none. Throws what `read` throws,
-   * and `no-copy` 501 where the state machine offers none.
+   * Begins a copy of everything that was committed before the call. Left out: the node offers no backups. Throws what
+   * `read` throws, and `no-copy` 501 if the state machine offers no copy.
    */
   backup?(options: BackupOptions): Promise<Backup>;
   /**
-   * Takes in one exchange of a peer (the body of POST /raft, already within its size limit). `from`: the IP address that
-   * it came from, where the host knows it. Never throws.
+   * Handles one exchange from a peer: the body of POST /raft, already checked against its size limit. `from`: the
+   * caller's IP address, if the host knows it. Never throws.
    */
   exchange(body: ExchangeBody, from?: string): Promise<ExchangeReply>;
   /** The same for one message of the paper's routes. Never throws. */
   single(type: SingleMessageType, body: string): Promise<ExchangeReply>;
   /** `logLimit`: how many of the newest commands to show; Infinity for all. */
   status(logLimit: number): NodeStatus;
-  /** Left out: `status` is all there is. Its log throws `log-changed` 503 when a leader replaces the end of it meanwhile. */
+  /**
+   * `status` with a lazily read log, which throws `log-changed` 503 if a leader replaces its end meanwhile. Left out:
+   * `status` is used.
+   */
   picture?(logLimit: number): StatusPicture;
   /**
-   * All members, as the leader sees them; with `remove` after that one was removed. Rejects with `unknown-member` 404,
-   * `last-voter`, `no-majority` and `older-members` 409, and `no-leader` 503. Left out: the node does not tell.
+   * All members, as the leader sees them. With `remove`, that member is removed first. Rejects with `unknown-member`
+   * 404, `last-voter`, `no-majority` and `older-members` 409, and `no-leader` 503. Left out: the node offers no member
+   * list.
    */
   members?(remove: NodeId | null, timeoutMs: number): Promise<readonly MemberStatus[]>;
   /** What the page shows beyond the status, with the events after `seen`. Wakes no quiet cluster. Left out: nothing. */
@@ -236,8 +245,8 @@ export interface NodeApi {
   /** Advertised URLs: the leader's (null when unknown), and every member's that has one, this node's included. */
   addresses(): { readonly leader: string | null; readonly peers: readonly string[] };
   /**
-   * Every URL by which this node knows a member, itself included: from its list, and as members announce themselves. Wakes
-   * no quiet cluster. Left out: none.
+   * Every URL under which this node knows a member, itself included: from its peer list and from members'
+   * announcements. Wakes no quiet cluster. Left out: none.
    */
   memberUrls?(): readonly string[];
 }

@@ -28,11 +28,11 @@ interface CatchUpContext {
 }
 
 /**
- * Whether this node has caught up: it has applied what its leader had committed one election timeout ago.
+ * Tracks whether this node has caught up: it has applied what its leader had committed one election timeout ago.
  *
- * A follower cannot tell that from `leaderCommit`, which ends where its own log does. So the leader's messages carry
- * `pastCommit`. A leader of 6b8edf9 or before sends none, and is asked for a read index instead. That keeps a cluster from
- * becoming quiet, so it is asked only when its messages suggest that it has more.
+ * `leaderCommit` does not show that, because it is capped at the end of the follower's log. So the leader's messages
+ * carry `pastCommit`. A leader of 6b8edf9 or earlier sends none, and is asked for a read index instead. That request
+ * keeps a cluster from becoming quiet, so it is sent only when the leader's messages suggest that it has more entries.
  */
 export class CatchUp {
   readonly #context: CatchUpContext;
@@ -42,9 +42,9 @@ export class CatchUp {
   /** The term of the leader that was heard last, and when that was. */
   #heard: { readonly term: Term; at: number } = { term: 0, at: 0 };
   /** The highest index that this leader has named as due. null: it has not answered yet. */
-  #told: LogIndex | null = null;
+  #announcedDue: LogIndex | null = null;
   #askedAt = Number.NEGATIVE_INFINITY;
-  /** The leader may have committed more than it has answered last. */
+  /** The leader may have committed more since its last response. */
   #mayHaveMore = false;
   #caughtUpAt: number | null = null;
   #isTakenIn = false;
@@ -67,10 +67,11 @@ export class CatchUp {
   /** The index that this node must have applied by now. null: its leader has not said yet. */
   get dueIndex(): LogIndex | null {
     const { raft, view } = this.#context;
-    const told = raft.role === "Leader" ? 0 : this.#told;
-    // Committed entries from before the start are old, although this start has just learned that they are committed.
+    const announcedDue = raft.role === "Leader" ? 0 : this.#announcedDue;
+    // Committed entries from before the restart count as old, even if this incarnation has only just learned of their
+    // commit.
     const old = Math.min(view.commitIndex, this.#lastIndexAtStart);
-    return told === null ? null : Math.max(told, old, this.pastCommit);
+    return announcedDue === null ? null : Math.max(announcedDue, old, this.pastCommit);
   }
 
   /** Why this node has not caught up; null when it has. */
@@ -98,9 +99,9 @@ export class CatchUp {
   }
 
   /**
-   * Whether the state is worth reading, however old it is. A new member's is not before the entry that took it in, which
-   * follows all earlier data. A node that started empty must also have caught up once. A founder is taken in before there
-   * is any data: its state is not worth reading while it is still empty and known to be behind.
+   * Whether the state may serve stale reads. A new member must have applied the entry that added it, which follows all
+   * earlier data. A node that started empty must also have caught up once. A founder is added before there is any data,
+   * so its state does not count while it is empty and known to be behind.
    */
   get hasData(): boolean {
     const { id, log, raft } = this.#context;
@@ -116,7 +117,7 @@ export class CatchUp {
     return this.#isTakenIn;
   }
 
-  /** What was applied, in this start or in an earlier one. */
+  /** The highest index applied by this incarnation or an earlier one. */
   get #reached(): LogIndex {
     return Math.max(this.#context.applier.applied, this.#commitAtStart);
   }
@@ -129,23 +130,23 @@ export class CatchUp {
     if (this.hasData && this.dueIndex !== null && this.behindMs === 0) this.#caughtUpAt = now;
   }
 
-  /** The core has taken in the message. Returns the question that is to be sent to the leader, if any. */
+  /** Call after the core has stepped the message. Returns the ReadIndex request to send to the leader, if any. */
   recordAppend(message: AppendEntries, now: number): ReadIndexRequest | null {
     const { id, raft, view, longestElectionTimeoutMs: timeoutMs } = this.#context;
     const { from, term, pastCommit, prevLogIndex, entries, leaderCommit } = message;
     if (from !== raft.leader || term !== raft.term) return null;
-    if (term !== this.#heard.term || now - this.#heard.at > timeoutMs) this.#told = null;
+    if (term !== this.#heard.term || now - this.#heard.at > timeoutMs) this.#announcedDue = null;
     this.#heard = { term, at: now };
     if (pastCommit !== undefined) {
       // Heartbeats overtake messages with entries.
-      this.#told = Math.max(this.#told ?? 0, pastCommit);
+      this.#announcedDue = Math.max(this.#announcedDue ?? 0, pastCommit);
       return null;
     }
     // A leader asks for quiet only when the follower holds its whole log.
-    if (message.quiesce) this.#told = leaderCommit;
+    if (message.quiesce) this.#announcedDue = leaderCommit;
     const isOld = entries.length > 0 && leaderCommit === prevLogIndex + entries.length;
     this.#mayHaveMore ||= isOld || leaderCommit > view.lastIndex + entries.length;
-    if (this.#told !== null && !this.#mayHaveMore) return null;
+    if (this.#announcedDue !== null && !this.#mayHaveMore) return null;
     if (now - this.#askedAt < raft.electionTimeoutMs() / 2) return null;
     this.#askedAt = now;
     return { type: "ReadIndex", from: id, to: from, term, readId: probeReadId };
@@ -156,8 +157,8 @@ export class CatchUp {
     const { raft, longestElectionTimeoutMs } = this.#context;
     if (readIndex === null || from !== raft.leader || term !== this.#heard.term) return;
     this.#history.record(readIndex, now, longestElectionTimeoutMs);
-    // What the leader had before this node heard it is not known, so all of it is due.
-    this.#told ??= readIndex;
+    // The leader's commit index before the first contact is unknown, so everything up to the read index is due.
+    this.#announcedDue ??= readIndex;
     this.#mayHaveMore = readIndex > this.#context.view.lastIndex;
   }
 }

@@ -1,6 +1,6 @@
 import type { LogIndex } from "../raft/types.ts";
 
-/** A rise of the index is dated this share of the span too early at most. It bounds the number of samples. */
+/** An increase of the index is backdated by at most this share of the span. That bounds the number of samples. */
 const RESOLUTION = 1 / 16;
 
 /** How far the log was known to be committed a short span of time ago. */

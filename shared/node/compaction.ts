@@ -9,23 +9,26 @@ import type { Peers } from "./peers/peers.ts";
 import type { Backups } from "./snapshots/backups.ts";
 import type { SnapshotSender } from "./snapshots/snapshot-sender.ts";
 
-/** The first level at which logs are shortened: every release that knows it can take in a snapshot. */
+/** The first level at which logs are compacted: every release that knows it can install a snapshot. */
 const LEVEL_WITH_SNAPSHOTS = 2;
 
-/** The steps of a search that `leastEntries` pay for. By the defaults that is one entry for each key of the store. */
+/**
+ * The search steps that `leastEntries` new entries justify. With the defaults that is one entry for each key of the
+ * store.
+ */
 const STEPS_PER_LEAST_ENTRIES = 100;
 
-/** How soon a round that could not begin is tried again, and how soon if the log presses. */
+/** The retry delay for a round that could not begin: normally, and under disk pressure. */
 const RETRY_MS = 1000;
 const PRESSED_RETRY_MS = 100;
-/** The pause between two rounds for deleted data is so many times as long as the first of them, within these limits. */
+/** The pause between two rounds for deleted data, as a multiple of the first round's duration, and its limits. */
 const PAUSE_FACTOR = 10;
 const SHORTEST_PAUSE_MS = 1000;
 const LONGEST_PAUSE_MS = 10_000;
 /** Deleted data is worth a round when it is this share of the database, and this share of `leastBytes`. */
 const FREED_SHARE_OF_DATABASE = 1 / 4;
 const FREED_SHARE_OF_LEAST = 1 / 32;
-/** The log presses when it takes this share of the space that is left, and this share of the database. */
+/** Disk pressure: the log takes this share of the free space, and this share of the database. */
 const LOG_SHARE_OF_LEFT = 1 / 2;
 const LOG_SHARE_OF_DATABASE = 1 / 64;
 /** A round for space keeps the newest entries up to this share of `keptBytes`, and of the space that is left. */
@@ -46,32 +49,36 @@ type CompactionPhase =
 const IDLE: CompactionPhase = { name: "idle" };
 
 /**
- * Shortens the log, so that disk and start-up time follow the data that is there and not its history. Each node does that by
- * itself, in small steps, and no setting is needed.
+ * Log compaction. It keeps disk use and start-up time proportional to the live data, not to its history. Each node
+ * compacts independently, in small steps, and needs no setting.
  *
- * A round for *growth* begins when there are as many new entries as the round before has left old ones and as it has read keys, or
- * as many new bytes as it has left. So its cost, which is that of reading all keys and all entries, is a few microseconds for each
- * entry, and the log is at most twice as large as it must be.
+ * A *growth* round starts when the new entries outnumber both the entries kept and the keys scanned last time, or when
+ * the new bytes reach the bytes kept. A round reads all keys and all entries. So it costs a few microseconds per entry,
+ * and the log is at most twice as large as it must be.
  *
- * A round for *space* begins when much was deleted, when the log is large beside the space that is left, and on a full disk. It
- * first lets the state machine release what was deleted, keeps few of the newest entries, and none for absent followers.
+ * A *space* round starts after large deletions, when the log is large compared with the free space, and on a full disk.
+ * The state machine first releases deleted data. The round keeps few of the newest entries, and none for absent
+ * followers.
  *
- * In both, the state machine finds the entries that it still needs. Then all others are removed, a part with each write. Then the
- * state machine forgets what it keeps about removed entries, and free space is given back.
+ * Both then take the same steps: the state machine finds the entries that it still needs; all others are removed, some
+ * with each write; the state machine drops its records of removed entries; free space is returned.
  */
 export class Compaction {
   readonly #context: NodeContext;
   readonly #peers: Peers;
-  readonly #served: SnapshotSender;
+  readonly #snapshotSender: SnapshotSender;
   readonly #backups: Backups;
   readonly #limits: CompactionLimits;
   readonly #retention: LogRetention;
   #phase: CompactionPhase = IDLE;
-  /** No round begins before this entry is applied: the state machine did not tell which entries it needs. */
+  /** No round begins before this entry is applied: the state machine did not report which entries it needs. */
   #notBefore: LogIndex = 0;
-  /** The steps of the last search. Batches put many keys into few entries, so the log does not tell how many there are. */
+  /**
+   * The steps of the last search. It estimates the number of keys, which the log does not show: batches put many into
+   * one entry.
+   */
   #searchSteps = 0;
-  /** The round looks at the entries up to here. */
+  /** The round covers the entries up to here. */
   #upTo: LogIndex = 0;
   /** A round was wanted, and too little could be removed. */
   #blocked = { until: Number.NEGATIVE_INFINITY, wasQuiet: false };
@@ -80,20 +87,20 @@ export class Compaction {
   /** That round left work undone. The next one begins when the entries up to here may be removed. null: it left none. */
   #unfinished: LogIndex | null = null;
 
-  constructor(context: NodeContext, peers: Peers, served: SnapshotSender, backups: Backups) {
+  constructor(context: NodeContext, peers: Peers, snapshotSender: SnapshotSender, backups: Backups) {
     this.#context = context;
     this.#peers = peers;
-    this.#served = served;
+    this.#snapshotSender = snapshotSender;
     this.#backups = backups;
     this.#limits = { ...DEFAULT_COMPACTION, ...context.options.compaction };
-    this.#retention = new LogRetention(context, peers, served, this.#limits);
-    // What was deleted just before this start is not counted anywhere. A node that was quiet had finished its work.
+    this.#retention = new LogRetention(context, peers, snapshotSender, this.#limits);
+    // Deletions from just before the restart are not counted anywhere. A node that was quiet had finished its work.
     const { log, options } = context;
     const mayHaveFreed = log.start.bytes + log.bytes >= FREED_SHARE_OF_LEAST * this.#limits.leastBytes;
     if (mayHaveFreed && options.quiet !== true && "reclaimer" in options.stateMachine) this.#unfinished = 0;
   }
 
-  /** Whether a write is wanted, for a part of the work that needs one. */
+  /** Whether the current phase needs a write. */
   get needsWrite(): boolean {
     const phase = this.#phase;
     if (phase.name === "idle" || phase.name === "search") return false;
@@ -119,8 +126,8 @@ export class Compaction {
   /** Called in each turn. Decides whether a round is due, or takes the next step of the search. */
   poll(now: number): void {
     this.#retention.poll(now);
-    if (this.#served.areRead && (this.#logPresses || this.#isMuchFreed)) {
-      this.#served.endIdle(now, (follower) => this.#peers.canReach(follower));
+    if (this.#snapshotSender.areRead && (this.#logPresses || this.#isMuchFreed)) {
+      this.#snapshotSender.endIdle(now, (follower) => this.#peers.canReach(follower));
     }
     if (this.#phase.name === "search") this.#search(this.#phase.steps);
     if (this.#phase.name !== "idle" || !this.#mayBegin) return;
@@ -136,12 +143,12 @@ export class Compaction {
   }
 
   #cause(now: number): CompactionCause | null {
-    const { log, raft, room, applier } = this.#context;
+    const { log, raft, diskQuota, applier } = this.#context;
     const { applied, pauseUntil } = this.#forSpace;
     const hasChanged = log.applied > applied;
     // A quiet node has no timer, so it does not wait.
     const isRested = now >= pauseUntil || (raft.quiet && hasChanged);
-    if (isRested && (this.#isMuchFreed || (room.isFull && hasChanged))) return "space";
+    if (isRested && (this.#isMuchFreed || (diskQuota.isFull && hasChanged))) return "space";
 
     const unfinished = isRested || raft.quiet ? this.#unfinished : null;
     // The round begins with a flush, and keeps the newest entry.
@@ -168,8 +175,8 @@ export class Compaction {
   }
 
   get #logPresses(): boolean {
-    const { log, room } = this.#context;
-    return log.bytes >= Math.max(LOG_SHARE_OF_LEFT * room.left, LOG_SHARE_OF_DATABASE * this.#used);
+    const { log, diskQuota } = this.#context;
+    return log.bytes >= Math.max(LOG_SHARE_OF_LEFT * diskQuota.left, LOG_SHARE_OF_DATABASE * this.#used);
   }
 
   get #isMuchFreed(): boolean {
@@ -180,8 +187,8 @@ export class Compaction {
   }
 
   get #used(): number {
-    const { log, room } = this.#context;
-    return room.space?.used ?? log.start.bytes + log.bytes;
+    const { log, diskQuota } = this.#context;
+    return diskQuota.space?.used ?? log.start.bytes + log.bytes;
   }
 
   /** In a round for space, followers or the next start need the entries after this one. */
@@ -202,9 +209,9 @@ export class Compaction {
 
   /** The last entry before the newest ones, which stay. */
   #beforeNewest(cause: CompactionCause): LogIndex {
-    const { log, room } = this.#context;
+    const { log, diskQuota } = this.#context;
     const { keptEntries, keptBytes } = this.#limits;
-    const bytes = cause === "growth" ? keptBytes : KEPT_SHARE * Math.min(keptBytes, room.left);
+    const bytes = cause === "growth" ? keptBytes : KEPT_SHARE * Math.min(keptBytes, diskQuota.left);
     let kept = Math.min(keptEntries, log.applied - log.start.index);
     while (kept > 1 && log.bytesAfter(log.applied - kept) > bytes) kept = Math.floor(kept / 2);
     return log.applied - kept;
@@ -236,19 +243,19 @@ export class Compaction {
   }
 
   #beginRelease(): void {
-    const { log, options, clock, room, applier } = this.#context;
+    const { log, options, clock, diskQuota, applier } = this.#context;
     const { reclaimer } = options.stateMachine;
     // A state in memory may have shrunk. The write-ahead log must have space for its new copy.
-    if (room.isFull && room.lacking(this.#used) === 0) applier.storeStateSoon();
+    if (diskQuota.isFull && diskQuota.lacking(this.#used) === 0) applier.storeStateSoon();
     this.#forSpace = { applied: log.applied, begunAt: clock.now(), pauseUntil: Number.POSITIVE_INFINITY };
     if (reclaimer === undefined) this.#endRelease();
     else this.#phase = { name: "release", steps: reclaimer.release() };
   }
 
   #endRelease(): void {
-    const { room, options, clock } = this.#context;
+    const { diskQuota, options, clock } = this.#context;
     // A deleted prefix may have turned out small.
-    if (!this.#isMuchFreed && !this.#logPresses && !room.isFull && this.#unfinished === null) {
+    if (!this.#isMuchFreed && !this.#logPresses && !diskQuota.isFull && this.#unfinished === null) {
       this.#end();
       return;
     }
@@ -285,7 +292,7 @@ export class Compaction {
 
   #end(): void {
     this.#phase = IDLE;
-    this.#context.room.lookAgain();
+    this.#context.diskQuota.pollSoon();
     const forSpace = this.#forSpace;
     if (forSpace.pauseUntil < Number.POSITIVE_INFINITY) return;
     const now = this.#context.clock.now();
@@ -298,10 +305,10 @@ export class Compaction {
 
   /** Whether a follower or a client reads this node's data. */
   get #areCopiesRead(): boolean {
-    return this.#served.areRead || this.#backups.areRead;
+    return this.#snapshotSender.areRead || this.#backups.areRead;
   }
 
-  /** What a list of the log still shows is not removed yet. */
+  /** Entries that an open listing of the log still needs are not removed yet. */
   get #sweepLimit(): LogIndex {
     return Math.min(this.#upTo, this.#context.tail.firstListed - 1);
   }

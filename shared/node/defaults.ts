@@ -1,4 +1,4 @@
-/** How fast a cluster beats. All in milliseconds. */
+/** Heartbeat interval and election timeouts, in milliseconds. */
 export interface Timings {
   /** The leader's heartbeat interval; its messages announce it to the others. */
   readonly heartbeatMs: number;
@@ -8,15 +8,15 @@ export interface Timings {
 }
 
 /**
- * Least ratio of the shortest election timeout to the heartbeat: two lost heartbeats in a row must not depose a leader.
- * Followers keep to it by the heartbeat that the leader announces, even against their own settings.
+ * The minimum ratio of the shortest election timeout to the heartbeat interval: two lost heartbeats in a row must not
+ * depose a leader. Followers apply it to the interval that the leader announces, even against their own settings.
  */
 export const MIN_HEARTBEATS_PER_ELECTION_TIMEOUT = 3;
 
 /**
- * Heartbeats cost one small request per follower, so ten a second go unnoticed; five of them fit into the shortest
- * election timeout, which rides out a garbage collection, a slow disk or a virtual machine that lost its turn. A
- * crashed leader's closed connection is noticed without waiting for any of this.
+ * A heartbeat costs one small request per follower, so ten a second are negligible. Five fit into the shortest election
+ * timeout, which outlasts a garbage collection, a slow disk or a descheduled virtual machine. A crashed leader is
+ * detected sooner, by its closed connection.
  */
 export const defaultTimings: Timings = {
   heartbeatMs: 100,
@@ -35,18 +35,18 @@ export const labTimings: Timings = {
 export const DEFAULT_TIMEOUT_MS = 5_000;
 export const MAX_TIMEOUT_MS = 60_000;
 
-/** Stands for an unknown age of a stale answer. A client that bounds the age must not take it for fresh. */
+/** The age of a stale response when it is unknown. A client that bounds the age must not treat it as fresh. */
 export const NO_CONTACT_MS = 2 ** 31 - 1;
 
 /**
- * Clients that may wait for a change at one node at a time; more are refused with 429. With its connection one takes
- * about 25 KiB: half a gigabyte is what a small machine can spare.
+ * Blocking queries at one node at a time; more are refused with 429. Each takes about 25 KiB with its connection, and a
+ * small machine can spare half a gigabyte.
  */
 export const DEFAULT_MAX_WAITS = 20_000;
 
-/** When the log is shortened, and how much of it stays. */
+/** When the log is compacted, and how much of it is kept. */
 export interface CompactionLimits {
-  /** It begins when so many entries, or so many bytes, can be looked through that have not been before. */
+  /** A round begins when this many new entries, or bytes, can be scanned. */
   readonly leastEntries: number;
   readonly leastBytes: number;
   /**
@@ -56,8 +56,8 @@ export interface CompactionLimits {
   readonly keptEntries: number;
   readonly keptBytes: number;
   /**
-   * A leader keeps what its followers lack that have answered in the last `followerPatienceMs`, up to `followerBytes` or half
-   * of the data. A follower that lacks more gets a snapshot.
+   * A leader keeps the entries that a follower lacks, if that follower answered in the last `followerPatienceMs`. The
+   * limit is `followerBytes` or half of the data. A follower that lacks more gets a snapshot.
    */
   readonly followerPatienceMs: number;
   readonly followerBytes: number;

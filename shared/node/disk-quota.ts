@@ -6,7 +6,7 @@ import type { DiskSpace } from "./ports.ts";
 const LARGEST_RESERVE_BYTES = 128 << 20;
 /** Deletions may use up so much of the reserve. The last part is for terms and votes. */
 const FOR_DELETIONS = 0.75;
-const LOOK_EVERY_MS = 100;
+const POLL_EVERY_MS = 100;
 /** A command is written twice: to the write-ahead log, and from there to the database. */
 const WRITTEN_TIMES = 2;
 
@@ -23,12 +23,12 @@ export function lackingSpaceText(bytes: number): string {
   return `this node needs about ${sizeText(bytes)} more free disk space to receive a snapshot`;
 }
 
-/** Whether this node's disk has room for clients' commands. It has to be known before a command is in any log. */
+/** Decides whether this node has disk space for client commands. That must be known before a command is in any log. */
 export class DiskQuota {
-  /** The bytes that the file system lacks for the snapshot that this node needs (fetched-snapshot.ts). */
+  /** The bytes that the file system lacks for the snapshot that this node needs (snapshots/snapshot-receiver.ts). */
   lackingForSnapshot = 0;
-  readonly #look: (() => DiskSpace) | undefined;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  readonly #readSpace: (() => DiskSpace) | undefined;
+  #polledAt = Number.NEGATIVE_INFINITY;
   #space: DiskSpace | null = null;
   #reserve = 0;
   /** Bytes of commands that still fit: with values, and of deletions. */
@@ -38,19 +38,22 @@ export class DiskQuota {
   /** A full disk counts as full until more than this fits. */
   #enough = 0;
 
-  constructor(look: (() => DiskSpace) | undefined) {
-    this.#look = look;
+  constructor(readSpace: (() => DiskSpace) | undefined) {
+    this.#readSpace = readSpace;
   }
 
-  /** As of the last look; null: the host does not tell. */
+  /** As of the last poll. null: the host does not report disk space. */
   get space(): DiskSpace | null {
     return this.#space;
   }
 
-  /** As of now, without changing what is refused. As of the last look where the storage is closed or has failed. */
+  /**
+   * The current disk space; does not change what is refused. As of the last poll if the storage is closed or has
+   * failed.
+   */
   presentSpace(): DiskSpace | null {
     try {
-      return this.#look?.() ?? null;
+      return this.#readSpace?.() ?? null;
     } catch {
       return this.#space;
     }
@@ -72,15 +75,16 @@ export class DiskQuota {
   }
 
   /**
-   * Looks at the disk if that is due. To be called only while all commands that were taken are written.
+   * Reads the disk space if that is due. Call it only while all accepted commands are written.
    *
-   * `logBytes` is given while the database holds a second copy of the data: a snapshot that comes in, or what one has replaced. That
-   * copy does not count against the quota. The node's own data is taken to be as large as before, and as large as its log.
+   * `logBytes` is given while the database holds a second copy of the data: an incoming snapshot, or the data that one
+   * has replaced. That copy does not count against the quota. The node's own data is assumed to be as large as before,
+   * and at least as large as its log.
    */
   poll(now: number, logBytes: number | null = null): void {
-    if (this.#look === undefined || now < this.#lookedAt + LOOK_EVERY_MS) return;
-    this.#lookedAt = now;
-    const space = this.#look();
+    if (this.#readSpace === undefined || now < this.#polledAt + POLL_EVERY_MS) return;
+    this.#polledAt = now;
+    const space = this.#readSpace();
     const own = logBytes === null ? space.used : Math.max(logBytes, this.#space?.used ?? 0);
     this.#space = { ...space, used: Math.min(space.used, own) };
     const { used, quota, free } = this.#space;
@@ -96,8 +100,8 @@ export class DiskQuota {
   }
 
   /**
-   * Whether a command of so many bytes fits. `deletes`: it only deletes. After a value that did not fit, smaller ones are
-   * refused too, so that the disk is not full and not full in turns.
+   * Whether a command of this size fits. `deletes`: it only deletes. After a value did not fit, smaller ones are
+   * refused too, so that the state does not flap between full and not full.
    */
   fits(bytes: number, deletes: boolean): boolean {
     if (deletes) return bytes <= this.#forDeletions;
@@ -110,9 +114,9 @@ export class DiskQuota {
     this.#enough = Math.max(this.#enough, refusedBytes + this.#reserve / 8);
   }
 
-  /** Much was written or freed: the next `poll` looks at the disk. */
-  lookAgain(): void {
-    this.#lookedAt = Number.NEGATIVE_INFINITY;
+  /** Makes the next `poll` read the disk space, because much was written or freed. */
+  pollSoon(): void {
+    this.#polledAt = Number.NEGATIVE_INFINITY;
   }
 
   /** A command of so many bytes will be written. */

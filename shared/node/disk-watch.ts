@@ -1,11 +1,13 @@
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers/peers.ts";
 
-/** By then the others have said whether their disks are full too. */
+/** By then the peers have reported whether their disks are full too. */
 const FIRST_HAND_OVER_MS = 1_000;
 const NEXT_HAND_OVER_MS = 10_000;
 
-/** Looks at the disk, and says when it gets full. A leader with a full disk hands over where a majority has room. */
+/**
+ * Polls the disk space and reports a full disk. A leader with a full disk transfers leadership if a majority has space.
+ */
 export class DiskWatch {
   readonly #context: NodeContext;
   readonly #peers: Peers;
@@ -17,13 +19,13 @@ export class DiskWatch {
     this.#peers = peers;
   }
 
-  /** To be called only while all commands that were taken are written. `hasSecondCopy`: see `DiskQuota.poll`. */
+  /** Call it only while all accepted commands are written. `hasSecondCopy`: see `DiskQuota.poll`. */
   poll(now: number, hasSecondCopy: boolean): void {
-    const { room, reporter, raft, log } = this.#context;
-    // A quiet follower does not say when it has room again. It tells when it is awake.
+    const { diskQuota, reporter, raft, log } = this.#context;
+    // A quiet follower does not report that it has space again. It reports its state when it wakes.
     if (raft.quiet) this.#peers.directory.full.clear();
-    room.poll(now, hasSecondCopy ? log.start.bytes + log.bytes : null);
-    const { space, isFull } = room;
+    diskQuota.poll(now, hasSecondCopy ? log.start.bytes + log.bytes : null);
+    const { space, isFull } = diskQuota;
     if (space !== null && isFull !== this.#wasFull) {
       this.#wasFull = isFull;
       reporter.report({ type: "disk", isFull, used: space.used, quota: space.quota, free: space.free });
@@ -31,7 +33,7 @@ export class DiskWatch {
     }
     if (now < this.#handOverAt || raft.role !== "Leader") return;
     this.#handOverAt = now + NEXT_HAND_OVER_MS;
-    const to = this.#peers.memberWithRoom();
+    const to = this.#peers.memberWithSpace();
     if (to !== undefined) raft.step({ type: "transfer", to }, now);
   }
 }

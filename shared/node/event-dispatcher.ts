@@ -11,25 +11,25 @@ export class EventDispatcher {
   readonly #context: NodeContext;
   readonly #peers: Peers;
   readonly #clients: ClientRequests;
-  readonly #writes: PersistAndSend;
-  readonly #served: SnapshotSender;
-  readonly #fetched: SnapshotReceiver;
+  readonly #persistAndSend: PersistAndSend;
+  readonly #snapshotSender: SnapshotSender;
+  readonly #snapshotReceiver: SnapshotReceiver;
   #provisionalKey = "";
 
   constructor(
     context: NodeContext,
     peers: Peers,
     clients: ClientRequests,
-    writes: PersistAndSend,
-    served: SnapshotSender,
-    fetched: SnapshotReceiver,
+    persistAndSend: PersistAndSend,
+    snapshotSender: SnapshotSender,
+    snapshotReceiver: SnapshotReceiver,
   ) {
     this.#context = context;
     this.#peers = peers;
     this.#clients = clients;
-    this.#writes = writes;
-    this.#served = served;
-    this.#fetched = fetched;
+    this.#persistAndSend = persistAndSend;
+    this.#snapshotSender = snapshotSender;
+    this.#snapshotReceiver = snapshotReceiver;
   }
 
   /** Passes one event to the core, or to the part of the node that handles it. */
@@ -71,19 +71,19 @@ export class EventDispatcher {
         raft.step({ type: "level-needed" }, now);
         return;
       case "SnapshotRequest":
-        this.#served.answer(event, now);
+        this.#snapshotSender.answer(event, now);
         return;
       case "SnapshotPart":
-        this.#fetched.take(event);
+        this.#snapshotReceiver.take(event);
         return;
       case "call-failed":
         this.#onCallFailed(event, now);
         return;
       case "persisted":
-        this.#writes.recordDurable(event.number);
+        this.#persistAndSend.recordDurable(event.number);
         options.recorder?.durable(event.number);
         raft.step(event, now);
-        this.#writes.sendWaiting();
+        this.#persistAndSend.sendWaiting();
         return;
       default:
         raft.step(event, now);
@@ -97,12 +97,12 @@ export class EventDispatcher {
     raft.step({ type: "message", message }, now);
     if (message.type === "ReadIndexResponse") catchUp.recordReadIndex(message, now);
     const question = message.type === "AppendEntries" ? catchUp.recordAppend(message, now) : null;
-    if (question !== null) this.#peers.exchanges.post(question, false);
+    if (question !== null) this.#peers.rpc.post(question, false);
   }
 
   #onCallFailed({ peer, messages, neverArrived }: CallFailed, now: number): void {
     for (const message of messages) {
-      if (message.type === "SnapshotRequest") this.#fetched.recordFailure(now);
+      if (message.type === "SnapshotRequest") this.#snapshotReceiver.recordFailure(now);
       if (message.type === "Forward") this.#clients.commands.recordFailedCall(message, neverArrived, now);
     }
     this.#context.raft.step({ type: "unreachable", peer }, now);
@@ -127,7 +127,7 @@ export class EventDispatcher {
     if (raft.role !== "Leader") return;
     const member = directory.claimant();
     if (member) raft.step({ type: "claim", member }, now);
-    this.#peers.exchanges.admissions.poll(now);
+    this.#peers.rpc.admissions.poll(now);
     for (const level of directory.levels.next()) raft.step({ type: "level", ...level }, now);
     const version = directory.levels.nextStateMachineVersion();
     if (version) raft.step({ type: "state-machine-version", ...version }, now);

@@ -2,58 +2,58 @@ import type { GroupCommit } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { ClientRequests } from "./requests/client-requests.ts";
 
-/** A stopping leader waits this long for a successor, and then for what its clients still wait for. */
+/** How long a stopping leader waits for a successor, and then for pending client requests. */
 const handOverMs = 1000;
 const drainMs = 500;
-/** What was applied is written by then, or it is applied again at the next start. */
+/** How long the last write may take. What it does not store is applied again at the next start. */
 const lastWriteMs = 1000;
 
-/** The waits of a node that stops. Each ends when its condition holds after a turn, or when its time is over. */
+/** The steps of a graceful shutdown. Each waits until its condition holds after a turn, or until it times out. */
 export class GracefulShutdown {
   readonly #context: NodeContext;
   readonly #clients: ClientRequests;
-  readonly #writer: GroupCommit;
+  readonly #groupCommit: GroupCommit;
   #deadline = Number.POSITIVE_INFINITY;
   #waiting: (() => void)[] = [];
 
-  constructor(context: NodeContext, clients: ClientRequests, writer: GroupCommit) {
+  constructor(context: NodeContext, clients: ClientRequests, groupCommit: GroupCommit) {
     this.#context = context;
     this.#clients = clients;
-    this.#writer = writer;
+    this.#groupCommit = groupCommit;
   }
 
-  /** When the present wait is over at the latest: a turn is due then. */
+  /** When the current step times out. The loop must run a turn then. */
   get deadline(): number {
     return this.#deadline;
   }
 
-  /** A turn has ended, or no turn will come any more: the waits look at their conditions again. */
-  turned(): void {
+  /** Rechecks the conditions. Called after each turn, and when the loop ends. */
+  onTurnEnd(): void {
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const resolve of waiting) resolve();
   }
 
-  /** For a leader: until another node leads, if one can. */
+  /** At a leader: transfers leadership and waits for a successor, if there can be one. */
   async handOver(): Promise<void> {
     const { raft } = this.#context;
-    if (raft.quiet) await this.#hearOthers();
+    if (raft.quiet) await this.#awaitPeerContact();
     this.#context.enqueue({ type: "transfer" });
     await this.#until(handOverMs, () => raft.role !== "Leader" || !this.#hasSuccessor());
   }
 
-  /** Until clients have answers to what they asked before. */
+  /** Waits until the pending client requests are answered. */
   drain(): Promise<void> {
     return this.#until(drainMs, () => this.#clients.waiting === 0);
   }
 
-  /** Until the write under way is durable. */
+  /** Waits until the write in flight is durable. */
   written(): Promise<void> {
-    return this.#until(lastWriteMs, () => this.#writer.startedAt === null);
+    return this.#until(lastWriteMs, () => this.#groupCommit.startedAt === null);
   }
 
   /** A leader that has just been woken does not know yet which peers are up. */
-  async #hearOthers(): Promise<void> {
+  async #awaitPeerContact(): Promise<void> {
     const { raft, options } = this.#context;
     this.#context.wake();
     await this.#until(options.timings.electionTimeoutMinMs / 2, () => !raft.quiet && this.#hasSuccessor());
@@ -70,7 +70,7 @@ export class GracefulShutdown {
     const { clock } = this.#context;
     const end = clock.now() + limitMs;
     this.#deadline = end;
-    // One turn sets the timer; to ask for more of them here would keep the processor busy with waiting.
+    // One turn arms the timer. Scheduling further turns here would be a busy wait.
     this.#context.schedule();
     while (!isTrue() && clock.now() < end && this.#context.isRunning) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));

@@ -11,8 +11,8 @@ export interface QueuedWrite {
 }
 
 /**
- * Group commit: everything that came while one write was under way goes into the next, as one transaction and one
- * sync. What was applied meanwhile rides along when it is due, with the applied index.
+ * Group commit: all writes that arrive while one is in flight go into the next, as one transaction and one sync. The
+ * transaction also holds the applied state and the applied index, when a flush is due.
  */
 export class GroupCommit {
   readonly #storage: DurableStorage;
@@ -28,7 +28,9 @@ export class GroupCommit {
     storage: DurableStorage,
     log: LogStore,
     hooks: {
-      /** Called inside the transaction, after the entries: writes what was applied, with `all` also when it is not due yet. */
+      /**
+       * Called inside the transaction, after the entries. Flushes the applied state if that is due, or if `all` is set.
+       */
       readonly flushApplied: (all: boolean) => void;
       /** Everything up to this number is durable. */
       readonly written: (number: number, startedAt: number) => void;
@@ -42,16 +44,13 @@ export class GroupCommit {
     this.#failed = hooks.failed;
   }
 
-  /** When the write under way was started; null when there is none. */
+  /** When the write in flight was started; null when there is none. */
   get startedAt(): number | null {
     return this.#startedAt;
   }
 
-  /**
-   * The event loop was busy for so many milliseconds and could not see the write's end: they do not count as the
-   * disk's.
-   */
-  excuse(ms: number): void {
+  /** Excludes `ms` from the write's duration: the event loop was busy and could not notice that the write had ended. */
+  excludeBusyTime(ms: number): void {
     if (this.#startedAt !== null) this.#startedAt += ms;
   }
 
@@ -68,7 +67,7 @@ export class GroupCommit {
     this.#queue.push(write);
   }
 
-  /** Starts the next group unless one is under way. `all`: with all that was applied, even when no entry waits. */
+  /** Starts the next group unless one is in flight. `all`: flush all applied state, even if no entry is queued. */
   start(now: number, all = false): void {
     if (this.#startedAt !== null || (this.#queue.length === 0 && !all)) return;
     const group = this.#queue;

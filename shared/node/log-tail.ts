@@ -11,13 +11,13 @@ const keptBytes = 2 << 20;
 const newestEntries = 256;
 const newestBytes = 256 << 10;
 
-/** What is read in one piece of a log that is shown. */
+/** The page size for listing the log. */
 const PAGE_ENTRIES = 256;
 const PAGE_BYTES = 256 << 10;
 
-/** So many places of entries that were let go are kept, at least, before the others are moved down. */
+/** The array is compacted only when at least this many evicted entries are at its front. */
 const leastToMove = 1024;
-/** Stands in their places, so that they can be collected. */
+/** The placeholder for an evicted entry, so that the entry can be garbage-collected. */
 const released: LogEntry = {
   index: 0,
   term: 0,
@@ -28,13 +28,13 @@ const released: LogEntry = {
 };
 
 /**
- * The log as the node loop reads it: the newest entries in memory, where they are from the moment the core accepts
- * them, and all durable ones in storage.
+ * The log as the node loop reads it. The newest entries are in memory from the moment the core accepts them. All
+ * durable entries are in storage.
  */
 export class LogTail {
   readonly #store: LogStore;
   #entries: LogEntry[] = [];
-  /** How many of `#entries` have been let go: they are taken out many at a time, because that moves all others. */
+  /** How many of `#entries` are evicted. They are removed in bulk, because removal moves all others. */
   #gone = 0;
   /** Index of the first that is held. */
   #first: LogIndex;
@@ -43,7 +43,7 @@ export class LogTail {
   #commands: number;
   /** Of the newest entry; milliseconds since the epoch. */
   #time: number;
-  /** Lists of the log that are being read, each with the first entry that it still needs. */
+  /** Open listings of the log, each with the first entry that it still needs. */
   readonly #lists = new Set<{ next: LogIndex }>();
   #isClosed = false;
 
@@ -58,15 +58,12 @@ export class LogTail {
     return this.#first + this.#entries.length - this.#gone - 1;
   }
 
-  /** Time for the next entry: it never falls along the log, even if a leader's clock is behind. */
+  /** The time for the next entry. It never decreases along the log, even if a leader's clock is behind. */
   nextTime(wallTime: number): number {
     return Math.max(this.#time, wallTime);
   }
 
-  /**
-   * Takes in an entry as the core hands it over; what stood at its index or after it goes. `wallTime`: for an entry that
-   * was made here.
-   */
+  /** Adds an entry from the core, and drops the entries from its index on. `wallTime`: for an entry that was made here. */
   stage(entry: Entry, wallTime: number): LogEntry {
     if (entry.index <= this.lastIndex) this.#truncate(entry.index);
     invariant(
@@ -112,8 +109,8 @@ export class LogTail {
   }
 
   /**
-   * The newest `limit` commands at or below `index`, oldest first, read as they are asked for. Throws `log-changed` when a
-   * leader has replaced one of them meanwhile.
+   * The newest `limit` commands at or below `index`, oldest first, read lazily. Throws `log-changed` if a leader
+   * replaces one of them meanwhile.
    */
   commandsUpTo(index: LogIndex, limit: number): Iterable<LogEntry> {
     const last = Math.min(index, this.lastIndex);
@@ -124,7 +121,7 @@ export class LogTail {
     return this.#commandsBetween(from, last, this.#termAt(last));
   }
 
-  /** The first entry that a list needs which is being read; Infinity: none is. */
+  /** The first entry that an open listing needs. Infinity: no listing is open. */
   get firstListed(): LogIndex {
     let first = Number.POSITIVE_INFINITY;
     for (const { next } of this.#lists) first = Math.min(first, next);
@@ -141,10 +138,10 @@ export class LogTail {
     this.#lists.add(list);
     try {
       while (list.next <= last) {
-        // The same term at the same index: then all before it is the same, too.
+        // Log matching: the same term at the same index implies that all earlier entries are the same.
         const isSame = last <= this.lastIndex && this.#termAt(last) === term;
         if (this.#isClosed || !isSame || list.next <= this.#store.start.index) throw logChangedError();
-        // Thousands of unlisted entries may lie before the next command.
+        // Thousands of session entries may lie before the next command.
         const ordinal = this.ordinalAfter(list.next - 1);
         if (ordinal === this.ordinalAfter(last)) return;
         if (ordinal === this.ordinalAfter(list.next)) list.next = this.#indexOf(ordinal, last);
@@ -169,8 +166,9 @@ export class LogTail {
   }
 
   /**
-   * Lets go of old entries. Those that every follower has (up to `replicated`) go at once, but for the newest: kept
-   * longer they would be expensive to collect. Others go when they are many. Entries after `needed` always stay.
+   * Evicts old entries from memory. Entries after `needed` always stay. Entries that every follower has (up to
+   * `replicated`) are evicted at once, except the newest: long-lived objects are expensive to garbage-collect. Others
+   * are evicted when they exceed the limit.
    */
   evict(needed: LogIndex, replicated: LogIndex): void {
     const few = this.lastIndex - newestEntries;
@@ -186,7 +184,7 @@ export class LogTail {
     this.#gone = 0;
   }
 
-  /** Of the command with that ordinal, which is at `last` at the latest. */
+  /** The index of the command with that ordinal. It is at most `last`. */
   #indexOf(ordinal: number, last: LogIndex): LogIndex {
     const isStored = this.#first > last || this.#at(this.#first).ordinal > ordinal;
     let low = isStored ? this.#store.start.index + 1 : this.#first;

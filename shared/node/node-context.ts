@@ -15,12 +15,12 @@ import { Applier } from "./state-machine/applier.ts";
 import type { NodeMessage } from "./wire/messages.ts";
 
 /**
- * How long a leader may keep the news of a commit to itself. The next command of a client that sends one after the other
- * comes within it, and its entry brings the news along: half of the calls between nodes are saved.
+ * How long a leader may delay sending a new commit index. A sequential client's next command arrives within this time,
+ * and its AppendEntries carries the index. That saves half of the calls between nodes.
  */
 const COMMIT_NOTICE_MS = 2;
 
-/** A call to a peer ended without a usable reply. `neverArrived`: nothing of it was taken in. */
+/** A call to a peer ended without a usable reply. `neverArrived`: the peer received none of it. */
 export interface CallFailed {
   readonly type: "call-failed";
   readonly peer: NodeId;
@@ -30,45 +30,45 @@ export interface CallFailed {
 
 export type LoopEvent = RaftEvent | NodeMessage | CallFailed;
 
-/** What the loop does when it is called: it runs one turn, or ends the node. */
+/** The loop's callbacks: run one turn, or end the node. */
 interface Loop {
   turn(): void;
   fail(error: unknown): void;
 }
 
 /**
- * What all parts of a node share: the core, the log, what is applied, and the queue through which each part reaches the
- * loop (node.ts).
+ * The state that all parts of a node share: the core, the log, the applier, and the event queue of the loop
+ * (node-loop.ts).
  */
 export class NodeContext {
   readonly options: NodeOptions;
   readonly clock: Clock;
   readonly log: LogStore;
-  readonly runs: IncarnationHistory;
+  readonly incarnations: IncarnationHistory;
   readonly reporter: NodeReporter;
   readonly tail: LogTail;
   readonly applier: Applier;
   readonly raft: Raft;
-  readonly room: DiskQuota;
+  readonly diskQuota: DiskQuota;
   readonly catchUp: CatchUp;
-  /** The core as it would be found after a crash: not moved while a term or a vote is on its way to the disk. */
+  /** The core's state as a crash would leave it. It is not updated while a term or a vote is being written. */
   view: RaftView;
-  /** `draining`: clients get answers to what they asked before, and nothing new is begun. */
+  /** `draining`: pending client requests are answered, and new ones are refused. */
   state: "new" | "running" | "stopping" | "draining" | "stopped" | "failed" = "new";
   /**
-   * The clock on the wall when this turn began. All entries made in one turn have this time: read anew for each, it could
-   * fall along the log.
+   * The wall-clock time at the start of this turn. All entries of one turn get this time. Reading the clock for each
+   * entry could make the time decrease along the log.
    */
   wallTime = 0;
   readonly #loop: Loop;
   #events: LoopEvent[] = [];
   #isScheduled = false;
 
-  constructor(options: NodeOptions, log: LogStore, runs: IncarnationHistory, loop: Loop) {
+  constructor(options: NodeOptions, log: LogStore, incarnations: IncarnationHistory, loop: Loop) {
     this.options = options;
     this.clock = options.host.clock;
     this.log = log;
-    this.runs = runs;
+    this.incarnations = incarnations;
     this.#loop = loop;
     this.reporter = new NodeReporter(options, this.clock, options.stateMachine);
     this.tail = new LogTail(log);
@@ -86,7 +86,7 @@ export class NodeContext {
       options,
     );
     this.raft = restoreRaft(options, log);
-    this.room = new DiskQuota(options.host.diskSpace);
+    this.diskQuota = new DiskQuota(options.host.diskSpace);
     this.view = this.raft.view();
     this.applier.commitTo(this.view.commitIndex);
     this.catchUp = new CatchUp(this);
@@ -97,15 +97,16 @@ export class NodeContext {
   }
 
   /**
-   * Numbers of reads and calls are derived from it, so that a late answer to an earlier start passes for none of this one. A node
-   * that takes over an id may get answers to the earlier member, whose starts were counted from 1 too.
+   * The base for the ids of reads and calls. It differs between incarnations, so that a late response to an earlier one
+   * matches nothing. A node that reuses an id gets an offset: it may receive responses to the earlier member, whose
+   * boots were counted from 1 too.
    */
   get callBase(): number {
     const { boot, storeId } = this.log;
     return this.options.joins?.replaces === this.id ? boot + 2 ** 21 + (hashText(storeId) % 2 ** 21) : boot;
   }
 
-  /** In force now: the leader's heartbeat may have stretched this node's own. */
+  /** The current value. The leader's heartbeat interval may have raised it above this node's own setting. */
   get longestElectionTimeoutMs(): number {
     const { electionTimeoutMinMs, electionTimeoutMaxMs } = this.options.timings;
     return (this.raft.electionTimeoutMs() * electionTimeoutMaxMs) / electionTimeoutMinMs;
@@ -121,12 +122,12 @@ export class NodeContext {
     return this.state === "running" || this.state === "stopping" || this.state === "draining";
   }
 
-  /** Whether the node takes in anything new. */
+  /** Whether the node accepts new requests. */
   get isOpen(): boolean {
     return this.isRunning && this.state !== "draining";
   }
 
-  /** Has the next turn take in an event. */
+  /** Queues an event for the next turn. */
   enqueue(event: LoopEvent): void {
     this.#events.push(event);
     this.schedule();
@@ -138,7 +139,7 @@ export class NodeContext {
     return events;
   }
 
-  /** There is something for a turn to do. */
+  /** Schedules a turn, unless one is scheduled already. */
   schedule(): void {
     if (this.#isScheduled || !this.isRunning) return;
     this.#isScheduled = true;
@@ -153,7 +154,7 @@ export class NodeContext {
     });
   }
 
-  /** The cluster is needed: a quiet node takes part again. */
+  /** Wakes the node if it is quiet. */
   wake(): void {
     if (this.raft.quiet) this.enqueue({ type: "wake" });
   }

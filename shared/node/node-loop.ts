@@ -20,16 +20,15 @@ import { SnapshotReceiver } from "./snapshots/snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshots/snapshot-sender.ts";
 import { StatusReader } from "./status-reader.ts";
 
-/**
- * The node is to end this loop, call `installSnapshot` in a transaction, and start again from its storage, which then holds another
- * node's snapshot.
- */
+/** Tells the node to end this loop, call `installSnapshot` in a transaction, and restart from its storage. */
 type StartFrom = (installSnapshot: () => void) => void;
 
 /**
- * The loop of a node, from one opening of its storage to the next: core, storage, transport, timer and state machine tied
- * together. The only place where effects happen. A turn takes in everything that has arrived, steps the core through it, and
- * does the work that came out: sends beside the write, one transaction and one sync for all, applies, answers.
+ * The event loop of one incarnation of a node. It connects core, storage, transport, timer and state machine, and is
+ * the only place where effects happen.
+ *
+ * A turn (`#runOnce`) has six phases: receive, step, send, persist, apply, arm timer. All events that have arrived
+ * share one turn, and so one transaction and one sync.
  */
 export class NodeLoop {
   readonly context: NodeContext;
@@ -37,30 +36,35 @@ export class NodeLoop {
   readonly clients: ClientRequests;
   readonly status: StatusReader;
   readonly backups: Backups;
-  readonly #writer: GroupCommit;
-  readonly #writes: PersistAndSend;
+  readonly #groupCommit: GroupCommit;
+  readonly #persistAndSend: PersistAndSend;
   readonly #compaction: Compaction;
-  readonly #served: SnapshotSender;
-  readonly #fetched: SnapshotReceiver;
+  readonly #snapshotSender: SnapshotSender;
+  readonly #snapshotReceiver: SnapshotReceiver;
   readonly #startFrom: StartFrom;
-  readonly #leaving: GracefulShutdown;
+  readonly #shutdown: GracefulShutdown;
   readonly #disk: DiskWatch;
   readonly #dispatcher: EventDispatcher;
   #deadline = 0;
   #wasQuiet = false;
   #isTooOld = false;
-  readonly #lookedAround = Promise.withResolvers<void>();
+  readonly #discoveryDone = Promise.withResolvers<void>();
 
-  private constructor(options: NodeOptions, log: LogStore, runs: IncarnationHistory, startFrom: StartFrom) {
+  private constructor(
+    options: NodeOptions,
+    log: LogStore,
+    incarnations: IncarnationHistory,
+    startFrom: StartFrom,
+  ) {
     this.#startFrom = startFrom;
-    const context = new NodeContext(options, log, runs, {
+    const context = new NodeContext(options, log, incarnations, {
       turn: () => this.#runOnce(),
       fail: (error) => this.#fail(error),
     });
     this.context = context;
     this.peers = new Peers(context);
     this.clients = new ClientRequests(context, this.peers);
-    this.#writer = new GroupCommit(options.storage, log, {
+    this.#groupCommit = new GroupCommit(options.storage, log, {
       flushApplied: (all) => this.#flush(all),
       written: (number, startedAt) => {
         context.reporter.syncTimes.add(context.clock.now() - startedAt);
@@ -68,40 +72,40 @@ export class NodeLoop {
       },
       failed: (error) => this.#fail(error),
     });
-    this.#writes = new PersistAndSend(context, this.#writer, this.peers.exchanges);
-    this.#served = new SnapshotSender(context, this.peers.exchanges);
-    this.#fetched = new SnapshotReceiver(context, this.peers.exchanges);
+    this.#persistAndSend = new PersistAndSend(context, this.#groupCommit, this.peers.rpc);
+    this.#snapshotSender = new SnapshotSender(context, this.peers.rpc);
+    this.#snapshotReceiver = new SnapshotReceiver(context, this.peers.rpc);
     this.backups = new Backups(context);
-    this.#compaction = new Compaction(context, this.peers, this.#served, this.backups);
-    this.status = new StatusReader(context, this.peers, this.clients, this.#writer);
-    this.#leaving = new GracefulShutdown(context, this.clients, this.#writer);
+    this.#compaction = new Compaction(context, this.peers, this.#snapshotSender, this.backups);
+    this.status = new StatusReader(context, this.peers, this.clients, this.#groupCommit);
+    this.#shutdown = new GracefulShutdown(context, this.clients, this.#groupCommit);
     this.#disk = new DiskWatch(context, this.peers);
     this.#dispatcher = new EventDispatcher(
       context,
       this.peers,
       this.clients,
-      this.#writes,
-      this.#served,
-      this.#fetched,
+      this.#persistAndSend,
+      this.#snapshotSender,
+      this.#snapshotReceiver,
     );
   }
 
-  /** Opens the node's data and makes its start count. Throws what `LogStore.open` throws; nothing has been sent then. */
+  /** Opens the node's data and records a new incarnation. Throws what `LogStore.open` throws, before anything is sent. */
   static async open(options: NodeOptions, startFrom: StartFrom): Promise<NodeLoop> {
     const mintStoreId = () => mintId(options.host);
     const { storage, whileOpening } = options;
     const log = await runYielding(LogStore.opening(storage, { id: options.id, mintStoreId }), whileOpening);
-    const runs = IncarnationHistory.begin(storage, log.boot, mintId(options.host));
-    const loop = new NodeLoop(options, log, runs, startFrom);
+    const incarnations = IncarnationHistory.begin(storage, log.boot, mintId(options.host));
+    const loop = new NodeLoop(options, log, incarnations, startFrom);
     await runYielding(loop.context.applier.opening(), whileOpening);
     log.saveChecked(storage);
-    // Number and id of this start name commands and calls: they must not be used again after a crash.
+    // The boot number and the incarnation id identify commands and calls. They must not be reused after a crash.
     await storage.sync();
     options.recorder?.opened(log);
     return loop;
   }
 
-  /** Begins to take part. */
+  /** Starts running turns. */
   start(): void {
     if (this.context.state !== "new") return;
     this.context.state = "running";
@@ -120,39 +124,39 @@ export class NodeLoop {
 
   /** Resolves when the node knows its cluster, or has asked all of its peers for one. */
   get hasLookedAround(): Promise<void> {
-    return this.#lookedAround.promise;
+    return this.#discoveryDone.promise;
   }
 
-  /** Hands leadership over, answers what can be answered, writes what was applied, and ends. */
+  /** Shuts down gracefully: transfers leadership, answers pending requests, and flushes the applied state. */
   async stop(): Promise<void> {
     const context = this.context;
     if (context.state !== "running") return;
     context.state = "stopping";
     context.reporter.report({ type: "stopping" });
-    if (context.raft.role === "Leader") await this.#leaving.handOver();
+    if (context.raft.role === "Leader") await this.#shutdown.handOver();
     if (!context.isRunning) return;
     context.state = "draining";
-    this.clients.waits.endAll("stopping");
-    await this.#leaving.drain();
-    // A node that has failed meanwhile may have applied half an entry: a write would make it count as applied.
+    this.clients.blockingQueries.endAll("stopping");
+    await this.#shutdown.drain();
+    // A node that has failed meanwhile may have applied half an entry. A flush would record that entry as applied.
     if (!context.isRunning) return;
     this.clients.rejectAll((outcome) => unavailableError("stopping", this.context.id, outcome));
     // An open copy of a state machine's tables would hold the last flush back.
     this.backups.close();
-    this.#served.close();
-    this.#writer.start(context.clock.now(), true);
-    await this.#leaving.written();
+    this.#snapshotSender.close();
+    this.#groupCommit.start(context.clock.now(), true);
+    await this.#shutdown.written();
     if (!context.isRunning) return;
     context.state = "stopped";
     context.options.recorder?.stopped();
-    this.peers.exchanges.close();
+    this.peers.rpc.close();
     context.options.host.timer.clear();
     context.reporter.report({ type: "stopped" });
   }
 
   /**
-   * Ends at once, as by a crash: the peers are not told, nothing more is written. Clients that wait are refused, with
-   * what is certain of their commands.
+   * Stops at once, like a crash: peers are not notified, and nothing more is written. Pending requests are rejected,
+   * with the known outcome of each command.
    */
   halt(): void {
     if (!this.context.isRunning) return;
@@ -176,19 +180,19 @@ export class NodeLoop {
     this.#apply(now);
     this.#armTimer();
     context.reporter.turnEnds();
-    this.#leaving.turned();
+    this.#shutdown.onTurnEnd();
   }
 
   /** Phase 1: handles the queued events, and refuses waiting clients if this node cannot serve them. */
   #receive(now: number): void {
     const { directory } = this.peers;
-    if (this.#writer.isEmpty) this.#disk.poll(now, this.#fetched.takesSpace);
+    if (this.#groupCommit.isEmpty) this.#disk.poll(now, this.#snapshotReceiver.takesSpace);
     for (const event of this.context.takeEvents()) this.#dispatcher.dispatch(event, now);
     this.#dispatcher.reportDirectory(now);
-    if (!directory.isLooking) this.#lookedAround.resolve();
+    if (!directory.isDiscovering) this.#discoveryDone.resolve();
     const { outside } = directory;
     if (outside !== null) this.clients.rejectAll((outcome) => notAMemberError(outside.message, outcome));
-    this.#refuseAtOldProgram();
+    this.#refuseIfProgramTooOld();
     if (outside === null && this.clients.timers.areAny) this.context.raft.step({ type: "stay-awake" }, now);
   }
 
@@ -197,7 +201,7 @@ export class NodeLoop {
     const { raft, options } = this.context;
     // Deadlines come after messages: a deadline that passed while this node was paused proves nothing.
     if (now >= this.#deadline) raft.step({ type: "deadline" }, now);
-    if (this.#writes.takeStall(now)) {
+    if (this.#persistAndSend.takeStall(now)) {
       options.recorder?.stalled();
       raft.step({ type: "storage-stalled" }, now);
     }
@@ -211,20 +215,20 @@ export class NodeLoop {
 
   /** Phase 3: sends the queued messages. It precedes the write, so that all nodes write in parallel (thesis 10.2.1). */
   #send(now: number): void {
-    const { majority, commits, exchanges } = this.peers;
+    const { majority, commits, rpc } = this.peers;
     majority.poll(now);
     commits.poll(now);
-    exchanges.settle(this.#writes.durable, now);
-    if (!this.context.raft.quiet) exchanges.dial(now);
-    this.#served.expire(now);
+    rpc.settle(this.#persistAndSend.durable, now);
+    if (!this.context.raft.quiet) rpc.dial(now);
+    this.#snapshotSender.expire(now);
     this.backups.poll();
-    this.#fetched.poll(now);
-    exchanges.flush();
+    this.#snapshotReceiver.poll(now);
+    rpc.flush();
   }
 
   /** Ends this loop if a snapshot has arrived completely and no write is in flight. Returns whether it did. */
   #restartFromSnapshot(): boolean {
-    const installSnapshot = this.#writer.startedAt === null ? this.#fetched.finish() : null;
+    const installSnapshot = this.#groupCommit.startedAt === null ? this.#snapshotReceiver.finish() : null;
     if (installSnapshot === null) return false;
     this.#startFrom(installSnapshot);
     return true;
@@ -238,12 +242,12 @@ export class NodeLoop {
     const writesAt = this.context.clock.now();
     const isDue =
       this.#isNewlyBound() ||
-      this.peers.history.needsWrite ||
+      this.peers.rollbackDetector.needsWrite ||
       this.#compaction.needsWrite ||
       this.backups.needFlush ||
-      this.#fetched.needsWrite ||
+      this.#snapshotReceiver.needsWrite ||
       this.#flushIsDue(writesAt);
-    this.#writer.start(writesAt, becomesQuiet || isDue);
+    this.#groupCommit.start(writesAt, becomesQuiet || isDue);
   }
 
   /** Phase 5: applies committed entries and answers their clients, while the sync is in flight. */
@@ -252,7 +256,7 @@ export class NodeLoop {
     const appliesAt = clock.now();
     this.#applySome(appliesAt);
     // The time spent on applying must not count as disk latency.
-    this.#writer.excuse(clock.now() - appliesAt);
+    this.#groupCommit.excludeBusyTime(clock.now() - appliesAt);
     catchUp.poll(now);
     tail.evict(Math.min(raft.durableIndex, applier.passed), raft.replicatedIndex);
   }
@@ -260,22 +264,22 @@ export class NodeLoop {
   /** Phase 6: schedules a turn for the earliest deadline. */
   #armTimer(): void {
     const { raft, applier, options } = this.context;
-    const { exchanges } = this.peers;
+    const { rpc } = this.peers;
     const at = Math.min(
       this.isQuiet ? Number.POSITIVE_INFINITY : this.#deadline,
-      this.#writes.stallAt,
-      this.#writer.startedAt === null ? applier.flushAt : Number.POSITIVE_INFINITY,
+      this.#persistAndSend.stallAt,
+      this.#groupCommit.startedAt === null ? applier.flushAt : Number.POSITIVE_INFINITY,
       this.clients.deadline,
-      exchanges.replyAt,
-      raft.quiet ? Number.POSITIVE_INFINITY : exchanges.askAt,
-      this.#leaving.deadline,
-      this.#fetched.restsUntil,
+      rpc.replyAt,
+      raft.quiet ? Number.POSITIVE_INFINITY : rpc.askAt,
+      this.#shutdown.deadline,
+      this.#snapshotReceiver.restsUntil,
     );
     options.host.timer.set(at, () => this.context.schedule());
   }
 
   /** A program that does not know all commands of the log could answer with wrong data. */
-  #refuseAtOldProgram(): void {
+  #refuseIfProgramTooOld(): void {
     const { applier, reporter } = this.context;
     const { problem } = applier;
     if (problem === null) return;
@@ -285,8 +289,8 @@ export class NodeLoop {
   }
 
   /**
-   * True in the turn in which the node becomes quiet. All applied state is written then, because an object that lost its
-   * memory serves reads from storage alone.
+   * True in the turn in which the node becomes quiet. All applied state is written then, because an evicted Durable
+   * Object serves reads from storage alone.
    */
   #becomesQuiet(): boolean {
     const wasQuiet = this.#wasQuiet;
@@ -294,12 +298,12 @@ export class NodeLoop {
     return !wasQuiet && this.#wasQuiet;
   }
 
-  /** The cluster that this node is bound to is not in its storage yet. */
+  /** Whether this node has a cluster id that is not in its storage yet. */
   #isNewlyBound(): boolean {
     return this.context.log.clusterId === null && this.peers.directory.clusterId !== null;
   }
 
-  /** A node may be quiet while its last write is under way: what that write lacks follows at once. */
+  /** A node may become quiet while a write is in flight. The state that this write lacks is then flushed at once. */
   #flushIsDue(now: number): boolean {
     const { raft, applier } = this.context;
     return raft.quiet ? applier.isDirty : now >= applier.flushAt;
@@ -308,10 +312,10 @@ export class NodeLoop {
   #handleWork(work: Work): void {
     const { raft, options } = this.context;
     this.#deadline = work.deadline;
-    const staged = this.#writes.stage(work.persist);
+    const staged = this.#persistAndSend.stage(work.persist);
     options.recorder?.worked(work, staged?.entries ?? []);
     this.#report(work.trace, staged?.entries ?? null);
-    this.#writes.dispatch(work, staged);
+    this.#persistAndSend.dispatch(work, staged);
     if (work.commit) this.#commit(work.commit.first, work.commit.last);
     for (const { readId, readIndex } of work.reads) this.clients.reads.recordOutcome(readId, readIndex);
     if (raft.hardStateIsDurable()) this.context.view = raft.view();
@@ -319,15 +323,15 @@ export class NodeLoop {
 
   #report(traces: readonly RaftTrace[], appended: readonly LogEntry[] | null): void {
     const { raft, reporter } = this.context;
-    const { directory, history } = this.peers;
+    const { directory, rollbackDetector } = this.peers;
     const { role, term, configuration, configurationIndex } = raft;
     for (const trace of traces) {
       if (trace.type === "configuration" || trace.type === "truncated") {
         directory.setConfiguration(configurationIndex === 0 ? null : configuration);
-        this.clients.newerCommands.noticeConfiguration();
+        this.clients.versionGate.noticeConfiguration();
       }
       if (trace.type === "follower-lost-entries")
-        history.recordLoss(directory.storeIdOf(trace.peer), trace.index);
+        rollbackDetector.recordLoss(directory.storeIdOf(trace.peer), trace.index);
       if (trace.type === "truncated") this.clients.undecidedCommands.replacedFrom(trace.from);
       reporter.report(trace);
     }
@@ -348,7 +352,7 @@ export class NodeLoop {
 
   #applySome(now: number): void {
     const { applier, reporter, options } = this.context;
-    const { commands, reads, router, timers, renewals, newerCommands } = this.clients;
+    const { commands, reads, router, timers, renewals, versionGate } = this.clients;
     const { applied: before, level } = applier;
     applier.applySome(now, (entry, result) => {
       commands.complete(entry, router.served.leader, result);
@@ -361,20 +365,20 @@ export class NodeLoop {
     timers.noticeApplied();
     renewals.noticeApplied();
     if (timers.areAny) this.context.wake();
-    if (applier.level > level) newerCommands.noticeConfiguration();
+    if (applier.level > level) versionGate.noticeConfiguration();
     if (applier.isBehind || (problem !== null && !this.#isTooOld)) this.context.schedule();
   }
 
-  /** Inside the write's transaction. */
+  /** Writes everything but log entries. Runs inside the transaction of the write. */
   #flush(all: boolean): void {
     const { log, applier } = this.context;
-    const { directory, history } = this.peers;
+    const { directory, rollbackDetector } = this.peers;
     if (directory.clusterId !== null && this.#isNewlyBound()) log.bindCluster(directory.clusterId);
     const { needsFlush } = this.#compaction;
     applier.flush(all || needsFlush || this.backups.needFlush);
     this.#compaction.write(needsFlush);
-    this.#fetched.write();
-    history.save(all);
+    this.#snapshotReceiver.write();
+    rollbackDetector.save(all);
   }
 
   #onWritten(number: number): void {
@@ -392,12 +396,12 @@ export class NodeLoop {
   }
 
   #end(code: "stopping" | "failed"): void {
-    this.#served.close();
+    this.#snapshotSender.close();
     this.backups.close();
     this.context.tail.close();
-    this.peers.exchanges.close();
+    this.peers.rpc.close();
     this.context.options.host.timer.clear();
     this.clients.rejectAll((outcome) => unavailableError(code, this.context.id, outcome));
-    this.#leaving.turned();
+    this.#shutdown.onTurnEnd();
   }
 }

@@ -9,27 +9,27 @@ import type { Host } from "./ports.ts";
 import type { StateMachine } from "./state-machine/state-machine.ts";
 import type { JoinWish } from "./wire/messages.ts";
 
-/** What a node is made of. */
+/** The identity, ports and settings of a node. */
 export interface NodeOptions {
   readonly id: NodeId;
-  /** The other nodes as this one was told; empty for a cluster of one. */
+  /** The configured peer list; empty for a cluster of one. */
   readonly peers: readonly ListedPeer[];
-  /** URL under which peers reach this node; null: what their lists say. */
+  /** The URL under which peers reach this node. null: the one in their peer lists. */
   readonly advertise: string | null;
-  /** URL that serves until a peer has told; asked for when the node has been started. */
+  /** The URL to use until a peer reports the one that it dialled. Called after the node has started. */
   readonly fallbackAddress: () => string;
-  /** All members speak TLS alone: an address that says http://, in the list or in the log, stands for https://. */
+  /** All members use TLS only. An http:// address, in the peer list or in the log, is read as https://. */
   readonly tlsOnly?: boolean | undefined;
   /**
-   * Where peers find this node when they do not reach it where they were told: a base URL, or `:PORT` on the machine
-   * that its calls come from. Asked for when the node has been started; left out, it does not say.
+   * The address that peers try when the configured one fails: a base URL, or `:PORT` on the machine that this node's
+   * calls come from. Called after the node has started. Left out: the node announces none.
    */
   readonly announcedAddress?: () => string | undefined;
   /** Further addresses of that kind. A leader tries them in this order if a joining node does not answer at the first. */
   readonly otherAddresses?: (() => readonly string[]) | undefined;
-  /** How the node comes into a cluster that is there; undefined: it is one of those that found it together. */
+  /** How the node joins an existing cluster. undefined: it is a founder. */
   readonly joins?: JoinWish | undefined;
-  /** With `joins`: there must be a cluster already, and without one the node waits. */
+  /** With `joins`: the node never founds a cluster, and waits until one exists. */
   readonly neverFounds?: boolean | undefined;
   readonly timings: Timings;
   readonly storage: DurableStorage;
@@ -39,33 +39,34 @@ export interface NodeOptions {
   /** Without it every step of every command is an event. */
   readonly countEntries?: EntryCounter | undefined;
   readonly recorder?: NodeRecorder | undefined;
-  /** The node has stopped for good: its storage failed, or a rule of Raft did not hold. Called once. */
+  /** The node has failed permanently: its storage failed, or a Raft invariant was violated. Called once. */
   readonly onFatal: (error: unknown) => void;
   readonly limits?: Partial<RaftLimits>;
   /** Bytes of commands that may wait at this node for a majority; more are refused with 429. 64 MiB unless given. */
   readonly maxWaitingBytes?: number;
   /**
-   * After a group of so many commands a leader gathers the next one (clients/gathering.ts); never unless given. Only for a host
-   * whose `defer` takes in new requests and costs no timeout: a Durable Object would lose a millisecond in every round.
+   * After a group of this many commands a leader batches the next group (requests/proposal-batcher.ts). Default: never.
+   * Set it only if the host's `defer` lets new requests in and needs no timeout. A Durable Object would lose a
+   * millisecond in every round.
    */
   readonly busyCommands?: number | undefined;
-  /** So many entries may be applied before what they changed is written; 1024 unless given. */
+  /** The most entries that are applied before their changes are flushed. Default: 1024. */
   readonly flushEntries?: number;
-  /** So long at most does a change wait to be written after it was applied, also when nothing follows; 1000 unless given. */
+  /** The longest time from applying a change to flushing it, also in an idle cluster. Default: 1000. */
   readonly flushAfterMs?: number;
-  /** So many bytes of entries are applied at least before the state of a volatile state machine is stored; 256 KiB unless given. */
+  /** The fewest bytes of entries that are applied before a volatile state machine's state is stored. Default: 256 KiB. */
   readonly snapshotAfterBytes?: number;
-  /** When the log is shortened (compaction.ts). */
+  /** When the log is compacted (compaction.ts). */
   readonly compaction?: Partial<CompactionLimits> | undefined;
   /** Clients that may wait for a change at a time (`NodeApi.wait`); DEFAULT_MAX_WAITS unless given. */
   readonly maxWaits?: number;
-  /** `low`: the node is to lead only where no other can. `normal` unless given. */
+  /** `low`: the node leads only if no other can. Default: `normal`. */
   readonly electionPriority?: ElectionPriority;
-  /** The node was quiet when it lost its memory (`isQuiet`): it is to stay quiet until it is needed. */
+  /** The node was quiet (`isQuiet`) when it was evicted from memory. It stays quiet until it is needed. */
   readonly quiet?: boolean;
   /**
-   * Called while the log is verified, every few milliseconds: a host that has others to answer meanwhile gives a promise
-   * that it resolves when they have had their turn. Without it all is verified in one go.
+   * Called every few milliseconds while the log is verified. A host with other work returns a promise, and resolves it
+   * when that work has run. Without it the verification does not yield.
    */
   readonly whileOpening?: () => Promise<void> | undefined;
 }

@@ -30,12 +30,12 @@ import { answerSingle } from "./peers/transport/single-message.ts";
 import type { ExchangeBody } from "./ports.ts";
 import { unavailableError } from "./requests/refusals.ts";
 
-/** One running node, for its host, its clients and its peers. What it does is in its loop (node-loop.ts). */
+/** A running node: the interface for its host, clients and peers. The work is done in its loop (node-loop.ts). */
 export class RaftNode implements NodeApi {
   readonly #refusals = new RefusalCounts();
   readonly #options: NodeOptions;
   #loop!: NodeLoop;
-  /** While the node starts again from a snapshot: when that is done, and what it showed before. */
+  /** Set while the node restarts from a snapshot: the end of the restart, and the last status before it. */
   #starting: { readonly done: Promise<void>; readonly picture: StatusPicture } | null = null;
   #isStopped = false;
   #isCutOff = false;
@@ -44,7 +44,7 @@ export class RaftNode implements NodeApi {
     this.#options = options;
   }
 
-  /** Opens the node's data and makes its start count. Throws what `LogStore.open` throws; nothing has been sent then. */
+  /** Opens the node's data and records a new incarnation. Throws what `LogStore.open` throws, before anything is sent. */
   static async open(options: NodeOptions): Promise<RaftNode> {
     const node = new RaftNode(options);
     node.#loop = await node.#open(options);
@@ -62,12 +62,12 @@ export class RaftNode implements NodeApi {
     });
   }
 
-  /** Starts from a snapshot that the loop has read, as after a crash. Waiting clients have been told to ask again. */
+  /** Restarts from a received snapshot, as after a crash. Pending requests have been rejected, so their clients retry. */
   async #startAgain(installSnapshot: () => void): Promise<void> {
     const { storage, stateMachine, onFatal, host } = this.#options;
     const { whileOpening: others = () => new Promise<void>((resolve) => host.defer(resolve)) } =
       this.#options;
-    // The process has other work by now: to verify a million keys in one go would hold it for two seconds.
+    // Yields to the process's other work: verifying a million keys in one go would block it for two seconds.
     const whileOpening = async () => {
       await others();
       // The host may use the storage for something else then.
@@ -91,25 +91,25 @@ export class RaftNode implements NodeApi {
     return this.#loop.context.id;
   }
 
-  /** The cluster is needed: a quiet node takes part again. Clients' requests wake it by themselves. */
+  /** Wakes the node if it is quiet. Client requests do so by themselves. */
   wake(): void {
     this.#loop.context.wake();
   }
 
-  /** Begins to take part. */
+  /** Starts taking part in the cluster. */
   start(): void {
     this.#loop.start();
   }
 
   /**
-   * The node has nothing to do and no deadline: it, and its cluster as far as it knows, are quiet until a request comes. A
-   * host may take its memory away then, without leaving anything behind that would bring it back.
+   * The node has no work and no deadline, and its cluster is quiet as far as it knows. The host may then evict it from
+   * memory, and need not set an alarm.
    */
   get isQuiet(): boolean {
     return this.#loop.isQuiet;
   }
 
-  /** The cluster that the node's peers are in is complete without it: it serves no client and takes no part. */
+  /** The cluster of this node's peers has no slot for it. The node serves no client and takes no part. */
   get isOutside(): boolean {
     return this.#loop.isOutside;
   }
@@ -119,7 +119,7 @@ export class RaftNode implements NodeApi {
     return this.#loop.hasLookedAround;
   }
 
-  /** The data directory's own name. */
+  /** The id of the data directory. */
   get storeId(): string {
     return this.#loop.context.log.storeId;
   }
@@ -218,7 +218,7 @@ export class RaftNode implements NodeApi {
   }
 
   addresses(): { readonly leader: string | null; readonly peers: readonly string[] } {
-    // A quiet node that lost its memory would go on saying that there is no leader.
+    // Otherwise a quiet node that was evicted from memory would keep reporting that there is no leader.
     if (this.leader === null) this.wake();
     return this.#loop.status.addresses();
   }
@@ -229,7 +229,10 @@ export class RaftNode implements NodeApi {
 
   // ---- for peers and the host ----
 
-  /** Makes a partition, or ends it: the node takes in no message. With a `cuttable` transport it sends none either. */
+  /**
+   * Starts or ends a simulated partition: the node accepts no message. With a `cuttable` transport it sends none
+   * either.
+   */
   cutOff(isCutOff: boolean): void {
     if (isCutOff !== this.#isCutOff) this.#loop.context.reporter.report({ type: "links", isCutOff });
     this.#isCutOff = isCutOff;
@@ -242,21 +245,21 @@ export class RaftNode implements NodeApi {
   exchange(body: ExchangeBody, from?: string): Promise<ExchangeReply> {
     if (this.#isCutOff) return Promise.resolve(cutOff());
     if (!this.#loop.context.isRunning) return Promise.resolve(notRunning());
-    return this.#loop.peers.exchanges.receive(body, from);
+    return this.#loop.peers.rpc.receive(body, from);
   }
 
   single(type: SingleMessageType, body: string): Promise<ExchangeReply> {
     if (this.#isCutOff) return Promise.resolve(cutOff());
     if (!this.#loop.context.isRunning) return Promise.resolve(notRunning());
-    const { directory, history, exchanges } = this.#loop.peers;
-    const { problem } = history;
+    const { directory, rollbackDetector, rpc } = this.#loop.peers;
+    const { problem } = rollbackDetector;
     if (problem !== null)
       return Promise.resolve(problemReply(new RaftLiteError("older-copy", problem, { status: 403 })));
     return answerSingle(type, body, {
       introduction: directory.introduction(),
       directory,
       term: () => this.#loop.context.view.term,
-      converse: (message, answer) => exchanges.converseApart(message, answer),
+      converse: (message, answer) => rpc.converseApart(message, answer),
     });
   }
 
@@ -265,7 +268,7 @@ export class RaftNode implements NodeApi {
     if (this.leader === peer && !this.#isCutOff) this.#loop.context.enqueue({ type: "peer-lost", peer });
   }
 
-  /** Hands leadership over, answers what can be answered, writes what was applied, and ends. */
+  /** Shuts down gracefully: transfers leadership, answers pending requests, and flushes the applied state. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     // The host closes the storage next.
@@ -274,8 +277,8 @@ export class RaftNode implements NodeApi {
   }
 
   /**
-   * Ends at once, as by a crash: the peers are not told, nothing more is written. Clients that wait are refused, with
-   * what is certain of their commands.
+   * Stops at once, like a crash: peers are not notified, and nothing more is written. Pending requests are rejected,
+   * with the known outcome of each command.
    */
   halt(): void {
     this.#isStopped = true;

@@ -22,25 +22,25 @@ interface Filled {
 const NOTHING: Filled = { first: 0, last: 0, limit: 0, entries: [] };
 
 /**
- * Brings the core's writes to the disk and its messages out, in the order that durability demands: what may leave at
- * once leaves beside the write, what promises something waits for the write that makes it true.
+ * Orders the core's writes and messages as durability requires. `Work.send` leaves in parallel with the write.
+ * `Work.sendAfter` (votes, acknowledgements) leaves when the write is durable.
  */
 export class PersistAndSend {
   readonly #context: NodeContext;
-  readonly #writer: GroupCommit;
-  readonly #exchanges: PeerRpc;
+  readonly #groupCommit: GroupCommit;
+  readonly #rpc: PeerRpc;
   /** Messages that wait for a write, by its number. */
   #waiting: { readonly number: number; readonly messages: readonly NodeMessage[] }[] = [];
   #issued = 0;
   #durable = 0;
   #stallReported = false;
-  /** The entries of the last message, for the next follower that is sent the same. */
+  /** The entries of the last message, reused for the next follower that gets the same range. */
   #filled: Filled = NOTHING;
 
-  constructor(context: NodeContext, writer: GroupCommit, exchanges: PeerRpc) {
+  constructor(context: NodeContext, groupCommit: GroupCommit, rpc: PeerRpc) {
     this.#context = context;
-    this.#writer = writer;
-    this.#exchanges = exchanges;
+    this.#groupCommit = groupCommit;
+    this.#rpc = rpc;
   }
 
   /** Number of the newest write that is durable. */
@@ -56,26 +56,26 @@ export class PersistAndSend {
     return { number, hardState, entries: entries.map((entry) => tail.stage(entry, wallTime)) };
   }
 
-  /** Sends and queues what one turn's work holds; `staged` is its write. */
+  /** Sends or queues the messages of one turn, and queues its write, `staged`. */
   dispatch({ send, sendAfter }: Work, staged: StagedWrite | null): void {
-    const exchanges = this.#exchanges;
-    // Ranges are filled at once: a later event may take the entries away.
-    for (const message of send) exchanges.post(this.#fill(message), false);
+    const rpc = this.#rpc;
+    // Ranges are replaced with entries at once, because a later event may truncate the log.
+    for (const message of send) rpc.post(this.#fill(message), false);
     if (staged) {
       const { number, hardState, entries } = staged;
       this.#issued = number;
-      this.#writer.add({ number, entries, ...(hardState && { hardState }) });
+      this.#groupCommit.add({ number, entries, ...(hardState && { hardState }) });
     }
     const waiting = sendAfter.map((message) => this.#fill(message));
     this.#filled = NOTHING;
     if (this.#issued <= this.#durable) {
       // The write that an answer waits for may have completed later in this very turn.
-      for (const message of waiting) exchanges.post(message, false);
-      exchanges.endTurn([], this.#issued);
+      for (const message of waiting) rpc.post(message, false);
+      rpc.endTurn([], this.#issued);
       return;
     }
     if (waiting.length > 0) this.#waiting.push({ number: this.#issued, messages: waiting });
-    exchanges.endTurn(waiting, this.#issued);
+    rpc.endTurn(waiting, this.#issued);
   }
 
   #fill(message: OutgoingMessage): NodeMessage {
@@ -112,7 +112,7 @@ export class PersistAndSend {
     return entries;
   }
 
-  /** The disk has everything up to this write. The core is to hear of it before `sendWaiting`. */
+  /** All writes up to `number` are durable. Step the core with that event before calling `sendWaiting`. */
   recordDurable(number: number): void {
     this.#durable = number;
     this.#stallReported = false;
@@ -122,16 +122,16 @@ export class PersistAndSend {
   sendWaiting(): void {
     while ((this.#waiting[0]?.number ?? Number.POSITIVE_INFINITY) <= this.#durable) {
       const { messages } = this.#waiting.shift() as { messages: readonly NodeMessage[] };
-      for (const message of messages) this.#exchanges.post(message, true);
+      for (const message of messages) this.#rpc.post(message, true);
     }
   }
 
-  /** When the write under way has taken too long. Only an answer to one of the core's own writes ends a stall. */
+  /** When the write in flight counts as stalled. Only the completion of one of the core's own writes ends a stall. */
   get stallAt(): number {
-    const { startedAt } = this.#writer;
+    const { startedAt } = this.#groupCommit;
     const isCores = this.#issued > this.#durable;
     if (startedAt === null || this.#stallReported || !isCores) return Number.POSITIVE_INFINITY;
-    // A disk that takes longer than an election: a leader must be able to write.
+    // A leader must be able to write, so a write may not take longer than an election timeout.
     return startedAt + this.#context.options.timings.electionTimeoutMinMs;
   }
 

@@ -3,9 +3,9 @@
  */
 
 /**
- * Why a call to a peer brought no reply. `unresolved`: no address is known for the peer's name; `refused`: nothing
- * listens there. Of these two nothing was sent, in no earlier attempt either: a node tells clients by it that nothing came
- * of their commands. After the others the call may still arrive.
+ * Why a call to a peer got no reply. `unresolved`: the DNS lookup found no address. `refused`: nothing listens there.
+ * In these two cases nothing was sent, not in an earlier attempt either: the node relies on that when it tells a client
+ * that its command had no effect. After any other failure the call may still arrive.
  */
 export type TransportFailure = "unresolved" | "refused" | "timeout" | "broken";
 
@@ -19,7 +19,7 @@ export class TransportError extends Error {
   }
 }
 
-/** Whether nothing of a call that ended so can have arrived. */
+/** Whether this error proves that the call did not arrive. */
 export function wasNeverSent(error: unknown): boolean {
   return error instanceof TransportError && (error.failure === "refused" || error.failure === "unresolved");
 }
@@ -35,13 +35,12 @@ export interface TransportReply {
 
 export interface Transport {
   /**
-   * Posts one exchange to the peer whose base URL is `address` (route `/raft` below it) and resolves with its reply,
-   * whatever its status. Rejects with a TransportError only. The request may have arrived even when it rejects, and
-   * may arrive twice on an intermediary's retry, but never by an attempt of the transport's own. `timeoutMs` bounds the
-   * whole call.
+   * Posts one exchange to `/raft` under the base URL `address`, and resolves with the reply, whatever its status.
+   * Rejects with a TransportError only; the request may still have arrived. An intermediary may retry the request, but
+   * the transport must not. `timeoutMs` bounds the whole call.
    */
   post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply>;
-  /** Whether bytes would reach this peer as such now. Absent: text only. */
+  /** Whether this peer can be sent binary bodies now. Absent: text only. */
   carriesBytes?(address: string): boolean;
 }
 
@@ -53,13 +52,13 @@ export interface Timer {
 }
 
 export interface Clock {
-  /** Milliseconds that never go back and go on while the process is stopped. */
+  /** Monotonic milliseconds. They keep counting while the process is suspended. */
   now(): number;
   /** Milliseconds since the epoch. */
   wallTime(): number;
 }
 
-/** The room for a node's data, in bytes. */
+/** The disk space for a node's data, in bytes. */
 export interface DiskSpace {
   /** What the data takes. Free pages inside the database do not count, because they are used again. */
   readonly used: number;
@@ -76,11 +75,11 @@ export interface Host {
   readonly transport: Transport;
   readonly timer: Timer;
   readonly clock: Clock;
-  /** Runs `task` after what has arrived by now has been taken in: the end of the poll phase, or a microtask. */
+  /** Runs `task` after the input that has already arrived is read: at the end of the poll phase, or as a microtask. */
   defer(task: () => void): void;
-  /** 32 random bits; seeds the node's own generator and mints identities. */
+  /** 32 random bits, for the seed of the node's own generator and for ids. */
   random32(): number;
-  /** How much room there is on the disk, now. Called ten times a second. Left out: there is always enough. */
+  /** The current disk space. Called ten times a second. Left out: unlimited. */
   readonly diskSpace?: () => DiskSpace;
 }
 

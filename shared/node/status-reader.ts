@@ -15,21 +15,21 @@ import type { DiskSpace } from "./ports.ts";
 import type { ClientRequests } from "./requests/client-requests.ts";
 import { isLogChanged } from "./requests/refusals.ts";
 
-/** What a running node shows of itself to people and their tools. */
+/** Builds a running node's status, health and metrics. */
 export class StatusReader {
   readonly #context: NodeContext;
   readonly #peers: Peers;
   readonly #clients: ClientRequests;
-  readonly #writer: GroupCommit;
+  readonly #groupCommit: GroupCommit;
 
-  constructor(context: NodeContext, peers: Peers, clients: ClientRequests, writer: GroupCommit) {
+  constructor(context: NodeContext, peers: Peers, clients: ClientRequests, groupCommit: GroupCommit) {
     this.#context = context;
     this.#peers = peers;
     this.#clients = clients;
-    this.#writer = writer;
+    this.#groupCommit = groupCommit;
   }
 
-  /** Its log is read from the disk while it is asked for. */
+  /** The log of the result is read from the disk lazily. */
   status(logLimit: number): StatusPicture {
     try {
       return this.#status(logLimit);
@@ -42,10 +42,10 @@ export class StatusReader {
   #status(logLimit: number): StatusPicture {
     const { id, log, raft, applier, tail, view, catchUp } = this.#context;
     const space = this.#space();
-    const { directory, reach, history, commits } = this.#peers;
+    const { directory, health, rollbackDetector, commits } = this.#peers;
     // The view may be older than a truncation that is on its way to the disk.
     const durableIndex = Math.min(view.durableIndex, raft.durableIndex);
-    // What a crash would take back is not shown, except where a majority holds it.
+    // Entries that a crash would lose are not shown, unless a majority holds them.
     const shownIndex = Math.max(durableIndex, view.commitIndex);
     const commands = tail.ordinalAfter(shownIndex);
     return {
@@ -74,9 +74,9 @@ export class StatusReader {
         ...(space !== null && { disk: this.#diskStatus(space) }),
         peers: directory
           .peers()
-          .map((peer) => peerStatus(peer, this.#context, reach.problemAt(peer.address))),
+          .map((peer) => peerStatus(peer, this.#context, health.problemAt(peer.address))),
         problem:
-          history.problem ??
+          rollbackDetector.problem ??
           logProblem(view) ??
           this.#spaceProblem() ??
           (applier.problem === null ? directory.problem() : oldProgramText(applier.problem)),
@@ -84,19 +84,19 @@ export class StatusReader {
     };
   }
 
-  /** A quiet node does not look at its disk, which other programs may fill. */
+  /** A quiet node does not poll its disk, which other programs may fill. */
   #space(): DiskSpace | null {
-    const { view, room } = this.#context;
-    return view.quiet ? room.presentSpace() : room.space;
+    const { view, diskQuota } = this.#context;
+    return view.quiet ? diskQuota.presentSpace() : diskQuota.space;
   }
 
   #diskStatus(space: DiskSpace): DiskStatus {
-    const { view, room } = this.#context;
+    const { view, diskQuota } = this.#context;
     const left = bytesLeft(space);
-    const full = room.isFull || left === 0;
-    // A quiet leader does not hear how full the others are.
+    const full = diskQuota.isFull || left === 0;
+    // A quiet leader gets no reports of its followers' disk space.
     const decides = view.role === "Leader" && !view.quiet;
-    const writes = decides && { writesRefused: full || !this.#peers.majorityHasRoom() };
+    const writes = decides && { writesRefused: full || !this.#peers.majorityHasSpace() };
     return { used: space.used, quota: space.quota, left, full, ...writes };
   }
 
@@ -111,10 +111,10 @@ export class StatusReader {
   }
 
   observe(seen: SeenEvents): Omit<Observation, "isCutOff"> {
-    const { id, clock, raft, runs, log, reporter, view } = this.#context;
+    const { id, clock, raft, incarnations, log, reporter, view } = this.#context;
     const contactAt = raft.contactAt();
     return {
-      run: runs.run,
+      run: incarnations.run,
       time: clock.wallTime(),
       heardMs: contactAt === null ? null : Math.max(0, Math.round(clock.now() - contactAt)),
       electionTimeoutMs: this.#context.longestElectionTimeoutMs,
@@ -124,20 +124,20 @@ export class StatusReader {
       elections: reporter.counters.elections,
       starts: log.boot,
       waiting: this.#clients.waiting,
-      events: reporter.recent.after(seen.run === runs.run ? seen.number : 0, id, clock),
+      events: reporter.recent.after(seen.run === incarnations.run ? seen.number : 0, id, clock),
     };
   }
 
   health(): Health {
-    const { clock, raft, applier, view, room, catchUp } = this.#context;
-    const { directory, history, commits } = this.#peers;
-    if (history.problem !== null) return { healthy: false, reason: history.problem };
+    const { clock, raft, applier, view, diskQuota, catchUp } = this.#context;
+    const { directory, rollbackDetector, commits } = this.#peers;
+    if (rollbackDetector.problem !== null) return { healthy: false, reason: rollbackDetector.problem };
     if (view.contradictedBy !== null)
       return { healthy: false, reason: contradictionText(view.contradictedBy) };
     if (applier.problem !== null) return { healthy: false, reason: oldProgramText(applier.problem) };
     const spaceProblem = this.#spaceProblem();
     if (spaceProblem !== null) return { healthy: false, reason: spaceProblem };
-    const disk = room.isFull ? ({ diskFull: true } as const) : {};
+    const disk = diskQuota.isFull ? ({ diskFull: true } as const) : {};
     if (view.quiet) return { healthy: true, quiet: true, ...disk };
     const callProblem = commits.callProblem();
     const cause = directory.problem() ?? callProblem;
@@ -159,14 +159,14 @@ export class StatusReader {
   }
 
   #spaceProblem(): string | null {
-    const { lackingForSnapshot } = this.#context.room;
+    const { lackingForSnapshot } = this.#context.diskQuota;
     return lackingForSnapshot === 0 ? null : lackingSpaceText(lackingForSnapshot);
   }
 
   metrics(): readonly Metric[] {
     const { applier, log, reporter, view } = this.#context;
     const space = this.#space();
-    const { commands, reads, waits } = this.#clients;
+    const { commands, reads, blockingQueries } = this.#clients;
     const { counters } = reporter;
     return [
       gauge("term", "Current term.", view.term),
@@ -180,7 +180,7 @@ export class StatusReader {
       gauge("applied_index", "Raft index up to which entries are applied.", applier.applied),
       gauge("waiting_commands", "Commands that clients wait for here.", commands.count),
       gauge("waiting_reads", "Linearizable reads that clients wait for here.", reads.count),
-      gauge("waiting_for_change", "Clients that wait here for a change.", waits.count),
+      gauge("waiting_for_change", "Clients that wait here for a change.", blockingQueries.count),
       gauge("boot", "How often this data directory has been started.", log.boot),
       gauge("level", "The level that all members understand.", this.#peers.directory.levels.inForce),
       gauge("known_level", "The highest level that this release understands.", KNOWN_LEVEL),
@@ -200,11 +200,11 @@ export class StatusReader {
       counter("elections_total", "Elections this node has stood for.", counters.elections),
       counter("commands_total", "Commands accepted from clients here.", counters.commands),
       counter("reads_total", "Linearizable reads accepted from clients here.", counters.reads),
-      counter("waits_total", "Waits for a change begun here.", waits.counters.started),
-      counter("waits_woken_total", "Waits for a change that a change ended.", waits.counters.woken),
+      counter("waits_total", "Waits for a change begun here.", blockingQueries.counters.started),
+      counter("waits_woken_total", "Waits for a change that a change ended.", blockingQueries.counters.woken),
       counter("messages_total", "Messages taken in from other nodes.", counters.messages),
       counter("truncations_total", "Times a conflicting end of the log was replaced.", counters.truncations),
-      counter("write_groups_total", "Transactions written and synced.", this.#writer.groups),
+      counter("write_groups_total", "Transactions written and synced.", this.#groupCommit.groups),
     ];
   }
 

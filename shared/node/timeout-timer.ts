@@ -4,8 +4,8 @@ import type { Clock, Timer } from "./ports.ts";
 const LONGEST_DELAY_MS = 2 ** 31 - 1;
 
 /**
- * The Timer port over `setTimeout`. Infinity is a deadline that never comes. `soon` runs a task once what has already
- * arrived is taken in, and returns what takes it back: a deadline that has passed is served so.
+ * The Timer port over `setTimeout`. Infinity is a deadline that never comes. A deadline that has passed goes to `soon`,
+ * which runs a task after the pending input is read and returns a function that cancels it.
  */
 export class TimeoutTimer implements Timer {
   readonly #clock: Clock;
@@ -22,12 +22,12 @@ export class TimeoutTimer implements Timer {
   }
 
   set(at: number, wake: () => void): void {
-    // Not even a timer that finds nothing to do: it could keep its host awake.
+    // Even an idle timer could keep its host awake.
     if (at === Number.POSITIVE_INFINITY) this.clear();
     this.#wake = wake;
     this.#at = at;
-    // Every message of a leader puts its followers' deadlines off. What is armed for an earlier moment finds then that
-    // it is too early, which is cheaper than to arm anew every time.
+    // Every message of a leader postpones its followers' deadlines. A timer that fires too early re-arms itself, which
+    // is cheaper than re-arming for every message.
     if (this.#armedFor <= at) return;
     this.#cancel();
     this.#arm();
@@ -38,7 +38,7 @@ export class TimeoutTimer implements Timer {
     this.#armedFor = at;
     if (at === Number.POSITIVE_INFINITY) return;
     const delay = at - this.#clock.now();
-    // Written so that NaN is due as well, and shows itself, instead of never.
+    // Negated so that a NaN deadline fires and gets noticed, instead of never firing.
     if (!(delay > 0)) {
       this.#cancel = this.#soon(() => this.#fire());
       return;

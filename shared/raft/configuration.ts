@@ -3,7 +3,7 @@ import type { Configuration, Learner, Member, NodeId } from "./types.ts";
 
 /** Functions of a configuration that have nothing to do with majorities (quorum.ts has those). */
 
-/** A configuration with its fields in a fixed order and without empty ones. So all nodes write the same bytes for it. */
+/** Builds a configuration with a fixed field order and no empty fields, so that all nodes encode it to the same bytes. */
 export function makeConfiguration(parts: Configuration): Configuration {
   const {
     clusterId,

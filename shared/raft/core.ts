@@ -20,8 +20,8 @@ import type {
 } from "./types.ts";
 
 /**
- * The state of the core as plain data, and the changes of it that several parts of the protocol share. Each file beside
- * this one holds one part (election, replication, reads, transfer, membership) as functions of this state.
+ * The core's state as plain data, and the state changes that several parts of the protocol share. Each neighbouring
+ * file holds one part (election, replication, reads, transfer, membership) as functions of this state.
  */
 
 export type ElectionPriority = "normal" | "low";
@@ -41,7 +41,7 @@ export interface RaftSettings {
   readonly maxMessageBytes: number;
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
-  /** Proposals are refused while more than this waits to be committed. */
+  /** Proposals are refused while the uncommitted entries exceed this size. */
   readonly maxUncommittedBytes: number;
   /**
    * How long a leader may delay a new commit index, to send it with the next entries. It does not delay the index for a
@@ -50,7 +50,7 @@ export interface RaftSettings {
   readonly commitNoticeMs: number;
   /** As a leader, this node makes the cluster quiet after so long without proposals and reads. 0: never. */
   readonly quiesceAfterMs: number;
-  /** The cluster becomes quiet without a member that has not answered for so long. Its return wakes the cluster. */
+  /** The cluster may become quiet without a member that has not answered for this long. Its return wakes the cluster. */
   readonly awayAfterMs: number;
 }
 
@@ -74,7 +74,7 @@ export interface PendingRead {
   readonly from: NodeId | null;
   /** 0 until the term's first entry is committed. */
   readIndex: LogIndex;
-  /** Answers of this round, or of a later one, were sent after the read came in. */
+  /** Responses of this round, or of a later one, were sent after the read arrived. */
   round: number;
 }
 
@@ -89,23 +89,23 @@ export interface LeaderState {
   round: number;
   roundOpen: boolean;
   heartbeatDue: boolean;
-  /** When followers are told of a commit that they do not know. Infinity: they know all. */
+  /** When the pending commit index is sent to the followers. Infinity: all of them have it. */
   commitNoticeAt: number;
   reads: PendingRead[];
   transfer: { readonly to: NodeId; deadline: number; sent: boolean } | null;
   /** The time of the last proposal or read. */
   activeAt: number;
-  /** Set while the leader asks its followers to become quiet: from messages of `round` on, and up to the moment `until`. */
+  /** Set while the leader asks its followers to become quiet. The request starts with `round` and expires at `until`. */
   quiescing: { readonly round: number; readonly until: number } | null;
-  /** When the leader last woke. Before that it asked its followers for no answers, so it did not miss any. */
+  /** When the leader last woke. It expected no responses before that, so earlier silence does not count. */
   awakeSince: number;
   /** The commit index at the previous heartbeat. A follower that holds it counts as caught up, also under load. */
   beatCommit: LogIndex;
-  /** Which voters answer is being asked before one is removed: they have to answer this round. null: nothing is asked. */
+  /** The liveness check before a voter is removed: the others must answer this round. null: no check is in progress. */
   rollCall: { readonly round: number; readonly since: number } | null;
-  /** Something was asked for that the present level does not know. So the cluster rises without waiting for open slots. */
+  /** A request needs a higher level. The cluster then raises its level without waiting for open slots. */
   needsLevel: boolean;
-  /** Size of this term's uncommitted entries, or more. */
+  /** An upper bound on the size of this term's uncommitted entries. */
   uncommittedBytes: number;
 }
 
@@ -143,7 +143,7 @@ export interface RaftState {
   /** Until this moment the node repeats its pre-votes quickly, because it knows that its leader is gone. */
   leaderLostUntil: number;
   leaderLostBy: LeaderLoss;
-  /** A late deadline has been put off once, so the next one counts. A newly drawn deadline may be put off again. */
+  /** A late deadline was postponed once, so the next one counts. A newly drawn deadline may be postponed again. */
   lateWakeGranted: boolean;
   /** This node is quiet (quiescence.ts): its deadlines do not count. */
   quiet: boolean;
@@ -151,7 +151,7 @@ export interface RaftState {
   leaderAskedUntil: number;
   /** With low priority, this node does not hand leadership over before this moment. */
   handOverAt: number;
-  /** The length of the last wait for that moment. */
+  /** The length of the last backoff before `handOverAt`. */
   handOverWaitMs: number;
   stalled: boolean;
   hardStateDirty: boolean;
@@ -172,7 +172,7 @@ export interface Outbox {
   sendAfter: OutgoingMessage[];
   reads: ReadOutcome[];
   trace: RaftTrace[];
-  /** The commit index that was last handed out. */
+  /** The last commit index that `takeWork` returned. */
   committed: LogIndex;
 }
 
@@ -187,8 +187,8 @@ export function configurationOf(state: RaftState): Configuration | null {
 }
 
 /**
- * The configuration by which majorities are counted. Open slots count until the first entry is known to be committed, so that
- * one list founds one cluster. After that the members alone count (membership.ts).
+ * The configuration that quorums are computed from. Open slots count until the first entry is known to be committed, so
+ * that one peer list founds only one cluster. After that only members count (membership.ts).
  */
 export function electorateOf(state: RaftState): Configuration | null {
   const configuration = configurationOf(state);
@@ -216,8 +216,8 @@ export function randomBelow(core: Core, limit: number): number {
 }
 
 /**
- * Draws uniformly from L to L times this node's own ratio of maximum to minimum (paper 5.2, 9.3). With low priority the
- * interval is as wide but begins where that one ends, and at 1.5 L at the earliest.
+ * Draws the timeout uniformly from [L, L * max / min], with this node's own limits (paper 5.2, 9.3). With low priority
+ * the interval has the same width. It begins where the normal one ends, and at 1.5 L at the earliest.
  */
 export function resetElectionDeadline(core: Core): void {
   const { electionTimeoutMinMs: min, electionTimeoutMaxMs: max, electionPriority } = core.settings;
@@ -322,8 +322,8 @@ export function hardStateIsDurable(state: RaftState): boolean {
 }
 
 /**
- * Sends an answer that depends on term and vote, and on the log up to `needs`. It leaves at once if all of these are
- * durable, and otherwise after the write (paper Figure 2: update stable storage before responding).
+ * Sends a response that depends on term, vote, and the log up to `needs`. It is sent at once if all three are durable,
+ * and otherwise after the write (paper Figure 2: update stable storage before responding).
  */
 export function reply(core: Core, message: OutgoingMessage, needs: LogIndex = 0): void {
   const { state, out } = core;
@@ -395,8 +395,8 @@ export function commitTo(core: Core, index: LogIndex): void {
 }
 
 /**
- * A write has become durable. The log is then durable up to the end of that write, but not from the point on where a
- * later write, still under way, replaces entries.
+ * Records that a write is durable. The durable index rises to the end of that write. It stays below any entry that a
+ * later write, still in flight, replaces.
  */
 export function recordPersisted(core: Core, number: number): void {
   const { state } = core;

@@ -33,10 +33,10 @@ import type {
 
 /** Leader election: paper 5.2 and 5.4.1, pre-vote and check-quorum of thesis 9.6 and 6.2. */
 
-/** A node that lost the connection with its leader asks for votes within this time, and repeats that at such intervals. */
+/** A node that lost the connection to its leader starts a pre-vote within this time, and retries at this interval. */
 const peerLostRetryMs = 20;
 
-/** The interval of pre-votes while the leader is known to be gone. After a wake it is longer: the others may be far away. */
+/** The pre-vote interval while the leader is known to be gone. It is longer after a wake: the peers may be far away. */
 function retryMs(core: Core): number {
   return core.state.leaderLostBy === "wake" ? heartbeatMs(core) : peerLostRetryMs;
 }
@@ -46,7 +46,7 @@ type VoteRefusal = Extract<RaftTrace, { type: "vote-refused" }>["reason"];
 export function onElectionDeadline(core: Core): void {
   const { state } = core;
   if (!isPromotable(core)) {
-    // A learner stands for no election, but its leader is as silent as a voter's.
+    // A learner never campaigns, but it forgets a silent leader as a voter does.
     forgetLeader(state);
     resetElectionDeadline(core);
     return;
@@ -56,7 +56,7 @@ export function onElectionDeadline(core: Core): void {
   startPreVote(core, isLeaderLost(core) ? state.leaderLostBy : "timeout");
 }
 
-/** It asks for votes without having waited for an election timeout, and others may already have granted them. */
+/** Whether the node started its pre-vote before an election timeout. Peers may already have granted it. */
 function isEarlyPreCandidate(role: Role): boolean {
   return role.type === "pre-candidate" && role.cause !== "timeout";
 }
@@ -101,8 +101,9 @@ function askForVotes(core: Core, preVote: boolean, leadershipTransfer: boolean):
   const { state, settings, out } = core;
   const configuration = configurationOf(state);
   if (configuration === null) return;
-  // A vote is granted for the log that the request describes, so that log must be durable first. Otherwise a crash could
-  // shorten it, and votes that are still under way would reach a candidate of the same term that lacks some entries.
+  // The log must be durable before the request is sent, because a vote is granted for the log that the request
+  // describes. Otherwise a crash could shorten the log, and votes in flight would reach a candidate of the same term
+  // that lacks entries.
   const outbox = preVote || state.log.durableIndex === state.log.lastIndex ? out.send : out.sendAfter;
   for (const { id } of members(configuration)) {
     if (id === settings.id) continue;
@@ -153,8 +154,8 @@ export function onRequestVote(core: Core, message: RequestVote): void {
 }
 
 /**
- * A leader that asks for votes in a later term has lost its office, for example by a restart. This counts only while this
- * node is quiet or waits for that leader's answer. At other times heartbeats show whether the leader is alive.
+ * A leader that asks for votes in a later term has lost leadership, for example by a restart. This applies only while
+ * this node is quiet or waits for that leader's response. At other times heartbeats show whether the leader is alive.
  */
 function forgetLeaderThatCampaigns({ state }: Core, { from, term }: RequestVote): void {
   if (!state.quiet && state.now >= state.leaderAskedUntil) return;
@@ -173,10 +174,12 @@ function considerPreVote(core: Core, message: RequestVote): VoteRefusal | null {
 }
 
 /**
- * Whether this pre-candidate refuses a rival, so that only one of them starts an election. Nodes lose the connection with
- * their leader at the same moment. If they granted each other's pre-vote, each would raise the term, vote for itself, and
- * wait for a whole election timeout. Of equal logs the higher priority goes first, then the lower id. The rule ends soon
- * after the loss, so a node that cannot lead does not keep another from leading.
+ * The tie-break between pre-candidates: whether this one refuses a rival, so that only one starts an election.
+ * Followers lose the connection to their leader at the same moment. If they granted each other's pre-vote, each would
+ * raise the term, vote for itself, and wait for a whole election timeout.
+ *
+ * With equal logs the higher priority wins, then the lower id. The rule expires soon after the loss, so a node that
+ * cannot lead does not block another.
  */
 function goesFirst({ state, settings }: Core, rival: RequestVote): boolean {
   const { role, log } = state;
@@ -209,9 +212,9 @@ function considerVote(core: Core, message: RequestVote): VoteRefusal | null {
 }
 
 /**
- * Whether a candidate without a log must be refused, because this node has not found it among its listed peers. Once
- * there is a log, a voter answers every candidate (thesis 4.1): its own configuration may be old or missing, and the
- * candidate's log has the one in force. Without one, only listed peers may found a cluster.
+ * Whether a candidate without a log must be refused, because this node has not found it among its listed peers. Only
+ * listed peers may found a cluster. A candidate with a log is always answered (thesis 4.1): the voter's own
+ * configuration may be old or missing, and the candidate's log has the current one.
  */
 function isUnknownBeforeBootstrap(core: Core, { candidateId, lastLogIndex }: RequestVote): boolean {
   const { state } = core;
@@ -224,7 +227,7 @@ function hasLiveLeader(core: Core): boolean {
   // A leader steps down by itself when it has lost its majority (check-quorum).
   if (state.role.type === "leader") return true;
   if (state.leader === null) return false;
-  // This node has asked its leader and must give it time to answer.
+  // This node has probed its leader and must give it time to answer.
   if (state.now < state.leaderAskedUntil) return true;
   if (state.leaderContactAt === null) return false;
   return state.now - state.leaderContactAt < electionTimeoutMinMs(core);
@@ -292,14 +295,14 @@ function countVotes(core: Core, isDue = false): boolean {
     becomeLeader(core);
     return true;
   }
-  // Lost: this node asks again at the deadline that was drawn with the request.
+  // The vote is lost. This node retries at the deadline that was drawn with the request.
   if (role.type === "candidate") state.role = { type: "follower" };
   return false;
 }
 
 /**
- * A node that woke without a leader waits for the answers of all members, or until its deadline. One of them may still
- * have a leader. Other nodes that were restarted know no leader either: their votes alone could depose that one.
+ * A node that woke without a leader waits for the responses of all members, or until its deadline. One member may still
+ * have a leader. Restarted nodes know no leader either, and their votes alone could depose it.
  */
 function waitsForAll(cause: CampaignCause, votes: Votes, configuration: Configuration): boolean {
   return cause === "wake" && votes.granted.length < members(configuration).length;

@@ -29,7 +29,7 @@ export function encodeState(state: RaftState): string {
   return JSON.stringify(state, (key, value: unknown) => {
     if (key === "now") return undefined;
     if (typeof value !== "number") return value;
-    // It makes no difference how long ago these have ended.
+    // How long ago these periods ended does not affect behaviour.
     if (key === "leaderLostUntil" || key === "leaderAskedUntil" || key === "handOverAt")
       return Math.max(0, value - now);
     if (!moments.has(key)) return value;

@@ -6,17 +6,17 @@ import { findConflictByTerm, termAt } from "./term-log.ts";
 import type { AppendEntries, LogIndex } from "./types.ts";
 
 /**
- * The follower's side of log replication (paper 5.3): how a leader's messages change the log, and the answers.
+ * The follower's side of log replication (paper 5.3): how AppendEntries changes the log, and the responses.
  *
- * A leader takes clients' entries only after its first entry is committed, and each message with such entries says so
- * (`leaderCommit`). So a follower that holds a client's entry never gives up its log for that of another founding. The
- * entries alone do not prove the commit: a leader of the first release takes them sooner.
+ * A leader accepts client entries only after its first entry is committed, and each message with such entries says so
+ * (`leaderCommit`). So a follower that holds a client entry never gives up its log for that of a rival founding. The
+ * entries alone do not prove the commit, because a leader of the first release accepts them earlier.
  */
 
 export function onAppendEntries(core: Core, message: AppendEntries): void {
   const { state } = core;
   if (message.term < state.term) {
-    // The answer tells the sender the later term. Without it a node with a later term could not join again (check-quorum).
+    // The response carries the later term. Without it a node with a later term could not rejoin (check-quorum).
     rejectAppend(core, message, state.log.lastIndex);
     return;
   }
@@ -33,7 +33,7 @@ export function onAppendEntries(core: Core, message: AppendEntries): void {
   state.announcedHeartbeatMs = message.heartbeatMs;
   state.leaderLostUntil = 0;
   becomeFollower(core, message.term, message.leaderId, "higher-term");
-  // A node that has just taken a snapshot holds more than the leader knows, until it has answered.
+  // A node that has just installed a snapshot holds more than the leader knows, until it has responded.
   const isBehind = state.commitIndex <= message.prevLogIndex;
   state.snapshotFrom = message.snapshot && isBehind ? message.leaderId : null;
 
@@ -96,7 +96,7 @@ function contradictsCommitted({ state }: Core, message: AppendEntries): boolean 
 }
 
 /**
- * Whether the leader's log begins with another first entry than this one, of which nothing is committed. The whole log is
+ * Whether this log has no committed entry, and the leader's log begins with a different first entry. The whole log is
  * then replaced. Both first entries can have the same term: a voter that lost its disk may have voted twice in it.
  */
 function isOtherFounding({ state }: Core, { logClusterId }: AppendEntries): boolean {
@@ -106,8 +106,8 @@ function isOtherFounding({ state }: Core, { logClusterId }: AppendEntries): bool
 }
 
 /**
- * Says that the log is durable up to `upTo`, once it is. An answer to a message without entries does not wait for the disk:
- * it names what is durable already.
+ * Acknowledges the log up to `upTo` once it is durable. The response to a message without entries does not wait for the
+ * disk: it acknowledges what is already durable.
  */
 function acknowledge(core: Core, message: AppendEntries, upTo: LogIndex, quiet: boolean): void {
   const matchIndex = message.entries.length === 0 ? Math.min(upTo, core.state.log.durableIndex) : upTo;

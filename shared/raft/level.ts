@@ -5,7 +5,7 @@
  * for logs that were written under them.
  *
  *     1  commit 6143ac1
- *     2  configurations that carry their level, and deletions of many keys noted by their prefix; logs are shortened
+ *     2  configurations that carry their level, and deletions of many keys noted by their prefix; logs are compacted
  *     3  sessions, locks, transactions and flags of 64 bits; a put of what is there changes nothing
  *     4  entries before the log's start, and so snapshots and backups, may be trimmed to their live values
  *     5  a member may have the id of a removed one

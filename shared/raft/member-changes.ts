@@ -11,36 +11,36 @@ import { startTransfer } from "./transfer.ts";
 import type { ChangeRefusal, Configuration, Learner, Member, NodeId } from "./types.ts";
 
 /**
- * Members that come and go while the cluster serves (thesis 4.1 to 4.3). One voter changes at a time, so any majority before a
- * change has a node in common with any majority after it, and the next change waits until the one before is committed.
+ * Membership changes while the cluster serves (thesis 4.1 to 4.3). One voter changes at a time, so every majority
+ * before a change overlaps every majority after it. The next change waits until the previous one is committed.
  *
- * A new node first gets the log without a vote, as a learner. It gets a vote when it has caught up. A node that replaces
- * another gets its vote first, and the other one goes after that. If the other one does not answer, it goes first: with a
- * fourth voter beside a dead one, one more failure would stop the cluster.
+ * A new node starts as a learner, and is promoted when it has caught up. A replacement is promoted first, and the old
+ * voter is removed after that. An old voter that does not answer is removed first: with a fourth voter beside a dead
+ * one, one more failure would stop the cluster.
  *
- * An id belongs to one member at a time. A node that reuses an id is added only after the removal of the earlier member is
- * committed, and so inherits neither its vote nor its match index.
+ * An id belongs to one member at a time. A node that reuses an id is added only after the removal of the earlier member
+ * is committed. So it inherits neither the vote nor the match index.
  *
- * What is to be done next follows from the configuration alone, so every leader goes on where the last one stopped.
+ * The next step follows from the configuration alone, so a new leader continues where the last one stopped.
  */
 
 /** A member that has not answered for so many election timeouts counts as away. */
 const AWAY_TIMEOUTS = 5;
 
-/** Takes in a learner. null: it is one, or is a member already. */
+/** Adds a learner. null: the node is already a learner or a voter. */
 export function addLearner(core: Core, learner: Learner): ChangeRefusal | null {
   const configuration = configurationFor(core);
   if (typeof configuration === "string") return configuration;
   if (findNode(configuration, learner.id) !== undefined) return null;
   if (generationOf(configuration, learner.id) > 0 && configuration.level! < LEVEL_WITH_REUSED_IDS)
     return "older-members";
-  // A slot of a node that never came must not count any more. It is in no majority, so it may go in the same entry.
+  // Open slots must not count any more. They are in no majority, so the same entry may drop them.
   const slots = members(configuration);
   change(core, { ...configuration, slots, learners: [...(configuration.learners ?? []), learner] });
   return null;
 }
 
-/** Removes a voter or a learner. null: it has gone, or is none. */
+/** Removes a voter or a learner. null: the configuration has no such node. */
 export function removeNode(core: Core, id: NodeId): ChangeRefusal | null {
   const configuration = configurationFor(core);
   if (typeof configuration === "string") return configuration;
@@ -103,8 +103,8 @@ function remove(
 }
 
 /**
- * Whether a majority of the voters that would be left answers: null, once it does. That a voter answered a while ago proves
- * nothing, and a new leader, or one that was quiet, has not heard any. So they have to answer a message that is sent now.
+ * Checks that a majority of the remaining voters is alive. Returns null once it is. The voters must answer a message
+ * that is sent now: an earlier response proves nothing, and a new or just woken leader has none.
  */
 function rollCall(core: Core, leader: LeaderState, left: readonly Member[]): ChangeRefusal | null {
   const isMajority = (answers: (id: NodeId) => boolean) =>
@@ -138,7 +138,7 @@ function takeNextStep(core: Core, leader: LeaderState): void {
   if (configuration === null || core.state.quiet) return;
   const replacement = members(configuration).find(({ replaces }) => replaces !== undefined);
   if (replacement?.replaces !== undefined) {
-    // The new voter may have died before the old one could go. The node that replaces it in turn must not wait for that.
+    // The new voter may have died before the old one was removed. Its own replacement must not wait for that removal.
     if (remove(core, leader, configuration, replacement.replaces) !== "no-majority") return;
   }
   const learner = configuration.learners?.find((one) => !one.stays && hasCaughtUp(core, leader, one.id));

@@ -7,16 +7,16 @@ import { configurationSize, followConfiguration, heardAt } from "./replication.t
 import type { Configuration, Member, NodeId } from "./types.ts";
 
 /**
- * The cluster's first members. The first leader's first entry names the nodes that it has identified, and leaves a slot open for
- * every other listed node. A later entry fills such a slot. Two rules keep this safe (thesis 4.1, and its erratum on
- * changes across terms):
+ * The cluster's first members. The first leader's first entry names the nodes that it has identified, and leaves a slot
+ * open for every other listed node. A later entry fills such a slot. Two rules keep this safe (thesis 4.1, and its
+ * erratum on changes across terms):
  *
- * - Filling a slot adds one voter, so any two majorities overlap. A node that still counts the open slots, as the first release
- *   does, needs more of the same members, never fewer.
- * - A change starts only after the one before it is committed in the leader's own term, so two leaders never fill one slot
- *   differently.
+ * - Filling a slot adds one voter, so any two majorities overlap. The first release counts open slots towards the
+ *   quorum. That only makes its quorum larger, so mixing releases is safe.
+ * - A change starts only after the previous one is committed in the leader's own term, so two leaders never fill one
+ *   slot differently.
  *
- * How nodes come and go later is in member-changes.ts.
+ * Later membership changes are in member-changes.ts.
  */
 
 /** The nodes found at the listed addresses. They count only while the log has no configuration. */
@@ -29,7 +29,7 @@ export function claimSlot(core: Core, member: Member): boolean {
   const configuration = changeableConfiguration(core);
   if (configuration === null || isMember(configuration, member.id)) return false;
   const open = configuration.slots.filter(({ id }) => id === null);
-  // Two lists may give one node different addresses, so any open slot will do if none has the member's.
+  // Two peer lists may give one node different addresses. If no open slot has the member's address, any one is used.
   const slot = open.find(({ address }) => address === member.address) ?? open[0];
   if (slot === undefined) return false;
   const slots = configuration.slots.map((other) => (other === slot ? member : other));
@@ -55,9 +55,9 @@ export function changeConfiguration(core: Core, configuration: Configuration): v
 const upgradePatienceMs = 600_000;
 
 /**
- * Raises the cluster's level, or the version of its state machine, once a majority, and every member that answered lately,
- * knows it. From then on all members refuse a release that does not know the level, and a program that does not know the
- * version stops serving.
+ * Raises the cluster's level, or the version of its state machine. A majority must support the new value, and so must
+ * every member that answered recently. From then on all members refuse a release that does not know the level. A
+ * program that does not know the version stops serving.
  */
 export function raise(
   core: Core,
@@ -80,8 +80,8 @@ export function raise(
     changeConfiguration(core, makeConfiguration({ ...configuration, [what]: value }));
     return;
   }
-  // The wait starts again at each wake, and a quiet leader may lose its memory. So the cluster stays awake while it waits only
-  // for members that do not answer.
+  // The cluster stays awake while it waits only for members that do not answer. Each wake would restart the wait, and a
+  // quiet leader may be evicted from memory.
   const followers = leader.progress.filter(({ id }) => awaited.some((slot) => slot.id === id));
   const since = state.now - electionTimeoutMinMs(core);
   if (followers.length > 0 && followers.every(({ contactAt }) => contactAt <= since)) recordActivity(core);

@@ -5,13 +5,15 @@ import { startTransfer } from "./transfer.ts";
 import type { LogIndex } from "./types.ts";
 
 /**
- * Election priority. A voter of low priority is there for the quorum. It is the last to stand for election, and gives way
- * to every other candidate. If it leads all the same, because its log was ahead, it hands leadership over as soon as
- * another voter has caught up (thesis 3.10). Safety does not depend on priority: such a node votes, acknowledges and
- * counts like any other, and priority only changes when elections begin (paper 5.2, 9.3).
+ * Election priority. A low-priority voter exists for the quorum. It campaigns last, and yields to every other
+ * candidate. It may still win because its log was ahead. It then transfers leadership as soon as another voter has
+ * caught up (thesis 3.10).
+ *
+ * Safety does not depend on priority. Such a node votes, acknowledges and counts like any other. Priority changes only
+ * when elections begin (paper 5.2, 9.3).
  */
 
-/** The least time between two hand-overs, in election timeouts. It doubles when leadership soon came back. */
+/** The minimum time between two leadership transfers, in election timeouts. It doubles when leadership returns quickly. */
 const leastWaitTimeouts = 10;
 const longestWaitMs = 600_000;
 
@@ -23,7 +25,7 @@ export function considerHandOver(core: Core, leader: LeaderState): void {
   if (state.commitIndex < leader.firstIndex || state.now < state.handOverAt) return;
   const successor = leader.progress.find((progress) => mayLead(core, progress, caughtUp));
   if (successor === undefined) return;
-  // Leadership soon came back from a successor that is slow or unsteady. It gets more time to recover, each time.
+  // Backoff: leadership returned quickly from a slow or unstable successor, which now gets more time to recover.
   const isSoon = state.now < state.handOverAt + 2 * state.handOverWaitMs;
   const leastWaitMs = leastWaitTimeouts * electionTimeoutMinMs(core);
   state.handOverWaitMs = isSoon ? Math.min(longestWaitMs, 2 * state.handOverWaitMs) : leastWaitMs;
@@ -31,8 +33,8 @@ export function considerHandOver(core: Core, leader: LeaderState): void {
   startTransfer(core, successor.id);
 }
 
-/** The last leader had a reason to hand leadership to this node, so this node does not hand it back at once. */
-export function keepOffice(core: Core): void {
+/** Delays the next leadership transfer. The previous leader had a reason to transfer leadership to this node. */
+export function deferHandOver(core: Core): void {
   const { state } = core;
   state.handOverAt = Math.max(state.handOverAt, state.now + leastWaitTimeouts * electionTimeoutMinMs(core));
 }

@@ -12,13 +12,13 @@ export interface Progress {
   /** The leader's round when `matchIndex` last rose. Messages of later rounds were sent after that. */
   matchRound: number;
   /**
-   * The follower refused the entry at `index`, which it had acknowledged, when the leader's round was `round`. Until it shows
-   * that it has the entry again, its answers do not count and it gets no entries. null: it has lost nothing.
+   * The follower rejected the entry at `index` in round `round`, although it had acknowledged that entry. Until it has
+   * the entry again, its responses do not count and it gets no entries. null: it has lost nothing.
    */
   lost: { readonly index: LogIndex; readonly round: number } | null;
   /** First index of the next message with entries. */
   nextIndex: LogIndex;
-  /** A probe, or entries of unknown size, are under way. No more entries are sent before the answer. */
+  /** A probe, or entries of unknown size, are in flight. No more entries are sent before the response. */
   paused: boolean;
   inflight: { readonly last: LogIndex; readonly bytes: number }[];
   /** When the follower last answered in this term. Before its first answer: the beginning of the leader's term. */
@@ -29,7 +29,10 @@ export interface Progress {
   sentCommit: LogIndex;
   /** A client of the follower waits until the log is committed up to here. */
   awaitedCommit: LogIndex;
-  /** When the follower last acknowledged entries, or got some while none were under way. Too long ago: they are lost. */
+  /**
+   * When the follower last acknowledged entries, or was sent some while none were in flight. Used to detect lost
+   * messages.
+   */
   movedAt: number;
   /** The follower has low election priority (priority.ts). */
   lowPriority: boolean;
@@ -39,7 +42,7 @@ export interface Progress {
   away: boolean;
   /** The most bytes in one message. Halved by every loss, so that a message gets through a slow link in time. */
   maxBytes: number;
-  /** Of a learner that is to get a vote: its present round of catching up (member-changes.ts). */
+  /** For a learner that awaits promotion: its current catch-up round (member-changes.ts). */
   catchUp?: CatchUpRound;
 }
 
@@ -103,8 +106,8 @@ export function recordSent(progress: Progress, last: LogIndex, bytes: number | u
 }
 
 /**
- * The follower has acknowledged the log up to `matchIndex`. Returns whether the leader learned anything new by it.
- * `maxBytes`: the most bytes in one message on a fast link.
+ * The follower has acknowledged the log up to `matchIndex`. Returns whether that is new to the leader. `maxBytes`: the
+ * largest message on a fast link.
  */
 export function recordAcknowledged(
   progress: Progress,
@@ -119,7 +122,7 @@ export function recordAcknowledged(
     progress.movedAt = now;
   }
   if (progress.state === "probe") {
-    // An outdated answer. Any other one shows where the logs agree, even if it is not the answer to this probe.
+    // A stale response. Any other response shows where the logs agree, even if it does not belong to this probe.
     if (!advanced && matchIndex + 1 < progress.nextIndex) return false;
     progress.state = "replicate";
     progress.paused = false;
@@ -154,9 +157,9 @@ export function recordRejected(progress: Progress, rejected: LogIndex, hint: Log
 }
 
 /**
- * Whether a refusal proves that the follower has lost entries: it had acknowledged the index `rejected` before the refused
- * message was sent. Late, repeated or reordered messages never prove that. Within a term a follower removes no entry that
- * it has acknowledged, and a refusal from before the acknowledgement names a round that had begun by then.
+ * Whether a rejection proves that the follower has lost entries: it had acknowledged the index `rejected` before the
+ * rejected message was sent. Late, duplicated or reordered messages never prove that. Within a term a follower removes
+ * no acknowledged entry, and a rejection from before the acknowledgement names a round that had begun by then.
  */
 export function provesLoss(progress: Progress, rejected: LogIndex, round: number): boolean {
   return (
@@ -173,8 +176,8 @@ export function provesReturn({ lost, sentRound }: Progress, matchIndex: LogIndex
 }
 
 /**
- * Messages under way may be lost, so the leader starts again after `matchIndex`, with smaller messages. A probe is not
- * repeated before the next heartbeat, so that a dead follower does not get probes without a pause.
+ * Messages in flight may be lost, so the leader resends from `matchIndex`, with smaller messages. A probe is not
+ * repeated before the next heartbeat, so that a dead follower is not probed in a tight loop.
  */
 export function recordLost(progress: Progress): void {
   progress.maxBytes = Math.max(Math.min(leastBytes, progress.maxBytes), progress.maxBytes / 2);

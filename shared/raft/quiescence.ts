@@ -13,27 +13,29 @@ import type { Progress } from "./progress.ts";
 import type { AppendEntries, AppendEntriesResponse, EntryRange, NodeId } from "./types.ts";
 
 /**
- * An idle cluster becomes quiet: no node sends messages or has a deadline, so it costs nothing on a host that bills by the
- * request. Raft itself has no such state. It follows CockroachDB's quiescent ranges and TiKV's hibernating regions.
+ * An idle cluster becomes quiet: no node sends messages or has a deadline, so it costs nothing on a host that bills by
+ * the request. Raft itself has no such state. It follows CockroachDB's quiescent ranges and TiKV's hibernating regions.
  *
- * The leader begins when nothing was proposed or read for a while, and its followers hold its whole log and know that it is
- * committed. It asks them with its heartbeats to become quiet. It sends no more heartbeats to a follower that agrees, and
- * becomes quiet itself when all have agreed. If one does not, it goes on with heartbeats, which wake the others.
+ * The leader begins when nothing was proposed or read for a while, and its followers hold its whole log and know that
+ * it is committed. Its heartbeats ask them to become quiet. A follower that agrees gets no more heartbeats. The leader
+ * becomes quiet when all have agreed. Otherwise it resumes its heartbeats, which wake the others.
  *
- * The quiet state proves nothing, so safety must not depend on it. A quiet leader confirms that it still leads before it
- * answers a read, as always (reads.ts). A quiet follower does not count its leader as alive. A command, a read or a peer's
- * request wakes a quiet node. A leader then starts its heartbeats again. A follower asks its leader, and stands for election
- * if that one does not answer or leads no more. A node that was restarted and knows no leader asks all others before that.
+ * Safety does not depend on the quiet state. A quiet leader confirms its leadership before it answers a read, as always
+ * (reads.ts). A quiet follower does not count its leader as alive.
+ *
+ * A command, a read or a peer's request wakes a quiet node. A leader then resumes its heartbeats. A follower probes its
+ * leader, and campaigns if the leader does not answer or no longer leads. A restarted node that knows no leader asks
+ * all peers before it campaigns.
  */
 
 /** A node that wakes without a leader asks for votes within this time. */
 const wakeJitterMs = 20;
-/** The read id with which a follower that wakes asks whether its leader still leads. No client's read has it. */
+/** The read id with which a waking follower probes its leader. No client read has this id. */
 export const probeReadId = 0;
 
 // ---- the leader ----
 
-/** Something has happened for which the cluster must stay awake. */
+/** Records activity that keeps the cluster awake. */
 export function recordActivity({ state }: Core): void {
   if (state.role.type !== "leader") return;
   state.role.activeAt = state.now;
@@ -49,7 +51,8 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
   }
   if (!mayBecomeQuiet(core, leader)) return;
   for (const progress of leader.progress) progress.quiet = false;
-  // A follower that has agreed sends nothing more. So the last one must agree before check-quorum misses the first.
+  // The last follower must agree before check-quorum misses the first, because a follower that has agreed sends nothing
+  // more.
   const patienceMs = electionTimeoutMinMs(core) - 2 * core.settings.heartbeatMs;
   leader.quiescing = { round: leader.round + 1, until: state.now + patienceMs };
   becomeQuietAfterFollowers(core, leader);
@@ -68,7 +71,7 @@ function mayBecomeQuiet(core: Core, leader: LeaderState): boolean {
   return leader.progress.every((progress) => progress.away || isSettled(progress, commitIndex, since));
 }
 
-/** It holds the whole log, has been told that all of it is committed, and answers. */
+/** Whether the follower answers, holds the whole log, and has been sent the commit index of all of it. */
 function isSettled(progress: Progress, commitIndex: number, since: number): boolean {
   return (
     progress.state === "replicate" &&
@@ -92,7 +95,10 @@ export function isQuietFollower(leader: LeaderState, progress: Progress): boolea
   return leader.quiescing !== null && progress.quiet;
 }
 
-/** Reads an answer for whether the follower is quiet. A refusal, or an answer from a member that was away, wakes the leader. */
+/**
+ * Records from a response whether the follower is quiet. A rejection, or a response from a member that was away, wakes
+ * the leader.
+ */
 export function recordQuiet(
   core: Core,
   leader: LeaderState,
@@ -154,12 +160,12 @@ export function wake(core: Core): void {
   }
 }
 
-/** Asks the leader whether it still leads. Until it answers, or its time for that is over, it counts as alive. */
+/** Asks the leader whether it still leads. It counts as alive until it answers or the request times out. */
 function askLeader(core: Core, leader: NodeId): void {
   const { state, settings, out } = core;
   const beatMs = heartbeatMs(core);
   state.leaderAskedUntil = state.now + Math.max(beatMs, electionTimeoutMinMs(core) / 2);
-  // The same with low priority: this node's request for votes is what wakes the others.
+  // Low priority adds no delay here: this node's pre-vote is what wakes the others.
   state.electionDeadline = state.leaderAskedUntil + randomBelow(core, beatMs);
   state.leaderLostUntil = state.leaderAskedUntil + electionTimeoutMinMs(core);
   state.leaderLostBy = "wake";

@@ -52,16 +52,16 @@ export function voteResult(configuration: Configuration, votes: Votes): "won" | 
 }
 
 /**
- * The highest value that a majority has reached, given each member's value: the commit index from match indexes (paper
- * 5.3), the confirmed round from acknowledged rounds, or the time of a majority's last contact from each member's.
- * `absent` is the value of an open slot.
+ * The highest value that a majority has reached, given each member's value. Yields the commit index from match indexes
+ * (paper 5.3), the confirmed round from acknowledged rounds, and the time of the last quorum contact. `absent` is the
+ * value of an open slot.
  */
 export function quorumValue(
   configuration: Configuration,
   reachedBy: (id: NodeId) => number,
   absent: number,
 ): number {
-  // Sorted by insertion, highest first: there are few values, and a leader does this several times in each turn.
+  // Insertion sort, highest first: there are few values, and a leader does this several times in each turn.
   const values: number[] = [];
   for (const { id } of configuration.slots) {
     const value = id === null ? absent : reachedBy(id);

@@ -27,7 +27,7 @@ import { onRead, onReadIndexRequest, onReadIndexResponse } from "./reads.ts";
 import {
   advanceCommit,
   flushLeader,
-  forgiveSilence,
+  excludePause,
   onAppendEntriesResponse,
   onLeaderDeadline,
   onUnreachable,
@@ -58,7 +58,7 @@ import { roleName, viewOf } from "./view.ts";
 export interface RestoredState {
   readonly hardState: HardState;
   readonly runs: readonly TermRun[];
-  /** Up to here the log has been shortened (`TermLog.start`). Absent: it has every entry. */
+  /** The log is compacted up to here (`TermLog.start`). Absent: it has every entry. */
   readonly start?: LogIndex;
   readonly lastIndex: LogIndex;
   /** All configurations in the log, oldest first. */
@@ -78,9 +78,9 @@ function answerTo(reason: ChangeRefusal | null): StepResult {
 }
 
 /**
- * Raft as a state machine without I/O: `step` takes in one event, and `takeWork` hands out what the host must do. It never
- * waits, and has no clock or source of random numbers of its own, so the same events give the same bytes. The model
- * checker explores this same class.
+ * Raft as a state machine without I/O: `step` processes one event, and `takeWork` returns what the host must do. It
+ * never waits, and has no clock or randomness of its own, so the same events give the same bytes. The model checker
+ * explores this same class.
  */
 export class Raft {
   readonly #core: Core;
@@ -137,7 +137,7 @@ export class Raft {
     return this.#core.settings;
   }
 
-  /** Takes in one event. `now`: milliseconds of a clock that never goes back. Only proposals and claims need the result. */
+  /** Processes one event. `now`: milliseconds of a monotonic clock. Only proposals and claims need the result. */
   step(event: RaftEvent, now: number): StepResult {
     const core = this.#core;
     core.state.now = Math.max(core.state.now, now);
@@ -213,7 +213,7 @@ export class Raft {
   #receive(message: Message): void {
     const core = this.#core;
     if (message.to !== core.settings.id || message.from === core.settings.id) return;
-    // An election raises the term by one, so such a term is an error. A node that adopted it could run out of terms.
+    // An election raises the term by one, so such a jump is an error. A node that adopted it could run out of terms.
     if (message.term > core.state.term + largestTermRise) return;
     switch (message.type) {
       case "RequestVote":
@@ -259,15 +259,15 @@ export class Raft {
   }
 
   /**
-   * This node did not run for a while (a pause, a slow disk, a stopped process), and messages of its peers may be waiting to
-   * be read. It puts its deadlines off once, so that it reads those first and does not take its peers for dead.
+   * This node was paused (a slow disk, a stopped process), and its peers' messages may be waiting to be read. It
+   * postpones its deadlines once, so that it reads those messages before it treats a peer as dead.
    */
   #onLateWake(lateMs: number): void {
     const { state, settings } = this.#core;
     state.lateWakeGranted = true;
     trace(this.#core, { type: "late-wake", lateMs });
     if (state.role.type === "leader") {
-      forgiveSilence(this.#core, state.role, lateMs);
+      excludePause(this.#core, state.role, lateMs);
       if (state.role.transfer) state.role.transfer.deadline = state.now + settings.heartbeatMs;
       state.role.heartbeatDue = true;
       state.role.heartbeatDeadline = state.now + settings.heartbeatMs;
@@ -290,7 +290,7 @@ export class Raft {
     return role.type === "leader" ? Math.min(promised, role.commitNoticeAt) : promised;
   }
 
-  /** Without `commitNoticeAt`: that such a notice is late does not show that this node did not run. */
+  /** Excludes `commitNoticeAt`: a late commit notice does not show that this node was paused. */
   #promisedDeadline(): number {
     const { state } = this.#core;
     if (state.quiet) return Number.POSITIVE_INFINITY;
@@ -302,7 +302,7 @@ export class Raft {
     );
   }
 
-  /** Hands out, once, what the host must do after the events since the last call. */
+  /** Returns what the host must do after the events since the last call. Each item is returned once. */
   takeWork(): Work {
     const core = this.#core;
     const { state, out } = core;
@@ -345,7 +345,10 @@ export class Raft {
       : { number, entries };
   }
 
-  /** The same as in `view`, like the getters below. The node loop reads them in every turn and needs no whole view for that. */
+  /**
+   * Equal to the field of `view`, like the getters below. The node loop reads them in every turn without building a
+   * view.
+   */
   get role(): RoleName {
     return roleName(this.#core.state);
   }
@@ -363,7 +366,9 @@ export class Raft {
     return this.#core.state.quiet;
   }
 
-  /** The leader that offers this node a snapshot, because it no longer has the entries that this node lacks. null: none. */
+  /**
+   * The leader that offers this node a snapshot, because it has compacted the entries that this node lacks. null: none.
+   */
   get snapshotFrom(): NodeId | null {
     return this.#core.state.snapshotFrom;
   }

@@ -6,7 +6,7 @@ import { quorumValue } from "./quorum.ts";
 import type { ReadIndexRequest, ReadIndexResponse } from "./types.ts";
 
 /**
- * Linearizable reads without an entry in the log: ReadIndex (thesis 6.4). The leader notes its commit index as the read
+ * Linearizable reads without a log entry: ReadIndex (thesis 6.4). The leader records its commit index as the read
  * index. A round of messages that starts afterwards proves that it still leads. The read is answered when its node has
  * applied the log up to the read index.
  */

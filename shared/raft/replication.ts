@@ -11,7 +11,7 @@ import {
   electorateOf,
   trace,
 } from "./core.ts";
-import { considerHandOver, keepOffice } from "./priority.ts";
+import { considerHandOver, deferHandOver } from "./priority.ts";
 import type { Progress } from "./progress.ts";
 import {
   createProgress,
@@ -56,7 +56,7 @@ export const entryOverheadBytes = 64;
 export function becomeLeader(core: Core): void {
   const { state, settings } = core;
   invariant(state.role.type === "candidate", "only a candidate becomes leader", () => state.role.type);
-  if (state.role.cause === "transfer") keepOffice(core);
+  if (state.role.cause === "transfer") deferHandOver(core);
   state.role = {
     type: "leader",
     since: state.now,
@@ -186,7 +186,8 @@ export function advanceCommit(core: Core): void {
     first: Math.max(state.commitIndex + 1, leader.firstIndex),
     last: index,
   });
-  // The sizes of old entries are not known. Then the sizes of the uncommitted entries are added up, if those are known.
+  // The sizes of old entries are unknown. In that case the total is recomputed from the uncommitted entries, if their
+  // sizes are known.
   leader.uncommittedBytes =
     committed === undefined
       ? (bytesOf(state.log, { first: index + 1, last: state.log.lastIndex }) ?? leader.uncommittedBytes)
@@ -221,7 +222,7 @@ export function onLeaderDeadline(core: Core): boolean {
   leader.heartbeatDue = true;
   considerHandOver(core, leader);
   considerQuiescence(core, leader);
-  // Entries that have been under way for so long count as lost, even if the transport has reported no failure.
+  // Entries in flight for this long count as lost, even if the transport has reported no failure.
   const patienceMs = 2 * electionTimeoutMinMs(core);
   for (const progress of leader.progress) {
     const waiting = progress.inflight.length > 0 || progress.paused;
@@ -247,10 +248,11 @@ export function heardAt(leader: LeaderState, id: NodeId | null): number {
 }
 
 /**
- * The leader did not run for `lateMs`, so that time does not count as silence of its followers. Those that were in contact
- * before get one heartbeat at least to answer. The others stay as long overdue as they were, so that waits for them do end.
+ * The leader was paused for `lateMs`, so that time does not count as its followers' silence. A follower that was in
+ * contact gets at least one heartbeat interval to answer. Any other stays as overdue as it was, so that waits for it
+ * end.
  */
-export function forgiveSilence(core: Core, leader: LeaderState, lateMs: number): void {
+export function excludePause(core: Core, leader: LeaderState, lateMs: number): void {
   const { now } = core.state;
   const overdueAt = now - electionTimeoutMinMs(core);
   for (const progress of leader.progress) {
@@ -270,25 +272,25 @@ export function flushLeader(core: Core): void {
   for (const progress of leader.progress) flushPeer(core, leader, progress);
   leader.heartbeatDue = false;
   leader.roundOpen = false;
-  const isUntold = leader.progress.some((progress) => untoldCommit(core, progress) > 0);
-  if (!isUntold) leader.commitNoticeAt = Number.POSITIVE_INFINITY;
+  const isUnsent = leader.progress.some((progress) => unsentCommit(core, progress) > 0);
+  if (!isUnsent) leader.commitNoticeAt = Number.POSITIVE_INFINITY;
   else if (leader.commitNoticeAt <= state.now || leader.commitNoticeAt === Number.POSITIVE_INFINITY)
     leader.commitNoticeAt = state.now + core.settings.commitNoticeMs;
 }
 
-/** The commit index to tell a follower, as far as it holds the log. 0: it knows that already, or is being probed. */
-function untoldCommit({ state }: Core, progress: Progress): LogIndex {
+/** The commit index to send to a follower, capped at its match index. 0: it has that index already, or is being probed. */
+function unsentCommit({ state }: Core, progress: Progress): LogIndex {
   const commitKnown = Math.min(state.commitIndex, progress.matchIndex);
   return progress.state === "replicate" && commitKnown > progress.sentCommit ? commitKnown : 0;
 }
 
 /**
- * Whether a follower needs a message for the commit index alone. That waits for a while, because the next entries carry the
- * index too, unless a client of the follower waits for it.
+ * Whether a follower needs a message that carries only the commit index. Such a message is delayed, because the next
+ * entries carry the index too. It is not delayed if a client of the follower waits for it.
  */
 function isCommitNoticeDue(core: Core, leader: LeaderState, progress: Progress): boolean {
-  const untold = untoldCommit(core, progress);
-  if (untold === 0) return false;
+  const unsent = unsentCommit(core, progress);
+  if (unsent === 0) return false;
   if (core.settings.commitNoticeMs === 0 || leader.commitNoticeAt <= core.state.now) return true;
   return progress.awaitedCommit > progress.sentCommit;
 }
@@ -311,15 +313,16 @@ function flushPeer(core: Core, leader: LeaderState, progress: Progress): void {
   const due =
     leader.heartbeatDue || progress.sentRound < leader.round || isCommitNoticeDue(core, leader, progress);
   if (!due) return;
-  // A heartbeat names the last entry that the follower is known to hold, or the one it lost. In `probe` it is the probe.
+  // A heartbeat names the last entry that the follower is known to hold, or the entry that it lost. In state `probe`
+  // the heartbeat is the probe.
   const prev =
     progress.lost?.index ?? (progress.state === "probe" ? progress.nextIndex - 1 : progress.matchIndex);
   sendAppend(core, leader, progress, prev, { first: prev + 1, last: prev }, false);
 }
 
 /**
- * A learner gets committed entries only. It cannot stand for election, but a candidate whose promotion of it was not committed
- * needs its vote. With the newest log of all, the learner would refuse that vote for ever.
+ * A learner gets committed entries only. It cannot campaign, but a candidate whose log has its uncommitted promotion
+ * needs its vote. A learner with the newest log would refuse that vote forever.
  */
 function lastIndexFor({ state }: Core, { id }: Progress): LogIndex {
   const isLearner = configurationOf(state)?.learners?.some((learner) => learner.id === id);

@@ -10,9 +10,10 @@ interface StoredLog {
 }
 
 /**
- * The commit index with which a node starts. A client's entry in an unbound log does not prove the founding: a leader of the
- * first release takes such entries sooner. The log is kept all the same, as the entry may have been acknowledged, unless that
- * would make a majority smaller (`electorateOf`). Two of five listed nodes could then serve beside a cluster of the other three.
+ * The commit index with which a node starts. A client entry in an unbound log does not prove that the founding is
+ * committed, because a leader of the first release accepts such entries earlier. The log is still kept, because the
+ * entry may have been acknowledged. The exception is a log that would shrink the quorum (`electorateOf`): two of five
+ * listed nodes could then serve beside a cluster of the other three.
  */
 export function commitAtStart({ clusterId, applied, knownCommitted, configurations }: StoredLog): LogIndex {
   const [first, second] = configurations;

@@ -7,7 +7,7 @@ import type { Entry, EntryRange, LogIndex, Term, TermRun } from "./types.ts";
  */
 export interface TermLog {
   runs: TermRun[];
-  /** The storage no longer has all entries up to here, so they cannot be sent. 0: it has every entry. */
+  /** The log is compacted up to here, so these entries cannot be sent. 0: the storage has every entry. */
   start: LogIndex;
   lastIndex: LogIndex;
   /** Every entry up to here is durable, with the content that this log has now. */

@@ -16,13 +16,13 @@ export interface Member {
   readonly storeId: string;
   /** Base URL at which the leader that wrote this entry reaches the member. */
   readonly address: string;
-  /** The voter whose place this node takes. That one is removed next. */
+  /** The voter that this node replaces. It is removed next. */
   readonly replaces?: NodeId;
 }
 
 /** A node that is given the log and has no vote yet (member-changes.ts). */
 export interface Learner extends Member {
-  /** It is never to have a vote. */
+  /** The learner is never promoted. */
   readonly stays?: true;
 }
 
@@ -43,7 +43,7 @@ export interface Configuration {
   /** The version of the state machine that all members run. Absent: 1. */
   readonly stateMachineVersion?: number;
   readonly learners?: readonly Learner[];
-  /** Nodes that were removed. Their data directories must never take part again. From level 5 on their ids may. */
+  /** Removed nodes. Their data directories must never take part again. From level 5 on their ids may be reused. */
   readonly removed?: readonly Pick<Member, "id" | "storeId">[];
 }
 
@@ -109,7 +109,7 @@ interface AppendEntriesHeader extends Envelope {
   readonly leaderCommit: LogIndex;
   /** The leader's heartbeat interval. Followers derive their election timeout from it. */
   readonly heartbeatMs: number;
-  /** The cluster id in the first entry of the leader's log. Absent only from messages made by hand. */
+  /** The cluster id in the first entry of the leader's log. Absent only from hand-written messages. */
   readonly logClusterId?: string;
   /** The leader's confirmation round. The answer repeats it, so the leader knows which answers are newer than a read. */
   readonly round: number;
@@ -126,7 +126,7 @@ export interface AppendEntries extends AppendEntriesHeader {
   readonly pastCommit?: LogIndex;
 }
 
-/** Paper 5.3, as the leader's core hands it out: with a range, in whose place the node loop puts the entries at once. */
+/** Paper 5.3, as the leader's core emits it: with a range, which the node loop replaces with the entries at once. */
 export interface AppendEntriesRange extends AppendEntriesHeader {
   readonly range: EntryRange;
   /** The core does not know the sizes of these entries, so the loop may send a shorter, non-empty prefix of the range. */
@@ -166,7 +166,7 @@ export interface ReadIndexRequest extends Envelope {
 export interface ReadIndexResponse extends Envelope {
   readonly type: "ReadIndexResponse";
   readonly readId: number;
-  /** null: the node that was asked does not lead, or no longer. The follower asks another one. */
+  /** null: the receiver of the request is not the leader. The follower asks another node. */
   readonly readIndex: LogIndex | null;
 }
 
@@ -179,7 +179,7 @@ export type Message =
   | ReadIndexRequest
   | ReadIndexResponse;
 
-/** A message as the core hands it out: AppendEntries names a range instead of carrying entries. */
+/** A message as the core emits it: AppendEntries names a range instead of carrying entries. */
 export type OutgoingMessage = Exclude<Message, AppendEntries> | AppendEntriesRange;
 
 export interface Proposal {
@@ -204,7 +204,7 @@ export type RaftEvent =
   | { readonly type: "transfer"; readonly to?: NodeId }
   /** Fills an open slot with a listed node that has now been identified. Leader only. */
   | { readonly type: "claim"; readonly member: Member }
-  /** Takes in a node without a vote. Leader only. */
+  /** Adds a learner. Leader only. */
   | { readonly type: "join"; readonly learner: Learner }
   /** Removes a voter or a learner. Leader only. */
   | { readonly type: "remove"; readonly id: NodeId }
@@ -212,7 +212,7 @@ export type RaftEvent =
   | { readonly type: "address"; readonly id: NodeId; readonly address: string }
   /** `knownBy`: the members that understand `level`, this node included. Leader only. */
   | { readonly type: "level"; readonly level: number; readonly knownBy: readonly NodeId[] }
-  /** A client needs the next level, so the cluster is to rise without waiting for open slots. Leader only. */
+  /** A client needs the next level, so the leader raises it without waiting for open slots. Leader only. */
   | { readonly type: "level-needed" }
   /** The cluster must not become quiet yet. */
   | { readonly type: "stay-awake" }
@@ -233,8 +233,8 @@ export type RaftEvent =
 export type ProposeRefusal = "not-leader" | "founding" | "transferring" | "overloaded" | "stalled";
 
 /**
- * Why a node is not taken in or removed. `busy`: another change is under way, or the leader hands over first; it may be asked
- * for again. `older-members`: a member runs a release that does not know such changes.
+ * Why a node is not added or removed. `busy`: another change or a leadership transfer is in progress; the request may
+ * be retried. `older-members`: a member runs a release that does not know membership changes.
  */
 export type ChangeRefusal = "not-leader" | "busy" | "older-members" | "last-voter" | "no-majority";
 
@@ -308,13 +308,13 @@ export type RaftTrace =
 
 export interface ReadOutcome {
   readonly readId: number;
-  /** null: refused. There is no leader, or the leader lost its office before a majority confirmed it. */
+  /** null: refused. There is no leader, or it lost leadership before a majority confirmed the read. */
   readonly readIndex: LogIndex | null;
 }
 
 /** Everything that the core asks for after the events since the last call of `takeWork`. */
 export interface Work {
-  /** May be sent at once, while the write is under way. */
+  /** May be sent at once, in parallel with the write. */
   readonly send: readonly OutgoingMessage[];
   readonly persist: Persist | null;
   /** May be sent only when every `persist` so far, this one included, is durable. */

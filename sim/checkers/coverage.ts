@@ -102,7 +102,7 @@ export const mustOccur: readonly string[] = [
   ...mustOccurWithLocks,
 ];
 
-/** Judges whether a run met all that it is to test. `histories` has one element for each seed. */
+/** Checks that a run covered all the events that it must test. `histories` has one element for each seed. */
 export function checkCoverage(
   counts: ReadonlyMap<string, number>,
   histories: readonly HistoryFigures[],

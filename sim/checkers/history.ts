@@ -18,10 +18,7 @@ export type Operation<Machine extends StateMachine> =
       readonly name: string;
       /** Called when the node has applied everything that was committed before the read began. */
       readonly read: (machine: Machine) => unknown;
-      /**
-       * What a read of another kind does at the node before `read` is called. Left out: `node.read(options)`, which makes the
-       * read linearizable.
-       */
+      /** Replaces the default step before `read`. Left out: `node.read(options)`, which makes the read linearizable. */
       readonly settle?: (node: ReadingNode, machine: Machine, options: RequestOptions) => Promise<unknown>;
       /** `settle` may take so many virtual milliseconds longer than the timeout in `options`. */
       readonly waitMs?: number;
@@ -47,7 +44,7 @@ export interface HistoryRecord<Op> {
   /** Position of its answer, or of the moment when the client gave up; Infinity before. */
   endedAt: number;
   outcome: Outcome;
-  /** The run of the node that took it, from 1; 0: none did. */
+  /** The incarnation of the node that accepted it, from 1; 0: none did. */
   run: number;
   /** Of an answered read, in virtual time: since when the node knew that it was current, and when it answered. */
   held: { readonly fromMs: number; readonly toMs: number } | null;
@@ -88,7 +85,7 @@ export class History<Op> {
   }
 }
 
-/** What clients need to check promises about time while a simulation runs. */
+/** What clients need to check timing guarantees while a simulation runs. */
 export interface Stage {
   readonly log: CommittedLog;
   readonly counts: Counts;
@@ -101,20 +98,20 @@ export interface Stage {
   readonly pauseLeader: (node: string, forMs: number) => boolean;
 }
 
-/** The clients of a simulation, and the judge of their history. */
+/** The clients of a simulation, and the checker of their history. */
 export interface Clients<Machine extends StateMachine, Op extends Operation<Machine>> {
   readonly count: number;
   /** Called once, before the first operation. */
   begin?(stage: Stage): void;
-  /** The next operation of `client`. Commands should differ from each other, or the judge can find little. */
+  /** The next operation of `client`. Commands should differ from each other, or the checker can find little. */
   next(client: number, random: Random): Op;
   /** Called with every ended operation, in order: later operations may depend on it. */
   answered?(record: HistoryRecord<Op>): void;
   /** For how many virtual milliseconds `client` stands still before its next operation, beyond the usual. */
   pauseMs?(client: number, random: Random): number;
-  /** What the cluster has yet to end by itself. After the faults and the last request it must end all of that. */
+  /** What the cluster has yet to expire by itself. After the faults and the last request the list must become empty. */
   unfinished?(): readonly string[];
-  /** Why the operations could not have happened one at a time; null when they could. */
+  /** Why the history is not linearizable; null if it is. */
   judge(history: readonly HistoryRecord<Op>[]): string | null;
   /** Why an answer does not fit the committed log, which clients do not see; null when all do. */
   compare?(history: readonly HistoryRecord<Op>[], log: CommittedLog): string | null;

@@ -85,7 +85,7 @@ interface CallEvent {
   readonly position: number;
 }
 
-/** The search before a moment. */
+/** The state of the search before one event. */
 interface Standing {
   readonly configurations: readonly SearchState[];
   /** Calls that may change something, from their invocation to their answer. */
@@ -106,7 +106,7 @@ export function refute<Input, Output>(
     open: [],
     openReads: [],
   };
-  let looked = 0;
+  let tried = 0;
 
   return finds() ? null : exhaust();
 
@@ -150,7 +150,7 @@ export function refute<Input, Output>(
   }
 
   function isSpent(): boolean {
-    return looked > mostConfigurations;
+    return tried > mostConfigurations;
   }
 
   function pass(standing: Standing, moment: CallEvent, effort: Effort): Standing {
@@ -186,7 +186,7 @@ export function refute<Input, Output>(
         if (found && isSpent()) break;
         const explored: SearchState[] = [];
         const take = (each: SearchState) => {
-          looked++;
+          tried++;
           if (each.done.includes(due) || each.read.includes(due)) {
             found = true;
             reached.add(without(each, due));

@@ -14,13 +14,13 @@ import { Random } from "../random.ts";
 
 /** Small, so that even a short run fills several. */
 const segmentCharacters = 20_000;
-/** Virtual milliseconds for which progress is gathered, as on a real node. */
-const gatherMs = 100;
-/** Chance of each write to fail. The disk then takes no records for a while. */
-const failureChance = 0.002;
+/** Virtual milliseconds for which progress records are batched, as on a real node. */
+const batchMs = 100;
+/** The probability that a write fails. The disk then accepts no records for a while. */
+const failureProbability = 0.002;
 const longestFailureMs = 3000;
-/** Chance that a process which ends leaves its last write incomplete. */
-const cutChance = 0.3;
+/** The probability that an ending process leaves its last write incomplete. */
+const cutProbability = 0.3;
 
 const utf8 = new TextEncoder();
 
@@ -36,7 +36,7 @@ export class Recordings {
     this.#random = new Random(seed, "recordings");
   }
 
-  /** For one run of a node. */
+  /** For one incarnation of a node. */
   recorder(id: NodeId, clock: Clock): NodeRecorder {
     return getOrAdd(this.#disks, id, () => new RecordingDisk(this.#random.fork(id))).start(clock);
   }
@@ -64,19 +64,19 @@ class RecordingDisk {
   readonly #random: Random;
   readonly #segments: string[] = [];
   #recorder: Recorder | null = null;
-  /** Ends the present run. */
+  /** Ends the current incarnation's recording. */
   end: () => void = () => {};
 
   constructor(random: Random) {
     this.#random = random;
   }
 
-  /** Records one run of a node, until `end`. */
+  /** Records one incarnation of a node, until `end`. */
   start(clock: Clock): NodeRecorder {
     const random = this.#random;
     let lines: LineWriter | null = null;
     let isAlive = true;
-    let gatheredSince: number | null = null;
+    let batchedSince: number | null = null;
     let failsUntil = 0;
     let lastWrite = 0;
     const recorder = new Recorder({
@@ -84,8 +84,8 @@ class RecordingDisk {
       release: "simulated",
       onRecord: (urgent) => {
         const now = clock.now();
-        gatheredSince ??= now;
-        if ((urgent || now - gatheredSince >= gatherMs) && now >= failsUntil) write(now);
+        batchedSince ??= now;
+        if ((urgent || now - batchedSince >= batchMs) && now >= failsUntil) write(now);
       },
     });
     const write = (now: number): void => {
@@ -93,11 +93,11 @@ class RecordingDisk {
         recorder.resume();
         lines = null;
       }
-      gatheredSince = null;
+      batchedSince = null;
       lines ??= new LineWriter(this.#position());
       const records = recorder.take();
       if (records[0] === undefined) return;
-      if (random.chance(failureChance)) {
+      if (random.chance(failureProbability)) {
         recorder.pause(records.length);
         failsUntil = now + random.between(1, longestFailureMs);
         return;
@@ -115,7 +115,7 @@ class RecordingDisk {
     this.end = () => {
       isAlive = false;
       this.end = () => {};
-      if (!random.chance(cutChance)) return;
+      if (!random.chance(cutProbability)) return;
       const lost = random.int(0, lastWrite);
       const segment = this.#segments.pop();
       if (segment !== undefined) this.#segments.push(segment.slice(0, segment.length - lost));

@@ -46,8 +46,9 @@ const mostCatchUps = 6;
 const addressesMs = 15_000;
 
 /**
- * Changes of members that have begun come to their end, under load. The wait is repeated while the lag of a learner shrinks. Only
- * a learner whose lag grows rightly gets no vote (thesis 4.2.1), until `stopClients`. Resolves with false as `awaitLeader` does.
+ * Waits under load until all started membership changes are complete. The wait is repeated while a learner's lag
+ * shrinks. Only a learner whose lag grows may stay unpromoted (thesis 4.2.1), and only until `stopClients`. Resolves
+ * with false as `awaitLeader` does.
  */
 export async function awaitMembers(
   recovery: Recovery,
@@ -72,15 +73,15 @@ export async function awaitMembers(
   throw stuck(recovery, "liveness", `the change of ${unfinished()} has not ended after ${waitedMs} ms`);
 }
 
-/** Every address in the committed configuration comes to lead to its member. */
+/** Waits until every address in the committed configuration leads to its member. */
 export async function awaitAddresses(recovery: Recovery, outdated: () => readonly string[]): Promise<void> {
   if (await recovery.runUntil(() => outdated().length === 0, addressesMs)) return;
   throw stuck(recovery, "liveness", `the stored address of ${outdated()} is wrong after ${addressesMs} ms`);
 }
 
 /**
- * All nodes find one leader. Resolves with false when lost disks left no majority of members, so that the cluster has to
- * stand still.
+ * Waits until all nodes follow one leader. Resolves with false if lost disks left no majority of members, so that the
+ * cluster must stay unavailable.
  */
 export async function awaitLeader(recovery: Recovery): Promise<boolean> {
   if (await recovery.runUntil(() => hasLeader(recovery), recoveryMs)) return true;
@@ -88,7 +89,7 @@ export async function awaitLeader(recovery: Recovery): Promise<boolean> {
   throw stuck(recovery, "liveness", `no leader of all after ${recoveryMs} ms`);
 }
 
-/** All nodes catch up with what is committed now, while clients go on writing. */
+/** Waits until all nodes have what is committed now, while clients keep writing. */
 export async function catchUp(recovery: Recovery): Promise<void> {
   const { committedIndex } = recovery.cluster.monitor.logs;
   const isThere = (status: NodeStatus | null) => (status?.raft.appliedIndex ?? 0) >= committedIndex;
@@ -97,7 +98,7 @@ export async function catchUp(recovery: Recovery): Promise<void> {
   throw stuck(recovery, "liveness", what);
 }
 
-/** What the clients have left behind ends by itself. */
+/** Waits until the sessions and timers that the clients abandoned have expired. */
 export async function awaitTimers(recovery: Recovery, unfinished: () => readonly string[]): Promise<void> {
   if (await recovery.runUntil(() => unfinished().length === 0, timersMs)) return;
   throw stuck(recovery, "timers-end", `${unfinished()} not ended after ${timersMs} ms`);
@@ -184,8 +185,8 @@ function compareStored(recovery: Recovery): void {
 }
 
 /**
- * Whether lost disks left too few members to elect a leader. The members are those of the newest log among the remaining
- * machines, as only its node could win. A listed machine that was never taken in is not a member.
+ * Whether lost disks left too few members to elect a leader. The members are those of the newest log among the
+ * remaining machines, because only its node could win. A listed machine that was never added is not a member.
  */
 function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   if (!machines.some(({ hasLostDisk }) => hasLostDisk)) return false;
@@ -229,7 +230,10 @@ function hasLeader(recovery: Recovery): boolean {
   return leader != null && !isAnyStopping && all.every(isFollower);
 }
 
-/** A join at a lost voter's address was given up. That voter stays, and the other id is the last that is known of its address. */
+/**
+ * A join at a lost voter's address was abandoned. That voter stays a member, and the joiner's id is the last one seen
+ * at its address.
+ */
 function namesGivenUp({ cluster: { machines, monitor } }: Recovery, problem: string): boolean {
   const roleOf = (id: NodeId) => roleIn(monitor.logs.committedConfiguration, id);
   const lost = machines.filter(({ hasLostDisk }) => hasLostDisk);
@@ -252,7 +256,7 @@ function isSettled(recovery: Recovery): boolean {
   return all.every(isLevel) && hasLeader(recovery);
 }
 
-/** A violation that tells the state of every node. */
+/** A violation whose message has the state of every node. */
 function stuck(recovery: Recovery, invariant: InvariantName, what: string): Violation {
   const texts = statuses(recovery).map((status) => {
     if (status === null) return "one is starting";

@@ -26,11 +26,11 @@ interface LoggedStatement {
 const MAX_JOURNAL = 2000;
 
 /**
- * A simulated disk: SQL on a database in memory. A crash leaves the transactions that were synced and a prefix of the others.
- * The same calls give the same state.
+ * A simulated disk: SQL on a database in memory. A crash keeps the synced transactions and a prefix of the others. The
+ * same calls give the same state.
  *
- * `crash` returns the storage of the restarted machine. In this one every call then throws `storage-crashed`, and syncs
- * never resolve, for code of the crashed node that still runs.
+ * `crash` returns the storage of the restarted machine. Code of the crashed node may still run. For that code every
+ * call throws `storage-crashed`, and syncs never resolve.
  */
 export class CrashingStorage extends SqliteStorage {
   readonly #options: CrashingStorageOptions;
@@ -109,8 +109,8 @@ export class CrashingStorage extends SqliteStorage {
   }
 
   /**
-   * Loses power. Returns what the restarted machine finds: everything that was durable, and the oldest of the other
-   * transactions, each whole. For "random", `random` gives their share (uniform in 0 … 1). All of it is durable then, as a
+   * Simulates a power failure, and returns what the restarted machine finds: all durable transactions, and a prefix of
+   * the others. For "random", `random` gives the prefix's share (uniform in 0 … 1). All of it is then durable, as a
    * real storage ensures when it is opened. Pending syncs never resolve.
    */
   crash(random: () => number, survival: Survival = "random"): CrashingStorage {

@@ -2,8 +2,8 @@ import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 import type { Origin } from "../../shared/storage/entry.ts";
 
 /**
- * The invariants count machines, not ids. A machine that takes over the id B is named B2, the next one B3. So a vote, an
- * acknowledgement or a command that the nodes count for the wrong one of them is found.
+ * The invariants count machines, not ids. A machine that reuses the id B is named B2, the next one B3. That detects a
+ * vote, an acknowledgement or a command that the nodes attribute to the wrong machine.
  */
 
 export const BOOTS_PER_GENERATION = 2 ** 32;
@@ -37,7 +37,7 @@ export class MachineNames {
   }
 }
 
-/** The machine that took a command, and its own count of starts. `committed`: with names of machines. */
+/** The machine that accepted a command, and its own boot number. `committed`: with names of machines. */
 export function machineOrigin(origin: Origin, committed: Configuration | undefined): Origin {
   if (origin.boot < BOOTS_PER_GENERATION || committed === undefined) return origin;
   const { removed = [], slots, learners = [] } = committed;

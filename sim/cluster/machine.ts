@@ -28,7 +28,7 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly address: string;
   readonly peers: readonly ListedPeer[];
   readonly advertise: string | null;
-  /** It tells its peers its address, as members that come and go need to. */
+  /** It announces its address to its peers, as membership changes require. */
   readonly announces?: boolean;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
@@ -56,7 +56,7 @@ export const LARGE_QUOTA = 10e9;
 /** A host ends a process whose clean stop takes longer than this. */
 const stopWithinMs = 1800;
 
-/** Some machines shorten their logs whenever they can, others now and then, or hardly ever in so short a run. */
+/** Some machines compact their logs whenever they can, others sometimes, or hardly ever in so short a run. */
 const COMPACTION = [
   { leastEntries: 1, leastBytes: 1e9, keptEntries: 1, keptBytes: 1e9, followerPatienceMs: 1000 },
   { leastEntries: 30, leastBytes: 1e9, keptEntries: 20, keptBytes: 1e9, followerBytes: 1000 },
@@ -81,12 +81,12 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   quota = LARGE_QUOTA;
   /** The disk is going to fail, and has not yet. */
   failureIsDue = false;
-  /** The machine stays away for good. */
+  /** The machine is gone permanently. */
   hasLostDisk = false;
-  /** Its node was told that it is removed, and has ended. */
+  /** Its node has learned of its removal, and has ended. */
   isRetired = false;
   /** As `--join`, for the next starts; null: it is one of the founders. */
-  joins: { readonly via: string; readonly wish: JoinWish } | null = null;
+  joins: { readonly via: string; readonly joinOptions: JoinWish } | null = null;
   /** Where it is now. */
   address: string;
   /** What its next starts announce in place of `address`. */
@@ -127,7 +127,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     return this.process === null ? "closed" : "open";
   }
 
-  /** The node, while it runs and has not given up. */
+  /** The node, while it runs and has not failed. */
   get node(): RaftNode | null {
     return this.process === null || this.process.givenUp ? null : this.process.node;
   }
@@ -143,7 +143,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
 
   // ---- for faults ----
 
-  /** `quiet`: the node was quiet when it lost its memory. */
+  /** `quiet`: the node was quiet when it was evicted. */
   start(quiet = false): void {
     if (this.process !== null || this.hasLostDisk || this.isRetired) return;
     this.#power = true;
@@ -165,7 +165,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     // What a restarted machine finds was on the disk.
     witness.started(id, disk.written);
     this.#checkValues();
-    // To read and check the stored data takes a while. The port is open in the meantime, and says that the node starts.
+    // Reading and verifying the stored data takes a while. Meanwhile the port is open, and answers that the node is
+    // starting.
     process.later(this.#random.between(1, 30), () => this.#open(process, quiet));
   }
 
@@ -183,7 +184,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       advertise: options.advertise && address,
       ...(this.joins && {
         peers: [{ address: this.joins.via, id: null }],
-        joins: this.joins.wish,
+        joins: this.joins.joinOptions,
         neverFounds: true,
       }),
       announcedAddress: () => (options.announces ? address : undefined),
@@ -236,13 +237,13 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     return this.#storage.copy({});
   }
 
-  /** The machine and its disk are gone for good. */
+  /** Destroys the machine and its disk permanently. */
   loseDisk(): void {
     this.crash(this.#random.chance(0.5));
     this.hasLostDisk = true;
   }
 
-  /** Takes the memory of a quiet node, which starts again quiet. Returns false when it is not quiet. */
+  /** Evicts a quiet node from memory; it restarts quiet. Returns false if it is not quiet. */
   evict(): boolean {
     if (this.node?.isQuiet !== true || this.process?.isPaused === true) return false;
     this.restart(true);
@@ -286,7 +287,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const names = [...sql.exec<{ name: string }>(schema)].map(({ name }) => name);
     const tables: unknown[] = names
       .filter((name) => !ownTables.includes(name) && !STORE_TABLES.includes(name))
-      // A snapshot is on its way, or what one has replaced is being removed.
+      // Tables of an incoming snapshot, or replaced tables that are being removed.
       .filter((name) => !name.startsWith("raft_scratch_"))
       .map((name) => [name, sql.exec(`SELECT * FROM ${name}`).toArray()]);
     if (names.includes("change_segments")) tables.push(storedState(sql));
@@ -385,7 +386,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   }
 }
 
-/** The leader with the chance `ofLeader`, and otherwise any of them. */
+/** Picks the leader with probability `ofLeader`, and otherwise any machine. */
 export function pickMachine(
   machines: SimulatedMachine[],
   random: Random,

@@ -70,7 +70,7 @@ export class SimulatedNetwork {
   readonly cuts = new Set<Cut>();
   /** Machines that are far away, with the milliseconds that each message from or to them takes longer. */
   readonly distances = new Map<string, number>();
-  /** A proxy repeats requests whose connection breaks, and does not tell the caller. */
+  /** A proxy retries requests whose connection breaks, without the caller's knowledge. */
   repeatsBroken = false;
   /** Called with the machine that a request has reached. */
   onRequest: ((to: NodeId) => void) | null = null;
@@ -208,7 +208,7 @@ export class SimulatedNetwork {
     if (!this.#calls.has(call)) return;
     if (this.#loses(call, to, from, "replies")) return;
     this.#scheduler.after(this.#delay(to, from), () => {
-      // A reply that is under way when its connection breaks is lost.
+      // A reply that is in flight when its connection breaks is lost.
       if (this.isCut(to.id, from.id) || call.breaks > breaks) return;
       if (this.#calls.delete(call)) call.end.replied(reply);
     });

@@ -14,9 +14,9 @@ export interface StoredEntry {
 
 /** What a node has on its disk. */
 export interface DiskContent {
-  /** The entry at `index` is `log[index - 1]`. Of a log that was shortened, the committed entries stand in for the removed. */
+  /** The entry at `index` is `log[index - 1]`. Compacted entries are filled in from the committed log. */
   readonly log: readonly StoredEntry[];
-  /** Up to this entry the log was shortened. */
+  /** The log is compacted up to this entry. */
   readonly start: LogIndex;
   readonly term: Term;
   readonly votedFor: NodeId | null;
@@ -146,7 +146,7 @@ export class ObservedDisk implements DurableStorage {
     return { log: this.#readLog(start), start, ...state };
   }
 
-  /** Reads from the end back to the first known entry. Up to `start` the log has been shortened. */
+  /** Reads backwards from the end to the first known entry. The log is compacted up to `start`. */
   #readLog(start: LogIndex): readonly StoredEntry[] {
     const known = this.written.log;
     for (let back = 1; ; back *= 4) {

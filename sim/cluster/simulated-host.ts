@@ -65,7 +65,7 @@ export function createSimulatedHost(
         });
       },
     },
-    // A turn takes time, so that a busy loop shows.
+    // A turn takes virtual time, so that a busy loop is detected.
     defer(task) {
       pace.turn(scheduler.now);
       process.later(random.between(0.01, 0.1), task);

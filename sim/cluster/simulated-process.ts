@@ -5,7 +5,7 @@ import type { Random } from "../random.ts";
 import type { ObservedDisk } from "./observed-disk.ts";
 import type { Scheduler } from "./scheduler.ts";
 
-/** One run of a node on a machine, from its start to its end. */
+/** One process of a node on a machine, from its start to its end. */
 export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk = ObservedDisk> {
   readonly clock: Clock;
   readonly stateMachine: Machine;
@@ -14,7 +14,7 @@ export class SimulatedProcess<Machine extends StateMachine = StateMachine, Disk 
   node: RaftNode | null = null;
   stopping = false;
   storageFailed = false;
-  /** The node has told its host that it cannot go on. */
+  /** The node has reported a fatal error to its host. */
   givenUp = false;
   /** Called once, when it ends in any way. */
   readonly onEnd = new Set<() => void>();

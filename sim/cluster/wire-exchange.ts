@@ -2,7 +2,7 @@ import type { ExchangeBody } from "../../shared/node/ports.ts";
 import { KnownHeads, unpackRequest } from "../../shared/node/wire/wire-packed.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 
-/** The fields of messages that the invariants look at. */
+/** The fields of messages that the invariants check. */
 export interface WireMessage {
   readonly type: string;
   readonly term: number;

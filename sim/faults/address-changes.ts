@@ -2,17 +2,17 @@ import { nodesOf } from "../../shared/raft/configuration.ts";
 import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
 import { Random } from "../random.ts";
 
-const wrongChance = 0.2;
+const wrongProbability = 0.2;
 const correctedAfterMs = { low: 200, high: 4000 };
-const farChance = 0.2;
+const farProbability = 0.2;
 /** Round trips of a far machine, as shares of the shortest election timeout. */
 const farRoundTrip = { low: 0.25, high: 0.6 };
 
 /**
- * Where machines are: a new one may announce a wrong address at first, or be far away, and a member may move. The lists of peers
- * stay as they are.
+ * Address faults: a new machine may announce a wrong address at first, or be far away, and a member may move. The peer
+ * lists do not change.
  *
- * What is promised: a join ends all the same, and at last every stored address leads to its member.
+ * The guarantee: a join still completes, and eventually every stored address leads to its member.
  */
 export class AddressChanges {
   readonly #cluster: SimulatedCluster;
@@ -31,9 +31,9 @@ export class AddressChanges {
 
   /** Before the first start of a machine that joins. Returns the names under which it is counted once it has arrived. */
   complicate(machine: SimulatedMachine): string[] {
-    const kinds = this.#random.chance(wrongChance) ? [this.#announceWrongly(machine)] : [];
+    const kinds = this.#random.chance(wrongProbability) ? [this.#announceWrongly(machine)] : [];
     // With small messages the clients outrun a far machine.
-    if (machine.options.limits.maxMessageEntries !== undefined || !this.#random.chance(farChance))
+    if (machine.options.limits.maxMessageEntries !== undefined || !this.#random.chance(farProbability))
       return kinds;
     const { machines, network, monitor } = this.#cluster;
     const timeoutMs = Math.min(
@@ -44,7 +44,7 @@ export class AddressChanges {
     const roundTripMs = timeoutMs * this.#random.between(farRoundTrip.low, farRoundTrip.high);
     network.distances.set(machine.id, Math.max(0, roundTripMs / 2 - network.profile.maxDelayMs));
     monitor.does(machine.id, "is far away", { roundTripMs });
-    return machine.joins?.wish.stays ? kinds : [...kinds, "got a vote far away"];
+    return machine.joins?.joinOptions.stays ? kinds : [...kinds, "got a vote far away"];
   }
 
   #announceWrongly(machine: SimulatedMachine): string {
@@ -78,7 +78,10 @@ export class AddressChanges {
     machine.start();
   }
 
-  /** A founder without entries hears only the addresses of its list. After a move the operator must correct that list. */
+  /**
+   * A founder without entries accepts messages only from its listed addresses. After a move the operator must correct
+   * that list.
+   */
   #hasOnlyItsList({ id, joins, hasLostDisk }: SimulatedMachine): boolean {
     return joins === null && !hasLostDisk && this.#cluster.monitor.logs.of(id).durable.log.length === 0;
   }

@@ -9,10 +9,11 @@ const lostShare = 0.12;
 const refusedShare = 0.06;
 
 /**
- * Faults of whole data directories: lost disks, or one kind of refused directory. A run has one of these at most: two
- * together could take so many directories that committed data may be lost.
+ * Faults of whole data directories: lost disks, or one kind of refused directory. A run has at most one of these,
+ * because two together could lose committed data.
  *
- * Returns what tells whether members may change now: not before a refused directory is told, for which its peers must stay.
+ * Returns a predicate: whether members may change now. They may not until a refused directory has learned of its
+ * refusal, which needs its peers.
  */
 export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, faults: Faults): () => boolean {
   const lost = new Random(seed, "directory faults");
@@ -30,15 +31,15 @@ const latestLossMs = 12_000;
 const meanAfterFoundingMs = [0.5, 5, 40, 300];
 
 /**
- * A machine loses its disk and stays away for good; in clusters of five sometimes two do. Half of the losses follow the
- * first entry that any node writes, so that they fall into the founding; the others come at any time.
+ * A machine loses its disk permanently; in clusters of five sometimes two do. Half of the losses follow the first entry
+ * that any node writes, so that they hit the founding. The others come at any time.
  *
- * What is promised: as long as a majority of the listed machines keep their disks, no acknowledged write is lost, and the
- * remaining machines do not found a second cluster. They serve if they are a majority of the members in their newest log. A
- * listed machine that was not taken in before the loss has no vote yet. Then there may be no majority, and the cluster
- * stands still.
+ * The guarantee: while a majority of the listed machines keep their disks, no acknowledged write is lost, and the
+ * remaining machines do not found a second cluster. They serve if they are a majority of the members in their newest
+ * log. A listed machine that was not added before the loss has no vote yet. Then there may be no majority, and the
+ * cluster is unavailable.
  *
- * A machine that stays away can break no promise, so the invariants still count what its disk held.
+ * A machine that never returns cannot violate anything, so the invariants still count what its disk held.
  */
 function loseDisks(random: Random, cluster: SimulatedCluster): void {
   const { machines, scheduler, monitor, counts } = cluster;

@@ -58,7 +58,7 @@ export class Faults {
     const possible = Object.keys(Faults.kinds).filter(
       (name) => cluster.machines.length > 1 || !/partition|storm/.test(name),
     );
-    // Some kinds in each run: a kind that is always there can hide what happens without it.
+    // Each run enables only some kinds: a kind that is always present can hide bugs that need its absence.
     const enabled = possible.filter(() => random.chance(0.55));
     this.#enabled = enabled.length > 0 ? enabled : [random.pick(possible)];
     this.#gapMs = random.between(120, 900) / rate;
@@ -132,7 +132,7 @@ export class Faults {
   #cause(name: string): void {
     const running = this.#cluster.machines.filter(({ process }) => process !== null);
     if (running.length === 0) return;
-    // The leader as often as not, where faults do most harm.
+    // Half of the faults hit the leader, where they do most harm.
     const target = pickMachine(running, this.#random, 0.5);
     this.#cluster.monitor.does(target.id, `fault: ${name}`);
     if (Faults.kinds[name]?.(this, target, this.#random) !== false)
@@ -201,7 +201,7 @@ export class Faults {
     }
   }
 
-  /** Paused, and cut off for longer than that: the node goes on, and does not hear for a while what happened. */
+  /** Pauses a node and partitions it for longer than the pause. It resumes without knowing what happened meanwhile. */
   #pauseCutOff(machine: SimulatedMachine, forMs: number): boolean {
     if (!this.#pause(machine, forMs)) return false;
     this.#cut(isolated(machine.id), forMs + this.#random.between(100, 1500));

@@ -9,7 +9,7 @@ const FULL_QUOTA = 16 << 10;
 /** Milliseconds. */
 const meanGapMs = 2500;
 const fullForMs = { low: 100, high: 2500 };
-/** A node looks at its disk ten times a second, and its peers hear of it with the next message. */
+/** A node polls its disk ten times a second, and its peers learn the result with the next message. */
 const noticedWithinMs = 500;
 
 /**

@@ -5,7 +5,7 @@ import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 import { isolated } from "./partitions.ts";
 
-const lullChance = 0.5;
+const lullProbability = 0.5;
 /** Milliseconds. How often there is a lull, and how long it lasts. */
 const meanGapMs = 2500;
 const lengthMs = { low: 200, high: 4000 };
@@ -15,13 +15,13 @@ const cutOffMs = { low: 300, high: 4000 };
 
 /** @internal */
 export function hasLulls(seed: number): boolean {
-  return new Random(seed, "lulls").chance(lullChance);
+  return new Random(seed, "lulls").chance(lullProbability);
 }
 
 /**
- * Half of the clusters may become quiet (shared/raft/quiescence.ts). In these there are lulls, in which no client sends a
- * request; faults go on. Quiet nodes lose their memory, as Durable Objects do when they are evicted, or are cut off, so that
- * they do not hear what the others do when they wake.
+ * Half of the clusters may become quiet (shared/raft/quiescence.ts). These have lulls: periods without client requests,
+ * in which faults continue. Quiet nodes are evicted from memory, like Durable Objects, or are partitioned, so that they
+ * miss what the others do when they wake.
  */
 export class Lulls {
   readonly #random: Random;
@@ -35,7 +35,7 @@ export class Lulls {
   constructor(seed: number, cluster: SimulatedCluster) {
     this.#random = new Random(seed, "lulls");
     this.#cluster = cluster;
-    this.#mayBeQuiet = this.#random.chance(lullChance);
+    this.#mayBeQuiet = this.#random.chance(lullProbability);
     this.#afterMs = this.#random.between(20, 600);
     this.#awayAfterMs = this.#random.between(300, 5000);
     if (this.#mayBeQuiet) cluster.counts.add("clusters that may fall silent");

@@ -12,12 +12,12 @@ import { AddressChanges } from "./address-changes.ts";
 import type { Faults } from "./faults.ts";
 
 const newNames: readonly NodeId[] = ["F", "G", "H", "I", "J", "K"];
-/** No node is added to so many, unless it replaces one. */
+/** At this cluster size a node is added only as a replacement. */
 const mostNodes = 6;
 const meanGapsMs = [500, 2000, 4000];
 const longestRemovalMs = 2000;
-const leaderChance = 0.3;
-const lookEveryMs = 500;
+const leaderProbability = 0.3;
+const pollEveryMs = 500;
 /** A fault may follow a leader's change of the configuration so soon that the entry is not committed yet. */
 const meanUntilFaultMs = [0.2, 3, 30];
 
@@ -28,12 +28,12 @@ interface JoinPlan {
 }
 
 /**
- * An operator who adds, replaces and removes members while the other faults go on, and does not wait for one change to end
+ * An operator who adds, replaces and removes members during the other faults, without waiting for one change to end
  * before the next.
  *
- * What is promised: all invariants hold, and after the faults every join and replacement comes to its end by itself. The
- * operator only starts a node again whose command line names a member that has gone meanwhile. Removed nodes keep
- * running until they are told.
+ * The guarantee: all invariants hold, and after the faults every join and replacement completes by itself. The operator
+ * restarts a node only if its command line names a member that is gone. Removed nodes keep running until they learn of
+ * their removal.
  */
 export class MemberChanges {
   readonly addresses: AddressChanges;
@@ -69,7 +69,7 @@ export class MemberChanges {
     duringFaults(this.#cluster, random, random.pick(meanGapsMs), () => {
       if (mayChange() && this.#livingVoters().length > 0) this.#change();
     });
-    this.#lookLater();
+    this.#pollLater();
   }
 
   /** The nodes whose change has not ended. */
@@ -84,7 +84,7 @@ export class MemberChanges {
   }
 
   #hasArrived({ id, joins }: SimulatedMachine): boolean {
-    const { stays, replaces = nodeIdOf(id) } = joins?.wish ?? {};
+    const { stays, replaces = nodeIdOf(id) } = joins?.joinOptions ?? {};
     if (this.#roleOf(id) !== (stays ? "learner" : "voter")) return false;
     if (replaces === nodeIdOf(id)) return true;
     // A later machine with that id may be the one that has to go.
@@ -109,7 +109,8 @@ export class MemberChanges {
     const random = this.#random;
     const nodes = new Set([...this.#those("voter", "learner").map(({ id }) => id), ...this.#arriving()]).size;
     if (random.chance(nodes > 3 ? 0.4 : 0.1)) this.#remove();
-    else if (random.chance(0.1)) this.addresses.move(pickMachine(this.#livingVoters(), random, leaderChance));
+    else if (random.chance(0.1))
+      this.addresses.move(pickMachine(this.#livingVoters(), random, leaderProbability));
     else if (this.#added.length === newNames.length) return;
     else if (random.chance(0.3)) this.#return();
     else if (nodes >= mostNodes || random.chance(0.6)) this.#replace();
@@ -120,7 +121,7 @@ export class MemberChanges {
   #remove(): void {
     const { monitor, counts, scheduler } = this.#cluster;
     const members = this.#those("voter", "learner");
-    const { id, isLeader } = pickMachine(members, this.#random, leaderChance);
+    const { id, isLeader } = pickMachine(members, this.#random, leaderProbability);
     const kind = isLeader ? "the leader" : `a ${this.#roleOf(id)}`;
     const asked = this.#random.pick(members);
     asked.process?.deliver(() => {
@@ -150,8 +151,9 @@ export class MemberChanges {
     const { monitor, network } = this.#cluster;
     const random = this.#random;
     const voters = this.#those("voter");
-    const old = voters.find(({ hasLostDisk }) => hasLostDisk) ?? pickMachine(voters, random, leaderChance);
-    const wish = { replaces: nodeIdOf(old.id) };
+    const old =
+      voters.find(({ hasLostDisk }) => hasLostDisk) ?? pickMachine(voters, random, leaderProbability);
+    const joinOptions = { replaces: nodeIdOf(old.id) };
     const canBeSpared = !old.hasLostDisk && voters.length >= 3;
     if (canBeSpared && random.chance(0.25)) {
       monitor.does(old.id, "loses its disk");
@@ -159,14 +161,14 @@ export class MemberChanges {
     }
     if (old.hasLostDisk) {
       const inPlace = network.at(old.address) === old && random.chance(0.5);
-      this.#add([`replaced a lost disk${inPlace ? ", at its address" : ""}`], wish, { old, inPlace });
+      this.#add([`replaced a lost disk${inPlace ? ", at its address" : ""}`], joinOptions, { old, inPlace });
     } else if (canBeSpared && random.chance(0.3)) {
       this.#faults.keepDown(old, random.between(2000, 12_000));
-      this.#add(["replaced a dead node"], wish, { old });
-    } else this.#add([old.isLeader ? "replaced the leader" : "replaced a follower"], wish, { old });
+      this.#add(["replaced a dead node"], joinOptions, { old });
+    } else this.#add([old.isLeader ? "replaced the leader" : "replaced a follower"], joinOptions, { old });
   }
 
-  /** A machine comes under the id of a member, of a removed one, or of one that has not got that far. */
+  /** Starts a machine that reuses an id: of a member, of a removed member, or of a node that has not joined yet. */
   #return(): void {
     const { machines, monitor, network } = this.#cluster;
     const random = this.#random;
@@ -176,7 +178,7 @@ export class MemberChanges {
     const voters = this.#those("voter");
     const lost = voters.find((one) => one.hasLostDisk && newest.includes(one));
     const again = random.chance(0.3) ? newest.findLast(({ id }) => id !== nodeIdOf(id)) : undefined;
-    const old = lost ?? again ?? pickMachine(newest, random, leaderChance);
+    const old = lost ?? again ?? pickMachine(newest, random, leaderProbability);
     const role = this.#roleOf(old.id);
     const others = this.#livingVoters().filter((one) => one !== old);
     if (others.length < (role === "voter" ? Math.max(2, voters.length - 1) : 1) && old !== lost) return;
@@ -194,13 +196,13 @@ export class MemberChanges {
     const inPlace = old.hasLostDisk && network.at(old.address) === old && random.chance(0.6);
     const how = inPlace ? "at its address" : old.hasLostDisk ? "at a new address" : "beside the living one";
     const nodeId = nodeIdOf(old.id);
-    const wish = { replaces: nodeId, ...(old.joins?.wish.stays && { stays: true as const }) };
+    const joinOptions = { replaces: nodeId, ...(old.joins?.joinOptions.stays && { stays: true as const }) };
     const id = `${nodeId}${1 + this.#namesakes(nodeId).length}`;
     monitor.superseded.add(old.id);
     const kinds = [how, `for ${what}`, ...(old.id === nodeId ? [] : ["once more"])];
     this.#add(
       kinds.map((kind) => `reused an id, ${kind}`),
-      wish,
+      joinOptions,
       { id, old, inPlace },
     );
     if (random.chance(0.25)) this.#faults.keepDown(random.pick(others), random.between(1000, 6000));
@@ -213,7 +215,7 @@ export class MemberChanges {
   /** `old`: the machine that the new one replaces; with `inPlace` it gets the addresses of that one. */
   #add(
     kinds: string[],
-    wish: JoinWish,
+    joinOptions: JoinWish,
     { id = newNames[this.#added.length]!, old, inPlace }: JoinPlan = {},
   ): void {
     const { machines, monitor, network, scheduler } = this.#cluster;
@@ -230,14 +232,14 @@ export class MemberChanges {
       random: random.fork(id),
     };
     const machine = new SimulatedMachine(options, this.#cluster);
-    machine.joins = { via: random.pick(this.#livingVoters()).address, wish };
+    machine.joins = { via: random.pick(this.#livingVoters()).address, joinOptions };
     monitor.logs.add(id);
-    monitor.does(id, "joins", { via: machine.joins.via, address, ...wish });
+    monitor.does(id, "joins", { via: machine.joins.via, address, ...joinOptions });
     if (old && inPlace) {
       network.replace(old, machine);
       monitor.hasReusedAddress = true;
     } else network.add(machine, [address]);
-    this.#allowRemoval(wish.replaces);
+    this.#allowRemoval(joinOptions.replaces);
     if (this.#isAskedToGo(nodeIdOf(id))) this.#mayGo.add(id);
     machines.push(machine);
     this.#added.push(machine);
@@ -254,13 +256,13 @@ export class MemberChanges {
   /** Whether a request that the cluster has not taken up yet names this id. */
   #isAskedToGo(nodeId: NodeId): boolean {
     const waits = ({ id, joins }: SimulatedMachine) =>
-      joins?.wish.replaces === nodeId && this.#roleOf(id) === null;
+      joins?.joinOptions.replaces === nodeId && this.#roleOf(id) === null;
     return this.#added.some(waits) || this.#leaving.some((id) => nodeIdOf(id) === nodeId);
   }
 
-  #lookLater(): void {
+  #pollLater(): void {
     const { scheduler, monitor } = this.#cluster;
-    scheduler.after(lookEveryMs, () => {
+    scheduler.after(pollEveryMs, () => {
       for (const machine of this.#added) {
         if (this.#kinds.has(machine.id) && this.#hasArrived(machine)) this.#welcome(machine);
         const obstacle = this.#cluster.faultsHaveEnded ? this.#obstacleOf(machine) : null;
@@ -270,7 +272,7 @@ export class MemberChanges {
       const unasked = this.#those("removed").find(({ id }) => !this.#mayGo.has(id));
       if (unasked) monitor.report("removal-was-asked", `${unasked.id} is removed, and no request named it`);
       this.#redirectFounders();
-      this.#lookLater();
+      this.#pollLater();
     });
   }
 
@@ -286,7 +288,7 @@ export class MemberChanges {
     if (isInPlace && knowsIt && this.#random.chance(0.5)) machine.joins = null;
   }
 
-  /** A founder that has got no entry before all others went knows no address of its cluster. It is started with `--join`. */
+  /** Restarts with `--join` a founder that got no entry before all others left. It knows no address of its cluster. */
   #redirectFounders(): void {
     const voters = this.#livingVoters();
     const founders = voters.filter((one) => !this.#added.includes(one));
@@ -294,7 +296,7 @@ export class MemberChanges {
     const via = voters.find((one) => !founders.includes(one))?.address;
     for (const machine of founders) {
       if (via === undefined || machine.node === null || machine.joins?.via === via) continue;
-      machine.joins = { via, wish: {} };
+      machine.joins = { via, joinOptions: {} };
       machine.restart();
     }
   }
@@ -305,7 +307,7 @@ export class MemberChanges {
     return level === undefined && this.#those("voter").some(({ hasLostDisk }) => hasLostDisk);
   }
 
-  /** Why this machine rightly cannot join. */
+  /** A legitimate reason why this machine cannot join. */
   #obstacleOf({ id }: SimulatedMachine): string | null {
     if (this.waitsForLevel()) return "at the first level";
     const voters = this.#those("voter");
@@ -329,14 +331,14 @@ export class MemberChanges {
     const role = this.#roleOf(id);
     if (joins === null || machine.node === null || voters.length === 0 || role === "removed") return;
     if (role !== null && monitor.logs.of(id).durable.clusterId !== null) return;
-    const { via, wish } = joins;
-    const replacesAnother = wish.replaces !== undefined && wish.replaces !== nodeIdOf(id);
+    const { via, joinOptions } = joins;
+    const replacesAnother = joinOptions.replaces !== undefined && joinOptions.replaces !== nodeIdOf(id);
     const isTooLate =
       role === null && replacesAnother && this.#roleOf(this.#replaced.get(id)!.id) === "removed";
     if (!isTooLate && voters.some(({ address }) => address === via)) return;
     if (isTooLate) this.#kinds.set(id, ["joined as a voter"]);
-    machine.joins = { via: this.#random.pick(voters).address, wish: isTooLate ? {} : wish };
-    monitor.does(id, "joins", { via: machine.joins.via, ...machine.joins.wish });
+    machine.joins = { via: this.#random.pick(voters).address, joinOptions: isTooLate ? {} : joinOptions };
+    monitor.does(id, "joins", { via: machine.joins.via, ...machine.joins.joinOptions });
     machine.restart();
   }
 }

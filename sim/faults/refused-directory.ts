@@ -15,9 +15,9 @@ const keptMs = { low: 300, high: 5000 };
 const meanAfterFoundingMs = [0.5, 5, 40];
 const pollMs = 10;
 const joinedPollMs = 0.5;
-/** Within this time a directory must be told that it is refused, while all others can be reached. */
-const toldWithinMs = 10_000;
-/** Within this time of calm every member has recorded the start of every other. */
+/** A directory must learn of its refusal within this time, if all other nodes are reachable. */
+const refusedWithinMs = 10_000;
+/** After this time without faults every member has recorded the incarnation of every other. */
 const recordedWithinMs = 3000;
 const meanLifeMs = 2000;
 const meanReadGapMs = 300;
@@ -25,16 +25,16 @@ const meanReadGapMs = 300;
 /**
  * A data directory that the others must refuse appears under the id of a member:
  *
- * - wiped disk: a machine comes back with an empty disk;
- * - restored copy: it comes back with a copy that was made before its last start;
+ * - wiped disk: a machine returns with an empty disk;
+ * - restored copy: it returns with a copy that was made before its last start;
  * - clone: such a copy runs at another address, beside the original.
  *
- * What is promised: if a living member knows the original's last run, the other directory is told that it is refused, and
- * it never votes, leads, acknowledges or serves. The cluster goes on. What no living member saw cannot be known. So the
- * directory first appears while all others can be reached, or a restored copy after a power failure, while the followers can.
- * Later faults must not bring it back in.
+ * The guarantee: if a living member knows the original's last incarnation, the other directory learns that it is
+ * refused. It never votes, leads, acknowledges or serves, and the cluster continues. Without such a member detection is
+ * impossible. So the directory first appears while all others are reachable, or, as a restored copy after a power
+ * failure, while the followers are. Later faults must not let it back in.
  *
- * Returns what tells whether the directory was told.
+ * Returns a predicate: whether the directory has learned of its refusal.
  */
 export function refuseDirectory(
   kind: RefusedKind,
@@ -44,7 +44,7 @@ export function refuseDirectory(
 ): () => boolean {
   const { machines, scheduler, network, monitor, counts } = cluster;
   const original = random.pick(machines);
-  let isTold = false;
+  let knowsRefusal = false;
   const begin = kind === "wiped disk" ? () => replaceWhenCalm(0, () => new CrashingStorage()) : copy;
   if (kind === "wiped disk" && random.chance(0.5)) {
     faults.hold();
@@ -52,7 +52,7 @@ export function refuseDirectory(
     const wipe = () => replace(new CrashingStorage(), "while founding");
     monitor.onFounding.push(() => when(hasJoined, joinedPollMs, () => scheduler.after(afterMs, wipe)));
   } else scheduler.at(random.between(copiedAtMs.low, copiedAtMs.high), begin);
-  return () => isTold;
+  return () => knowsRefusal;
 
   function copy(): void {
     original.crash(false);
@@ -74,14 +74,14 @@ export function refuseDirectory(
     when(() => isCalm(index), pollMs, hasPowerFailure ? () => scheduler.after(recordedWithinMs, later) : now);
   }
 
-  /** The followers alone must know the copy, by what is on their disks. */
+  /** The followers alone must detect the copy, from the records on their disks. */
   function replaceWithoutLeader(disk: CrashingStorage): void {
     const leader = machines.find(({ isLeader }) => isLeader)!;
     const followers = machines.filter((one) => one.process !== null && one !== leader && one !== original);
     if (followers.length > 0) {
       const cut = isolated(leader.id);
       const heal = () => {
-        if (isTold || cluster.faultsHaveEnded) network.cuts.delete(cut);
+        if (knowsRefusal || cluster.faultsHaveEnded) network.cuts.delete(cut);
         else scheduler.after(pollMs, heal);
       };
       if (leader !== original) network.cuts.add(cut);
@@ -100,7 +100,7 @@ export function refuseDirectory(
 
   /**
    * Whether a majority of machines, without the original, has it on disk as a member. Before that, a new directory may
-   * lawfully take its place.
+   * legitimately take its slot.
    */
   function hasJoined(): boolean {
     const knowing = machines.filter((machine) => {
@@ -146,13 +146,13 @@ export function refuseDirectory(
     machine.onExit = () => scheduler.after(random.between(10, 1000), () => machine.start());
     const startsAfterMs = random.between(1, random.pick([30, 1500]));
     scheduler.after(startsAfterMs, () => machine.start());
-    awaitTold(machine, witness, scheduler.now + startsAfterMs + toldWithinMs);
+    awaitRefusal(machine, witness, scheduler.now + startsAfterMs + refusedWithinMs);
     readLater(machine);
   }
 
-  function awaitTold(machine: SimulatedMachine, witness: RefusedWitness, until: number): void {
-    if (witness.isTold) {
-      isTold = true;
+  function awaitRefusal(machine: SimulatedMachine, witness: RefusedWitness, until: number): void {
+    if (witness.knowsRefusal) {
+      knowsRefusal = true;
       faults.release();
       duringFaults(cluster, random, meanLifeMs, () => {
         if (machine.process !== null) machine.crash(random.chance(0.5));
@@ -160,7 +160,7 @@ export function refuseDirectory(
       });
     } else if (scheduler.now > until) {
       monitor.report("refused-directory-stays-out", `${machine.id} was not told that it is refused`);
-    } else scheduler.after(pollMs, () => awaitTold(machine, witness, until));
+    } else scheduler.after(pollMs, () => awaitRefusal(machine, witness, until));
   }
 
   function readLater(machine: SimulatedMachine): void {

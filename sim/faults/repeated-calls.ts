@@ -19,9 +19,9 @@ export function repeatsCalls(seed: number): boolean {
 }
 
 /**
- * In some runs the machines call each other through a proxy that repeats a request when its connection breaks, without
- * telling the caller. There, leaders crash just after a request has reached them, and soon start again. The answer to the
- * second copy must not count as the answer to the first.
+ * In some runs the machines call each other through a proxy that silently retries a request when its connection breaks.
+ * In those runs leaders crash just after a request has reached them, and soon restart. The response to the second copy
+ * must not count as the response to the first.
  */
 export function repeatCalls(seed: number, cluster: SimulatedCluster): void {
   const { machines, network, scheduler, monitor, counts } = cluster;

@@ -22,7 +22,7 @@ interface ProcessProgress {
   readonly appliedMs: Map<LogIndex, number>;
 }
 
-/** The commands that took effect, in the order of the log, and when each run of each node applied them. */
+/** The commands that took effect, in log order, and when each incarnation of each node applied them. */
 export class CommittedLog {
   readonly commands: CommittedCommand[] = [];
   /** Called with each command when the first node applies it. */
@@ -33,7 +33,7 @@ export class CommittedLog {
     getOrAdd(this.#runs, id, () => []).push({ since: applied, held, appliedMs: new Map() });
   }
 
-  /** The number of a node's newest run, from 1; 0 before the first. */
+  /** The number of a node's newest incarnation, from 1; 0 before the first. */
   runOf(id: NodeId): number {
     return this.#runs.get(id)?.length ?? 0;
   }
@@ -46,12 +46,12 @@ export class CommittedLog {
     this.onCommand?.(command);
   }
 
-  /** The newest committed entry in a node's log when this run started. */
+  /** The newest committed entry in a node's log when this incarnation started. */
   heldAtStart(id: NodeId, run: number): LogIndex {
     return this.#runs.get(id)?.[run - 1]?.held ?? 0;
   }
 
-  /** Virtual time at which a run applied an entry; 0: before it started, Infinity: never. */
+  /** The virtual time at which an incarnation applied an entry. 0: before it started. Infinity: never. */
   appliedMs(id: NodeId, run: number, index: LogIndex): number {
     const known = this.#runs.get(id)?.[run - 1];
     if (known === undefined) return Number.POSITIVE_INFINITY;

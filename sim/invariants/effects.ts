@@ -83,11 +83,11 @@ export class EffectInvariants {
 
   answered(origin: OriginName, index: LogIndex, result: unknown): void {
     const effect = this.#byOrigin.get(originKey(origin));
-    const told = JSON.stringify(result) ?? "";
-    if (effect !== undefined && effect.index === index && effect.result === told) return;
+    const resultText = JSON.stringify(result) ?? "";
+    if (effect !== undefined && effect.index === index && effect.result === resultText) return;
     this.#report(
       "acknowledged-took-effect",
-      `command ${originKey(origin)} was answered with ${told} at ${index}, but ${
+      `command ${originKey(origin)} was answered with ${resultText} at ${index}, but ${
         effect === undefined ? "took no effect" : `gave ${effect.result} at ${effect.index}`
       }`,
     );

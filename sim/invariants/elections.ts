@@ -38,7 +38,10 @@ export class ElectionInvariants {
     if (known !== id) this.#report("election-safety", `${known} and ${id} both lead term ${term}`);
   }
 
-  /** A node becomes quiet under the leader of its term, with no entry left to commit: it would not hear of the commitment. */
+  /**
+   * A node may become quiet only under the leader of its term, and with no uncommitted entry: it would miss that
+   * commit.
+   */
   becomesQuiet(id: NodeId, term: Term, leader: NodeId): void {
     const is = { term: this.#terms.get(id) ?? 0, leader: this.#leaders.get(term) };
     const { matched: last, commit } = this.#logs.of(id);
@@ -52,7 +55,7 @@ export class ElectionInvariants {
   }
 
   /** A data directory that must be refused votes for `candidate`: no election may depend on this vote. */
-  votesInVain(candidate: NodeId, term: Term): void {
+  recordUncountedVote(candidate: NodeId, term: Term): void {
     this.#void.add(`${candidate} ${term}`);
   }
 

@@ -19,11 +19,11 @@ interface GrantedLock {
   readonly key: string;
   readonly session: string;
   readonly index: LogIndex;
-  /** Absent until a result tells it. */
+  /** Absent until a result contains it. */
   token?: number;
 }
 
-/** What locks promise. It goes by the results that the nodes gave, and needs no model of the store. */
+/** The guarantees of locks. They are checked on the nodes' results, without a model of the store. */
 export class LockInvariants {
   readonly #stage: Stage;
   readonly #sessions = new Map<string, Life>();
@@ -32,8 +32,8 @@ export class LockInvariants {
   readonly #highestToken = new Map<string, number>();
   readonly #delayedUntilMs = new Map<string, number>();
   readonly #lastAccepted = new Map<string, GrantedLock>();
-  /** By the entry whose result told the token. */
-  readonly #told = new Map<LogIndex, GrantedLock>();
+  /** By the entry whose result contained the token. */
+  readonly #reported = new Map<LogIndex, GrantedLock>();
   /** The TTLs and lock-delays that have yet to end. */
   readonly timers = new Set<string>();
 
@@ -58,11 +58,11 @@ export class LockInvariants {
   }
 
   /**
-   * A holder uses a resource with the token that entry `index` gave it. The resource refuses tokens that are lower than one it
-   * has seen. That must keep out exactly the holders whose successor was there.
+   * A holder uses a resource with the fencing token from entry `index`. The resource refuses tokens below the highest
+   * that it has seen. That must exclude exactly the holders whose successor has used the resource.
    */
   usesResource(index: LogIndex): void {
-    const own = this.#told.get(index)!;
+    const own = this.#reported.get(index)!;
     const last = this.#lastAccepted.get(own.key) ?? own;
     const isAccepted = own.token! >= last.token!;
     const what = isAccepted ? "accepted" : "refused";
@@ -116,7 +116,7 @@ export class LockInvariants {
       else if (verb.startsWith("delete")) this.#held.delete(key);
       else if (verb === "unlock" && this.#held.get(key)?.session === session) this.#held.delete(key);
     }
-    if (last !== undefined) this.#tell(index, last, token);
+    if (last !== undefined) this.#report(index, last, token);
   }
 
   #deleteUnder(prefix: string): void {
@@ -140,7 +140,7 @@ export class LockInvariants {
     return next;
   }
 
-  #tell(index: LogIndex, acquisition: GrantedLock, token: number): void {
+  #report(index: LogIndex, acquisition: GrantedLock, token: number): void {
     const { key, token: known } = acquisition;
     const highest = this.#highestToken.get(key) ?? 0;
     if (known === undefined ? token <= highest : token !== known) {
@@ -152,6 +152,6 @@ export class LockInvariants {
     }
     acquisition.token = token;
     this.#highestToken.set(key, token);
-    this.#told.set(index, acquisition);
+    this.#reported.set(index, acquisition);
   }
 }

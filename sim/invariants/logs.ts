@@ -108,8 +108,9 @@ export class LogInvariants {
   leads(id: NodeId, term: Term): void {
     const replica = this.#replica(id);
     replica.leads = term;
-    // The written log counts: its own vote is durable, and so is all that the log held before. Only entries that were committed
-    // in earlier terms are due: when a node learns late that it was elected, a later leader may already have committed more.
+    // The written log counts: the leader's own vote is durable, and so is all that its log held before. Only entries
+    // committed in earlier terms are required. A node may learn of its election late, when a later leader has already
+    // committed more.
     if ((this.#committedIn[replica.matched] ?? term) < term) {
       const problem = `${id} leads term ${term} without committed entry ${this.#describe(replica.matched + 1)}`;
       this.#report("leader-completeness", problem);

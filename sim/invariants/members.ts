@@ -1,6 +1,6 @@
 import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 
-/** The nodes that count in a majority. Worked out here, not by the code under test. */
+/** The nodes that count towards a quorum. Computed here, not by the code under test. */
 export interface Electorate {
   readonly voters: readonly NodeId[];
   /** How many of them are a majority. Until the cluster is founded, open slots raise this number. */

@@ -19,7 +19,7 @@ import { statusCheck } from "./status.ts";
 import type { InvariantName, Report } from "./violation.ts";
 import { Violation } from "./violation.ts";
 
-/** Refusals that are right while members come and go. A node that is refused wrongly is missed by recovery.ts. */
+/** Refusals that are legitimate during membership changes. recovery.ts detects a node that is refused wrongly. */
 const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
 const refusalsAtReusedAddress = ["wrong-id", "two-ids-at-one-address"];
 const refusalsOfNamesakes = ["wrong-store", "duplicate-id"];
@@ -37,7 +37,7 @@ const countedAs: Partial<Record<NodeEvent["trace"]["type"], string>> = {
 interface MonitorOptions {
   readonly now: () => number;
   readonly counts: Counts;
-  /** Takes everything that happens, for a line each. */
+  /** Receives every event, to print one line for each. */
   readonly trace: ((id: NodeId, what: string, details: unknown) => void) | null;
   /** Only these invariants are reported; null: all. */
   readonly watched: readonly InvariantName[] | null;
@@ -61,7 +61,7 @@ export type Witness = Pick<
 
 /**
  * Checks everything that the nodes write, send, apply and report against the invariants. It is called from within the
- * nodes, so it never throws: it keeps the first violation, and the simulation looks for it after each step.
+ * nodes, so it never throws. It keeps the first violation, and the simulation polls for it after each step.
  */
 export class Monitor {
   readonly logs: LogInvariants;
@@ -88,7 +88,7 @@ export class Monitor {
   onVote: ((id: NodeId) => void) | null = null;
   /** Called with each leader that changes the configuration; null in runs in which no members come and go. */
   onChange: ((id: NodeId) => void) | null = null;
-  /** A new node stands at the address of an earlier one, where peers may still look for that one. */
+  /** A new node has the address of an earlier one, which peers may still call there. */
   hasReusedAddress = false;
   /** Machines whose id another one is to take over. */
   readonly superseded = new Set<string>();
@@ -142,14 +142,14 @@ export class Monitor {
     this.logs.leadsNoMore(id);
   }
 
-  /** A node ends because it was told that it is removed. */
+  /** A node ends because it has learned of its removal. */
   retired(id: NodeId): void {
     this.#counts.add("members: told of their removal");
     if (roleIn(this.logs.committedConfiguration, id) === "removed") return;
     this.report("nobody-is-refused", `${id} ends as a removed node, and its removal is not committed`);
   }
 
-  /** A node gave up, though its storage did not fail. */
+  /** A node failed, although its storage did not. */
   failed(id: NodeId, error: unknown): void {
     const isAssertion = error instanceof InvariantViolation;
     const what = isAssertion ? `assertion ${error.message}` : ((error as Error)?.stack ?? error);
@@ -304,7 +304,7 @@ export class Monitor {
     else this.report("nobody-is-refused", `${id}: ${code}: ${message}`);
   }
 
-  /** The earlier machine with an id may be refused. The machine that takes over the id is never told so. */
+  /** The earlier machine with an id may be refused. The machine that reuses the id never is. */
   #mayBeOfSuperseded(id: NodeId, message: string): boolean {
     const words = message.split(/\W+/);
     const isAboutItself = message.endsWith(`--replace ${nodeIdOf(id)}`);

@@ -5,14 +5,14 @@ import { readExchange } from "../cluster/wire-exchange.ts";
 import type { Monitor, Witness } from "./monitor.ts";
 
 /**
- * Judges a directory that must be refused: it never leads, and from the moment it was refused it neither votes nor
- * acknowledges. The other invariants are not told of its disk, votes and acknowledgements, so they find a leader or a commit
- * that depends on these.
+ * Checks a directory that must be refused: it never leads, and after its refusal it neither votes nor acknowledges. Its
+ * disk, votes and acknowledgements are hidden from the other invariants. So they detect a leader or a commit that
+ * depends on them.
  */
 export class RefusedWitness implements Witness {
   readonly #monitor: Monitor;
   /** The directory's node knows that it is refused. */
-  isTold = false;
+  knowsRefusal = false;
 
   constructor(monitor: Monitor) {
     this.#monitor = monitor;
@@ -36,7 +36,7 @@ export class RefusedWitness implements Witness {
 
   traced(id: NodeId, { trace }: NodeEvent): void {
     this.#monitor.does(id, `refused directory: ${trace.type}`, trace);
-    if (trace.type === "refused") this.isTold = true;
+    if (trace.type === "refused") this.knowsRefusal = true;
     if (trace.type === "leader") this.#takesPart(id, `leads term ${trace.term}`);
   }
 
@@ -44,10 +44,10 @@ export class RefusedWitness implements Witness {
     for (const message of readExchange(body, to).messages ?? []) {
       this.#monitor.does(id, `refused directory → ${to}`, message);
       if (message.type === "RequestVoteResponse" && message.voteGranted && !message.preVote) {
-        this.#monitor.elections.votesInVain(to, message.requestTerm ?? message.term);
-        if (this.isTold) this.#takesPart(id, `votes for ${to} in term ${message.term}`);
+        this.#monitor.elections.recordUncountedVote(to, message.requestTerm ?? message.term);
+        if (this.knowsRefusal) this.#takesPart(id, `votes for ${to} in term ${message.term}`);
       }
-      if (message.type === "AppendEntriesResponse" && message.success && this.isTold) {
+      if (message.type === "AppendEntriesResponse" && message.success && this.knowsRefusal) {
         this.#takesPart(id, `acknowledges entry ${message.matchIndex} to ${to}`);
       }
     }

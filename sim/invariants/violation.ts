@@ -1,6 +1,6 @@
 /**
- * The invariants that are checked after every step, by name. The first five are those of the extended Raft paper (Figure 3);
- * this implementation promises the others too, or relies on them.
+ * The names of the invariants that are checked after every step. The first five are those of the extended Raft paper
+ * (Figure 3). This implementation guarantees the others too, or relies on them.
  */
 export const invariantNames = [
   /** At most one leader in a term. */
@@ -20,7 +20,10 @@ export const invariantNames = [
   "committed-never-changes",
   /** A leader is a voter, elected by a majority of the voters in its log. A removed node never becomes a member again. */
   "only-voters-count",
-  /** Majorities before and after a change of members overlap. It waits for the one before, and for a commit in its term. */
+  /**
+   * Majorities before and after a membership change overlap. A change waits for the previous one, and for a commit in
+   * its term.
+   */
   "one-change-at-a-time",
   /** A member is removed only for a request that named it, and not for one that named an earlier member with its id. */
   "removal-was-asked",
@@ -46,7 +49,7 @@ export const invariantNames = [
   "monotonic-time",
   /** The nodes that started together stay one cluster. */
   "one-cluster",
-  /** The number of a start is never used twice. */
+  /** A boot number is never used twice. */
   "boot-is-fresh",
   /** A node becomes quiet only under the leader of its term, with no entry left to commit. */
   "silence",
@@ -77,11 +80,11 @@ export const invariantNames = [
   /** Abandoned sessions and their lock-delays end, without any request. */
   "timers-end",
 
-  /** A node gives up only when its storage failed. */
+  /** A node fails only when its storage has failed. */
   "node-does-not-fail",
   /** A node stops when its storage fails. */
   "failed-storage-stops-node",
-  /** A data directory that was wiped, restored or copied is told that it is refused, and takes no part. */
+  /** A data directory that was wiped, restored or copied learns that it is refused, and takes no part. */
   "refused-directory-stays-out",
   /** No node is refused as a foreign one, as a copy or as a removed one, when it is none of these. */
   "nobody-is-refused",

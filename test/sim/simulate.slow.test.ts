@@ -78,7 +78,7 @@ class Adders implements Clients<Counter, Operation<Counter>> {
   }
 }
 
-async function judged(
+async function violationOf(
   create: () => Counter,
   seeds: readonly number[],
   faultRate = 1,
@@ -91,7 +91,7 @@ async function judged(
 }
 
 test("a user's own state machine runs through it", async () => {
-  expect(await judged(() => new Counter(), [1, 2, 3, 4])).toBeUndefined();
+  expect(await violationOf(() => new Counter(), [1, 2, 3, 4])).toBeUndefined();
 });
 
 test("state-machine-safety: one whose results are not determined by the log is caught", async () => {
@@ -103,7 +103,7 @@ test("state-machine-safety: one whose results are not determined by the log is c
       return super.apply(entry) + (this.#mood % 2);
     }
   }
-  expect(await judged(() => new Moody(), [3])).toBe("state-machine-safety");
+  expect(await violationOf(() => new Moody(), [3])).toBe("state-machine-safety");
 });
 
 test("state-machine-safety: one that forgets to store what it applied is caught", async () => {
@@ -111,7 +111,7 @@ test("state-machine-safety: one that forgets to store what it applied is caught"
     override flush(): void {}
   }
   // At the full rate many clusters commit nothing before their last crash.
-  expect(await judged(() => new Forgetful(), [1, 2, 3, 4, 5], 0.3)).toBe("state-machine-safety");
+  expect(await violationOf(() => new Forgetful(), [1, 2, 3, 4, 5], 0.3)).toBe("state-machine-safety");
 });
 
 test("node-does-not-fail: one that throws is caught", async () => {
@@ -121,10 +121,10 @@ test("node-does-not-fail: one that throws is caught", async () => {
       return super.apply(entry);
     }
   }
-  expect(await judged(() => new Fragile(), [3])).toBe("node-does-not-fail");
+  expect(await violationOf(() => new Fragile(), [3])).toBe("node-does-not-fail");
 });
 
-test("linearizability: what the judge of the clients refuses is reported", async () => {
+test("linearizability: what the clients' checker refuses is reported", async () => {
   class Strict extends Adders {
     override judge(): string {
       return "no order explains it";

@@ -1,8 +1,8 @@
 import type { CampaignCause, LogIndex, NodeId, RaftTrace, Term } from "../../raft/types.ts";
 
 /**
- * What happened at one node, typed: the log lines are drawn from these, and so can be traces, metrics and pictures.
- * The core reports positions and ranges; what follows here is what only the node knows: commands and peers.
+ * The typed events of one node. Log lines are made from these, and so can be traces, metrics and diagrams. The core
+ * reports indexes and ranges. The events here add what only the node knows: commands and peers.
  */
 export type NodeTrace =
   /** The node answers; `port` is null where it has none of its own, `clientPort` given where clients have another. */
@@ -29,9 +29,9 @@ export type NodeTrace =
     }
   /** A client's command was applied. `cmd` as above. */
   | { readonly type: "entry-applied"; readonly ordinal: number; readonly cmd: string }
-  /** A user has cut the links between this node and the others, or has mended them. */
+  /** A user has cut the links between this node and the others, or has restored them. */
   | { readonly type: "links"; readonly isCutOff: boolean }
-  /** The node comes into a cluster, and lacks so many entries; null: it is not known how many. */
+  /** The node is joining a cluster, and lacks `lag` entries; null: the number is unknown. */
   | { readonly type: "joining"; readonly lag: number | null }
   | { readonly type: "joined"; readonly role: "voter" | "learner" }
   /** The leader no longer has the entries after `after` that this node needs, and gives it a snapshot. */
@@ -48,9 +48,9 @@ export type NodeTrace =
   | { readonly type: "notice"; readonly message: string }
   /** The state machine's state cannot be stored, so every start applies the log from an earlier entry on. Reported once. */
   | { readonly type: "state-not-stored"; readonly reason: string }
-  /** The tables in `stateTables` cannot be copied, so the log is not shortened. Reported once for each reason. */
+  /** The tables in `stateTables` cannot be copied, so the log is not compacted. Reported once for each reason. */
   | { readonly type: "tables-not-copied"; readonly reason: string }
-  /** The disk has no room for new values any more, or has some again. Sizes in bytes. */
+  /** The disk has no space left for new values, or has space again. Sizes in bytes. */
   | {
       readonly type: "disk";
       readonly isFull: boolean;
@@ -77,7 +77,7 @@ export type NodeTrace =
       /** Who led until then; null where it is not known. */
       readonly leader: NodeId | null;
     }
-  /** For some seconds this node has looked for a leader in vain. `peers`: the nodes that it waits for. */
+  /** This node has found no leader for some seconds. `peers`: the nodes that it waits for. */
   | { readonly type: "no-majority"; readonly peers: readonly AwaitedPeer[] }
   /**
    * This node refuses a peer, or is refused by it: another cluster, a list of another length, a wiped directory. Or it
@@ -111,8 +111,8 @@ export type NodeEvent = {
 export type EntryStep = "appended" | "committed" | "applied";
 
 /**
- * Asked before commands are reported one by one: `count` of them, up to `ordinal`, at the present leader or elsewhere.
- * A sink that only counts them returns true, and no events are made: that matters at a hundred thousand a second.
+ * Called before commands are reported one by one: `count` of them, up to `ordinal`. A sink that only counts them
+ * returns true, and no events are created. That matters at a hundred thousand commands a second.
  */
 export type EntryCounter = (
   step: EntryStep,
@@ -122,5 +122,5 @@ export type EntryCounter = (
   now: number,
 ) => boolean;
 
-/** Where a node reports what happens. Called on the node's own path: quick, and never throws. */
+/** Receives a node's events. It is called synchronously, so it must be fast and must not throw. */
 export type NodeEventSink = (event: NodeEvent) => void;

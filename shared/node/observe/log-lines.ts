@@ -23,7 +23,7 @@ const STEPS = {
   "entry-applied": "applied",
 } as const;
 
-/** Draws the log from a node's events: which of them are shown, and how. */
+/** Turns a node's events into log lines: decides which are shown, and how. */
 export class LogLines {
   readonly #options: LogLinesOptions;
   readonly #rate = new EntryRate();
@@ -36,7 +36,7 @@ export class LogLines {
     this.#options = options;
   }
 
-  /** Takes in one event; events come in the order of their `now`. */
+  /** Handles one event. Events arrive in the order of their `now`. */
   report(event: NodeEvent): void {
     const { now, trace } = event;
     this.poll(now);
@@ -51,7 +51,7 @@ export class LogLines {
     return trace.type === "refused" ? this.#refusals.admit(trace, now) : !isDetail(trace);
   }
 
-  /** An `EntryCounter`: takes commands in that are too many to be shown. */
+  /** An `EntryCounter`: counts commands when there are too many to show. */
   count(step: EntryStep, count: number, ordinal: number, leader: boolean, now: number): boolean {
     this.poll(now);
     if (!this.#rate.count(step, count)) return false;
@@ -101,6 +101,6 @@ export class LogLines {
 /** The event's own fields under their own names, its type as `event`. */
 function fieldsOf(trace: NodeEvent["trace"]): Record<string, unknown> {
   const { type, ...rest } = trace;
-  // A command's text may be a getter, which no copy takes along.
+  // A command's text may be a getter, which a spread does not copy.
   return "cmd" in trace ? { event: type, ...rest, cmd: shorten(trace.cmd) } : { event: type, ...rest };
 }

@@ -35,8 +35,8 @@ const STEP_DOWN_CAUSES: Readonly<Record<StepDownCause, string>> = {
 };
 
 /**
- * The line for one event at node `id`. The lab's words to the letter where the lab has a line for it; what a pre-vote
- * does never reads like an election.
+ * The log line for one event at node `id`. Lines that the lab defines keep its exact wording. A pre-vote never reads
+ * like an election.
  */
 export function logText(id: string, trace: LoggedTrace): string {
   return printable(rawText(id, trace));

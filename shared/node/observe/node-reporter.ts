@@ -31,7 +31,7 @@ export class NodeReporter {
     this.#stateMachine = stateMachine;
   }
 
-  /** What is reported until `turnEnds` happened at `now`: a turn that applies thousands of entries asks once. */
+  /** Events until `turnEnds` get the time `now`, so a turn that applies thousands of entries reads the clock once. */
   turnBegins(now: number): void {
     this.#turnAt = now;
   }
@@ -65,8 +65,8 @@ export class NodeReporter {
   }
 
   /**
-   * Commands that a turn leaves in the log; those that came and went within it are told by the core's own events.
-   * `leaderTerm`: the term this node leads; null when it does not.
+   * Reports the commands that remain in the log after a turn. The core's own events cover those that were appended and
+   * truncated within it. `leaderTerm`: the term that this node leads; null if it does not.
    */
   appended(entries: readonly LogEntry[], leaderTerm: number | null): void {
     let count = 0;
@@ -107,7 +107,7 @@ export class NodeReporter {
   }
 }
 
-/** The command's text is made when it is read: of a hundred thousand a second hardly any is. */
+/** The command's text is built lazily: of a hundred thousand a second, hardly any is read. */
 abstract class EntryEvent {
   readonly ordinal: number;
   readonly #entry: LogEntry;

@@ -7,9 +7,9 @@ export interface SeenEvents {
   readonly number: number;
 }
 
-/** What a node tells an observer beyond its status. */
+/** What a node reports to an observer beyond its status. */
 export interface Observation {
-  /** The id of this start of the node. */
+  /** The id of this incarnation. */
   readonly run: string;
   /** Milliseconds since the epoch, by the node's clock. */
   readonly time: number;

@@ -5,9 +5,9 @@ import { logText } from "./log-text.ts";
 
 type RecentTrace = NodeEvent["trace"];
 
-/** An event as GET /v1/observe tells it. */
+/** An event as GET /v1/observe returns it. */
 export type ToldEvent = RecentTrace & {
-  /** From 1 in each start of the node. */
+  /** Counted from 1 in each incarnation. */
   readonly number: number;
   /** Milliseconds since the epoch, by the node's clock. */
   readonly time: number;

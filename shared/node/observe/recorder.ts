@@ -20,13 +20,13 @@ export type Opening = Pick<
 >;
 
 /**
- * Who keeps a record of what a node does, so that it can be judged afterwards. Called on the node's own path, in the
- * order in which things happen: an implementation is quick and never throws.
+ * Records what a node does, so that it can be checked afterwards. It is called synchronously and in the order of
+ * events, so it must be fast and must not throw.
  */
 export interface NodeRecorder {
   /**
-   * Before anything else of a start, which is counted and durable by now. A node that has taken in a snapshot starts again
-   * in the same process. Then this is called again, and nothing more comes from the start before.
+   * The first call of an incarnation, which is durably recorded by now. A node that installs a snapshot restarts in the
+   * same process. This is then called again, and no more calls come from the earlier incarnation.
    */
   opened(opening: Opening): void;
   /**
@@ -36,14 +36,14 @@ export interface NodeRecorder {
   worked(work: Work, entries: readonly LogEntry[]): void;
   /** Every `persist` up to this number is durable. What waited for that has not left yet. */
   durable(number: number): void;
-  /** The state machine has taken in everything up to `index`. */
+  /** The state machine has applied everything up to `index`. */
   applied(index: LogIndex): void;
   /** So many linearizable reads are answered, the newest of them at `readIndex`. */
   served(readIndex: LogIndex, reads: number): void;
   /** A write takes longer than an election would. */
   stalled(): void;
-  /** The node has stopped as it was told to. */
+  /** The node has shut down on request. */
   stopped(): void;
-  /** The node has given up. */
+  /** The node has failed. */
   failed(error: unknown): void;
 }

@@ -4,7 +4,7 @@ type RefusedTrace = Extract<NodeTrace, { type: "refused" }>;
 
 /** A peer that is refused goes on asking; once a minute is enough to say so. */
 const SAY_AGAIN_AFTER_MS = 60_000;
-/** Strangers choose the names they give: what is kept of them is bounded. */
+/** Unknown callers choose their own names, so the number that is remembered is bounded. */
 const MOST_REMEMBERED = 100;
 
 /** Lets each refusal through once, and again after a while. */

@@ -16,27 +16,27 @@ import { PeerRpc } from "./transport/peer-rpc.ts";
 /** What a node knows of its peers, and its exchanges with them. */
 export class Peers {
   readonly directory: PeerDirectory;
-  readonly history: RollbackDetector;
-  readonly reach: PeerHealth;
+  readonly rollbackDetector: RollbackDetector;
+  readonly health: PeerHealth;
   readonly majority: MajorityWatch;
   readonly commits: CommitWatch;
-  readonly exchanges: PeerRpc;
+  readonly rpc: PeerRpc;
   readonly #context: NodeContext;
-  /** The node was told to join, has data of a cluster, and does not know yet whether that is the same cluster. */
+  /** The node was started to join, has data of a cluster, and does not know yet whether that is the same cluster. */
   #checksCluster: boolean;
 
   constructor(context: NodeContext) {
     this.#context = context;
     this.#checksCluster = context.options.neverFounds === true && context.log.clusterId !== null;
-    this.history = new RollbackDetector(context);
-    this.directory = createDirectory(context, this.history);
-    this.reach = new PeerHealth(context, this.directory);
-    this.majority = new MajorityWatch(context, this.directory, this.reach, this.history);
-    this.commits = new CommitWatch(context, this.directory, this.reach);
-    this.exchanges = new PeerRpc(context, this.directory, this.reach, this.history, this.commits);
+    this.rollbackDetector = new RollbackDetector(context);
+    this.directory = createDirectory(context, this.rollbackDetector);
+    this.health = new PeerHealth(context, this.directory);
+    this.majority = new MajorityWatch(context, this.directory, this.health, this.rollbackDetector);
+    this.commits = new CommitWatch(context, this.directory, this.health);
+    this.rpc = new PeerRpc(context, this.directory, this.health, this.rollbackDetector, this.commits);
   }
 
-  /** Throws `foreign-cluster` if this node was told to join another cluster than that of its data. */
+  /** Throws `foreign-cluster` if this node was started to join another cluster than that of its data. */
   checkCluster(): void {
     const foreign = this.#checksCluster ? this.directory.foreignCluster() : undefined;
     if (foreign === undefined) return;
@@ -50,37 +50,37 @@ export class Peers {
   }
 
   /**
-   * Whether a majority has room for new values. A member that cannot be called does not count: the cluster needs the
+   * Whether a majority has disk space for new values. An unreachable member does not count: the cluster needs the
    * others, full or not.
    */
-  majorityHasRoom(): boolean {
+  majorityHasSpace(): boolean {
     const { configuration } = this.#context.raft;
-    const { room } = this.#context;
-    if (configuration === null || (this.directory.full.size === 0 && !room.isFull)) return true;
-    return quorumValue(withoutOpenSlots(configuration), (id) => (this.#hasRoom(id) ? 1 : 0), 0) > 0;
+    const { diskQuota } = this.#context;
+    if (configuration === null || (this.directory.full.size === 0 && !diskQuota.isFull)) return true;
+    return quorumValue(withoutOpenSlots(configuration), (id) => (this.#hasSpace(id) ? 1 : 0), 0) > 0;
   }
 
-  /** Another member that could lead with room for new values; undefined where a majority has none. */
-  memberWithRoom(): NodeId | undefined {
-    if (!this.majorityHasRoom()) return undefined;
-    return this.directory.memberIds().find((id) => id !== this.#context.id && this.#hasRoom(id));
+  /** Another member with disk space that could lead; undefined if no majority has space. */
+  memberWithSpace(): NodeId | undefined {
+    if (!this.majorityHasSpace()) return undefined;
+    return this.directory.memberIds().find((id) => id !== this.#context.id && this.#hasSpace(id));
   }
 
-  #hasRoom(id: NodeId): boolean {
-    if (id === this.#context.id) return !this.#context.room.isFull;
+  #hasSpace(id: NodeId): boolean {
+    if (id === this.#context.id) return !this.#context.diskQuota.isFull;
     return !this.directory.full.has(id) && this.canReach(id);
   }
 
   /** Whether the last call to this member succeeded. */
   canReach(id: NodeId): boolean {
     const address = this.directory.addressOf(id);
-    return address !== null && this.reach.answersAt(address);
+    return address !== null && this.health.answersAt(address);
   }
 
   /** Why no leader is known, as far as this node can tell. */
   whyNoLeader(): string | null {
     return (
-      this.history.problem ??
+      this.rollbackDetector.problem ??
       logProblem(this.#context.view) ??
       this.directory.problem() ??
       this.majority.cause()
@@ -96,8 +96,8 @@ function hasLeader({ raft, clock }: NodeContext): boolean {
   return contactAt !== null && contactAt + SILENT_TIMEOUTS * raft.electionTimeoutMs() > clock.now();
 }
 
-function createDirectory(context: NodeContext, history: RollbackDetector): PeerDirectory {
-  const { options, log, runs, room } = context;
+function createDirectory(context: NodeContext, rollbackDetector: RollbackDetector): PeerDirectory {
+  const { options, log, incarnations, diskQuota } = context;
   // The first entry that is applied binds the store, and both are written together.
   if (log.applied > 0 && log.clusterId === null) throw damaged("meta", "key=clusterId", "the row is missing");
   const { id, peers, advertise, fallbackAddress, announcedAddress, host } = options;
@@ -112,10 +112,10 @@ function createDirectory(context: NodeContext, history: RollbackDetector): PeerD
     otherAddresses: options.otherAddresses,
     candidateClusterId: mintId(host),
     clusterId: log.clusterId,
-    run: runs.run,
+    run: incarnations.run,
     stateMachineVersion: options.stateMachine.version ?? 1,
-    histories: () => history.tell(),
-    isFull: () => room.isFull,
+    histories: () => rollbackDetector.announcement(),
+    isFull: () => diskQuota.isFull,
     joins: options.joins,
     neverFounds: options.neverFounds,
     hasLeader: () => hasLeader(context),

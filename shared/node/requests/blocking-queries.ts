@@ -13,14 +13,14 @@ interface Wait extends Due {
 }
 
 /**
- * Clients that wait for a change of the state machine. The state machine wakes them, since it alone knows what each
- * waits for. Deadlines, changes of the leader and the end of the node end a wait as well.
+ * Clients that wait for a change of the state machine. The state machine wakes them, because only it knows what each
+ * waits for. A deadline, a leader change or a shutdown also ends a wait.
  *
- * A wait ends at once, but its client's code runs when the turn is over, which applies entries in one piece.
+ * A wait ends at once, but the client's code runs after the turn. So it never interrupts the applying of entries.
  */
 export class BlockingQueries {
   readonly #limit: number;
-  readonly #waits = new DeadlineQueue<Wait>();
+  readonly #blockingQueries = new DeadlineQueue<Wait>();
   readonly #counters = { started: 0, woken: 0 };
 
   /** At most `limit` at a time. */
@@ -29,19 +29,19 @@ export class BlockingQueries {
   }
 
   get count(): number {
-    return this.#waits.size;
+    return this.#blockingQueries.size;
   }
 
   /** When `expire` next has something to do. */
   get deadline(): number {
-    return this.#waits.deadline;
+    return this.#blockingQueries.deadline;
   }
 
   get counters(): { readonly started: number; readonly woken: number } {
     return this.#counters;
   }
 
-  /** Rejects with `overloaded` when too many wait, with what `subscribe` throws, and with what `rejectAll` says. */
+  /** Rejects with `overloaded` at the limit, with what `subscribe` throws, and with the error of `rejectAll`. */
   add(subscribe: Subscribe, { waitMs, signal }: WaitOptions, now: number): Promise<WaitEnd> {
     if (this.count >= this.#limit) return Promise.reject(overloadedError(this.count));
     if (signal?.aborted) return Promise.resolve("aborted");
@@ -55,11 +55,11 @@ export class BlockingQueries {
         onAbort: () => this.#end(wait, "aborted"),
         unsubscribe: nothing,
       };
-      this.#waits.add(wait);
+      this.#blockingQueries.add(wait);
       try {
         wait.unsubscribe = subscribe(() => this.#end(wait, "woken"));
       } catch (error) {
-        this.#waits.remove(wait);
+        this.#blockingQueries.remove(wait);
         throw error;
       }
       this.#counters.started++;
@@ -70,21 +70,25 @@ export class BlockingQueries {
   }
 
   expire(now: number): void {
-    for (let wait = this.#waits.takeDue(now); wait !== undefined; wait = this.#waits.takeDue(now)) {
+    for (
+      let wait = this.#blockingQueries.takeDue(now);
+      wait !== undefined;
+      wait = this.#blockingQueries.takeDue(now)
+    ) {
       release(wait);
       wait.resolve("timeout");
     }
   }
 
   endAll(end: WaitEnd): void {
-    for (const wait of this.#waits.takeAll()) {
+    for (const wait of this.#blockingQueries.takeAll()) {
       release(wait);
       wait.resolve(end);
     }
   }
 
   rejectAll(error: RaftLiteError): void {
-    for (const wait of this.#waits.takeAll()) {
+    for (const wait of this.#blockingQueries.takeAll()) {
       release(wait);
       wait.reject(error);
     }
@@ -92,14 +96,14 @@ export class BlockingQueries {
 
   #end(wait: Wait, end: WaitEnd): void {
     if (wait.position < 0) return;
-    this.#waits.remove(wait);
+    this.#blockingQueries.remove(wait);
     if (end === "woken") this.#counters.woken++;
     release(wait);
     wait.resolve(end);
   }
 }
 
-/** Takes the wait out of its signal and its subscription. */
+/** Removes the abort listener and the subscription. */
 function release({ signal, onAbort, unsubscribe }: Wait): void {
   signal?.removeEventListener("abort", onAbort);
   unsubscribe();

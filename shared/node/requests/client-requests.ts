@@ -37,17 +37,17 @@ const DEFAULT_MAX_WAITING_BYTES = 64 << 20;
 /** A value of one mebibyte, a key, and what describes them: it must fit into one exchange, however it is encoded. */
 const MAX_COMMAND_BYTES = (1 << 20) + (64 << 10);
 
-/** Takes in clients' requests, or refuses them at once. The loop's turns answer what was taken in. */
+/** Accepts client requests, or refuses them at once. The loop's turns answer the accepted ones. */
 export class ClientRequests {
   readonly commands: PendingProposals;
   readonly reads: ReadIndexQueue;
-  readonly waits: BlockingQueries;
+  readonly blockingQueries: BlockingQueries;
   readonly members: MemberRequests;
   readonly timers: LeaderTimers;
   readonly renewals: Renewals;
   readonly router: CommandRouter;
   readonly undecidedCommands: UndecidedCommands;
-  readonly newerCommands: VersionGate;
+  readonly versionGate: VersionGate;
   readonly #context: NodeContext;
   readonly #peers: Peers;
 
@@ -58,12 +58,12 @@ export class ClientRequests {
     const whyNoLeader = () => peers.whyNoLeader();
     this.commands = new PendingProposals(id, null, whyNoLeader);
     this.reads = new ReadIndexQueue(context.callBase, whyNoLeader);
-    this.waits = new BlockingQueries(options.maxWaits ?? DEFAULT_MAX_WAITS);
+    this.blockingQueries = new BlockingQueries(options.maxWaits ?? DEFAULT_MAX_WAITS);
     this.members = new MemberRequests(context, peers);
     this.timers = new LeaderTimers(context, this.reads);
     this.renewals = new Renewals(context, peers, this.timers);
     this.router = new CommandRouter(context, peers, this);
-    this.newerCommands = new VersionGate(context, this, peers);
+    this.versionGate = new VersionGate(context, this, peers);
     this.undecidedCommands = new UndecidedCommands(context.tail, () => context.applier.applied);
   }
 
@@ -74,7 +74,7 @@ export class ClientRequests {
     if (refusal) return Promise.reject(refusal);
     if (own.stateMachine.since?.(schema, bytes) === null)
       return Promise.reject(unknownCommandError(own.stateMachine, command));
-    if (this.newerCommands.has(command)) return this.newerCommands.execute(command, options);
+    if (this.versionGate.has(command)) return this.versionGate.execute(command, options);
     reporter.counters.commands++;
     return new Promise((resolve, reject) => {
       const deadline = clock.now() + options.timeoutMs;
@@ -107,10 +107,10 @@ export class ClientRequests {
   wait(subscribe: Subscribe, options: WaitOptions): Promise<WaitEnd> {
     const { id, clock, isOpen } = this.#context;
     if (!isOpen) return Promise.reject(unavailableError("stopping", id, "none"));
-    const soonest = this.waits.deadline;
-    const ended = this.waits.add(subscribe, options, clock.now());
+    const soonest = this.blockingQueries.deadline;
+    const ended = this.blockingQueries.add(subscribe, options, clock.now());
     // A turn sets the timer.
-    if (this.waits.deadline < soonest) this.#context.schedule();
+    if (this.blockingQueries.deadline < soonest) this.#context.schedule();
     return ended;
   }
 
@@ -126,7 +126,7 @@ export class ClientRequests {
     return this.undecidedCommands;
   }
 
-  /** Throws `no-data` 503 while a read that asks no majority would miss keys that this node has never held. */
+  /** Throws `no-data` 503 while a stale read would miss keys that this node has never held. */
   requireData(): void {
     if (this.#context.catchUp.hasData) return;
     this.#context.wake();
@@ -154,37 +154,38 @@ export class ClientRequests {
     return this.commands.count + this.reads.count + this.renewals.count;
   }
 
-  /** When a request that waits has to be looked at. */
+  /** The earliest timeout or retry of a pending request. */
   get deadline(): number {
     return Math.min(
       this.router.deadline,
       this.commands.deadline,
       this.reads.deadline,
-      this.waits.deadline,
+      this.blockingQueries.deadline,
       this.members.deadline,
       this.renewals.deadline,
       this.timers.deadline,
     );
   }
 
-  /** Answers what has waited too long, and has commands sent again whose leader does not answer. */
+  /** Rejects requests that have timed out, and retries those that the leader has not answered. */
   expire(now: number): void {
     const { leader } = this.#context.view;
     this.commands.expire(now, leader);
     this.commands.retry(now);
     this.reads.expire(now, leader);
-    this.waits.expire(now);
+    this.blockingQueries.expire(now);
     this.members.poll(now);
     this.renewals.poll(now);
-    // After all renewals of this turn: they look for an expiry in the log, which has this one only when the turn is over.
+    // Must follow all renewals of this turn. They search the log for an expiry, and a new one is there only after the
+    // turn.
     this.timers.proposeDue(now);
   }
 
-  /** Ends all that wait. `error`: by what is known of a command. */
+  /** Rejects all pending requests. `error` gets the known outcome of each. */
   rejectAll(error: (outcome: "none" | "unknown") => RaftLiteError): void {
     this.commands.rejectAll(error);
     this.reads.rejectAll(error("none"));
-    this.waits.rejectAll(error("none"));
+    this.blockingQueries.rejectAll(error("none"));
     this.renewals.rejectAll(error("unknown"));
     this.members.rejectAll(error("unknown"));
   }

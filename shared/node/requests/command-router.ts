@@ -18,7 +18,7 @@ const BOOTS_PER_GENERATION = 2 ** 32;
 interface WaitingClients {
   readonly commands: PendingProposals;
   readonly reads: ReadIndexQueue;
-  readonly waits: BlockingQueries;
+  readonly blockingQueries: BlockingQueries;
 }
 
 type Proposed =
@@ -27,45 +27,45 @@ type Proposed =
   | { readonly outcome: "refused"; readonly reason: string };
 
 /**
- * Brings commands and reads to the leader: into this node's own log, or to the node that leads. A leader appends a
- * command once, by whichever way and however often it comes.
+ * Routes commands and reads to the leader: into this node's own log, or to the node that leads. A leader appends a
+ * command once, however often and by whichever path it arrives.
  */
 export class CommandRouter {
   readonly #context: NodeContext;
   readonly #peers: Peers;
   readonly #clients: WaitingClients;
-  readonly #gathering: ProposalBatcher;
+  readonly #batcher: ProposalBatcher;
   #routedAt = 0;
   #noticed: { readonly term: Term; readonly leader: NodeId | null; readonly leads: boolean } | null = null;
   #served: { readonly term: Term; readonly leader: NodeId } = { term: 0, leader: "" };
-  /** At a leader: commands in the log that are not applied yet. One of them that comes again is not appended again. */
+  /** At a leader: commands in the log that are not applied yet. A duplicate of one is not appended. */
   #unapplied: UnappliedCommands | null = null;
-  /** The newest forward taken in from each node, so that a late copy is not taken in again. */
+  /** The newest Forward received from each node, so that a late duplicate is ignored. */
   readonly #forwards = new Map<NodeId, { readonly boot: number; readonly call: number }>();
 
   constructor(context: NodeContext, peers: Peers, clients: WaitingClients) {
     this.#context = context;
     this.#peers = peers;
     this.#clients = clients;
-    this.#gathering = new ProposalBatcher(context, clients.commands);
+    this.#batcher = new ProposalBatcher(context, clients.commands);
   }
 
   /** When the commands that the last turn held back are to be sent. That time may have passed during the turn. */
   get deadline(): number {
     const { holdUntil, hasUnsent } = this.#clients.commands;
-    const until = Math.max(holdUntil, this.#gathering.until);
+    const until = Math.max(holdUntil, this.#batcher.until);
     return hasUnsent && until > this.#routedAt ? until : Number.POSITIVE_INFINITY;
   }
 
-  /** The newest leader that was known here: clients' answers name it. */
+  /** The last known leader and its term, for responses to clients. */
   get served(): { readonly term: Term; readonly leader: NodeId } {
     return this.#served;
   }
 
-  /** To be called before anything is routed: a new leader, or a new term, changes where things go. */
+  /** Call it before routing: a new leader or term changes the destination. */
   noticeLeader(): void {
     const { raft, tail, applier } = this.#context;
-    const { commands, reads, waits } = this.#clients;
+    const { commands, reads, blockingQueries } = this.#clients;
     const { role, term, leader } = raft;
     const leads = role === "Leader";
     const known = this.#noticed;
@@ -74,12 +74,13 @@ export class CommandRouter {
     if (leader !== null) this.#served = { term, leader };
     commands.recordLeaderChange();
     reads.recordLeaderChange();
-    waits.endAll("leader-change");
+    blockingQueries.endAll("leader-change");
     this.#unapplied = null;
     if (role !== "Leader") return;
     this.#unapplied = new UnappliedCommands();
-    // Commands that took effect in an earlier run are left out: a copy of them is dropped when it is applied.
-    for (const entry of tail.range(Math.max(applier.passed, applier.told) + 1, tail.lastIndex)) {
+    // Commands that took effect in an earlier incarnation are left out. A duplicate of one is dropped when it is
+    // applied.
+    for (const entry of tail.range(Math.max(applier.passed, applier.reportedIndex) + 1, tail.lastIndex)) {
       if (entry.data.origin) this.#unapplied.add(entry.data.origin, entry.index);
     }
   }
@@ -88,32 +89,33 @@ export class CommandRouter {
   route(now: number): void {
     const { raft } = this.#context;
     const { commands, reads } = this.#clients;
-    const { exchanges, directory } = this.#peers;
+    const { rpc, directory } = this.#peers;
     const { role, leader } = raft;
     this.#routedAt = now;
     if (reads.isDue(now) && leader !== null) raft.step({ type: "read", readId: reads.start(now) }, now);
     if (!commands.hasUnsent || now < commands.holdUntil) return;
     commands.boot ??= this.#originBoot();
     if (role === "Leader") {
-      if (commands.boot !== null && !this.#gathering.holds(now)) this.#proposeOwn(now);
+      if (commands.boot !== null && !this.#batcher.holds(now)) this.#proposeOwn(now);
       return;
     }
     commands.rejectStaying((outcome): RaftLiteError => {
       const address = leader && directory.addressOf(leader);
       return deposedError(outcome, leader, address, () => this.#peers.whyNoLeader());
     });
-    // One call at a time: what comes meanwhile goes with the next.
-    if (leader === null || commands.boot === null || !exchanges.isIdle(leader)) return;
-    // The last batch may have been too large for a proxy, and a leader of an earlier release takes no parts.
-    const share = this.#peers.reach.problemAt(directory.addressOf(leader) ?? "") === null ? 1 : 1 / 4;
+    // One call at a time. Commands that arrive meanwhile go with the next.
+    if (leader === null || commands.boot === null || !rpc.isIdle(leader)) return;
+    // The last batch may have been too large for a proxy, and a leader of an earlier release accepts no call in parts.
+    const share = this.#peers.health.problemAt(directory.addressOf(leader) ?? "") === null ? 1 : 1 / 4;
     const batch = commands.takeUnsent(share * raft.settings.maxMessageBytes);
     if (batch.length > 0)
-      exchanges.post(commands.forward(batch, leader, directory.runs.get(leader), now), false);
+      rpc.post(commands.forward(batch, leader, directory.incarnations.get(leader), now), false);
   }
 
   /**
-   * Applied commands are recorded by id and boot (sessions.ts). So the boots of a member are counted above those of all earlier
-   * members with its id. null: no committed configuration has this node yet, and its generation may still change.
+   * The boot number for the origin of this node's commands. Applied commands are recorded by id and boot
+   * (command-dedup.ts), so a member's boots count above those of all earlier members with its id. null: no committed
+   * configuration has this node yet, and its generation may still change.
    */
   #originBoot(): number | null {
     const { raft, log } = this.#context;
@@ -140,24 +142,24 @@ export class CommandRouter {
         commands.recordRefused(pending, result.reason, now);
       }
     }
-    this.#gathering.recordGroup(appended, last, now);
+    this.#batcher.recordGroup(appended, last, now);
   }
 
-  /** Another node's commands. Each is answered with what became of it, as far as this start of the node can know. */
+  /** Handles forwarded commands. The response has each one's outcome, as far as this incarnation knows it. */
   takeForward({ from, to, boot, call, toRun, commands }: Forward, now: number): void {
-    const { run } = this.#context.runs;
+    const { run } = this.#context.incarnations;
     if (toRun !== undefined && toRun !== run) return;
     const newest = this.#forwards.get(from);
     if (newest && (newest.boot > boot || (newest.boot === boot && newest.call >= call))) return;
     this.#forwards.set(from, { boot, call });
     this.noticeLeader();
-    // These commands take the next call to each follower. Commands that were held back would have to wait for one more.
-    this.#gathering.end();
+    // These commands use the next call to each follower. Commands that the batcher holds back would wait for one more.
+    this.#batcher.end();
     const results = commands.map(({ sequence, floor, schema, bytes }): ForwardResult => {
       return { sequence, ...this.#propose({ node: from, boot, sequence, floor }, { schema, bytes }, now) };
     });
-    // The first release takes "refused" for certain, whichever run says it. So it is told nothing then, and asks again.
-    const told = toRun === undefined ? results.filter(({ outcome }) => outcome !== "refused") : results;
+    // The first release treats "refused" as final, from any incarnation. So it gets no such result, and retries.
+    const reported = toRun === undefined ? results.filter(({ outcome }) => outcome !== "refused") : results;
     const own = toRun === undefined ? {} : { run };
     const response = {
       type: "ForwardResponse",
@@ -166,19 +168,19 @@ export class CommandRouter {
       boot,
       call,
       ...own,
-      results: told,
+      results: reported,
     } as const;
-    this.#peers.exchanges.post(response, false);
+    this.#peers.rpc.post(response, false);
   }
 
   /** Appends a command unless it is in the log already. */
   #propose(origin: Origin, { schema, bytes }: Pick<Payload, "schema" | "bytes">, now: number): Proposed {
     const { raft, applier, tail, wallTime } = this.#context;
     if (this.#unapplied === null) return { outcome: "refused", reason: "not-leader" };
-    if (applier.sessions.has(origin)) return { outcome: "applied" };
+    if (applier.dedup.has(origin)) return { outcome: "applied" };
     const known = this.#unapplied.indexOf(origin);
     if (known !== undefined) return { outcome: "appended", index: known, term: raft.term };
-    if (!this.#findRoom(schema, bytes)) return { outcome: "refused", reason: STORAGE_FULL };
+    if (!this.#reserveSpace(schema, bytes)) return { outcome: "refused", reason: STORAGE_FULL };
     const data: Payload = { time: tail.nextTime(wallTime), origin, schema, bytes };
     const awaitedBy = origin.node === raft.settings.id ? {} : { awaitedBy: origin.node };
     const proposals = [{ size: bytes.length, data }];
@@ -188,21 +190,21 @@ export class CommandRouter {
     return { outcome: "appended", index: result.first, term: result.term };
   }
 
-  /** Whether the disks have room for a new entry, which is taken then. */
-  #findRoom(schema: number, bytes: Uint8Array): boolean {
-    const { room, options } = this.#context;
-    const isPlenty = room.fits(bytes.length, false) && this.#peers.majorityHasRoom();
-    if (!isPlenty && !(room.fits(bytes.length, true) && options.stateMachine.deletes?.(schema, bytes)))
+  /** Reserves disk space for a new entry. Returns false if there is not enough. */
+  #reserveSpace(schema: number, bytes: Uint8Array): boolean {
+    const { diskQuota, options } = this.#context;
+    const isPlenty = diskQuota.fits(bytes.length, false) && this.#peers.majorityHasSpace();
+    if (!isPlenty && !(diskQuota.fits(bytes.length, true) && options.stateMachine.deletes?.(schema, bytes)))
       return false;
-    room.take(bytes.length);
+    diskQuota.take(bytes.length);
     return true;
   }
 
-  /** Commands up to the applied index are no longer watched: `sessions` knows them now. */
+  /** Stops tracking commands up to the applied index: `CommandDedup` has them now. */
   noticeApplied(now: number): void {
     const { applier } = this.#context;
     this.#unapplied?.release(applier.passed);
     this.#clients.commands.recordApplied(applier.applied, applier.appliedTerm);
-    this.#gathering.noticeApplied(now);
+    this.#batcher.noticeApplied(now);
   }
 }

@@ -7,8 +7,8 @@ export interface Due {
 }
 
 /**
- * Items by the time at which they fall due. Each can be taken out before its time in logarithmic time: most waits are
- * answered long before, and must not stay in memory until then.
+ * A priority queue by deadline. An item can be removed early, in logarithmic time: most requests are answered long
+ * before their deadline, and must not stay in memory until then.
  */
 export class DeadlineQueue<Item extends Due> {
   /** A binary heap: no item is due before the one at half its position. */

@@ -7,9 +7,9 @@ import type { Command } from "../state-machine/command.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { commitUnknownError } from "./refusals.ts";
 
-/** What a running node is to the program that it is a part of. */
+/** The interface of a running node for the program that embeds it. */
 export class EmbeddedNode<Machine extends StateMachine> {
-  /** This node's copy. To be looked at within `read` and `readStale`: elsewhere it may lack what was acknowledged. */
+  /** This node's replica. Read it within `read` or `readStale`: elsewhere it may lack acknowledged commands. */
   readonly stateMachine: Machine;
   readonly #node: NodeApi;
 
@@ -23,13 +23,12 @@ export class EmbeddedNode<Machine extends StateMachine> {
   }
 
   /**
-   * Has the cluster carry out a command, at whichever node leads. Resolves once it is on the disks of a majority and applied
-   * here, with what the state machine returned. A string is a command as POST /command takes it.
+   * Executes a command through the current leader. Resolves with the state machine's result, once the command is
+   * durable at a majority and applied here. A string is a command as POST /command takes it.
    *
-   * Throws RaftLiteErrors: what the state machine refused, and all that `NodeApi.execute` throws. With
-   * `details.outcome` "none", or a status below 500, nothing has come of the command and nothing will; with "unknown"
-   * it may have been carried out, or may yet be. `details.applied`: the state machine failed over it, and will not see it
-   * again.
+   * Throws RaftLiteErrors: the state machine's refusals, and all that `NodeApi.execute` throws. With `details.outcome`
+   * "none", or a status below 500, the command has no effect and never will. With "unknown" it may have taken effect,
+   * or may yet. `details.applied`: the state machine failed on it, and will not see it again.
    */
   async execute<Result>(
     command: Command<Result> | string,
@@ -47,8 +46,8 @@ export class EmbeddedNode<Machine extends StateMachine> {
   }
 
   /**
-   * A linearizable read: calls `look` when the state machine here has everything that was acknowledged anywhere before
-   * this call, and resolves with what it returns. Writes nothing. Throws as `NodeApi.read`, and what `look` throws.
+   * A linearizable read. Calls `look` once the local state machine has everything that was acknowledged anywhere before
+   * this call, and resolves with its result. Writes nothing. Throws as `NodeApi.read`, and what `look` throws.
    */
   async read<Value>(
     look: (stateMachine: Machine) => Value,
@@ -59,16 +58,16 @@ export class EmbeddedNode<Machine extends StateMachine> {
   }
 
   /**
-   * A read that does not ask the others: calls `look` with what this node has applied, which may be behind. Rejects with
-   * `commit-unknown` 503 while the node's own log holds commands from before its start of which it has not found out
-   * whether they were acknowledged, with `no-data` 503 while it has no data yet, and with what `look` throws.
+   * A stale read. Calls `look` with this node's state, which may be behind. Rejects with `commit-unknown` 503 while the
+   * log holds commands from before the node's start that may have been acknowledged, with `no-data` 503 while the node
+   * has no data, and with what `look` throws.
    */
   async readStale<Value>(look: (stateMachine: Machine) => Value): Promise<Value> {
     if (this.#node.undecided?.()) throw commitUnknownError();
     return look(this.stateMachine);
   }
 
-  /** One consistent picture, with the newest `logLimit` commands; Infinity for all. */
+  /** A consistent view of the node, with the newest `logLimit` commands; Infinity for all. */
   status(logLimit = 100): NodeStatus {
     return this.#node.status(logLimit);
   }

@@ -13,7 +13,7 @@ interface RunningTimer extends Due {
 
 /** A renewal that a majority has confirmed. */
 interface Confirmed {
-  /** The end of the log when it came. */
+  /** The last index of the log when the renewal arrived. */
   readonly lastIndex: LogIndex;
   readonly answer: () => void;
 }
@@ -24,16 +24,15 @@ const CONFIRM_WITHIN_MS = 5000;
 const PROPOSE_AGAIN_MS = 100;
 
 /**
- * Runs the state machine's timers, at the leader and in its memory. A timer that runs out does nothing but put an entry into
- * the log, so all nodes see it end at the same index. Each leader starts all timers anew, because it cannot know when its
- * predecessor has renewed them.
+ * Runs the state machine's timers in the leader's memory. An expired timer only appends a log entry, so it ends at the
+ * same index on all nodes. A new leader restarts all timers, because it cannot know when its predecessor renewed them.
  */
 export class LeaderTimers {
   readonly #context: NodeContext;
   readonly #reads: ReadIndexQueue;
   /** The term in which this node runs them; 0: it does not. */
   #term: Term = 0;
-  /** Without those whose expiry is in the log. */
+  /** Excludes timers whose expiry is already in the log. */
   readonly #running = new Map<string, RunningTimer>();
   readonly #queue = new DeadlineQueue<RunningTimer>();
   /** The last expiry. The next one waits until it is applied, so that thousands do not fall into one turn. */
@@ -49,7 +48,7 @@ export class LeaderTimers {
     return this.#context.options.stateMachine.leaderTimers;
   }
 
-  /** While there is any timer the cluster must not become quiet, because a quiet leader may lose its memory. */
+  /** The cluster must not become quiet while a timer exists, because a quiet leader may be evicted from memory. */
   get areAny(): boolean {
     return (this.#timers?.running.size ?? 0) > 0;
   }
@@ -66,8 +65,8 @@ export class LeaderTimers {
   }
 
   /**
-   * Whether this node runs the timers; takes them over or gives them up as needed. A leader waits until it has applied an entry
-   * of its own term, because an earlier one may be an expiry.
+   * Whether this node runs the timers; starts or drops them as needed. A leader waits until it has applied an entry of
+   * its own term, because an earlier entry may be an expiry.
    */
   #leads(): boolean {
     const { raft, applier } = this.#context;
@@ -97,8 +96,9 @@ export class LeaderTimers {
   }
 
   /**
-   * Starts timers anew. `answer` gets an index, once that is certain: each of them that the state machine still has at that
-   * index or later runs for its whole length from this call on. It is not called if this node does not lead, or ceases to.
+   * Restarts timers, and calls `answer` with an index once the renewal is confirmed. Each named timer that still exists
+   * at that index or later runs for its full length from this call on. `answer` is not called if this node is not the
+   * leader, or loses leadership.
    */
   renew(names: readonly string[], answer: (index: LogIndex) => void): void {
     if (!this.#leads()) return;
@@ -113,7 +113,7 @@ export class LeaderTimers {
     this.#reads.add({ deadline: clock.now() + CONFIRM_WITHIN_MS, resolve, reject: () => undefined });
   }
 
-  /** Answers the renewals whose log is applied. An entry that was in it when they came may have ended their timers. */
+  /** Answers the renewals whose `lastIndex` is applied. An entry up to that index may have ended their timers. */
   noticeApplied(): void {
     if (!this.#leads() || this.#confirmed.length === 0) return;
     const { applied } = this.#context.applier;
@@ -122,7 +122,7 @@ export class LeaderTimers {
     for (const { answer } of ready) answer();
   }
 
-  /** Appends an entry for timers that have run out. It has no origin, and so is never handed to a later leader. */
+  /** Appends an entry for expired timers. It has no origin, so it is never forwarded to a later leader. */
   proposeDue(now: number): void {
     if (!this.#leads() || now < this.deadline) return;
     const { raft, tail, wallTime } = this.#context;

@@ -9,12 +9,12 @@ import type { Peers } from "../peers/peers.ts";
 import type { MembersRequest, MembersResponse } from "../wire/messages.ts";
 import { noLeaderError } from "./refusals.ts";
 
-/** After this time the leader is asked again. It may have changed, or have a change under way. */
+/** The retry interval. The leader may have changed, or have another change in progress. */
 const ASK_EVERY_MS = 200;
 const CALLS_PER_START = 2 ** 24;
 
 interface MemberRequest {
-  /** The member that is to be removed; null: only the list is asked for. */
+  /** The member to remove. null: the request is only for the list. */
   readonly remove: NodeId | null;
   /** Its data directory, as the first answer has named it. */
   storeId?: string;
@@ -24,7 +24,7 @@ interface MemberRequest {
   askAt: number;
 }
 
-/** What the leader says: the members, once what was asked for is done; or why it is not. */
+/** The leader's response: the members once the request is done, or why it is not. */
 interface MembersAnswer {
   readonly members?: readonly MemberStatus[];
   /** The data directory that a repeated request is to name. */
@@ -47,11 +47,11 @@ export class MemberRequests {
   constructor(context: NodeContext, peers: Peers) {
     this.#context = context;
     this.#peers = peers;
-    // A late answer to an earlier start must not pass for the answer to a request of this one.
+    // A late response to an earlier incarnation must not match a request of this one.
     this.#last = context.callBase * CALLS_PER_START;
   }
 
-  /** Resolves with all members; with `remove` once that one has gone. */
+  /** Resolves with all members. With `remove`, that member is removed first. */
   ask(remove: NodeId | null, timeoutMs: number): Promise<readonly MemberStatus[]> {
     const now = this.#context.clock.now();
     this.#context.wake();
@@ -61,14 +61,14 @@ export class MemberRequests {
     });
   }
 
-  /** When a request is to be looked at again. */
+  /** The earliest timeout or retry. */
   get deadline(): number {
     let deadline = Number.POSITIVE_INFINITY;
     for (const one of this.#waiting.values()) deadline = Math.min(deadline, one.deadline, one.askAt);
     return deadline;
   }
 
-  /** Asks the leader for all that wait, or answers them here. */
+  /** Sends the due requests to the leader, or answers them if this node leads. */
   poll(now: number): void {
     const { raft, id } = this.#context;
     for (const [call, waiting] of this.#waiting) {
@@ -81,19 +81,19 @@ export class MemberRequests {
       waiting.askAt = now + ASK_EVERY_MS;
       if (raft.role === "Leader") this.#settle(call, this.#decide(waiting, now), now);
       else if (raft.leader !== null)
-        this.#peers.exchanges.post(
+        this.#peers.rpc.post(
           { type: "MembersRequest", from: id, to: raft.leader, call, remove, ...(storeId && { storeId }) },
           false,
         );
     }
   }
 
-  /** Another node asks this one. */
+  /** Handles a peer's request. */
   answer(request: MembersRequest, now: number): void {
     const { raft, id } = this.#context;
     if (raft.role !== "Leader") return;
     const { from: to, call } = request;
-    this.#peers.exchanges.post(
+    this.#peers.rpc.post(
       { type: "MembersResponse", from: id, to, call, ...this.#decide(request, now) },
       false,
     );
@@ -168,7 +168,7 @@ export class MemberRequests {
     const { id } = this.#context;
     for (const { remove, resolve, reject } of this.#waiting.values()) {
       // The leader does not answer a node that it has removed. Its refusal proves that the removal is committed.
-      if (remove === id && this.#peers.history.isRemoved)
+      if (remove === id && this.#peers.rollbackDetector.isRemoved)
         resolve(this.#list().filter((one) => one.id !== id));
       else reject(error);
     }

@@ -9,14 +9,14 @@ import { noLeaderError, STORAGE_FULL, storageFullError } from "./refusals.ts";
 import { SequenceMap } from "./sequence-map.ts";
 
 /**
- * Commands of this node's clients that are not answered yet. A command keeps its sequence however often it is sent to a
- * leader, so it takes effect at most once. It is answered when this node applies it, whichever leader appended it.
+ * The unanswered commands of this node's clients. A command keeps its sequence number across retries, so it takes
+ * effect at most once. It is answered when this node applies it, whichever leader appended it.
  */
 
-/** Where the newest attempt stands. */
+/** The state of the newest attempt. */
 type ProposalAttempt =
   | { readonly type: "none" }
-  /** On its way to a leader, or taken by one that has not answered yet. */
+  /** Sent to a leader that has not answered yet. */
   | { readonly type: "sent"; readonly call: number; readonly at: number }
   /** In a leader's log. It is lost when another entry is applied at its index, or one of a later term before it. */
   | { readonly type: "appended"; readonly index: LogIndex; readonly term: Term };
@@ -26,7 +26,7 @@ export interface PendingCommand {
   readonly schema: number;
   readonly bytes: Uint8Array;
   readonly deadline: number;
-  /** false: it is answered by a leader or not at all, never sent on. */
+  /** false: the command is never forwarded. Only this node may append it, as leader. */
   readonly forward: boolean;
   attempt: ProposalAttempt;
   /** Calls that may have brought it into a log, or may yet. */
@@ -39,7 +39,7 @@ export interface PendingCommand {
   readonly reject: (error: RaftLiteError) => void;
 }
 
-/** A leader that does not answer for a command within this time is asked again, or another is. */
+/** A command is sent again if the leader does not answer within this time. */
 const answerPatienceMs = 1000;
 /** After a refusal, before the next attempt. */
 const refusalPauseMs = 20;
@@ -61,7 +61,7 @@ export class PendingProposals {
   #nextCheck = Number.POSITIVE_INFINITY;
   #nextCall = 1;
   #holdUntil = Number.NEGATIVE_INFINITY;
-  /** Those that were in a log when the leader or the term last changed: only they can have been lost. */
+  /** Commands that were in a log at the last change of leader or term. Only they can have been lost. */
   #endangered: number[] = [];
 
   readonly #whyNoLeader: () => string | null;
@@ -126,7 +126,7 @@ export class PendingProposals {
     return this.#pending.lowest ?? this.#nextSequence;
   }
 
-  /** Those that wait for a leader, at most `maxBytes` of payloads but at least one. */
+  /** Takes commands that wait for a leader: at most `maxBytes` of payloads, but at least one. */
   takeUnsent(maxBytes: number): PendingCommand[] {
     const taken: PendingCommand[] = [];
     let bytes = 0;
@@ -150,7 +150,7 @@ export class PendingProposals {
     this.#holdUntil = Math.max(this.#holdUntil, now + refusalPauseMs);
   }
 
-  /** The leader did not take it. It is sent again unless the disks are full and it is certain that it is in no log. */
+  /** The leader refused the command. It is retried, unless the disks are full and it is certainly in no log. */
   recordRefused(pending: PendingCommand, reason: string, now: number): void {
     if (reason === STORAGE_FULL && outcomeOf(pending) === "none") this.reject(pending, storageFullError());
     else this.putBack(pending, now);
@@ -170,7 +170,7 @@ export class PendingProposals {
   }
 
   /**
-   * It has been answered. Without a leader `takeUnsent` takes none, and commands that clients gave up must not fill the
+   * Drops an answered command. Without a leader `takeUnsent` removes none, and timed-out commands must not fill the
    * memory.
    */
   #dropUnsent(pending: PendingCommand): void {
@@ -181,7 +181,7 @@ export class PendingProposals {
     this.#unsent = this.#unsent.filter((sequence) => this.#pending.has(sequence));
   }
 
-  /** Puts the commands into one message to the leader. `toRun`: the leader's present start, as far as it is known. */
+  /** Puts the commands into one message to the leader. `toRun`: the leader's current incarnation, if known. */
   forward(commands: readonly PendingCommand[], to: NodeId, toRun: string | undefined, now: number): Forward {
     const call = this.#nextCall++;
     const open: OpenCall = { call, toRun };
@@ -222,7 +222,7 @@ export class PendingProposals {
     }
   }
 
-  /** A call failed: its commands are sent again, which their sequences make safe. */
+  /** A call failed, so its commands are sent again. Their sequence numbers make the retry idempotent. */
   recordFailedCall({ call, commands }: Forward, neverArrived: boolean, now: number): void {
     for (const { sequence } of commands) {
       const pending = this.#pending.get(sequence);
@@ -241,8 +241,8 @@ export class PendingProposals {
   }
 
   /**
-   * Everything up to `index` is applied, the last of it of `term`. A command is lost if another entry stands at its
-   * index, or if no later entry can bring it any more: it is sent again.
+   * The log is applied up to `index`, whose entry has `term`. Resends lost commands: those whose index holds another
+   * entry, and those that no later entry can contain.
    */
   recordApplied(index: LogIndex, term: Term): void {
     if (this.#endangered.length === 0) return;
@@ -263,7 +263,7 @@ export class PendingProposals {
     pending?.resolve({ index: entry.index, ordinal: entry.ordinal, term: entry.term, leader, result });
   }
 
-  /** Refuses the commands that no leader took in time. The error says whether they may still take effect. */
+  /** Rejects the commands that have timed out. The error says whether they may still take effect. */
   expire(now: number, leader: NodeId | null): void {
     if (now < this.#nextDeadline) return;
     this.#nextDeadline = Number.POSITIVE_INFINITY;
@@ -274,7 +274,7 @@ export class PendingProposals {
     for (const pending of expired) this.reject(pending, unansweredError(pending, leader, this.#whyNoLeader));
   }
 
-  /** Sends the commands again about which the leader has not answered for long. */
+  /** Resends the commands that the leader has not answered in time. */
   retry(now: number): void {
     if (now < this.#nextCheck) return;
     this.#nextCheck = Number.POSITIVE_INFINITY;
@@ -291,7 +291,7 @@ export class PendingProposals {
     this.#remove(pending.sequence)?.reject(error);
   }
 
-  /** Refuses those that wait to be sent and must not be sent on. */
+  /** Rejects the unsent commands that must not be forwarded. */
   rejectStaying(error: (outcome: "none" | "unknown") => RaftLiteError): void {
     for (const sequence of [...this.#unsent]) {
       const pending = this.#pending.get(sequence);

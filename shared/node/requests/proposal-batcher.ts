@@ -2,26 +2,30 @@ import type { LogIndex } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { PendingProposals } from "./pending-proposals.ts";
 
-/** With more commands or bytes waiting, groups are large anyway, and it is faster to have several under way. */
+/** Above these limits groups are large anyway, and it is faster to have several in flight. */
 const MOST_COMMANDS = 128;
 const MOST_BYTES = 128 << 10;
-/** The longest wait for the group before. That one may never be committed. */
+/** The longest wait for the previous group, which may never be committed. */
 const PATIENCE_MS = 10;
-/** The longest wait after it. A slow machine takes more than 2 ms to answer 64 clients and to read their next requests. */
-const GATHER_MS = 5;
+/**
+ * The longest wait for more commands after that. A slow machine takes more than 2 ms to answer 64 clients and to read
+ * their next requests.
+ */
+const LINGER_MS = 5;
 
 /**
- * Makes a busy leader's groups of commands larger. Every group costs each node a transaction, a sync and a call, whatever its
- * size. Clients that send their next command after an answer fall into two or three groups that take turns for ever: each
- * group leaves just before the clients of the one before it are back.
+ * Batches proposals at a busy leader. Every group of commands costs each node a transaction, a sync and a call,
+ * whatever its size. Sequential clients tend to split into two or three alternating groups, because each group is sent
+ * just before the clients of the previous one return.
  *
- * So new commands wait until the group before is applied, and then for as long as every turn brings more of them. The first
- * wait costs little, because a follower is sent one call with entries at a time. During the second one the leader is never idle.
+ * So new commands wait until the previous group is applied, and then for as long as every turn brings more. The first
+ * wait costs little, because a follower gets one call with entries at a time. During the second the leader is never
+ * idle.
  */
 export class ProposalBatcher {
   readonly #context: NodeContext;
   readonly #commands: PendingProposals;
-  /** The last entry of the group before. null: it is applied, or no command has to wait for it. */
+  /** The last entry of the previous group. null: it is applied, or no command has to wait for it. */
   #awaited: LogIndex | null = null;
   #until = Number.NEGATIVE_INFINITY;
   /** How many commands waited in the last turn. */
@@ -61,7 +65,7 @@ export class ProposalBatcher {
     if (this.#awaited === null || this.#context.applier.applied < this.#awaited) return;
     this.#awaited = null;
     this.#seen = this.#commands.count;
-    this.#until = now + GATHER_MS;
+    this.#until = now + LINGER_MS;
     if (this.#commands.hasUnsent) this.#context.schedule();
   }
 

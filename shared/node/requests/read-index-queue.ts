@@ -4,9 +4,9 @@ import type { NodeRecorder } from "../observe/recorder.ts";
 import { noLeaderError } from "./refusals.ts";
 
 /**
- * Linearizable reads that wait for a read index. All that come in one turn share one attempt. The leader must confirm
- * itself after a read came (thesis 6.4). So an answer counts for the reads of its own attempt and of all earlier ones, however
- * late it is, and never for later ones.
+ * Linearizable reads that wait for a read index. All reads of one turn share one attempt. The leader must confirm its
+ * leadership after a read arrived (thesis 6.4). So a response, however late, counts for the reads of its own attempt
+ * and of all earlier ones, and never for later ones.
  */
 
 interface QueuedRead {
@@ -36,7 +36,7 @@ export class ReadIndexQueue {
 
   readonly #whyNoLeader: () => string | null;
 
-  /** `boot` keeps an answer to an earlier start of this node from confirming anything now. */
+  /** `boot` keeps a response to an earlier incarnation from confirming a read of this one. */
   constructor(boot: number, whyNoLeader: () => string | null) {
     this.#nextId = boot * 2 ** 30;
     this.#whyNoLeader = whyNoLeader;
@@ -101,7 +101,7 @@ export class ReadIndexQueue {
     }
   }
 
-  /** Unconfirmed attempts are made again: the node that they were sent to may lead no more. */
+  /** Retries the unconfirmed attempts, because their receiver may no longer lead. */
   recordLeaderChange(): void {
     for (const [readId, batch] of this.#batches) if (batch.readIndex === null) this.#putBack(readId, batch);
   }

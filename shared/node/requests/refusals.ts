@@ -25,7 +25,7 @@ export function noLeaderError(
   return new RaftLiteError("no-leader", full, { status: 503, details: { outcome } });
 }
 
-/** For a command that was for this node as leader only. */
+/** For a command that must not be forwarded, at a node that has lost leadership. */
 export function deposedError(
   outcome: "none" | "unknown",
   leader: NodeId | null,
@@ -42,7 +42,7 @@ export function overloadedError(waiting: number): RaftLiteError {
   return new RaftLiteError("overloaded", message, { status: 429 });
 }
 
-/** The code of a command that finds no room. Between nodes it is the reason of a refused one. */
+/** The error code for a command that does not fit on the disks. Also the reason of a refusal between nodes. */
 export const STORAGE_FULL = "storage-full";
 
 export function storageFullError(): RaftLiteError {
@@ -56,7 +56,7 @@ export function tooLargeError(bytes: number, limitBytes: number): RaftLiteError 
   return new RaftLiteError("command-too-large", message, { status: 413 });
 }
 
-/** `outcome`: what is certain of a write that is refused so. */
+/** `outcome`: the known outcome of the refused write. */
 export function unavailableError(
   code: "stopping" | "failed",
   id: NodeId,
@@ -66,7 +66,7 @@ export function unavailableError(
   return new RaftLiteError(code, message, { status: 503, details: { outcome } });
 }
 
-/** At a node for which there is no place in the cluster; `reason` is one line. */
+/** At a node for which the cluster has no slot. `reason` is one line. */
 export function notAMemberError(reason: string, outcome: "none" | "unknown"): RaftLiteError {
   return new RaftLiteError(NOT_A_MEMBER, reason, { status: 503, details: { outcome } });
 }
@@ -76,7 +76,7 @@ export function oldProgramError(problem: string, outcome: "none" | "unknown"): R
   return new RaftLiteError("program-too-old", oldProgramText(problem), { status: 503, details: { outcome } });
 }
 
-/** For a command that not all members are known to know. */
+/** For a command that not all members are known to support. */
 export function olderMembersError(): RaftLiteError {
   const message =
     "the command is new, and not all members are known to run a program that knows it: it was not carried out. Send it again " +
@@ -84,7 +84,7 @@ export function olderMembersError(): RaftLiteError {
   return new RaftLiteError("older-members", message, { status: 409, details: { outcome: "none" } });
 }
 
-/** For a read that asks no majority, at a node that may lack acknowledged commands from before its start. */
+/** For a stale read, at a node that may lack acknowledged commands from before its start. */
 export function commitUnknownError(): RaftLiteError {
   const message =
     "this node was started again and has not found out yet which of its newest entries were committed; " +
@@ -92,7 +92,7 @@ export function commitUnknownError(): RaftLiteError {
   return new RaftLiteError("commit-unknown", message, { status: 503, details: { outcome: "none" } });
 }
 
-/** For a read that asks no majority, at a node that has not got the cluster's data yet. */
+/** For a stale read, at a node that has not received the cluster's data yet. */
 export function noDataError(id: NodeId): RaftLiteError {
   const message = `node ${id} has no data yet: ask another node, or wait until its /health answers 200`;
   return new RaftLiteError("no-data", message, { status: 503, details: { outcome: "none" } });

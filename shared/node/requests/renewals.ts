@@ -11,7 +11,7 @@ import { noLeaderError } from "./refusals.ts";
 /** After this time without an answer the leader is asked again. */
 const ASK_EVERY_MS = 250;
 const CALLS_PER_START = 2 ** 30;
-/** Further renewals wait and go together. Otherwise thousands of calls would pile up while there is no leader. */
+/** Further renewals wait and share a call. Otherwise thousands of calls would pile up while there is no leader. */
 const MOST_CALLS = 16;
 
 interface Renewal {
@@ -39,7 +39,7 @@ export class Renewals {
   readonly #timers: LeaderTimers;
   readonly #pending = new DeadlineQueue<Pending>();
   #unsent = new Set<Pending>();
-  /** Those without an answer, by their numbers. */
+  /** Unanswered calls, by their numbers. */
   readonly #calls = new Map<number, RenewalCall>();
   /** Each group is done when this entry is applied here. */
   readonly #answered = new Map<Set<Pending>, LogIndex>();
@@ -49,7 +49,7 @@ export class Renewals {
     this.#context = context;
     this.#peers = peers;
     this.#timers = timers;
-    // A late answer to an earlier start must not pass for the answer to a call of this one.
+    // A late response to an earlier incarnation must not match a call of this one.
     this.#last = context.callBase * CALLS_PER_START;
   }
 
@@ -70,7 +70,7 @@ export class Renewals {
     return deadline;
   }
 
-  /** Asks the leader for all that wait, and refuses those whose time is over. */
+  /** Sends the due calls to the leader, and rejects renewals that have timed out. */
   poll(now: number): void {
     if (this.count === 0) return;
     this.#expire(now);
@@ -102,13 +102,13 @@ export class Renewals {
     const { id } = this.#context;
     const timers = Array.from(group, ({ name }) => name);
     if (leader === id) this.#timers.renew(timers, (index) => this.recordAnswer(call, index));
-    else this.#peers.exchanges.post({ type: "RenewRequest", from: id, to: leader, call, timers }, false);
+    else this.#peers.rpc.post({ type: "RenewRequest", from: id, to: leader, call, timers }, false);
   }
 
-  /** Another node asks this one. */
+  /** Handles a peer's request. */
   answer({ from, to, call, timers }: RenewRequest): void {
     this.#timers.renew(timers, (index) => {
-      this.#peers.exchanges.post({ type: "RenewResponse", from: to, to: from, call, index }, false);
+      this.#peers.rpc.post({ type: "RenewResponse", from: to, to: from, call, index }, false);
       this.#context.schedule();
     });
   }

@@ -1,21 +1,21 @@
 import { invariant } from "../../errors.ts";
 
 const leastCapacity = 64;
-/** A table up to this size stays as it is when all have left: the next ones are on their way. */
+/** An empty table up to this size is not shrunk, because more items will follow. */
 const largestKept = 4096;
 /** 2^32 over the golden ratio. */
 const goldenRatio = 0x9e3779b1;
-/** Stands where nothing is: sequences begin at 0. */
+/** Marks an empty bucket. Sequences begin at 0. */
 const free = -1;
 
 /**
- * Values by sequence: whole numbers given out one after the other, of which most leave in about the order in which they
- * came. A table with open addressing. Consecutive numbers get places far apart: as neighbours they would form one long
- * run, which every removal has to go through.
+ * A hash table with open addressing, keyed by sequence numbers that mostly leave in the order in which they came.
+ * Consecutive numbers get distant buckets. As neighbours they would form one long cluster, which every removal would
+ * have to scan.
  *
- * Not a Map, because tens of thousands come and go each second. A Map replaces its table every few dozen changes, and each
- * old table points to the next. Once one is in the garbage collector's old generation, all later ones follow it there with
- * their values.
+ * A Map is too slow for tens of thousands of changes a second. It replaces its table every few dozen changes, and each
+ * old table points to the next. Once one is in the garbage collector's old generation, all later ones are promoted too,
+ * with their values.
  */
 export class SequenceMap<Value> {
   #sequences = freeSequences(leastCapacity);
@@ -57,7 +57,7 @@ export class SequenceMap<Value> {
     const value = this.#values[place];
     if (this.#sequences[place] !== sequence) return undefined;
     this.#size--;
-    // An item that stands behind the gap because its place was taken moves up, or it would not be found any more.
+    // Backward-shift deletion: an item that was displaced past the gap moves into it, or lookups would miss it.
     const mask = this.#mask;
     for (let next = (place + 1) & mask; this.#sequences[next] !== free; next = (next + 1) & mask) {
       const away = (next - this.#homeOf(this.#sequences[next]!)) & mask;
@@ -68,7 +68,7 @@ export class SequenceMap<Value> {
     }
     this.#sequences[place] = free;
     this.#values[place] = undefined;
-    // Room that a rush has needed is not kept after it.
+    // Frees the memory that a burst needed.
     if (this.#size === 0 && this.#sequences.length > largestKept) this.#resize(leastCapacity);
     return value;
   }
@@ -76,7 +76,8 @@ export class SequenceMap<Value> {
   /** The lowest sequence that is here; null when there is none. */
   get lowest(): number | null {
     if (this.#size === 0) return null;
-    // Nearly always the next one. Where one was here much longer than those after it, all are looked through.
+    // The lowest is nearly always the next number. If one item stayed much longer than its successors, the table is
+    // scanned.
     for (let step = 0; step < leastCapacity; step++) {
       if (this.has(this.#floor)) return this.#floor;
       this.#floor++;
@@ -87,7 +88,7 @@ export class SequenceMap<Value> {
     return lowest;
   }
 
-  /** Those that are wanted, by rising sequence; all others are looked at in no order. */
+  /** The matching values, in order of sequence. `isWanted` is called in no particular order. */
   select(isWanted: (value: Value) => boolean): Value[] {
     const wanted: number[] = [];
     const { length } = this.#sequences;
@@ -99,7 +100,7 @@ export class SequenceMap<Value> {
     return wanted.map((sequence) => this.get(sequence) as Value);
   }
 
-  /** Where it is, or the free place where it would be. */
+  /** The sequence's bucket, or the empty bucket where it would go. */
   #placeOf(sequence: number): number {
     const sequences = this.#sequences;
     let place = this.#homeOf(sequence);
@@ -107,7 +108,7 @@ export class SequenceMap<Value> {
     return place;
   }
 
-  /** Where it is looked for first: multiplicative hashing of its low 32 bits (Knuth, volume 3, 6.4). */
+  /** The first bucket to probe: multiplicative hashing of the low 32 bits (Knuth, volume 3, 6.4). */
   #homeOf(sequence: number): number {
     return Math.imul(sequence, goldenRatio) >>> Math.clz32(this.#mask);
   }

@@ -30,8 +30,8 @@ export class UnappliedCommands {
   }
 
   /**
-   * Commands up to `applied` are no longer watched. One that came into the log before others of its origin with lower
-   * sequences may stay until these are applied, too.
+   * Stops tracking commands up to `applied`. A command that was appended before lower sequences of its origin may stay
+   * until those are applied too.
    */
   release(applied: LogIndex): void {
     for (const { indexes } of this.#origins) {

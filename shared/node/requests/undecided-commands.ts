@@ -3,17 +3,16 @@ import type { LogEntry } from "../../storage/entry.ts";
 import type { LogTail } from "../log-tail.ts";
 
 /**
- * What the log held at the node's start beyond the entries that were stored as applied. A crash takes the newest commit
- * index with it, so each of these may have been committed and acknowledged before, or may never be. The node knows when
- * it has applied them, or when a leader has replaced them. Until then a read that asks no majority must not be answered
- * as if they did not exist.
+ * The entries that the log held at the node's start beyond the stored applied index. A crash loses the newest commit
+ * index, so each may have been committed and acknowledged, or may never be. An entry is decided when the node applies
+ * it, or when a leader replaces it. Until then a stale read must not be answered as if the entry did not exist.
  */
 export class UndecidedCommands implements Iterable<LogEntry> {
   readonly #tail: LogTail;
   readonly #applied: () => LogIndex;
   #last: LogIndex;
 
-  /** `applied`: tells up to where the state machine stands. */
+  /** `applied`: returns the state machine's applied index. */
   constructor(tail: LogTail, applied: () => LogIndex) {
     this.#tail = tail;
     this.#applied = applied;

@@ -7,14 +7,15 @@ import type { Command } from "../state-machine/command.ts";
 import { isNewer } from "../state-machine/common-version.ts";
 import { noLeaderError, olderMembersError } from "./refusals.ts";
 
-/** How long a command waits for the leader to find that all members know it. */
+/** How long a command waits for the leader to find that all members support it. */
 const PATIENCE_MS = 1000;
 
 type Requests = Pick<NodeApi, "wait" | "execute">;
 
 /**
- * Clients' commands that came with a later level, or a later version of the state machine, than all members are known to run. If all do run it,
- * a new leader finds that out within moments: the commands wait for that, and are refused then.
+ * Holds client commands that need a higher level, or a later state machine version, than all members are known to run.
+ * A new leader learns the members' versions within moments. So the commands wait briefly, and are refused only after
+ * that.
  */
 export class VersionGate {
   readonly #context: NodeContext;
@@ -28,13 +29,16 @@ export class VersionGate {
     this.#peers = peers;
   }
 
-  /** Whether the command is one of them, as far as this node's log says. */
+  /** Whether the command must be held, according to this node's log. */
   has(command: Command): boolean {
     const { options, raft } = this.#context;
     return this.#needsLevel(command) || isNewer(options.stateMachine, command, raft.configuration);
   }
 
-  /** By what is applied: an entry that raises the level may be replaced, by a leader that would misread the command. */
+  /**
+   * Uses the applied level: an uncommitted entry that raises it may be replaced, by a leader that would misread the
+   * command.
+   */
   #needsLevel({ schema, bytes }: Command): boolean {
     const { options, applier } = this.#context;
     return (
@@ -42,11 +46,11 @@ export class VersionGate {
     );
   }
 
-  /** By itself the leader waits ten minutes for listed nodes that have never come. */
+  /** Without this request the leader waits ten minutes for listed nodes that have never appeared. */
   #askForLevel(leader: NodeId): void {
     const { id } = this.#context;
     if (leader === id) this.#context.enqueue({ type: "level-needed" });
-    else this.#peers.exchanges.post({ type: "LevelRequest", from: id, to: leader }, false);
+    else this.#peers.rpc.post({ type: "LevelRequest", from: id, to: leader }, false);
     this.#context.schedule();
   }
 
@@ -79,7 +83,7 @@ export class VersionGate {
     return () => this.#waiting.delete(wake);
   }
 
-  /** The log has another configuration, which may say that all members know them. */
+  /** The configuration has changed, and may now allow the held commands. */
   noticeConfiguration(): void {
     for (const wake of [...this.#waiting]) wake();
   }

@@ -24,7 +24,7 @@ export class Backups {
     this.#context = context;
   }
 
-  /** While one is read, the log must not be shortened. */
+  /** The log must not be compacted while a copy is read. */
   get areRead(): boolean {
     return this.#open.size > 0;
   }
@@ -32,7 +32,7 @@ export class Backups {
   /** Whether the next write must contain all that is applied. */
   get needFlush(): boolean {
     const { applier, log } = this.#context;
-    // No flush comes while another copy holds it up. The backup gets the entries since the last one instead.
+    // An open copy blocks flushes. The backup then gets the entries since the last flush instead.
     return !applier.isFlushHeld && this.#waiting.some(({ index }) => index > log.applied);
   }
 

@@ -20,7 +20,7 @@ export interface SnapshotHead {
   readonly applied: LogIndex;
   /** The reader has the entries up to there from an earlier snapshot, and does not get them. */
   readonly after: LogIndex;
-  /** About how much disk space all of it takes. Earlier releases do not tell. */
+  /** The approximate disk space of the whole snapshot. Earlier releases do not send it. */
   readonly bytes?: number;
 }
 

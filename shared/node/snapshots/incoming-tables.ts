@@ -33,8 +33,8 @@ const DEFINITION = "SELECT sql FROM sqlite_master WHERE type = 'table' AND name 
 const FIRST_STEPS = 24;
 
 /**
- * The tables of a snapshot that is on its way, beside the node's own. They take the place of those when all is there. Until
- * then the node keeps its log and votes by it.
+ * The tables of an incoming snapshot, stored beside the node's own. They replace those when the snapshot is complete.
+ * Until then the node keeps its log, and votes according to it.
  */
 export class IncomingTables {
   readonly #sql: SqlStorage;
@@ -43,10 +43,15 @@ export class IncomingTables {
   readonly #old: OldTables;
   /** The columns that have come, by the names of the state machine's own tables. */
   readonly #staged = new Map<string, Set<string>>();
-  /** What an earlier start has left. It is renamed in a transaction, because the user's triggers and views are dropped for that. */
+  /**
+   * Tables that an earlier incarnation left. They are renamed in a transaction, because that drops the user's triggers
+   * and views.
+   */
   readonly #leftovers: string[];
 
-  /** Finds what an earlier start of the node has left. Writes, and needs no transaction. `stateTables`: see `StateMachine`. */
+  /**
+   * Finds tables that an earlier incarnation left. Writes, and needs no transaction. `stateTables`: see `StateMachine`.
+   */
   constructor(sql: SqlStorage, stateTables: StateTables = []) {
     this.#sql = sql;
     this.#stateTables = stateTables;
@@ -134,7 +139,7 @@ export class IncomingTables {
     this.#begun.add(table);
     if (table === STAGE) createStage(this.#sql, name);
     else {
-      // After a snapshot was taken in, the name stands in quotes.
+      // After a snapshot was installed, the name is quoted.
       const definition = this.#sql.exec<{ sql: string }>(DEFINITION, table).one().sql;
       this.#sql.exec(definition.replace(/^CREATE TABLE\s+("\w+"|\w+)/, `CREATE TABLE ${name}`));
     }

@@ -182,14 +182,14 @@ function found(storage: DurableStorage, old: LogStore, applier: Applier, cluster
 }
 
 /**
- * Gives new indexes to the commands that the program has still to apply. They come from start 0 of the new member, which
- * there never was: by their old origins, commands of the new cluster could count as applied.
+ * Gives new indexes to the commands that the program has yet to apply. Their origin becomes boot 0 of the new member,
+ * which never existed. With their old origins, commands of the new cluster could count as applied.
  */
 function moveUnapplied(
   storage: DurableStorage,
   log: LogStore,
   upTo: LogIndex,
-  { applied, sessions }: Applier,
+  { applied, dedup }: Applier,
   node: NodeId,
 ): void {
   const { sql } = storage;
@@ -202,8 +202,8 @@ function moveUnapplied(
     for (const { kind, size, data } of entries) {
       const { origin } = data;
       // The second copy of a command has no effect.
-      if (origin !== null && sessions.has(origin)) continue;
-      if (origin !== null) sessions.add(origin);
+      if (origin !== null && dedup.has(origin)) continue;
+      if (origin !== null) dedup.add(origin);
       const index = log.lastIndex + 1 + moved.length;
       const own = { node, boot: 0, sequence, floor: sequence };
       moved.push({ index, term, kind, size, data: { ...data, origin: own } });

@@ -16,7 +16,10 @@ const LEAST_BYTES = 16 << 10;
 const RETRY_MS = 100;
 /** A part that has not come by then is asked for again. So is a snapshot that this node could not use. */
 const PATIENCE_MS = 10_000;
-/** After a full part the node rests for this share of the time that it took, so that the leader has time for its clients. */
+/**
+ * After a full part the receiver pauses for this share of the part's duration, so that the leader has time for its
+ * clients.
+ */
 const REST_SHARE = 0.75;
 const LONGEST_REST_MS = 50;
 /** A snapshot for which the disk was too small is asked for again after this time, because the data may have shrunk. */
@@ -38,7 +41,7 @@ interface Reading {
   bytes: number;
   /** The free disk space when the node began to read. */
   readonly freeBefore: number;
-  /** When the part that is on its way was asked for. null: none is. */
+  /** When the part in flight was requested. null: none is in flight. */
   askedAt: number | null;
   /** Frames that have arrived and are to be written. */
   arrived: Frame[];
@@ -48,21 +51,22 @@ interface Reading {
 }
 
 /**
- * Reads the snapshot that the leader offers, because it no longer has the entries that this node needs. Rows are written to
- * tables of their own as they arrive, each part with the node's next write. The node keeps its log and votes by it until all
- * is there.
+ * Fetches the snapshot that the leader offers when it has compacted the entries that this node needs. Each part is
+ * written to separate tables with the node's next write. Until the snapshot is complete the node keeps its log, and
+ * votes according to it.
  *
- * A new leader gives another snapshot. Entries never change, so those that are there are kept, and only the others are read.
+ * A new leader sends another snapshot. Entries never change, so the received ones are kept, and only the others are
+ * fetched.
  */
 export class SnapshotReceiver {
   readonly #context: NodeContext;
-  readonly #exchanges: PeerRpc;
+  readonly #rpc: PeerRpc;
   readonly #tables: IncomingTables;
   #reading: Reading | null = null;
   #maxBytes = MOST_BYTES;
   /** The last entry that is written. */
   #lastEntry: LogIndex = 0;
-  /** Where the log begins that these entries make: the latest start of all snapshots that they come from. */
+  /** The start of the log that these entries form: the latest start among the snapshots that they came from. */
   #start: SnapshotHead["start"] = { index: 0, time: 0, commands: 0 };
   /** The latest `SnapshotHead.applied` of all these snapshots. */
   #applied: LogIndex = 0;
@@ -75,9 +79,9 @@ export class SnapshotReceiver {
   /** When the present rest is over; Infinity: there is none. */
   restsUntil = Number.POSITIVE_INFINITY;
 
-  constructor(context: NodeContext, exchanges: PeerRpc) {
+  constructor(context: NodeContext, rpc: PeerRpc) {
     this.#context = context;
-    this.#exchanges = exchanges;
+    this.#rpc = rpc;
     const { storage, stateMachine } = context.options;
     this.#tables = new IncomingTables(storage.sql, stateMachine.stateTables);
   }
@@ -95,24 +99,24 @@ export class SnapshotReceiver {
 
   /** Asks for the next part, if there is one to ask for. */
   poll(now: number): void {
-    const { raft, id, log, room } = this.#context;
+    const { raft, id, log, diskQuota } = this.#context;
     if (now >= this.restsUntil) this.restsUntil = Number.POSITIVE_INFINITY;
     const from = raft.snapshotFrom;
     if (from === null) {
-      room.lackingForSnapshot = 0;
+      diskQuota.lackingForSnapshot = 0;
       // The leader may have changed. The next one offers a snapshot too, unless it still has what this node needs.
       if (this.#reading !== null && log.lastIndex > this.#reading.lastIndex) this.#reading = null;
       return;
     }
     if (now < this.#notBefore) return;
-    if (now < this.#waitsFor.until && (room.space?.free ?? 0) < this.#waitsFor.free) return;
+    if (now < this.#waitsFor.until && (diskQuota.space?.free ?? 0) < this.#waitsFor.free) return;
     this.#waitsFor.until = 0;
     if (this.#reading?.from !== from) this.#begin(from);
     const reading = this.#reading!;
     const isWaiting = reading.askedAt !== null && now < reading.askedAt + PATIENCE_MS;
     if (isWaiting || reading.arrived.length > 0 || reading.end !== null) return;
-    // Rows that find no room would end the node.
-    if (reading.offset > 0 && room.lacking(MOST_BYTES) > 0) {
+    // Writing rows to a full disk would make the node fail.
+    if (reading.offset > 0 && diskQuota.lacking(MOST_BYTES) > 0) {
       this.#waitForSpace(reading, Math.max(MOST_BYTES, reading.bytes - reading.offset));
       return;
     }
@@ -125,11 +129,11 @@ export class SnapshotReceiver {
     reading.askedAt = now;
     const { number: snapshot, offset } = reading;
     const part = { snapshot, offset, maxBytes: this.#maxBytes, after: this.#lastEntry };
-    this.#exchanges.post({ type: "SnapshotRequest", from: id, to: from, ...part }, false);
+    this.#rpc.post({ type: "SnapshotRequest", from: id, to: from, ...part }, false);
   }
 
   #begin(from: NodeId): void {
-    const { log, reporter, room } = this.#context;
+    const { log, reporter, diskQuota } = this.#context;
     reporter.report({ type: "snapshot-begun", from, after: log.lastIndex });
     this.#reading = {
       from,
@@ -138,7 +142,7 @@ export class SnapshotReceiver {
       number: 0,
       offset: 0,
       bytes: 0,
-      freeBefore: room.space?.free ?? 0,
+      freeBefore: diskQuota.space?.free ?? 0,
       askedAt: null,
       arrived: [],
       hasOldTables: true,
@@ -176,25 +180,25 @@ export class SnapshotReceiver {
     this.#checkSpace(reading);
   }
 
-  /** The first part tells the size of the snapshot, so a disk that is too small is not filled in vain. */
+  /** The first part has the snapshot's size, so a disk that is too small is detected before it fills up. */
   #checkSpace(reading: Reading): void {
-    const { room } = this.#context;
+    const { diskQuota } = this.#context;
     const [first] = reading.arrived;
     if (first?.kind === "head" && first.head.after === 0) reading.bytes = first.head.bytes ?? 0;
     const needed = SIZE_MARGIN * reading.bytes + MOST_BYTES;
-    if (first?.kind === "head" && room.lacking(needed) > 0) {
+    if (first?.kind === "head" && diskQuota.lacking(needed) > 0) {
       this.#waitForSpace(reading, needed);
       return;
     }
-    room.lackingForSnapshot = 0;
-    room.lookAgain();
+    diskQuota.lackingForSnapshot = 0;
+    diskQuota.pollSoon();
   }
 
   /** Gives the snapshot up, because `bytes` more of it do not fit into the file system. */
   #waitForSpace({ freeBefore }: Reading, bytes: number): void {
-    const { room, clock } = this.#context;
-    const lacking = room.lacking(bytes);
-    room.lackingForSnapshot = lacking;
+    const { diskQuota, clock } = this.#context;
+    const lacking = diskQuota.lacking(bytes);
+    diskQuota.lackingForSnapshot = lacking;
     this.#waitsFor = { free: freeBefore + lacking, until: clock.now() + RETRY_WITHOUT_SPACE_MS };
     this.#giveUp(lackingSpaceText(lacking));
   }
@@ -256,9 +260,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * All of it is written: returns what puts it in the place of this node's own data, in a transaction of its own. The node
-   * must have stopped by then, and must start again from its storage. null: the snapshot is not complete, or not needed any
-   * more.
+   * Once the whole snapshot is written, returns the function that installs it, in a transaction of its own. The node
+   * must stop before that call, and restart from its storage afterwards. null: the snapshot is incomplete, or no longer
+   * needed.
    */
   finish(): (() => void) | null {
     const end = this.#reading?.end ?? null;

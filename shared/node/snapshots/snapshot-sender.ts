@@ -8,7 +8,7 @@ import { readSnapshot } from "./snapshot.ts";
 
 /** A reader that has not asked for so long has gone. */
 const PATIENCE_MS = 30_000;
-/** The same where space is wanted, and where calls to the reader fail too. */
+/** The same timeout under disk pressure: for a reachable reader, and for an unreachable one. */
 const PRESSED_PATIENCE_MS = 5000;
 const UNREACHABLE_PATIENCE_MS = 500;
 /** So long a follower may take to start from its snapshot, and to ask for the entries after it. */
@@ -27,18 +27,18 @@ interface Served {
   askedAt: number;
 }
 
-/** Gives snapshots to followers that need entries which this node no longer has. Each follower reads one of its own. */
+/** Sends snapshots to followers that need compacted entries. Each follower reads its own snapshot. */
 export class SnapshotSender {
   readonly #context: NodeContext;
-  readonly #exchanges: PeerRpc;
+  readonly #rpc: PeerRpc;
   readonly #served = new Map<NodeId, Served>();
 
-  constructor(context: NodeContext, exchanges: PeerRpc) {
+  constructor(context: NodeContext, rpc: PeerRpc) {
     this.#context = context;
-    this.#exchanges = exchanges;
+    this.#rpc = rpc;
   }
 
-  /** While one is read, the log must not be shortened. */
+  /** The log must not be compacted while a snapshot is read. */
   get areRead(): boolean {
     for (const { index } of this.#served.values()) if (index === null) return true;
     return false;
@@ -55,13 +55,13 @@ export class SnapshotSender {
     const length = Math.min(request.maxBytes, MOST_BYTES);
     const served = this.#read(request, length);
     if (served === null) {
-      this.#exchanges.post({ ...answer, snapshot: 0, bytes: new Uint8Array(0), isLast: false }, false);
+      this.#rpc.post({ ...answer, snapshot: 0, bytes: new Uint8Array(0), isLast: false }, false);
       return;
     }
     served.askedAt = now;
     const bytes = served.made.subarray(0, length);
     const isLast = served.index !== null && bytes.length === served.made.length;
-    this.#exchanges.post({ ...answer, snapshot: served.number, bytes, isLast }, false);
+    this.#rpc.post({ ...answer, snapshot: served.number, bytes, isLast }, false);
   }
 
   /** Makes the bytes that are asked for. null: they cannot be given. */
@@ -106,7 +106,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Forgets readers sooner, because the log that they hold up takes space. One that comes back keeps the entries that it has. */
+  /** Drops idle readers early, because they block compaction. A reader that returns keeps the entries that it has. */
   endIdle(now: number, canReach: (follower: NodeId) => boolean): void {
     for (const [follower, { askedAt, index }] of this.#served) {
       const patienceMs = canReach(follower) ? PRESSED_PATIENCE_MS : UNREACHABLE_PATIENCE_MS;

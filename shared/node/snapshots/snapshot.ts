@@ -27,10 +27,10 @@ const ENTRIES = { table: "entries", columns: ENTRY_COLUMNS.split(", ") };
 const TOGETHER_BYTES = 256 << 10;
 
 /**
- * Reads a snapshot, frame by frame (frames.ts), while the node goes on. A snapshot is a copy of the node's tables as a start
- * would find them: the entries that are left, and the state as of the last one that it holds as applied. The log must not be
- * shortened meanwhile. `after`: the reader has the entries up to there from an earlier snapshot. Returns the last entry that
- * the snapshot holds as applied.
+ * Reads a snapshot frame by frame (frames.ts), while the node keeps running. A snapshot is a copy of the node's tables
+ * as a restart would find them: the remaining entries, and the state as of the stored applied index. The log must not
+ * be compacted meanwhile. `after`: the reader has the entries up to there from an earlier snapshot. Returns the
+ * snapshot's applied index.
  */
 export function* readSnapshot(
   { storage: { sql }, log, copy, withTail = false, atLeast = 0 }: SnapshotSource,

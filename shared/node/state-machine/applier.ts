@@ -13,14 +13,14 @@ import { StoredState } from "./stored-state.ts";
 import type { DescribedCopy } from "./table-copies.ts";
 import { describeCopy, TableCopies } from "./table-copies.ts";
 
-/** Entries applied in one turn, before other events are taken in: a restart may replay thousands. */
+/** The most entries that one turn applies before it handles other events. A restart may replay thousands. */
 const entriesPerTurn = 2000;
 const bytesPerTurn = 8 << 20;
 
 /**
- * So many entries may be applied and not written. After a crash a restart applies them again, and a flush holds the
- * event loop for them: mostly a fraction of a millisecond; two milliseconds for a thousand changes when the table of
- * keys is written too (256 KiB hold as many in batches of 100 puts).
+ * The most entries that are applied before a flush. A restart after a crash applies them again. A flush blocks the
+ * event loop, mostly for a fraction of a millisecond. It takes two milliseconds for a thousand changes if the key table
+ * is written too (256 KiB hold that many, in batches of 100 puts).
  */
 const DEFAULT_FLUSH_ENTRIES = 1024;
 const flushBytes = 256 << 10;
@@ -50,9 +50,9 @@ const NOTHING_STORED = { index: 0, term: 0, sessions: [] };
 /** The state follows from the log alone. */
 const NOTHING_TO_COPY: StateCopy = { tables: [], early: [], late: () => [], contains: () => 0, end() {} };
 
-/** Applies committed entries in order, each command once, and keeps what was applied ready for the next write. */
+/** Applies committed entries in order, each command once, and buffers the changes for the next flush. */
 export class Applier {
-  readonly sessions: CommandDedup;
+  readonly dedup: CommandDedup;
   readonly #storage: DurableStorage;
   readonly #stateMachine: StateMachine;
   readonly #log: LogStore;
@@ -74,8 +74,8 @@ export class Applier {
   /** When the first entry was applied that is not written yet; without meaning while all are. */
   #dirtySince = 0;
   readonly #fail: (error: unknown) => void;
-  /** The last entry whose effect was reported in an earlier run of this node. */
-  readonly told: LogIndex;
+  /** The last entry whose effect an earlier incarnation has reported. */
+  readonly reportedIndex: LogIndex;
 
   constructor(
     storage: DurableStorage,
@@ -93,7 +93,7 @@ export class Applier {
     this.#log = log;
     this.#tail = tail;
     this.#target = log.applied;
-    this.told = log.applied;
+    this.reportedIndex = log.applied;
     const { volatile = false, snapshot, restore, stateTables, copy } = stateMachine;
     if (stateTables !== undefined && (volatile || copy !== undefined)) throw twoKindsError();
     this.#tableCopies = stateTables === undefined ? null : new TableCopies(storage.sql, stateTables);
@@ -102,7 +102,7 @@ export class Applier {
     this.#storedState = isStored
       ? new StoredState(storage, stateMachine, cannotStore, limits.snapshotAfterBytes)
       : null;
-    // The entries that a volatile state machine has lost are applied again, with the sessions as they were before them.
+    // The entries that a volatile state machine has lost are applied again, with the dedup state from before them.
     const { index, term, sessions } = this.#storedState?.found ?? NOTHING_STORED;
     // In a cluster that was made from a backup there was nothing to apply before its first entry.
     this.#applied = volatile ? Math.max(index, log.firstIndex - 1) : log.applied;
@@ -110,7 +110,7 @@ export class Applier {
     this.#appliedTerm = term;
     const placed = log.configurations.findLast((one) => one.index <= this.#applied);
     this.#version = new CommonVersion(stateMachine, placed?.configuration);
-    this.sessions = CommandDedup.open(storage, volatile ? sessions : null);
+    this.dedup = CommandDedup.open(storage, volatile ? sessions : null);
   }
 
   /** Opens the state machine, step by step. All steps must be done before anything else is called. `isOffline`: see `openStateMachine`. */
@@ -175,8 +175,8 @@ export class Applier {
   }
 
   /**
-   * Makes what is stored the state of a new cluster as of its entry `index`: no command has been applied there. Inside the
-   * caller's transaction; this object must not be used for more.
+   * Turns the stored state into that of a new cluster as of its entry `index`, with no command recorded as applied.
+   * Runs inside the caller's transaction. This object must not be used afterwards.
    */
   beginAnew(index: LogIndex): void {
     CommandDedup.remove(this.#storage);
@@ -247,7 +247,7 @@ export class Applier {
     if (this.problem !== null) return;
     if (!this.isDirty) this.#dirtySince = now;
     if (this.#storedState?.isDue) {
-      this.#storedState.takePart(this.#applied, this.#appliedTerm, this.sessions);
+      this.#storedState.takePart(this.#applied, this.#appliedTerm, this.dedup);
       return;
     }
     let bytes = 0;
@@ -272,15 +272,15 @@ export class Applier {
     if (entry.kind !== "command") return;
     const { origin } = entry.data;
     // The same command may have come twice, through two leaders: the first one counts.
-    if (origin !== null && this.sessions.has(origin)) return;
+    if (origin !== null && this.dedup.has(origin)) return;
     const result = this.#version.apply(entry);
-    if (origin !== null) this.sessions.add(origin);
-    if (entry.index > this.told) each(entry, result);
+    if (origin !== null) this.dedup.add(origin);
+    if (entry.index > this.reportedIndex) each(entry, result);
   }
 
   /**
-   * Inside the node's transaction: state, sessions and applied index, all or none. Without `all` it waits until enough
-   * has changed.
+   * Writes state, dedup table and applied index atomically, inside the node's transaction. Without `all` it waits until
+   * enough has changed.
    */
   flush(all: boolean): void {
     this.#flushApplied(all || this.#storedState?.isTaken === true);
@@ -297,7 +297,7 @@ export class Applier {
     this.#unflushedBytes = 0;
     this.#tableCopies?.recordFlushed();
     this.#stateMachine.flush();
-    this.sessions.flush();
+    this.dedup.flush();
     this.#log.saveApplied(this.#applied);
   }
 }

@@ -25,12 +25,12 @@ const WRITE_SUM = "INSERT OR REPLACE INTO sessions_sum (id, checksum) VALUES (1,
 type DedupRow = { node: string; boot: number; applied: string };
 
 /**
- * Which commands have been applied, by origin: a command that was forwarded twice, or again to another leader, takes
- * effect once (thesis 6.3). Part of the replicated state: every node decides alike, and it is written in the same
- * transaction as the applied index.
+ * Records which commands have been applied, by origin, so that a retried or duplicated command takes effect once
+ * (thesis 6.3). It is part of the replicated state: every node decides alike, and it is written in the same transaction
+ * as the applied index.
  *
- * For each node the newest boot counts. Commands of older boots can only be late copies: the process that took them in
- * has ended, and it is no longer known whether they were applied. So they are dropped.
+ * Only each node's newest boot counts. Commands of older boots are dropped. They can only be late duplicates: the
+ * process that accepted them has ended, and it is no longer known whether they were applied.
  */
 export class CommandDedup {
   readonly #storage: DurableStorage;
@@ -42,16 +42,16 @@ export class CommandDedup {
   }
 
   /**
-   * As they are stored; or, with `earlier`, as they were when that was dumped. Throws `storage-damaged` when the stored
-   * ones are not what was written.
+   * Loads the stored state, or the dump `earlier` if it is given. Throws `storage-damaged` if the stored rows fail
+   * their checksum.
    */
   static open(storage: DurableStorage, earlier: SessionsDump | null = null): CommandDedup {
-    const sessions = new CommandDedup(storage);
+    const dedup = new CommandDedup(storage);
     const stored = readRows(storage).map(
       ({ node, boot, applied }) => [node, { boot, applied: JSON.parse(applied) as SequenceRange[] }] as const,
     );
-    for (const [node, session] of earlier ?? stored) sessions.#byNode.set(node, session);
-    return sessions;
+    for (const [node, session] of earlier ?? stored) dedup.#byNode.set(node, session);
+    return dedup;
   }
 
   /** Removes what is stored, in the caller's transaction. */
@@ -106,7 +106,7 @@ export class CommandDedup {
   }
 }
 
-/** Creates the tables when they are missing. Where a release without the sum has written last, it is made anew. */
+/** Creates missing tables. Recomputes the checksum if a release without it wrote last. */
 function readRows(storage: DurableStorage): DedupRow[] {
   const { sql } = storage;
   sql.exec(TABLES);

@@ -7,13 +7,13 @@ import type { Command } from "./command.ts";
 import type { StateMachine } from "./state-machine.ts";
 
 /**
- * The version of the state machine that all members run, as of the last applied entry. All nodes must make the same of each
- * entry, whichever program they run:
+ * The version of the state machine that all members run, as of the last applied entry. Each entry must have the same
+ * effect on all nodes, whichever program they run:
  *
- * - A command that came with a later version does not exist yet: a program that knows it refuses it all the same.
- * - A program that is older than this version applies nothing more, because the next command may be one it does not know.
- * - Nor does it apply a command that it does not know at all. The node that took the command in did know it, so this
- *   program is older, or has lost a command. (Members of the first level take in commands that they do not know.)
+ * - A command of a later version does not exist yet. Even a program that knows it refuses it.
+ * - A program that is older than this version applies nothing more, because it may not know the next command.
+ * - A program also stops at a command that it does not know at all. The node that accepted the command knew it, so this
+ *   program is older, or has lost a command. (Members of the first level accept commands that they do not know.)
  */
 export class CommonVersion {
   readonly #stateMachine: StateMachine;
@@ -70,7 +70,7 @@ export function isNewer(
   configuration: Configuration | null | undefined,
 ): boolean {
   const version = versionOf(configuration);
-  // Nearly always all members run the same program, and no command need be looked at.
+  // Nearly always all members run the same program, and the command need not be inspected.
   return version < (stateMachine.version ?? 1) && (stateMachine.since?.(schema, bytes) ?? 1) > version;
 }
 

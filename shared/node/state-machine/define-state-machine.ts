@@ -11,18 +11,18 @@ import { stateFromText, stateToText } from "./state-text.ts";
 
 /** Where a command stands in the log: all that a handler may know beside state and argument. */
 export interface Moment {
-  /** Milliseconds since the epoch at the leader that took the command in; never falls from one to the next. */
+  /** Milliseconds since the epoch, at the leader that appended the command. Never decreases along the log. */
   readonly time: number;
   /** The Raft index of its entry: no other command has it. */
   readonly index: LogIndex;
 }
 
 /**
- * Carries out one command: changes `state` and returns the result. It must be determined by its three arguments: no
- * clock, no chance, nothing from outside, no waiting. Argument and result are JSON.
+ * Executes one command: changes `state` and returns the result. It must be deterministic in its three arguments: no
+ * clock, no randomness, no I/O, no waiting. Argument and result are JSON.
  *
- * A RaftLiteError refuses the command; throw it before anything is changed. Any other error is a fault of the handler:
- * the command is answered with `command-failed` 500, and what it had changed by then stays changed, on all nodes alike.
+ * A RaftLiteError refuses the command; throw it before anything is changed. Any other error is a bug in the handler.
+ * The command is then answered with `command-failed` 500, and its changes so far remain, on all nodes alike.
  */
 export type CommandHandler<State> = (state: State, argument: never, at: Moment) => unknown;
 
@@ -82,7 +82,7 @@ export interface DefinedStateMachine<State, Handlers> {
 /** A state machine whose state is in memory. It is stored now and then; a start applies the entries after that again. */
 export interface MemoryStateMachine<State> extends StateMachine {
   readonly volatile: true;
-  /** As of the last applied entry. To be looked at, never to be changed. */
+  /** The state as of the last applied entry. Read-only. */
   readonly state: State;
 }
 

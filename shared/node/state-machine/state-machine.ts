@@ -23,7 +23,7 @@ export interface StateCopy {
 /** The names of tables, or a function that says of each name whether it is among them. */
 export type StateTables = readonly string[] | ((name: string) => boolean);
 
-/** Times after which something in the state ends. The leader keeps them (clients/leader-timers.ts). */
+/** Timers that expire parts of the state. The leader runs them (requests/leader-timers.ts). */
 export interface Timers {
   /** The length of each timer in milliseconds, by its name. Follows from the applied entries alone. */
   readonly running: ReadonlyMap<string, number>;
@@ -58,8 +58,8 @@ export interface StateMachine {
    */
   readonly volatile?: boolean;
   /**
-   * The tables that hold its state. The node then shortens the log, and puts these tables with their indexes, triggers and views
-   * into snapshots and backups. Only `open` and `flush` may write to them. Not with `volatile` or `copy`.
+   * The tables that hold its state. The node then compacts the log, and puts these tables with their indexes, triggers
+   * and views into snapshots and backups. Only `open` and `flush` may write to them. Not with `volatile` or `copy`.
    */
   readonly stateTables?: StateTables;
   /**
@@ -68,14 +68,15 @@ export interface StateMachine {
    */
   readonly version?: number;
   /**
-   * The version that brought this command; null: this program does not know it. `apply` does not see a command before all
-   * members run its version. A node that meets an unknown one in its log stops serving, because its program must be older than
-   * that of the node that took the command in. Left out: all commands are known, and came with version 1.
+   * The version that introduced this command; null: this program does not know it. `apply` does not see a command
+   * before all members run its version. A node that finds an unknown command in its log stops serving, because its
+   * program must be older than that of the node that accepted it. Left out: all commands are known, and belong to
+   * version 1.
    */
   since?(schema: number, bytes: Uint8Array): number | null;
   /** The cluster's level (raft/level.ts) that a command needs. It is not put into the log before. Left out: the first. */
   levelOf?(schema: number, bytes: Uint8Array): number;
-  /** Tells the cluster's level for the entries that follow: before `open`, and at each configuration in the log. */
+  /** Reports the cluster's level for the entries that follow: before `open`, and at each configuration in the log. */
   followLevel?(level: number): void;
   /** Read after `open`. Commands that start timers need level 3. Left out: nothing in its state ends with time. */
   readonly leaderTimers?: Timers | undefined;
@@ -119,8 +120,8 @@ export interface StateMachine {
    */
   snapshot?(): Iterable<Uint8Array>;
   /**
-   * Takes over a state that `snapshot` gave, cut into other parts. Called after `open`, before anything is
-   * applied. It may come from an earlier version of the program. When it throws, the node does not start.
+   * Loads a state from `snapshot`; the parts may be split differently. Called after `open`, before anything is applied.
+   * The state may come from an earlier version of the program. If it throws, the node does not start.
    */
   restore?(parts: Iterable<Uint8Array>): void;
   /**
@@ -129,17 +130,18 @@ export interface StateMachine {
    */
   readonly isFlushDue?: boolean;
   /**
-   * Finds the entries whose bodies the state machine still reads, step by step, while later ones are applied. Returns
-   * whether an entry may be one of them. The first step follows a flush at once; the log may then remove all other
-   * commands up to `upTo`, which is not beyond that flush. Left out: all are removed with `stateTables`, and none without.
+   * Finds the entries whose bodies the state machine still reads, step by step, while later ones are applied. Returns a
+   * predicate: whether an entry may be needed. The first step directly follows a flush. The log may then remove all
+   * other commands up to `upTo`, which is not beyond that flush. Left out: all are removed with `stateTables`, and none
+   * without.
    */
   neededEntries?(upTo?: number): Generator<void, NeededEntries>;
-  /** Read after `open`. Left out: the log is shortened when it has grown, or when the disk fills up. */
+  /** Read after `open`. Left out: the log is compacted when it has grown, or when the disk fills up. */
   readonly reclaimer?: Reclaimer | undefined;
   /**
-   * Removes a part of what it keeps about the entries up to `upTo` alone, and does not need for its present state. Called in the
-   * transaction of a write after the log was shortened up to there, until it returns true: there is no more. A part should take
-   * some milliseconds at most. Left out: it keeps nothing of that kind.
+   * Removes some of its records that concern only entries up to `upTo` and that the current state does not need. After
+   * the log was compacted up to there, it is called in each write's transaction until it returns true: nothing is left.
+   * A call should take a few milliseconds at most. Left out: it keeps no such records.
    */
   forgetSome?(upTo: number): boolean;
   /**
@@ -148,9 +150,9 @@ export interface StateMachine {
    */
   copy?(): StateCopy;
   /**
-   * Takes a command in from outside as text: gives the bytes to append, with schema 1. Throws a RaftLiteError with
-   * status 400 for a text that `apply` would refuse. Left out: POST /command is not served, and texts from the program
-   * itself are taken as they are.
+   * Validates a text command, and returns the bytes to append, with schema 1. Throws a RaftLiteError with status 400
+   * for a text that `apply` would refuse. Left out: POST /command is not served, and texts from the program itself are
+   * accepted unchecked.
    */
   acceptText?(text: string): Uint8Array;
   /**

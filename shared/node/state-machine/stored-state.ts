@@ -29,8 +29,8 @@ const WRITE_DESCRIPTION = "INSERT OR REPLACE INTO raft_state (id, description, c
 const CHUNK_BYTES = 512 << 10;
 
 /**
- * The state is stored when the entries since the last time weigh as much as the state itself, and at least this much. So
- * storing it costs no more than a constant share of what the entries cost, and a start applies few of them again.
+ * The state is stored when the entries since the last time are as large as the state, and at least this large. So
+ * storing costs at most a constant share of what the entries cost, and a restart replays few of them.
  */
 const DEFAULT_AFTER_BYTES = 256 << 10;
 /** What an entry weighs beside its bytes: a short one takes nearly as long to apply as a longer one. */
@@ -167,7 +167,7 @@ export class StoredState {
   }
 
   /** Takes a part of the state, which contains the log up to `index`. */
-  takePart(index: LogIndex, term: Term, sessions: CommandDedup): void {
+  takePart(index: LogIndex, term: Term, dedup: CommandDedup): void {
     try {
       this.#parts ??= (this.#stateMachine.snapshot?.() ?? [])[Symbol.iterator]();
       const next = this.#parts.next();
@@ -176,7 +176,7 @@ export class StoredState {
         return;
       }
       const bytes = joinBytes(this.#takenParts);
-      const description: Description = { index, term, bytes: bytes.length, sessions: sessions.dump() };
+      const description: Description = { index, term, bytes: bytes.length, sessions: dedup.dump() };
       this.#taken = { index, bytes, description: JSON.stringify(description) };
       this.#bytes = bytes.length;
       this.#weight = 0;

@@ -27,9 +27,9 @@ export interface DescribedCopy extends StateCopy {
 }
 
 /**
- * Copies of the tables that a state machine names. Only `flush` writes to them, so they stand still while the node leaves that
- * call out. Commands are applied and answered meanwhile: they are in the log, and wait in the state machine's memory. A copy that
- * is read more slowly than commands come is ended, which bounds that memory.
+ * Copies of the tables that a state machine names. Only `flush` writes to them, so they are stable while the node skips
+ * that call. Commands are still applied and answered: they are in the log, and their changes wait in memory. A copy
+ * that is read more slowly than commands arrive is aborted, which bounds that memory.
  */
 export class TableCopies {
   readonly #sql: SqlStorage;

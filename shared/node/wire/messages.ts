@@ -3,8 +3,8 @@ import type { Payload } from "../../storage/entry.ts";
 import type { KnownStore } from "../../storage/peer-records.ts";
 
 /**
- * What nodes say to each other: an exchange carries a batch of one-way messages to a peer, its reply brings that
- * peer's batch back.
+ * The messages between nodes. An exchange is a batched RPC: the request carries one-way messages to a peer, and the
+ * reply carries that peer's messages back.
  */
 
 type Addressed = Pick<Message, "from" | "to">;
@@ -18,11 +18,11 @@ export interface ForwardedCommand extends Pick<Payload, "schema" | "bytes"> {
 export interface Forward extends Addressed {
   readonly type: "Forward";
   readonly boot: number;
-  /** Rises with every Forward of a boot: a receiver ignores a call that it has taken in, and older ones. */
+  /** Rises with every Forward of a boot. A receiver ignores a call that it has already handled, and older ones. */
   readonly call: number;
   /**
-   * The receiver's start that the call is for: no other takes it in (open-calls.ts). Absent where the caller does not
-   * know it, and from a release that has none.
+   * The receiver's incarnation that the call is for; any other ignores it (open-calls.ts). Absent if the caller does
+   * not know it, and from a release that has none.
    */
   readonly toRun?: string;
   readonly commands: readonly ForwardedCommand[];
@@ -38,7 +38,7 @@ export interface ForwardResponse extends Addressed {
   readonly type: "ForwardResponse";
   readonly boot: number;
   readonly call: number;
-  /** The start that took the call in: `toRun` of the call. */
+  /** The incarnation that handled the call: `toRun` of the call. */
   readonly run?: string;
   readonly results: readonly ForwardResult[];
 }
@@ -97,7 +97,7 @@ export interface MembersResponse extends Addressed {
   readonly problem: string | null;
 }
 
-/** Asks the leader to start timers anew (clients/leader-timers.ts). */
+/** Asks the leader to restart timers (requests/leader-timers.ts). */
 export interface RenewRequest extends Addressed {
   readonly type: "RenewRequest";
   readonly call: number;
@@ -128,7 +128,7 @@ export type NodeMessage =
   | RenewResponse
   | LevelRequest;
 
-/** What a node says of data directories, its own and those of its peers (peer-history.ts). */
+/** What a node reports about its own data directory and those of its peers (rollback-detector.ts). */
 export interface Histories {
   /** The sender's log is committed, and durable there, up to this entry. */
   readonly held?: { readonly index: LogIndex; readonly term: Term };
@@ -138,17 +138,17 @@ export interface Histories {
   readonly problem?: string;
 }
 
-/** How a node wants to be taken into a cluster. */
+/** The options of a request to join a cluster. */
 export interface JoinWish {
-  /** The voter whose place it is to take. Its own id: the member that had this id before. */
+  /** The voter to replace. The node's own id: the earlier member with this id. */
   readonly replaces?: NodeId;
-  /** It is to stay without a vote. */
+  /** The node stays a learner. */
   readonly stays?: true;
 }
 
-/** Who speaks. Goes with every exchange, in both directions. */
+/** The sender's identity. Sent with every exchange, in both directions. */
 export interface Introduction extends Histories {
-  /** The level that the sender's log is at: a release that does not know it must not take it in. */
+  /** The level of the sender's log. A release that does not know that level must refuse the exchange. */
   readonly version: number;
   /** The highest level that the sender knows; absent: the first. */
   readonly level?: number;
@@ -160,11 +160,11 @@ export interface Introduction extends Histories {
   readonly storeId: string;
   /** How many nodes the sender's peer list makes, itself included; absent once it knows its cluster. */
   readonly size?: number;
-  /** Random id of the sender's present start; absent from a release that has none. */
+  /** The random id of the sender's incarnation; absent from a release that has none. */
   readonly run?: string;
   /**
-   * Where the sender is reached, for peers that do not reach it where they were told: a base URL, or `:PORT` on the
-   * machine that the call comes from.
+   * The address that peers try when the configured one fails: a base URL, or `:PORT` on the machine that the call comes
+   * from.
    */
   readonly address?: string;
   /** With `joins`: further addresses of that kind, to be tried in this order if the sender does not answer at `address`. */
@@ -174,17 +174,17 @@ export interface Introduction extends Histories {
    * Absent: 0.
    */
   readonly generation?: number;
-  /** The sender's disk has no room for new values. The leader counts such members (peers.ts). */
+  /** The sender has no disk space for new values. The leader counts such members (peers.ts). */
   readonly diskFull?: true;
-  /** The sender asks to be taken into the receiver's cluster. */
+  /** The sender asks to join the receiver's cluster. */
   readonly joins?: JoinWish;
   /** To such a caller, from a member that does not lead: where the leader is, or a voter that may become it. */
   readonly leaderAt?: string;
-  /** To a caller that looks for a cluster: this one is complete without it. */
+  /** To a caller that seeks a cluster: this one has no slot for it. */
   readonly noPlace?: true;
 }
 
-/** What a leader tells a follower for people to read (commit-watch.ts). */
+/** Diagnostics that a leader sends to a follower (commit-watch.ts). */
 export interface LeaderNotes {
   /** Why writes cannot commit. */
   readonly writeProblem?: string;
@@ -208,19 +208,19 @@ export interface ExchangeRequest extends Introduction, LeaderNotes {
   readonly to: string;
   /** The data directory that the sender expects there, where it knows. */
   readonly toStoreId?: string;
-  /** A start that has called in the receiver's name: is it one of the receiver's own directory? */
+  /** An incarnation that has called in the receiver's name. The receiver answers whether it is one of its own. */
   readonly asksFor?: string;
   readonly part?: CallPart;
   readonly messages: readonly NodeMessage[];
 }
 
 export interface ExchangeResponse extends Introduction {
-  /** The start in `asksFor` was not made from this directory, so it runs from a copy. */
+  /** The incarnation in `asksFor` did not start from this directory, so it runs from a copy. */
   readonly denied?: true;
   readonly messages: readonly NodeMessage[];
 }
 
-/** Who speaks, and to whom: an exchange without its messages. */
+/** Sender and receiver: an exchange without its messages. */
 export type ExchangeHead = RequestHead | ResponseHead;
 
 export type RequestHead = Omit<ExchangeRequest, "messages">;

@@ -34,7 +34,7 @@ const utf8 = new TextEncoder();
 
 // ---- out ----
 
-/** Who speaks, as bytes: the same object goes with exchange after exchange. */
+/** The encoded heads. The same head is sent with many exchanges. */
 const packedHeads = new WeakMap<ExchangeHead, Uint8Array>();
 
 /** The packed form of `head` is kept: a changed head must be another object. */
@@ -94,7 +94,7 @@ export class KnownHeads {
     return undefined;
   }
 
-  /** A long head is not kept: a stranger may have made it long. */
+  /** A long head is not cached: an unknown caller may have chosen its length. */
   add(bytes: Uint8Array, head: Introduction): void {
     if (bytes.length > longestKnownHead) return;
     if (this.#heads.unshift({ bytes: bytes.slice(), head }) > mostKnownHeads) this.#heads.pop();

@@ -91,7 +91,7 @@ function decodeIntroduction(fields: MessageFields): Introduction {
     ...(fields.has("otherAddresses") && { otherAddresses: fields.list("otherAddresses").map(decodeAddress) }),
     ...(fields.has("generation") && { generation: fields.count("generation") }),
     ...(fields.booleanOr("diskFull", false) && { diskFull: true }),
-    ...(fields.has("joins") && { joins: decodeWish(fields.object("joins")) }),
+    ...(fields.has("joins") && { joins: decodeJoinOptions(fields.object("joins")) }),
     ...(fields.has("leaderAt") && { leaderAt: fields.name("leaderAt") }),
     ...(fields.booleanOr("noPlace", false) && { noPlace: true }),
     ...(fields.has("held") && { held: decodePosition(fields.object("held")) }),
@@ -104,7 +104,7 @@ function decodeAddress(address: unknown): string {
   return MessageFields.of({ address }, "otherAddresses").name("address");
 }
 
-function decodeWish(fields: MessageFields): JoinWish {
+function decodeJoinOptions(fields: MessageFields): JoinWish {
   return {
     ...(fields.has("replaces") && { replaces: fields.name("replaces") }),
     ...(fields.booleanOr("stays", false) && { stays: true }),

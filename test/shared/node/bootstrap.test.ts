@@ -137,7 +137,7 @@ test("a node that holds a client's command stays a member when its peer list cha
 });
 
 test.each(["leader", "follower"])(
-  "three of five found a cluster and lose their %s: the other two are taken in",
+  "three of five found a cluster and lose their %s: the other two are added",
   async (role) => {
     const world = new World(["A", "B", "C", "D", "E"]);
     const [A, B, C, D, E] = world.machines as [Machine, Machine, Machine, Machine, Machine];

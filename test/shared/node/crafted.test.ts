@@ -92,7 +92,7 @@ describe.each<[string, () => Fields]>([
     await world.run(1);
     const sender = fields.candidateId ?? fields.leaderId;
     if (sender === "Z") {
-      // There the sender is whom the message names: a stranger, whom a voter may hear.
+      // There the sender is whom the message names: an unknown node, which a voter may answer.
       expect(reply.value.status).toBe(200);
       return;
     }

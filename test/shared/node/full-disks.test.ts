@@ -66,7 +66,7 @@ test.for([
   expect(world.leader.eventsOf("disk").map(({ isFull }) => isFull)).toEqual([true, false]);
 });
 
-test("a leader with a full disk hands over where a majority has room, and only there", async () => {
+test("a leader with a full disk hands over where a majority has disk space, and only there", async () => {
   const world = await cluster();
   const { leader } = world;
   leader.disk = overQuota;
@@ -145,7 +145,7 @@ test("what was deleted is removed from a full disk at once, and not after thousa
   expect(world.machines.map(values)).toEqual([0, 0, 0]);
 });
 
-test("a group of commands does not go beyond the room that was there before it", async () => {
+test("a group of commands does not go beyond the disk space that was there before it", async () => {
   const world = await cluster();
   world.leader.disk = { ...roomy, used: 9 * GB - 1_000_000 };
   await noticed(world);
@@ -155,7 +155,7 @@ test("a group of commands does not go beyond the room that was there before it",
   expect(commands.filter((one) => !one.isRefused)).toHaveLength(9);
 });
 
-test("where a value does not fit, smaller ones are refused too, until there is room for more than that", async () => {
+test("where a value does not fit, smaller ones are refused too, until there is space for more than that", async () => {
   const world = await cluster();
   setDisks(world, { ...roomy, used: 9 * GB - 50_000 });
   await noticed(world);
@@ -224,7 +224,7 @@ test("/health, /status and /metrics show a full disk", async () => {
   expect(metrics).toMatchObject({ disk_used_bytes: 9.1 * GB, disk_quota_bytes: 10 * GB });
 });
 
-test("/metrics of a quiet node shows the room that is left now", async () => {
+test("/metrics of a quiet node shows the disk space that is left now", async () => {
   const world = await cluster({ limits: { quiesceAfterMs: 2000 } });
   await world.run(10_000);
   const { leader } = world;

@@ -9,7 +9,7 @@ import { cluster } from "./support/world.ts";
 
 let storage: CrashingStorage;
 let log: LogStore;
-let writer: GroupCommit;
+let groupCommit: GroupCommit;
 let written: number[];
 let failures: unknown[];
 const flushApplied = vi.fn();
@@ -27,7 +27,7 @@ beforeEach(async () => {
   const opened = storage.sync();
   await completeSync();
   await opened;
-  writer = new GroupCommit(storage, log, {
+  groupCommit = new GroupCommit(storage, log, {
     flushApplied,
     written: (number) => written.push(number),
     failed: (error) => failures.push(error),
@@ -47,62 +47,62 @@ const write = (number: number, ...indexes: readonly number[]): QueuedWrite => ({
 describe("group commit", () => {
   test("everything that came while a write was under way is one transaction and one sync", async () => {
     const transactions = vi.spyOn(storage, "transactionSync");
-    writer.add(write(1, 1));
-    writer.start(10);
+    groupCommit.add(write(1, 1));
+    groupCommit.start(10);
     for (let i = 2; i <= 100; i++) {
-      writer.add(write(i, i));
-      writer.start(10 + i);
+      groupCommit.add(write(i, i));
+      groupCommit.start(10 + i);
     }
     expect(transactions).toHaveBeenCalledTimes(1);
     expect(log.lastIndex).toBe(1);
     await completeSync();
     expect(written).toEqual([1]);
-    writer.start(200);
+    groupCommit.start(200);
     expect(transactions).toHaveBeenCalledTimes(2);
     expect(syncs).toHaveLength(1);
     expect(log.lastIndex).toBe(100);
     await completeSync();
     expect(written).toEqual([1, 100]);
-    expect(writer.groups).toBe(2);
+    expect(groupCommit.groups).toBe(2);
     expect(storage.unsynced).toBe(0);
   });
 
   test("a term goes with its entries, in the order in which they were handed over", () => {
-    writer.add({ number: 1, hardState: { term: 2, votedFor: "N" }, entries: [] });
-    writer.add({ number: 2, entries: [commandEntry(1, { term: 2 }), commandEntry(2, { term: 2 })] });
-    writer.add({
+    groupCommit.add({ number: 1, hardState: { term: 2, votedFor: "N" }, entries: [] });
+    groupCommit.add({ number: 2, entries: [commandEntry(1, { term: 2 }), commandEntry(2, { term: 2 })] });
+    groupCommit.add({
       number: 3,
       hardState: { term: 3, votedFor: null },
       entries: [commandEntry(2, { term: 3, ordinal: 1 })],
     });
-    writer.start(0);
+    groupCommit.start(0);
     expect(log.hardState).toEqual({ term: 3, votedFor: null });
     expect([1, 2].map((index) => log.termAt(index))).toEqual([2, 3]);
   });
 
   test("what was applied rides along, after the entries", () => {
     flushApplied.mockImplementation(() => expect(log.lastIndex).toBe(1));
-    writer.add(write(1, 1));
-    writer.start(0);
+    groupCommit.add(write(1, 1));
+    groupCommit.start(0);
     expect(flushApplied).toHaveBeenCalledTimes(1);
   });
 
   test("a write is timed from its start until it is durable", async () => {
-    expect(writer.startedAt).toBe(null);
-    writer.add(write(1, 1));
-    writer.start(7);
-    writer.start(9);
-    expect(writer.startedAt).toBe(7);
+    expect(groupCommit.startedAt).toBe(null);
+    groupCommit.add(write(1, 1));
+    groupCommit.start(7);
+    groupCommit.start(9);
+    expect(groupCommit.startedAt).toBe(7);
     await completeSync();
-    expect(writer.startedAt).toBe(null);
+    expect(groupCommit.startedAt).toBe(null);
   });
 });
 
 test("with nothing to write there is no write, unless one is forced", async () => {
-  writer.start(0);
+  groupCommit.start(0);
   expect(syncs).toEqual([]);
   flushApplied.mockImplementation(() => storage.sql.exec("CREATE TABLE applied (x)"));
-  writer.start(0, true);
+  groupCommit.start(0, true);
   await completeSync();
   expect(flushApplied).toHaveBeenCalledTimes(1);
   expect(written).toEqual([0]);
@@ -111,11 +111,11 @@ test("with nothing to write there is no write, unless one is forced", async () =
 describe("a failure", () => {
   test("of a transaction is final", async () => {
     storage.failNextWrite();
-    writer.add(write(1, 1));
-    writer.start(0);
+    groupCommit.add(write(1, 1));
+    groupCommit.start(0);
     expect(failures).toMatchObject([{ code: "storage-failed" }]);
-    writer.add(write(2, 2));
-    writer.start(1);
+    groupCommit.add(write(2, 2));
+    groupCommit.start(1);
     await settled();
     expect(failures).toHaveLength(1);
     expect(written).toEqual([]);
@@ -123,12 +123,12 @@ describe("a failure", () => {
 
   test("of a sync is final", async () => {
     storage.failNextSync();
-    writer.add(write(1, 1));
-    writer.start(0);
+    groupCommit.add(write(1, 1));
+    groupCommit.start(0);
     await completeSync();
     expect(failures).toMatchObject([{ code: "storage-failed" }]);
-    writer.add(write(2, 2));
-    writer.start(1);
+    groupCommit.add(write(2, 2));
+    groupCommit.start(1);
     expect(written).toEqual([]);
     expect(failures).toHaveLength(1);
   });
@@ -137,8 +137,8 @@ describe("a failure", () => {
     flushApplied.mockImplementation(() => {
       throw new Error("no");
     });
-    writer.add(write(1, 1));
-    writer.start(0);
+    groupCommit.add(write(1, 1));
+    groupCommit.start(0);
     expect(failures).toEqual([new Error("no")]);
     expect(storage.sql.exec("SELECT count(*) AS entries FROM entries").one()).toEqual({ entries: 0 });
   });

@@ -65,7 +65,7 @@ test("a learner whose promotion was lost does not block the election that needs 
   first.execute("SET x=1");
   await world.run(10);
   first.crash();
-  // The next leader reaches only the learner, and is then lost for good.
+  // The next leader reaches only the learner, and is then lost permanently.
   world.fate = ({ body }, to) => (to !== D && body.includes('"entries":[{') ? "lost" : "arrives");
   await world.until(() => others.some(({ leads }) => leads));
   await world.run(300);

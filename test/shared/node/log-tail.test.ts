@@ -149,7 +149,7 @@ describe("old entries", () => {
       span(1001, 1003).map((index) => ({ ...commandEntry(index), size: 100_000 })),
     );
     tail.evict(1000, 1000);
-    expect(inMemory(), "large ones leave no room for others").toEqual([]);
+    expect(inMemory(), "large ones leave no space for others").toEqual([]);
     expect(tail.read(1, 1000, everything).map(textOf)).toEqual(entries.map(textOf));
   });
 

@@ -213,7 +213,7 @@ test("a node joins that knows the leader by another address than the members do"
   expect(D.eventsOf("refused")).toEqual([]);
 });
 
-test("a node asks again when the entry that took it in is lost with its leader", async () => {
+test("a node asks again when the entry that added it is lost with its leader", async () => {
   const world = await cluster();
   const { leader, followers } = world;
   for (const follower of followers) world.part(leader, follower);

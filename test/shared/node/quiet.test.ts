@@ -62,7 +62,7 @@ describe("clients that take no forwarding find a leader", () => {
       }
       await world.run(200);
     }
-    throw new Error("nobody leads");
+    throw new Error("no node leads");
   }
 
   test("where the quiet leader died", async () => {
@@ -108,16 +108,16 @@ test("calls from a node that has no slot do not wake the cluster", async () => {
   const [gone] = world.followers as [Machine];
   gone.crash();
   await world.run(120_000);
-  const stranger = world.add(
+  const outsider = world.add(
     "D",
     up(world).map(({ id }) => id),
     gone.address,
   );
-  await stranger.start();
+  await outsider.start();
   await world.run(5000);
   expect(
     up(world)
-      .filter((machine) => machine !== stranger)
+      .filter((machine) => machine !== outsider)
       .every(isQuiet),
   ).toBe(true);
 });

@@ -11,10 +11,10 @@ import { cluster, isCaughtUp } from "./support/world.ts";
 
 const FIVE = ["A", "B", "C", "D", "E"];
 
-async function wipeAndReturn(world: World, machine: Machine, wish: JoinWish = {}): Promise<void> {
+async function wipeAndReturn(world: World, machine: Machine, joinOptions: JoinWish = {}): Promise<void> {
   machine.crash({ wipe: true });
   machine.events = [];
-  machine.joins = { replaces: machine.id, ...wish };
+  machine.joins = { replaces: machine.id, ...joinOptions };
   machine.peers = [world.machines.find((one) => one !== machine && one.leads)?.id ?? machine.peers[0]!];
   await machine.start();
 }

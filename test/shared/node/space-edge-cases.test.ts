@@ -168,7 +168,7 @@ test.each([false, true])(
     let deletion: Promise<boolean> | undefined;
     vi.spyOn(reclaimer, "release").mockImplementationOnce(function* () {
       yield* release();
-      // The disk has room again, so only the count of freed bytes can start the next compaction.
+      // The disk has space again, so only the count of freed bytes can start the next compaction.
       Object.assign(world.leader.disk!, { quota: 100 * QUOTA });
       const bytes = encodeOperations({
         atomic: false,

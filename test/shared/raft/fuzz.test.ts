@@ -29,12 +29,12 @@ test.each([
 
 type Pick = <T>(items: readonly T[]) => T;
 
-interface Chance {
+interface RandomSource {
   readonly below: (limit: number) => number;
   readonly pick: Pick;
 }
 
-function chanceOf(seed: number): Chance {
+function randomSourceOf(seed: number): RandomSource {
   let state = seedRandom(seed * 2654435761);
   const below = (limit: number) => {
     const drawn = draw(state);
@@ -44,10 +44,10 @@ function chanceOf(seed: number): Chance {
   return { below, pick: (items) => items[below(items.length)] as (typeof items)[number] };
 }
 
-/** `newcomers`: nodes that the cluster may take in. Then members may also be removed, which go on with their old logs. */
+/** `newcomers`: nodes that the cluster may add. Then members may also be removed, which go on with their old logs. */
 function play(seed: number, newcomers: readonly NodeId[]): void {
-  const chance = chanceOf(seed);
-  const { below, pick } = chance;
+  const source = randomSourceOf(seed);
+  const { below, pick } = source;
   const founders = ["A", "B", "C", "D", "E"].slice(0, pick([1, 2, 3, 3, 3, 3, 4, 5, 5]));
   const ids = [...founders, ...newcomers];
   const staysSame = newcomers.length === 0;
@@ -73,8 +73,8 @@ function play(seed: number, newcomers: readonly NodeId[]): void {
   }
   for (const id of ids) begin(id);
 
-  const all = happenings(cluster, ids, begin, chance);
-  if (!staysSame) all.push(...memberChanges(cluster, ids, chance));
+  const all = happenings(cluster, ids, begin, source);
+  if (!staysSame) all.push(...memberChanges(cluster, ids, source));
   const lots = all.map(([often, happen]) => ({
     often: often * pick([0.2, 1, 1, 3]),
     happen,
@@ -90,7 +90,7 @@ function play(seed: number, newcomers: readonly NodeId[]): void {
     }
     cluster.log = [];
   }
-  // Who belongs together then would have to be judged by the log alone.
+  // Membership would then have to be derived from the log alone.
   if (!staysSame) return;
   for (const id of ids) {
     if (cluster.machine(id).core === null) begin(id);
@@ -106,7 +106,7 @@ function happenings(
   cluster: Cluster,
   ids: readonly NodeId[],
   begin: (id: NodeId) => void,
-  { below, pick }: Chance,
+  { below, pick }: RandomSource,
 ): [often: number, happen: () => void][] {
   let payload = 0;
   const up = (id: NodeId) => cluster.machine(id).core !== null;
@@ -227,7 +227,7 @@ function happenings(
 function memberChanges(
   cluster: Cluster,
   ids: readonly NodeId[],
-  { below, pick }: Chance,
+  { below, pick }: RandomSource,
 ): [often: number, happen: () => void][] {
   const leader = () => {
     const leaders = ids.filter((id) => cluster.machine(id).core?.view().role === "Leader");

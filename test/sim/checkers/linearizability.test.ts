@@ -202,7 +202,7 @@ describe("could not have happened", () => {
   });
 });
 
-test("a history full of writes without an answer is judged in no time", () => {
+test("a history full of writes without an answer is checked quickly", () => {
   const lines: Line[] = [];
   let at = 0;
   for (let round = 0; round < 60; round++) {
@@ -234,7 +234,7 @@ test("agrees with a search through all orders", () => {
   expect(possible).toBeLessThan((histories * 4) / 5);
 });
 
-/** Up to six calls that overlap as chance will have it, few values, any answers. */
+/** Up to six calls that overlap at random, few values, any answers. */
 function drawHistory(random: Random): RegisterCall[] {
   const count = random.int(2, 6);
   const moments = random.shuffle(Array.from({ length: 2 * count }, (_, moment) => moment));

@@ -159,9 +159,9 @@ describe("CrashingStorage", () => {
       let storage = start();
       let next = 1;
       for (let step = 0; step < 200; step++) {
-        const chance = random();
-        if (chance < 0.7) write(storage, next++);
-        else if (chance < 0.9) await storage.sync();
+        const roll = random();
+        if (roll < 0.7) write(storage, next++);
+        else if (roll < 0.9) await storage.sync();
         else {
           storage = storage.crash(random);
           next = Math.max(0, ...(tableExists(storage) ? numbers(storage) : [])) + 1;

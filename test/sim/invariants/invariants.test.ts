@@ -68,7 +68,7 @@ describe("elections", () => {
     expect(found).toBe("vote-is-durable");
   });
 
-  test("a vote that is told late, in a later term, is well", () => {
+  test("a vote that is sent late, in a later term, is no violation", () => {
     const found = watch((monitor) => {
       started(monitor, { A: content({ storeId: "A", term: 3 }) });
       monitor.leaves("A", "B", vote(2));
@@ -246,7 +246,7 @@ describe("identity and the node", () => {
     expect(found).toBe("boot-is-fresh");
   });
 
-  test("nobody-is-refused: a node takes another for a stranger", () => {
+  test("nobody-is-refused: a node refuses a legitimate peer", () => {
     const found = watch((monitor) => {
       started(monitor, {});
       const refusal = { code: "wrong-store", message: "wiped", peer: "B", address: null };

@@ -30,7 +30,7 @@ const LOCKS = { memberChanges: false, locks: true, space: false };
 const QUIET = { ...PLAIN, faultRate: 0.3 };
 
 /**
- * Mutants, each with the only invariant that judges it. That invariant names the harm to the cluster, not the mutation: a node
+ * Mutants, each with the only invariant that checks it. That invariant names the harm to the cluster, not the mutation: a node
  * that fails an assertion is restarted, and the run goes on.
  */
 type Mutants = readonly (readonly [mutant: string, invariant: InvariantName])[];
@@ -88,7 +88,7 @@ const MUTANTS_OF_SPACE: Mutants = [
   ["node-snapshot-against-quota", "liveness"],
 ];
 
-/** Mutants that are judged by nothing but what the nodes recorded, each by one rule. */
+/** Mutants that are checked only on what the nodes recorded, each by one rule. */
 const RECORDED_MUTANTS = [
   ["core-second-vote-unguarded", "one-vote-per-term"],
   ["core-vote-before-durability", "vote-is-durable"],

@@ -20,13 +20,13 @@ import { NumberSet } from "./number-set.ts";
 import type { Facts, History } from "./promises.ts";
 import { broken, factsOf, firstHistory, historyAfter } from "./promises.ts";
 
-/** What is tried out, and how far. Everything within these bounds is visited, in every order. */
+/** The bounds of the search. Every state within them is visited, in every order of events. */
 export interface Bounds {
-  /** How A, B and C stand at the beginning, and D where members change. */
+  /** The initial state of A, B and C, and of D if members change. */
   readonly openings: readonly [Opening, Opening, Opening, ...([] | [Opening])];
   /** What leaders are asked for, in this order. A removal is asked for twice: the first request begins its roll call. */
   readonly requests?: readonly MemberRequest[];
-  /** The nodes that may stand, for each candidacy in turn. Absent: all. */
+  /** The nodes that may campaign, for each candidacy in turn. Absent: all. */
   readonly candidates?: readonly (readonly NodeId[])[];
   /** Pairs of nodes between which every message is lost, such as "AB". */
   readonly cuts?: readonly string[];
@@ -37,11 +37,11 @@ export interface Bounds {
   /** Messages that arrive a second time. */
   readonly duplicates: number;
   readonly heartbeats: number;
-  /** Orders to hand over. */
+  /** Leadership transfers. */
   readonly transfers: number;
   /** Whether pre-votes are asked for and answered by messages; else they are granted at will. */
   readonly preVotes: boolean;
-  /** Messages under way from one node to another; of more than that the one of the lowest term is lost. */
+  /** Messages in flight from one node to another. Beyond that, the message with the lowest term is lost. */
   readonly linkCapacity: number;
   /** Stop after so many states, incomplete. */
   readonly maxStates?: number;
@@ -96,7 +96,7 @@ const kind = {
   request: 8,
 } as const;
 
-/** Breadth-first over everything that can happen within the bounds, renamings of the nodes apart. */
+/** Breadth-first search over all states within the bounds, up to renamings of the nodes (symmetry reduction). */
 export function explore(core: Core, bounds: Bounds): Report {
   const began = performance.now();
   const facts: Facts[] = [];
@@ -149,7 +149,7 @@ export function explore(core: Core, bounds: Bounds): Report {
     return least;
   };
 
-  /** While a crash may come writes take their time; when none is left they are done at once. */
+  /** While a crash is still possible, writes are asynchronous. After the last crash they complete at once. */
   const stepOf = (node: number, code: number, crashes: number, happen: (local: Local) => Outcome): Step => {
     const fastDisk = crashes === bounds.crashes;
     const key = (node * 2 + Number(fastDisk)) * 0x400_0000 + code;
@@ -166,7 +166,7 @@ export function explore(core: Core, bounds: Bounds): Report {
     return step;
   };
 
-  /** Adds what was sent to what is under way; each message once, and no more than a link holds. */
+  /** Adds the sent messages to those in flight: each message once, and no more than a link holds. */
   const posted = (
     under: readonly number[],
     sent: readonly number[],
@@ -203,7 +203,7 @@ export function explore(core: Core, bounds: Bounds): Report {
     return true;
   };
 
-  /** Whether all promises hold afterwards. */
+  /** Whether all invariants hold afterwards. */
   const go = (
     world: World,
     number: number,
@@ -225,7 +225,7 @@ export function explore(core: Core, bounds: Bounds): Report {
         (letter) => (letters.values[letter] as Message).to !== to || !isOver(letter, moved.durableTerm),
       );
     }
-    // What was seen before was judged then.
+    // A state that was visited before has been checked already.
     if (!visit({ ...world, ...next, nodes, letters: under, history }, number, code)) return true;
     const found = broken(
       before,
@@ -236,7 +236,7 @@ export function explore(core: Core, bounds: Bounds): Report {
     return found === null;
   };
 
-  /** An answer to a question of a term that is over, durably, does nothing whenever it arrives. */
+  /** A response from a term that has durably ended has no effect, whenever it arrives. */
   const isOver = (letter: number, durableTerm: number): boolean => {
     const message = letters.values[letter] as Message;
     if (message.type === "AppendEntriesResponse") return message.term < durableTerm;

@@ -11,10 +11,10 @@ const permutations: readonly (readonly NodeId[])[] = [
   ["C", "A", "B"],
   ["C", "B", "A"],
 ];
-/** The ways in which three nodes can change places. */
+/** The permutations of three nodes. */
 export const allRenamings: readonly Rename[] = permutations.map((to) => (id) => to[ids.indexOf(id)] ?? id);
 const identity: Rename = (id) => id;
-/** Where members change, the nodes have different parts and cannot change places. */
+/** If members change, the nodes have different roles and are not interchangeable. */
 export const noRenaming: readonly Rename[] = [identity];
 
 /** A value is stored once and known by its number; beside it its hash under each renaming of the nodes. */

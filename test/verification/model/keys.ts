@@ -3,9 +3,9 @@ import type { Entry, Message, NodeId } from "../../../shared/raft/types.ts";
 import type { Local } from "./local.ts";
 
 /**
- * What makes two states one. A key is a text under a renaming of the nodes; left out is what makes no difference to
- * what the explorer does: moments (it decides what comes first), rounds (there are no reads, and no disk loses entries), sizes and limits (never
- * reached).
+ * State keys: two states with the same key are explored once. A key is a text under a renaming of the nodes. It omits
+ * what does not affect the search: times (the explorer chooses the order), rounds (there are no reads, and no disk
+ * loses entries), sizes and limits (never reached).
  */
 
 export type Rename = (id: NodeId) => NodeId;

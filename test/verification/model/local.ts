@@ -19,7 +19,7 @@ export type Core = typeof Raft;
 /** D takes part only where members change. */
 export const ids: readonly NodeId[] = ["A", "B", "C", "D"];
 
-/** No chance is drawn: a timeout is as long as it is, and which comes first is what the explorer tries out. */
+/** No randomness: timeouts are fixed, and the explorer tries every order in which they can fire. */
 const settings = { electionTimeoutMinMs: 500, electionTimeoutMaxMs: 500 };
 const timeoutMs = 500;
 
@@ -31,9 +31,9 @@ export interface Local {
   readonly deadline: number;
   readonly log: readonly Entry[];
   readonly image: Image;
-  /** Writes under way, oldest first. */
+  /** Writes in flight, oldest first. */
   readonly pending: readonly Persist[];
-  /** Messages that wait for so many of the writes under way. */
+  /** Messages that wait for this many of the writes in flight. */
   readonly held: readonly { readonly writes: number; readonly message: Message }[];
 }
 
@@ -42,7 +42,7 @@ export interface Outcome {
   readonly sent: readonly Message[];
 }
 
-/** How a node stands at the beginning. The first entry, of term 1, is the configuration. */
+/** A node's initial state. The first entry, of term 1, is the configuration. */
 export interface Opening {
   readonly term: number;
   readonly votedFor: NodeId | null;
@@ -68,7 +68,7 @@ function started(Core: Core, id: NodeId, image: Image): Local {
   return { id, core, now: 0, deadline, log: image.log, image, pending: [], held: [] };
 }
 
-/** Power is lost and comes back; so many of the writes under way reached the disk. */
+/** A power failure and a restart. `kept` of the writes in flight reached the disk. */
 export function crash(core: Core, local: Local, kept: number): Local {
   let { image } = local;
   for (const persist of local.pending.slice(0, kept)) image = afterWrite(image, persist);
@@ -122,15 +122,18 @@ export function persist(local: Local): Outcome {
 }
 
 /**
- * A message arrives. A request for a vote arrives after the voter has heard no leader for long enough: that it would
- * be refused before is no state worth having.
+ * A message arrives. A vote request arrives only after the voter's leader has timed out. An earlier one would be
+ * refused, which adds no interesting state.
  */
 export function receive(local: Local, message: Message): Outcome {
   const silent = message.type === "RequestVote" ? timeoutMs : 0;
   return turn(local, local.now + silent, { type: "message", message });
 }
 
-/** Its deadline passes: a leader's heartbeat, another's pre-vote. A late wake is put off, and served the next time. */
+/**
+ * The node's deadline passes: a leader sends a heartbeat, any other node starts a pre-vote. A late wake is postponed,
+ * and served the next time.
+ */
 export function timeout(local: Local): Outcome {
   const outcome = turn(local, Math.max(local.now, local.deadline), { type: "deadline" });
   const late = outcome.local.now - local.deadline > 100;
@@ -138,8 +141,8 @@ export function timeout(local: Local): Outcome {
 }
 
 /**
- * It stands for election. Pre-votes are granted at will: they are no part of what makes Raft safe, and an answer to
- * one may be arbitrarily old.
+ * The node campaigns. Pre-votes are always granted: Raft's safety does not depend on them, and a response to one may be
+ * arbitrarily old.
  */
 export function campaign(local: Local): Outcome {
   const asked = timeout(local).local;

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { mutant } from "../mutants/mutant.ts";
 import type { Report } from "./explore.ts";
 
-/** The checker is shown to catch what it is for: each fault breaks the promise named here. */
+/** Shows that the model checker finds bugs: each mutant violates the invariant named here. */
 test.concurrent.each([
   ["core-vote-forgotten", "two crashes", "election safety"],
   ["core-vote-before-durability", "two crashes", "election safety"],
@@ -29,7 +29,7 @@ test.concurrent.each([
 
 async function explored(core: string, scope: string): Promise<Report> {
   const args = [join(import.meta.dirname, "run.ts"), "--core", core, "--scope", scope, "--json"];
-  // It exits with 1 when a promise is broken; anything but a report is a fault of the checker.
+  // It exits with 1 when an invariant is violated. Any output but a report is a bug in the checker.
   const { stdout } = await promisify(execFile)(process.execPath, args).catch((error) => {
     if (error.code === 1 && error.stdout) return error;
     throw error;

@@ -2,7 +2,7 @@ import type { NodeId, RoleName } from "../../../shared/raft/types.ts";
 import type { Local } from "./local.ts";
 import { votersOf } from "./local.ts";
 
-/** The promises of paper Figure 3, judged from outside on terms and indexes: an entry is known by both. */
+/** The invariants of paper Figure 3, checked from outside the core. An entry is identified by its term and index. */
 
 export interface Facts {
   readonly id: NodeId;
@@ -70,7 +70,7 @@ export interface Broken {
   readonly detail: string;
 }
 
-/** What does not hold after the node at `at` moved, having held before. */
+/** The invariant that the step of the node at `at` has violated, if any. */
 export function broken(before: History, nodes: readonly Facts[], at: number): Broken | null {
   const moved = nodes[at] as Facts;
   const { id, role, term, commitIndex, log } = moved;

@@ -6,8 +6,8 @@ import type { Core } from "./local.ts";
 import { longScopes, scopes } from "./scopes.ts";
 
 /**
- * The model checker by hand: `node test/verification/model/run.ts [--long] [--scope "figure 8"] [--core FILE]`. Prints what was
- * covered, and the shortest way to a broken promise; exits with 1 when there is one. `--json` is for tests.
+ * Runs the model checker: `node test/verification/model/run.ts [--long] [--scope "figure 8"] [--core FILE]`. Prints
+ * what was covered, and the shortest path to a violation; exits with 1 if there is one. `--json` is for tests.
  */
 const { values } = parseArgs({
   options: {

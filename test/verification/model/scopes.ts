@@ -89,7 +89,7 @@ export const scopes = {
   "rival removals": rivalRemovals,
 } satisfies Record<string, Bounds>;
 
-/** By hand, with patience and memory. */
+/** Run manually: they need much time and memory. */
 export const longScopes = {
   "three candidacies and a crash": { ...still, campaigns: 3, crashes: 1 },
   "more replication": { ...still, proposals: 2, heartbeats: 1 },

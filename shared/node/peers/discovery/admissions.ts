@@ -10,13 +10,16 @@ import { candidatesOf, correctionsFor, OutdatedAddresses } from "./member-addres
 import { asSeenFrom } from "./object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
-/** A node that has not answered at any of its addresses for so long is refused. A name may take a while to resolve. */
+/** A node that has not answered at any of its addresses for this long is refused. A DNS lookup may take a while. */
 const UNREACHED_MS = 10_000;
-/** A node asks once a second. Its answer counts no longer than this, so that no member is removed for a node that has gone. */
+/**
+ * A joining node asks once a second. Its confirmation expires after this time, so that no member is removed for a node
+ * that is gone.
+ */
 const CONFIRMED_MS = 3000;
 const MOST_APPLICANTS = 32;
 
-/** One start of a node that asks to join. */
+/** One incarnation of a node that asks to join. */
 interface Applicant {
   readonly request: ExchangeRequest;
   readonly since: number;
@@ -31,8 +34,8 @@ interface Applicant {
 }
 
 /**
- * What a member does about a caller that does not have the cluster's log yet. The leader adds a node after it has answered at
- * the address that is to be stored. Other members say where the leader is.
+ * Handles callers that do not have the cluster's log yet. The leader adds a node after it has answered at the address
+ * that will be stored. Other members reply with the leader's address.
  */
 export class Admissions {
   readonly #context: NodeContext;
@@ -65,7 +68,7 @@ export class Admissions {
     const refused = isExpected ? null : joinRefusal(raft.configuration!, directory.levels, request);
     if (raft.role === "Leader") {
       const refusal = isExpected || refused !== null ? refused : this.#apply(request, from);
-      // A node that is not taken in must not keep the cluster awake.
+      // A refused node must not keep the cluster awake.
       if (refusal === null) context.wake();
       return { refused: refusal };
     }
@@ -178,15 +181,15 @@ function removalRefusal(id: NodeId, result: StepResult): PeerRefusal | null {
 }
 
 /**
- * A founder that is not bound yet hears only the nodes that it has found. Returns one that came later and needs to be heard: the
- * leader, or while there is none, any voter, because it may be the only one that can win.
+ * An unbound founder accepts messages only from nodes that it has found. Returns a later member that it must hear from:
+ * the leader, or without a leader any voter, because that voter may be the only one that can win.
  */
 function missedBy(context: NodeContext, directory: PeerDirectory, request: ExchangeRequest): NodeId | null {
   if (request.clusterId !== null || !directory.hasTakenIn(request)) return null;
   const { raft, log, options } = context;
   const voters = directory.memberIds();
   if (raft.leader === null && !voters.includes(request.id)) return null;
-  // This node's own list alone does not tell what the founder's has: it may have got the later voters with a restart.
+  // This node's own peer list does not show the founder's: a restart may have added the later voters to it.
   const founders = log.configurations[0]?.configuration.slots ?? [];
   const mayBeMissed = (id: NodeId) => !directory.lists(id) || !founders.some((slot) => slot.id === id);
   const later = (raft.leader === null ? voters : [raft.leader]).filter(

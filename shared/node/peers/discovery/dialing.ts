@@ -2,14 +2,14 @@ import type { NodeContext } from "../../node-context.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
 
 /**
- * Finds out which node is at which address: decides which addresses are asked, and when. An address is not asked again
- * once a node that fits has answered there.
+ * Schedules the calls that find out which node is at which address. An address is not asked again once a matching node
+ * has answered there.
  */
 
-/** While no node answers at an address, the pause before the next question doubles, between these two. */
+/** The limits of the exponential backoff while no node answers at an address. */
 const shortestPauseMs = 10;
 const firstPauseMs = 100;
-/** The pause while the node at the address has not yet looked at its own list. */
+/** The retry delay while the node at the address has not yet checked its own peer list. */
 const unsettledPauseMs = 20;
 const longestPauseMs = 1000;
 
@@ -25,7 +25,7 @@ export class Dialing {
   readonly #askAt: (address: string) => Promise<unknown>;
   readonly #dials = new Map<string, Dial>();
 
-  /** `ask`: asks which node is at `address`, and has the directory take in the answer. Rejects when there was none. */
+  /** `ask`: asks which node is at `address`, and passes the answer to the directory. Rejects if there was none. */
   constructor(context: NodeContext, directory: PeerDirectory, ask: (address: string) => Promise<unknown>) {
     this.#context = context;
     this.#directory = directory;
@@ -66,7 +66,7 @@ export class Dialing {
       dial.nextAt = directory.isSettled(address)
         ? Number.POSITIVE_INFINITY
         : this.#context.clock.now() + dial.pauseMs;
-      if (directory.isLooking) this.askSoon();
+      if (directory.isDiscovering) this.askSoon();
       else this.#context.schedule();
     };
     this.#askAt(address).then(

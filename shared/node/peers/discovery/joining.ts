@@ -12,7 +12,7 @@ export function joinRefused(id: NodeId, why: string): PeerRefusal {
   return refuse("join-refused", `node ${id} cannot join: ${why}`);
 }
 
-/** Why a cluster does not take in the node that asks for it, wherever that node is; null when it does. */
+/** Why the cluster refuses a join request, regardless of the node's address; null if it accepts. */
 export function joinRefusal(
   configuration: Configuration,
   levels: MemberLevels,
@@ -20,7 +20,7 @@ export function joinRefusal(
 ): PeerRefusal | null {
   const no = (why: string) => joinRefused(id, why);
   if (!levels.allowChanges) return no(`a member runs a release that does not know how nodes join, ${WAITS}`);
-  // Not the code of a committed removal, which ends a node for good.
+  // Not the code of a committed removal, which ends a node permanently.
   if (configuration.removed?.some((one) => one.storeId === storeId)) return no(removedRefusal(id).message);
   const replaces = joins?.replaces;
   const wasRemoved = generationOf(configuration, id) > 0;

@@ -6,7 +6,7 @@ import type { Introduction } from "../../wire/messages.ts";
 import type { SelfOptions } from "../identity/self-introduction.ts";
 import { announcedAddress, MovedPeers } from "./moved-peers.ts";
 import { asSeenFrom, isObject } from "./object-addresses.ts";
-import { hasOpenPlace } from "./open-slots.ts";
+import { hasOpenSlot } from "./open-slots.ts";
 import type { ListedPeer } from "./peer-list.ts";
 import { PeerList } from "./peer-list.ts";
 
@@ -25,9 +25,12 @@ export class KnownPeers {
   protected configuration: Configuration | null = null;
   /** Nodes of this cluster that have called and are not in this node's log yet. */
   readonly #newcomers = new Map<NodeId, Member>();
-  /** Members that have taken over an id, while this node's log still has the earlier member. */
+  /** Members that reuse an id, while this node's log still has the earlier member. */
   readonly #successors = new Map<NodeId, { readonly storeId: string; readonly generation: number }>();
-  /** The data directories whose present start this node has recorded (peer-history.ts), and the other members. */
+  /**
+   * The data directories whose current incarnation this node has recorded (rollback-detector.ts), and the other
+   * members.
+   */
   readonly #recorded = new Set<string>();
   #unrecorded: readonly Member[] = [];
   readonly #options: KnownPeersOptions;
@@ -66,9 +69,10 @@ export class KnownPeers {
   }
 
   /**
-   * A member may have taken over its id while this node was away. It must be heard, because it may be the leader. Its votes and
-   * acknowledgements do not count before this node's log has it (`hasSuccessor`). A member tells its generation once
-   * it was added for good, so another one of that generation in this node's log was never committed.
+   * A member may have reused its id while this node was away. Its messages must be accepted, because it may be the
+   * leader. Its votes and acknowledgements do not count before this node's log has it (`hasSuccessor`). A member
+   * reports its generation only once its addition is committed. So another member of that generation in this node's log
+   * was never committed.
    */
   protected noticeSuccessor(other: Introduction, from?: string): void {
     const { id, storeId, generation = 0 } = other;
@@ -102,7 +106,7 @@ export class KnownPeers {
     return other.joins?.replaces === other.id && !this.hasTakenIn(other);
   }
 
-  /** `isRecorded`: whether this node has recorded the start that now runs from this data directory. */
+  /** `isRecorded`: whether this node has recorded the current incarnation of this data directory. */
   recordStart(storeId: string, isRecorded: boolean): void {
     if (isRecorded === this.#recorded.has(storeId)) return;
     if (isRecorded) this.#recorded.add(storeId);
@@ -119,7 +123,10 @@ export class KnownPeers {
     );
   }
 
-  /** Adds the addresses of the members whose present start is not recorded. Followers do not call each other otherwise. */
+  /**
+   * Adds the addresses of members whose current incarnation is not recorded. Followers do not call each other
+   * otherwise.
+   */
   protected addUnrecordedAddresses(addresses: string[]): void {
     for (const { id } of this.#unrecorded) {
       const address = this.hasSuccessor(id) ? null : this.addressOf(id);
@@ -136,7 +143,7 @@ export class KnownPeers {
     const member = this.#inLog(id) ?? this.#newcomers.get(id);
     const stored = member && this.#withoutStandIn(member.address);
     const found = this.list.all.filter((one) => !one.isSelf && one.found?.id === id && one.problem === null);
-    // A balancer, or the root of a Worker, may lead to another member the next time.
+    // A load balancer, or the root of a Worker, may lead to another member the next time.
     const listed = found.find(({ address, isShared }) => !isShared && stored !== `${address}/${id}`);
     if (listed) return listed.address;
     const expected = this.list.all.find((one) => one.expectedId === id && one.problem === null);
@@ -182,15 +189,15 @@ export class KnownPeers {
   }
 
   /**
-   * The node was taken in at this very address. The list may name another one there, or that one was found there before: a
-   * machine that got a new disk comes back as a new node.
+   * Whether the node was added at this very address. The peer list may name another node there, or another may have
+   * been found there before: a machine with a new disk returns as a new node.
    */
   protected isAtHome({ id, storeId }: Introduction, address: string): boolean {
     const member = this.#inLog(id) ?? this.#newcomers.get(id);
     return member?.storeId === storeId && this.asCalled(member.address) === address;
   }
 
-  /** The leader may have come while this node was away: a snapshot is asked for there. */
+  /** The leader may have joined while this node was away, and a snapshot must be requested at its address. */
   protected recordNewcomer({ id, storeId, address: text }: Introduction, from: string | undefined): void {
     const address = text === undefined ? null : announcedAddress({ text, from }, null);
     if (address !== null && this.#newcomers.size < MOST_NEWCOMERS)
@@ -244,7 +251,7 @@ export class KnownPeers {
   }
 
   protected hasOpenSlot(): boolean {
-    return this.configuration !== null && hasOpenPlace(this.configuration);
+    return this.configuration !== null && hasOpenSlot(this.configuration);
   }
 
   /** Whether the node is one of those with which the cluster was to be founded, and its slot is still open. */

@@ -12,7 +12,10 @@ const MOST_CANDIDATES = 16;
 
 export type MemberAddress = Pick<Member, "id" | "address">;
 
-/** Resolves with why the data directory `storeId` does not answer at `address`, in words that follow it; null: it does. */
+/**
+ * Resolves with why the data directory `storeId` does not answer at `address`, as text that follows the address. null:
+ * it answers.
+ */
 export type AddressProbe = (address: string, storeId: string) => Promise<string | null>;
 
 /** Where a joining node may be, the best address first. `from`: the IP address that its call came from. */
@@ -71,9 +74,9 @@ interface AddressCheck extends MemberAddress {
 }
 
 /**
- * At a leader: finds stored addresses that no longer lead to their members. A member that was missed and found elsewhere has moved.
- * The leader itself, and a member whose new address is in the leader's list, are never missed. So where a member is reached at
- * the address that it announces, and another one is stored, the stored one is tried.
+ * At a leader: finds stored addresses that no longer lead to their members. A member that was unreachable and was found
+ * elsewhere has moved. That misses two cases: the leader itself, and a member whose new address is in the leader's peer
+ * list. So if a member is reached at its announced address and another one is stored, the stored one is probed.
  */
 export class OutdatedAddresses {
   readonly #context: NodeContext;

@@ -3,31 +3,31 @@ import type { NodeId } from "../../../raft/types.ts";
 import type { Introduction } from "../../wire/messages.ts";
 
 /**
- * Members that have moved: they are reached elsewhere than this node was told. In its exchanges a member says where it
- * is. When calls to its usual address fail, and it says something else than it said there, its new address is asked,
- * and used once the member itself has answered there. The usual address is still asked, and wins as soon as it leads to
- * the member again.
+ * Members that have moved away from their configured address. A member announces its address in every exchange. When
+ * calls to its usual address fail and its announcement has changed, the new address is probed. It is used once the
+ * member itself has answered there. The usual address is still probed, and wins as soon as it leads to the member
+ * again.
  *
- * A member that says the same as before has not moved: the way to it is cut, and no other way is tried. Where nodes
- * reach each other through proxies, what they announce would lead around these.
+ * A member with an unchanged announcement has not moved: the link to it is down, and no other address is tried. If
+ * nodes reach each other through proxies, their announced addresses would bypass the proxies.
  */
 
 /** So many calls in a row may fail for other reasons. */
 const FEWEST_FAILURES = 3;
 
-/** What a member says of its address, and the IP address from which it says so. */
-interface Saying {
+/** The address that a member announces, and the IP address from which it called. */
+interface AddressAnnouncement {
   readonly text: string;
   readonly from: string | undefined;
 }
 
 interface Known {
   /** In its newest call. */
-  said: Saying | null;
+  said: AddressAnnouncement | null;
   /** Where that leads; null: to no address. */
   address: string | null;
   /** While it was last reached at its usual address. */
-  usual: Saying | null;
+  usual: AddressAnnouncement | null;
   /** Calls in a row that did not reach it. */
   failures: number;
   /** It has answered at `address`. */
@@ -45,11 +45,11 @@ export class MovedPeers {
     this.#tlsOnly = tlsOnly;
   }
 
-  #meantBy(id: NodeId, saying: Saying): string | null {
+  #meantBy(id: NodeId, announcement: AddressAnnouncement): string | null {
     const usual = this.#usualAddress(id);
-    if (!this.#tlsOnly) return announcedAddress(saying, usual);
+    if (!this.#tlsOnly) return announcedAddress(announcement, usual);
     // The members speak TLS themselves, so https:// is no sign of a proxy.
-    const address = announcedAddress(saying, usual?.replace("https:", "http:") ?? null);
+    const address = announcedAddress(announcement, usual?.replace("https:", "http:") ?? null);
     return address && httpsAddress(address);
   }
 
@@ -99,7 +99,7 @@ export class MovedPeers {
     return known;
   }
 
-  /** Whether the member is to be looked for where it says that it is. */
+  /** Whether the member must be probed at its announced address. */
   #isMissing(id: NodeId, { said, usual, address, failures }: Known): boolean {
     if (failures < FEWEST_FAILURES || said === null || address === null) return false;
     const usualAddress = this.#usualAddress(id);
@@ -122,15 +122,15 @@ export class MovedPeers {
     return found;
   }
 
-  /** Where members say that they are, moved or not, as far as they have told this node. */
+  /** The addresses that members have announced to this node, moved or not. */
   get announced(): string[] {
     return [...this.#known.keys()].flatMap((id) => this.announcedBy(id) ?? []);
   }
 
   announcedBy(id: NodeId): string | null {
     const known = this.#known.get(id);
-    const saying = known?.said ?? known?.usual;
-    return saying ? this.#meantBy(id, saying) : null;
+    const announcement = known?.said ?? known?.usual;
+    return announcement ? this.#meantBy(id, announcement) : null;
   }
 
   /** Adds the addresses at which to ask for members that are missing, or may be back. */
@@ -145,10 +145,11 @@ export class MovedPeers {
 }
 
 /**
- * The base URL that a member means. A port alone belongs to the machine that calls, which is the member's own where nodes
- * reach each other directly. What goes by TLS usually is not sent in the clear: the cluster's secret goes along.
+ * The base URL for an announcement. A bare port refers to the calling machine, which is the member's own if nodes reach
+ * each other directly. A member that is usually called over TLS is never called in the clear, because calls carry the
+ * cluster's secret.
  */
-export function announcedAddress({ text, from }: Saying, usual: string | null): string | null {
+export function announcedAddress({ text, from }: AddressAnnouncement, usual: string | null): string | null {
   const isSecure = usual?.startsWith("https:") ?? false;
   if (!text.startsWith(":")) {
     const url = baseUrlOf(text);
@@ -173,7 +174,7 @@ function ipOf(url: string | null): string | undefined {
   return /^\d+\.\d+\.\d+\.\d+$/.test(host) ? host : undefined;
 }
 
-/** An IPv4 address as such, where a socket for both kinds shows it as one of IPv6. */
+/** Converts an IPv4-mapped IPv6 address, as a dual-stack socket shows it, to plain IPv4. */
 function plainIp(ip: string): string {
   return ip.replace(/^::ffff:(?=\d+\.)/i, "");
 }

@@ -6,20 +6,20 @@ import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { named, refuse } from "../identity/peer-refusals.ts";
 import type { ListedAddress } from "./peer-list.ts";
 
-/** The slots of a cluster: which node may take an open one, and which node finds none. */
+/** The slots of a cluster: which node may claim an open one, and which node finds none. */
 
-/** Code of the refusals of a node that finds no place. */
+/** The error code for a node that finds no slot. */
 export const NOT_A_MEMBER = "not-a-member";
 
-export function hasOpenPlace({ slots }: Configuration): boolean {
+export function hasOpenSlot({ slots }: Configuration): boolean {
   return slots.some(({ id }) => id === null);
 }
 
 /**
- * Whether this node and the one at a listed address have no place in each other's cluster. A hint says nothing about that:
- * another cluster may have got the address of a dead member.
+ * Whether this node and the one at a listed address have no slot in each other's cluster. A hinted address proves
+ * nothing: another cluster may have got the address of a dead member.
  */
-export function hasNoPlace(listed: ListedAddress | undefined): boolean {
+export function hasNoSlot(listed: ListedAddress | undefined): boolean {
   return listed?.problem?.code === NOT_A_MEMBER && !listed.isHint;
 }
 
@@ -41,10 +41,8 @@ interface OwnCluster {
   readonly configuration: Configuration | null;
 }
 
-/**
- * Refuses a node that looks for a cluster and finds no place in this one; or the cluster in which this node finds none.
- */
-export function placeRefusal(
+/** Refuses a node that seeks a cluster and has no slot in this one, or a cluster that has no slot for this node. */
+export function slotRefusal(
   { id, clusterId, configuration }: OwnCluster,
   other: Introduction,
   address: string | null,
@@ -57,7 +55,7 @@ export function placeRefusal(
     );
   }
   if (other.clusterId !== null || configuration === null || other.joins !== undefined) return null;
-  if (hasOpenPlace(configuration) || findNode(configuration, other.id)) return null;
+  if (hasOpenSlot(configuration) || findNode(configuration, other.id)) return null;
   const members = configuration.slots.map((slot) => slot.id).sort();
   return refuse(
     NOT_A_MEMBER,

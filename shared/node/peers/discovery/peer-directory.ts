@@ -19,22 +19,22 @@ import type { SelfOptions } from "../identity/self-introduction.ts";
 import { SelfIntroduction } from "../identity/self-introduction.ts";
 import type { KnownPeersOptions } from "./known-peers.ts";
 import { KnownPeers } from "./known-peers.ts";
-import { claimantAmong, hasNoPlace, NOT_A_MEMBER, placeRefusal } from "./open-slots.ts";
+import { claimantAmong, hasNoSlot, NOT_A_MEMBER, slotRefusal } from "./open-slots.ts";
 import type { ListedAddress } from "./peer-list.ts";
 
 /**
- * Finds peers, and admits or refuses them. A node is started with addresses, and learns by asking which nodes answer there.
- * Until the log holds a configuration, what was found stands in for it; afterwards the list supplies addresses and
- * never membership.
+ * Discovers peers, and admits or refuses them. A node starts with a list of addresses, and asks which node answers at
+ * each. Until the log holds a configuration, the discovered nodes form a provisional one. After that the list supplies
+ * addresses, never membership.
  *
- * Votes and acknowledgements count by member, and a member is an id together with the one data directory that speaks
- * under it: anything else is refused, with a line that says why.
+ * Votes and acknowledgements count by member. A member is an id together with the one data directory that may use it.
+ * Any other caller is refused, with a one-line reason.
  */
 
 export interface DirectoryOptions extends SelfOptions, KnownPeersOptions, MembershipOptions {
   /** The cluster's id, in case this node becomes the first leader. */
   readonly candidateClusterId: string;
-  /** Bound on an earlier start; null when not. */
+  /** The cluster that an earlier incarnation was bound to; null if none. */
   readonly clusterId: string | null;
 }
 
@@ -43,10 +43,10 @@ export class PeerDirectory extends KnownPeers {
   readonly #self: SelfIntroduction;
   #clusterId: string | null;
   #discoveries = 0;
-  /** The start in which each member spoke last. The first release does not name its starts. */
-  readonly runs = new Map<NodeId, string | undefined>();
+  /** Each member's last known incarnation. The first release does not name its incarnations. */
+  readonly incarnations = new Map<NodeId, string | undefined>();
   readonly levels: MemberLevels;
-  /** Members that have said last that their disks are full. */
+  /** Members whose last report was that their disk is full. */
   readonly full = new Set<NodeId>();
   /** The data directories of removed nodes, as far as that is committed. */
   #removed = new Set<string>();
@@ -87,7 +87,7 @@ export class PeerDirectory extends KnownPeers {
     this.own.setConfiguration(configuration);
   }
 
-  /** A configuration is committed: nodes that it has removed are told so from now on. */
+  /** A configuration is committed. From now on the nodes that it removed are notified of their removal. */
   setCommitted(configuration: Configuration): void {
     this.#removed = new Set(configuration.removed?.map(({ storeId }) => storeId));
     this.own.setCommitted(configuration);
@@ -116,7 +116,7 @@ export class PeerDirectory extends KnownPeers {
     const addresses: string[] = [];
     for (const listed of this.list.all) {
       if (listed.isSelf) {
-        // A balancer may stand behind the address, and lead to another node the next time.
+        // A load balancer may be behind the address, and lead to another node the next time.
         if (this.#findsOnlyItself()) addresses.push(listed.address);
         continue;
       }
@@ -133,7 +133,7 @@ export class PeerDirectory extends KnownPeers {
       const address = this.asCalled(slot.address);
       if (this.list.at(address) === undefined) addresses.push(address);
     }
-    // A learner that was removed hears nothing any more, and asks why.
+    // A removed learner gets no more messages, so it asks why.
     if (this.own.mustAskAgain || (this.isLearner() && this.#options.hasLeader?.() === false))
       for (const { address } of [...this.peers(), ...this.list.others])
         if (!addresses.includes(address)) addresses.push(address);
@@ -144,14 +144,14 @@ export class PeerDirectory extends KnownPeers {
 
   #isUnclaimed(listed: ListedAddress): boolean {
     if (listed.found === null) return false;
-    // This node is in no cluster, and the other is in one: it asks again until it is let in, or told why not.
+    // This node is in no cluster, and the other is in one. It keeps asking until it is added or refused.
     if (this.configuration === null) return this.#clusterId === null && listed.clusterId !== null;
     return findNode(this.configuration, listed.found.id) === undefined;
   }
 
   /**
-   * Whether the node found there counts as many nodes as this one, or is in a cluster already. A node that has not
-   * looked at its own list yet is asked again before it gets a place: its list may be wrong.
+   * Whether the node found there counts as many nodes as this one, or is already in a cluster. A node that has not
+   * checked its own peer list yet is asked again before it gets a slot, because its list may be wrong.
    */
   #agrees({ clusterId, size }: ListedAddress): boolean {
     return clusterId !== null || size === this.clusterSize();
@@ -164,28 +164,27 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /**
-   * Number of listed addresses at which a node was found that did not answer before. A node that starts does so at all
-   * of its addresses: an earlier silence says nothing any more. Otherwise one node under two addresses would pass for
-   * two until the second is asked.
+   * The number of listed addresses identified so far. A node starts at all of its addresses at once, so each discovery
+   * invalidates earlier silences. Otherwise one node under two addresses would count as two until the second is asked.
    */
   get discoveries(): number {
     return this.#discoveries;
   }
 
-  /** Whether an address is to be asked at once, because the list means nothing before. */
-  get isLooking(): boolean {
+  /** Whether an address must be asked at once, because the peer list cannot be used before that. */
+  get isDiscovering(): boolean {
     return this.#isUnfounded() && !this.list.isKnown && this.outside === null;
   }
 
-  /** This node is in no cluster, and the one that it found is complete: why it takes no part. */
+  /** Why this node takes no part: it is in no cluster, and the one that it found has no open slot. */
   get outside(): PeerRefusal | null {
     if (!this.#isUnfounded()) return null;
-    return this.list.all.find(hasNoPlace)?.problem ?? null;
+    return this.list.all.find(hasNoSlot)?.problem ?? null;
   }
 
-  /** No need to ask again at `address`: one of the two nodes has no place in the other's cluster. */
+  /** No need to ask again at `address`: one of the two nodes has no slot in the other's cluster. */
   isSettled(address: string): boolean {
-    return this.outside !== null || hasNoPlace(this.list.at(address));
+    return this.outside !== null || hasNoSlot(this.list.at(address));
   }
 
   /** No node answered at `address`. `asked`: `discoveries` when it was asked. */
@@ -235,7 +234,7 @@ export class PeerDirectory extends KnownPeers {
     const refusal =
       (this.isAtHome(other, address) ? null : this.list.refusalOf(address, other)) ??
       this.refusalOf(other, address) ??
-      this.placeRefusalOf(other, address);
+      this.slotRefusalOf(other, address);
     if (listed) {
       listed.isTwin = refusal?.code === "one-node-at-two-addresses";
       listed.problem = refusal;
@@ -254,35 +253,35 @@ export class PeerDirectory extends KnownPeers {
     return refusal;
   }
 
-  /** To be called with every introduction, before it is judged. `from`: the IP address of a caller. */
+  /** Call it with every introduction, before the introduction is checked. `from`: the IP address of a caller. */
   notice(other: Introduction, from?: string): void {
     if (other.clusterId !== null && (this.#clusterId ?? other.clusterId) === other.clusterId)
       this.noticeSuccessor(other, from);
   }
 
   /**
-   * Why this node does not deal with the one introduced; null when it does. `address`: where that one was found; null
-   * for a caller.
+   * Why this node refuses the introduced one; null if it does not. `address`: where that node was found; null for a
+   * caller.
    */
   refusalOf(other: Introduction, address: string | null): PeerRefusal | null {
     const { id, storeId } = this.#options;
     const self = { id, storeId, clusterId: this.#clusterId, level: this.levels.inForce };
     if (address === null && this.#countsTooMany()) return wrongListRefusal(id);
     if (this.#removed.has(other.storeId)) return removedRefusal(other.id);
-    // A node that takes over an id is no impostor, and is not heard before it is a member.
+    // A node that reuses an id is not refused as a duplicate. Its messages are ignored until it is a member.
     const sharesId = this.isReturning(other) || (other.id === id && this.own.isReturning);
     const refusal = introductionRefusal(self, other, address, this.storeIdOf(other.id), sharesId);
-    // The length of its list matters only to a node that may get a place.
+    // The length of its peer list matters only for a node that may get a slot.
     const joins = other.joins !== undefined && this.#clusterId !== null;
-    if (refusal !== null || joins || this.placeRefusalOf(other, address) !== null) return refusal;
+    if (refusal !== null || joins || this.slotRefusalOf(other, address) !== null) return refusal;
     if (this.#clusterId !== null && this.hasTakenIn(other)) return null;
     return sizeRefusal(this.#knownSize(), other, address);
   }
 
-  /** Whether one of the two is in a complete cluster, and the other looks for one. */
-  placeRefusalOf(other: Introduction, address: string | null): PeerRefusal | null {
+  /** The refusal if one of the two nodes is in a cluster without open slots, and the other seeks a cluster. */
+  slotRefusalOf(other: Introduction, address: string | null): PeerRefusal | null {
     const self = { id: this.#options.id, clusterId: this.#clusterId, configuration: this.configuration };
-    return placeRefusal(self, other, address);
+    return slotRefusal(self, other, address);
   }
 
   /** How many nodes this one counts; undefined while it does not know. */
@@ -293,12 +292,12 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /**
-   * Takes over what a peer says about the cluster. A bound peer that holds the same entry as this node proves that
-   * entry committed.
+   * Records what a peer reports, and adopts its cluster id if this node's log names the same cluster. A bound peer that
+   * holds the same entry as this node proves that entry committed.
    */
   adopt(other: Introduction): void {
     if (this.knows(other)) {
-      this.runs.set(other.id, other.run);
+      this.incarnations.set(other.id, other.run);
       if (other.diskFull) this.full.add(other.id);
       else this.full.delete(other.id);
       this.levels.record(other);
@@ -308,8 +307,8 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /**
-   * A node has called this one at the address `dialled`: where its list says that this node is. What a stranger says
-   * counts once that stranger is found.
+   * A node has called this one at `dialled`, the address in its peer list. An unknown caller's address counts only once
+   * that caller is identified.
    */
   recordCall(other: Introduction, dialled: string, from?: string): void {
     const isOurs = this.#clusterId !== null && other.clusterId === this.#clusterId;
@@ -332,8 +331,8 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /**
-   * This node is to join the cluster at its listed addresses, and all that answer there are of another cluster than its data:
-   * the first such address. undefined: not all addresses have been asked yet.
+   * For a node that was started to join: the first listed address, if all nodes that answer belong to another cluster
+   * than its data. undefined: not all addresses have been asked yet.
    */
   foreignCluster(): string | null | undefined {
     if (!this.list.isKnown) return undefined;
@@ -343,17 +342,18 @@ export class PeerDirectory extends KnownPeers {
       : null;
   }
 
-  /** The leader of the cluster that this node asks to be taken into is said to be there. */
+  /** Records the reported address of the leader of the cluster that this node asks to join. */
   recordLeaderAt(address: string): void {
     if (this.#clusterId === null || this.own.mustAskAgain) this.list.add(this.asCalled(address));
   }
 
-  /** Whether this node takes messages from the one introduced, which has passed `refusalOf`. */
+  /** Whether this node accepts messages from the introduced one, which has passed `refusalOf`. */
   hears(other: Introduction): boolean {
     // A bound node hears only its own cluster. An unbound caller learns the cluster's id from the answer first.
     if (this.#clusterId !== null) return other.clusterId === this.#clusterId;
-    // An unbound node hears the nodes that it has found itself, at a listed address or in the log's own configuration.
-    // First it looks at its whole list, or it would join before it sees that the list is wrong.
+    // An unbound node accepts messages from nodes that it has found itself, at a listed address or in its log's
+    // configuration. It checks its whole peer list first. Otherwise it could join before it sees that the list is
+    // wrong.
     return this.list.isKnown && this.knows(other);
   }
 
@@ -363,8 +363,8 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /**
-   * Whether the core may take in the message. An answer counts only from the member that the log has. A bound node's cluster has
-   * one first entry, so a leader that founds another is not its leader.
+   * Whether the message may be passed to the core. A response counts only from the member that the log has. A bound
+   * node's cluster has one first entry, so a leader with another first entry is not its leader.
    */
   admits(message: NodeMessage): boolean {
     if (message.type === "RequestVoteResponse" || message.type === "AppendEntriesResponse")
@@ -373,7 +373,7 @@ export class PeerDirectory extends KnownPeers {
     return message.logClusterId === undefined || message.logClusterId === this.#clusterId;
   }
 
-  /** The stand-in for a configuration while the log has none; null: take no part yet. */
+  /** The provisional configuration while the log has none. null: take no part yet. */
   provisional(): Configuration | null {
     const { id, storeId, candidateClusterId } = this.#options;
     if (this.#clusterId !== null || !this.list.isKnown || this.#countsTooMany()) return null;
@@ -411,7 +411,7 @@ export class PeerDirectory extends KnownPeers {
   problem(): string | null {
     const [first] = this.list.all;
     if (first && this.#findsOnlyItself()) return onlyItselfRefusal(this.#options.id, first.address).message;
-    // One more in the list than in the cluster is no loss to a member.
+    // At a member, a listed address beyond the cluster's size is harmless.
     const problems = this.list.all.flatMap((one) =>
       one.problem === null || this.#isOutdated(one) ? [] : one.problem,
     );
@@ -431,8 +431,8 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /**
-   * The list has addresses of other nodes, but this node itself answers at all of them, for example because a balancer
-   * stands in front. If it founded a cluster, each of the others would found one as well.
+   * Whether this node itself answers at all of its peers' addresses, for example behind a load balancer. If it founded
+   * a cluster, each of the others would found one as well.
    */
   #findsOnlyItself(): boolean {
     return this.#isUnfounded() && this.list.namesOnlySelf;

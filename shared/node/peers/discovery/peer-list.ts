@@ -21,7 +21,8 @@ export interface ListedAddress {
   isSelf: boolean;
   found: { readonly id: NodeId; readonly storeId: string } | null;
   /**
-   * How many nodes the node found there counts. undefined: it has not looked at its own list yet, or is in a cluster.
+   * How many nodes the node found there counts. undefined: it has not checked its own peer list yet, or is in a
+   * cluster.
    */
   size: number | undefined;
   /** The cluster that the one found there belongs to; null while it has none. */
@@ -31,7 +32,7 @@ export interface ListedAddress {
   isTwin: boolean;
   /** A member named it as the leader's. It may be a second address of a listed node, and is then no mistake of the list. */
   readonly isHint?: true;
-  /** A node joins by this address, and several members have answered there: a balancer stands in front of them. */
+  /** A node joins through this address, and several members have answered there: it is a load balancer. */
   isShared?: true;
 }
 
@@ -125,7 +126,7 @@ export class PeerList {
     }
   }
 
-  /** Has the addresses asked once more at which no node has answered. */
+  /** Marks the addresses at which no node has answered, so that they are asked again. */
   forgetSilence(): void {
     for (const listed of this.all) {
       if (listed.found === null && !listed.isSelf && listed.problem === null) listed.tried = false;

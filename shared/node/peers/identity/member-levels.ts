@@ -10,8 +10,8 @@ interface OwnVersions {
 }
 
 /**
- * What the cluster's members understand, as each has said it last: the level (raft/level.ts) and the version of the state
- * machine. The log holds what is in force. Both rise once all members are known to understand more.
+ * Tracks what each member last reported to support: the level (raft/level.ts) and the state machine version. The log
+ * holds the values in force. Each rises once all members are known to support a higher one.
  */
 export class MemberLevels {
   readonly #self: OwnVersions;
@@ -66,7 +66,7 @@ export class MemberLevels {
       .map((level) => ({ level, knownBy: this.#membersWhere((id) => this.of(id) >= level) }));
   }
 
-  /** Whether all members know how nodes come and go. The cluster's level then rises as soon as that is needed. */
+  /** Whether all members support membership changes. The cluster's level then rises as soon as a change needs it. */
   get allowChanges(): boolean {
     return this.inForce > FIRST_LEVEL || this.#membersWhere((id) => this.of(id) === FIRST_LEVEL).length === 0;
   }

@@ -4,7 +4,7 @@ import type { Configuration } from "../../../raft/types.ts";
 import type { SelfOptions } from "./self-introduction.ts";
 
 export interface MembershipOptions extends Pick<SelfOptions, "id" | "storeId" | "joins"> {
-  /** The node is to come into a cluster that is there, and must not found one. */
+  /** The node joins an existing cluster, and must not found one. */
   readonly neverFounds?: boolean | undefined;
   /** Whether a leader was heard lately. */
   readonly hasLeader?: () => boolean;
@@ -40,14 +40,14 @@ export class OwnMembership {
     return findMember(configuration, id)?.storeId === storeId;
   }
 
-  /** The entry that took this node in may be lost with its leader, after the node has got a part of the log. */
+  /** The entry that added this node may be lost with its leader, after the node has received a part of the log. */
   get mustAskAgain(): boolean {
     const { joins, hasLeader } = this.#options;
     if (this.isTakenIn || joins === undefined || this.#configuration === null) return false;
     return !this.#isVoter(this.#configuration) && hasLeader?.() === false;
   }
 
-  /** This node is to take over its id, and has not been added for good. Peers may still know the earlier member. */
+  /** This node reuses its id, and its addition is not committed yet. Peers may still know the earlier member. */
   get isReturning(): boolean {
     const { id, joins } = this.#options;
     return joins?.replaces === id && this.generation === null;

@@ -5,7 +5,7 @@ import type { ExchangeBody } from "../../ports.ts";
 import { parseObject } from "../../wire/fields.ts";
 import type { Introduction } from "../../wire/messages.ts";
 
-/** Why a node does not deal with another: each reason is one line that makes sense by itself. */
+/** The reasons for refusing a peer. Each is one self-contained line. */
 
 export interface PeerRefusal {
   readonly code: string;
@@ -39,7 +39,7 @@ export function removedRefusal(id: NodeId): PeerRefusal {
   return refuse(REMOVED, `node ${id} was removed from the cluster`);
 }
 
-/** The node that judges others. */
+/** The node that checks introductions. */
 interface OwnIdentity {
   readonly id: NodeId;
   readonly storeId: string;
@@ -85,7 +85,7 @@ export function introductionRefusal(
     );
   }
   const knownLevel = other.level ?? FIRST_LEVEL;
-  // A node that looks for a cluster is told which cluster there is, at any level.
+  // A node that seeks a cluster learns which cluster exists, at any level.
   if (knownLevel < level && other.clusterId !== null) {
     return refuse(
       "protocol-version",
@@ -122,12 +122,18 @@ function wipedText(id: NodeId): string {
 
 const KEEPS_ID = "A process keeps its id with --join URL --replace";
 
-/** Ends each refusal that this line would overcome. The command line looks for it, and prints the whole line. */
+/**
+ * The advice at the end of each refusal that it would resolve. The command line searches for it, and prints the whole
+ * line.
+ */
 export function keepIdAdvice(id: NodeId): string {
   return `${KEEPS_ID} ${id}`;
 }
 
-/** A refusal as node `id` understands it while it takes over its id. Commit 6b8edf9 knows no such wish, and calls the node wiped. */
+/**
+ * Rewords a refusal for node `id` while it reuses its id. Commit 6b8edf9 does not know id reuse, and reports the node
+ * as wiped.
+ */
 export function refusalOfReturn(id: NodeId, address: string, refusal: PeerRefusal): PeerRefusal {
   if (refusal.code !== "wrong-store" || refusal.message.includes(KEEPS_ID)) return refusal;
   return refuse(

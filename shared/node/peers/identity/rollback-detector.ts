@@ -8,35 +8,39 @@ import type { PeerRefusal } from "./peer-refusals.ts";
 import { REMOVED } from "./peer-refusals.ts";
 
 /**
- * Detects a data directory that went back in time, or that two processes run at once from copies. Such a directory has
+ * Detects a data directory that was rolled back, or that two processes run at once from copies. Such a directory has
  * forgotten votes and acknowledgements, so it could elect a leader that lacks acknowledged entries.
  *
- * A node remembers of each peer's store the newest start that answered at the peer's address, and a committed entry
- * that the store held. Every exchange names what its sender remembers. A store that lacks any of it is an older copy:
- * it takes no part from then on.
+ * For each peer's store a node remembers the newest incarnation that answered at the peer's address, and a committed
+ * entry that the store held. Every exchange carries what its sender remembers. A store that lacks any of it is an older
+ * copy, and takes no part from then on.
  *
- * Every start calls all members, and each of them calls back, so that followers know each other's starts too. They learn each
- * other's entries from the leader. Any majority may be the one that meets after a power failure.
+ * Every incarnation calls all members, and each calls back, so that followers know each other's incarnations too. They
+ * learn each other's entries from the leader. That matters because any majority may be the one that restarts after a
+ * power failure.
  *
- * A call from a start that is not the remembered one waits until the peer's address was asked (exchanges.ts). Where
- * another start answers there, and does not know the caller's, the caller runs from a second copy.
+ * A call from an unknown incarnation waits until the peer's address was asked (peer-rpc.ts). If another incarnation
+ * answers there and does not know the caller's, the caller runs from a second copy.
  */
 
-/** Positions are told anew at most so often: each change makes every peer pack and read the introduction again. */
-const TELL_EVERY_MS = 1000;
+/**
+ * Log positions are announced at most this often: each change makes every peer encode and decode the introduction
+ * again.
+ */
+const ANNOUNCE_EVERY_MS = 1000;
 
 export class RollbackDetector {
   readonly #context: NodeContext;
   readonly #records: PeerRecords;
-  #told: Histories = {};
-  #toldAt = Number.NEGATIVE_INFINITY;
-  /** Starts that run from a second copy, by store. */
+  #announced: Histories = {};
+  #announcedAt = Number.NEGATIVE_INFINITY;
+  /** Incarnations that run from a second copy, by store. */
   readonly #copies = new Map<string, string>();
   /** Entries that a follower refused after it had acknowledged them, by store, until they are committed. */
   readonly #losses = new Map<string, { readonly index: LogIndex; readonly term: Term }>();
-  /** The start that was remembered before the present one, by store. */
+  /** The incarnation that was remembered before the current one, by store. */
   readonly #earlierRuns = new Map<string, string>();
-  /** What peers remember, where this store was found to have all of it: it need not be compared again. */
+  /** Peers' records that this store has already been checked against, and has passed. */
   readonly #confirmed = new WeakSet<readonly KnownStore[]>();
   /** What changed since the last save. */
   readonly #unsaved = { urgent: false, position: false };
@@ -53,36 +57,36 @@ export class RollbackDetector {
     return problem === null ? null : problemText(this.#context.id, problem);
   }
 
-  /** What this node tells its peers: the same object until that changes. */
-  tell(): Histories {
+  /** What this node announces to its peers. Returns the same object until that changes. */
+  announcement(): Histories {
     const { clock, raft } = this.#context;
-    if (clock.now() < this.#toldAt + TELL_EVERY_MS) return this.#told;
-    this.#toldAt = clock.now();
+    if (clock.now() < this.#announcedAt + ANNOUNCE_EVERY_MS) return this.#announced;
+    this.#announcedAt = clock.now();
     const { problem, stores } = this.#records;
     const { commitIndex, durableIndex } = raft.view();
     const index = Math.min(commitIndex, durableIndex);
-    this.#tellLosses(index);
+    this.#announceLosses(index);
     const known = [...stores.values()];
-    const before = this.#told;
+    const before = this.#announced;
     const isSame =
       index === (before.held?.index ?? 0) &&
       problem === (before.problem ?? null) &&
       known.every((one, i) => one === before.known?.[i]);
     if (isSame) return before;
     const term = this.#termAt(index);
-    this.#told = {
+    this.#announced = {
       ...(index > 0 && term !== undefined && { held: { index, term } }),
       known,
       ...(problem !== null && { problem }),
     };
-    return this.#told;
+    return this.#announced;
   }
 
   /**
-   * Tells of a loss once the lost entry is committed. Before that the entry may still be replaced, and the follower may
-   * have lost nothing.
+   * Announces a loss once the lost entry is committed. Before that the entry may be replaced, and then the follower has
+   * lost nothing.
    */
-  #tellLosses(committed: LogIndex): void {
+  #announceLosses(committed: LogIndex): void {
     const { stores } = this.#records;
     for (const [storeId, lost] of this.#losses) {
       if (lost.index > committed) continue;
@@ -94,7 +98,7 @@ export class RollbackDetector {
     }
   }
 
-  /** Why messages of this peer are not taken in; null when they are. */
+  /** Why this peer's messages are refused; null if they are accepted. */
   refusalOf(peer: Introduction): PeerRefusal | null {
     this.#compare(peer);
     const { problem } = this;
@@ -113,8 +117,8 @@ export class RollbackDetector {
   }
 
   /**
-   * An older copy's start had been taken for the newest. The newest directory, when it is put back, does not know that
-   * start, so the one before is remembered again.
+   * Reverts to the previous incarnation, because the remembered one ran from an older copy. The newest directory would
+   * not know that incarnation when it is put back.
    */
   #forgetRun({ storeId, run }: Introduction): void {
     const { stores } = this.#records;
@@ -122,7 +126,7 @@ export class RollbackDetector {
     const earlier = this.#earlierRuns.get(storeId);
     if (known === undefined || known.run !== run || earlier === undefined) return;
     stores.set(storeId, { ...known, run: earlier });
-    this.#tellNow();
+    this.#announceNow();
   }
 
   /** Checks whether this store has what the peer remembers of it. */
@@ -141,7 +145,7 @@ export class RollbackDetector {
         for (const one of known) this.#recordPosition(one.storeId, one.run, one);
     } else if (this.#records.problem === null) {
       this.#records.problem = problem;
-      this.#tellNow();
+      this.#announceNow();
     }
   }
 
@@ -149,7 +153,7 @@ export class RollbackDetector {
     return this.#records.isRemoved;
   }
 
-  /** Peers say that this node was removed. It notes that on its disk, and ends. */
+  /** Peers report that this node was removed. It records that on its disk, and ends. */
   recordRemoval(): void {
     if (this.#records.isRemoved) return;
     this.#records.isRemoved = true;
@@ -163,23 +167,23 @@ export class RollbackDetector {
     }
   }
 
-  /** Whether this store was started under that id, now or before. */
+  /** Whether that is the current or an earlier incarnation of this store. */
   isOwn(run: string): boolean {
     try {
-      return this.#context.runs.has(run);
+      return this.#context.incarnations.has(run);
     } catch (error) {
-      // The node ends by this error: its directory is not called a copy.
+      // The node fails with this error, and its directory is not reported as a copy.
       this.#context.failRead(error);
       return true;
     }
   }
 
-  /** Whether this is the start that answered last at the peer's address. Older releases do not name theirs. */
+  /** Whether this incarnation was the last to answer at the peer's address. Older releases do not name theirs. */
   isKnown({ storeId, run }: Introduction): boolean {
     return run === undefined || this.#records.stores.get(storeId)?.run === run;
   }
 
-  /** Notes what the remembered start of a peer holds, by what it says in a call or an answer. */
+  /** Records the log position that a peer's remembered incarnation reports in a request or a response. */
   recordHeld({ storeId, run, held }: Introduction): void {
     if (held !== undefined) this.#recordPosition(storeId, run, held);
   }
@@ -196,44 +200,45 @@ export class RollbackDetector {
   }
 
   /**
-   * A peer has answered at its address. `told`: what the call said to it. A new start is remembered only if the peer
-   * knew by then which start was remembered: otherwise the answer may be a late one of an earlier start.
+   * A peer has answered at its address. `announced`: what the request carried. A new incarnation is remembered only if
+   * the request named the one that is remembered now. Otherwise the response may be a late one from an earlier
+   * incarnation.
    */
-  recordAnswer(peer: Introduction, told: Histories): void {
+  recordAnswer(peer: Introduction, announced: Histories): void {
     const { storeId, run } = peer;
     const { stores } = this.#records;
     const known = stores.get(storeId);
-    const toldRun = told.known?.find((one) => one.storeId === storeId)?.run;
-    if (run !== undefined && run !== known?.run && toldRun === known?.run) {
+    const announcedRun = announced.known?.find((one) => one.storeId === storeId)?.run;
+    if (run !== undefined && run !== known?.run && announcedRun === known?.run) {
       if (known !== undefined) this.#earlierRuns.set(storeId, known.run);
       stores.set(storeId, { storeId, run, index: known?.index ?? 0, term: known?.term ?? 0 });
-      this.#tellNow();
+      this.#announceNow();
     }
     this.recordHeld(peer);
   }
 
-  /** The start at the peer's address does not know the one that called in the peer's name. */
+  /** The incarnation at the peer's address does not know the one that called in the peer's name. */
   recordCopy(storeId: string, run: string): void {
     this.#copies.set(storeId, run);
   }
 
   /**
-   * This start answers where the member is listed, so the one that did not know it is gone. An object may run twice for a
-   * moment, until its platform has ended the earlier one.
+   * This incarnation answers at the member's listed address, so the one that did not know it is gone. A Durable Object
+   * may run twice for a moment, until the platform has ended the earlier instance.
    */
   recordAtHome({ storeId, run }: Introduction): void {
     if (this.#copies.get(storeId) === run) this.#copies.delete(storeId);
   }
 
   /**
-   * A follower refused an entry that it had acknowledged. Told of that entry, it finds out by itself that it has lost
-   * data.
+   * A follower rejected an entry that it had acknowledged. Once that entry is announced, the follower detects its own
+   * data loss.
    */
   recordLoss(storeId: string | null, index: LogIndex): void {
     const term = this.#termAt(index);
     if (storeId === null || term === undefined) return;
     this.#losses.set(storeId, { index, term });
-    this.#toldAt = Number.NEGATIVE_INFINITY;
+    this.#announcedAt = Number.NEGATIVE_INFINITY;
   }
 
   /** Of an entry in the log; undefined where the log has none. */
@@ -242,8 +247,8 @@ export class RollbackDetector {
     return index <= log.lastIndex ? log.termAt(index) : undefined;
   }
 
-  #tellNow(): void {
-    this.#toldAt = Number.NEGATIVE_INFINITY;
+  #announceNow(): void {
+    this.#announcedAt = Number.NEGATIVE_INFINITY;
     this.#saveNow();
   }
 
@@ -252,7 +257,7 @@ export class RollbackDetector {
     this.#context.schedule();
   }
 
-  /** Starts and losses are written at once. An idle cluster writes nothing else that would take them along. */
+  /** Incarnations and losses are written at once, because an idle cluster has no other write to carry them. */
   get needsWrite(): boolean {
     return this.#unsaved.urgent;
   }

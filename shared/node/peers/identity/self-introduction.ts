@@ -2,8 +2,8 @@ import { KNOWN_LEVEL } from "../../../raft/level.ts";
 import type { NodeId } from "../../../raft/types.ts";
 import type { Histories, Introduction, JoinWish } from "../../wire/messages.ts";
 
-/** What so many unknown callers say is kept until they are found: a list names no more. */
-const mostStrangers = 32;
+/** The most unidentified callers whose dialled address is kept. No peer list is longer. */
+const mostUnknownCallers = 32;
 
 export interface SelfOptions {
   readonly id: NodeId;
@@ -16,15 +16,15 @@ export interface SelfOptions {
   readonly announcedAddress?: (() => string | undefined) | undefined;
   /** See `Introduction.otherAddresses`. */
   readonly otherAddresses?: (() => readonly string[]) | undefined;
-  /** Id of this start of the node. */
+  /** The id of this incarnation. */
   readonly run?: string;
-  /** What this node says of histories; the same object until that changes. */
+  /** The rollback detector's announcement; the same object until it changes. */
   readonly histories?: () => Histories;
   /** Of this node's state machine; 1 unless given. */
   readonly stateMachineVersion?: number;
-  /** How this node wants to be taken into a cluster; undefined: it is to be one of those that found it. */
+  /** How this node joins an existing cluster. undefined: it is a founder. */
   readonly joins?: JoinWish | undefined;
-  /** Whether this node's disk has no room for new values. */
+  /** Whether this node has no disk space for new values. */
   readonly isFull?: () => boolean;
 }
 
@@ -63,7 +63,7 @@ export class SelfIntroduction {
     return announced === null || announced.startsWith(":") ? fallbackAddress() : announced;
   }
 
-  /** The same object as long as nothing of it changes. `isJoining`: it tells its wish to join. */
+  /** Returns the same object until a field changes. `isJoining`: the introduction includes the join request. */
   make(
     version: number,
     clusterId: string | null,
@@ -109,11 +109,11 @@ export class SelfIntroduction {
     return this.#made;
   }
 
-  /** `peer` has called this node at `address`. What a stranger says counts once that stranger is found. */
+  /** `peer` has called this node at `address`. An unknown caller's address counts only once that caller is identified. */
   recordDialled(peer: NodeId, address: string, isKnown: () => boolean): void {
     if (this.#learnedAddress !== null || !URL.canParse(address)) return;
     if (isKnown()) this.#learnedAddress = address;
-    else if (this.#dialledBy.size < mostStrangers) this.#dialledBy.set(peer, address);
+    else if (this.#dialledBy.size < mostUnknownCallers) this.#dialledBy.set(peer, address);
   }
 
   recordFound(peer: NodeId): void {

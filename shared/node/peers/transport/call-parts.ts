@@ -13,11 +13,11 @@ import { encodeExchange } from "../../wire/wire.ts";
 import { problemReply } from "./problem-reply.ts";
 
 /**
- * Calls that are too large for a proxy on their way go in parts. Each part is an exchange without messages. The receiver
- * joins them, takes in the whole call, and answers it in its reply to the last part. A release that knows no parts answers
- * them as any exchange without messages.
+ * Splits calls that are too large for a proxy. Each part is an exchange without messages. The receiver reassembles the
+ * call, handles it, and answers in its reply to the last part. A release that knows no parts answers them like any
+ * exchange without messages.
  *
- * Nothing is cut before a large call has failed, so a direct path pays nothing.
+ * Calls are split only after a large one has failed, so a direct connection pays nothing.
  */
 
 /** The reply to each part but the last. */
@@ -28,7 +28,7 @@ const FIRST_LIMIT_BYTES = 1_000_000;
 const LEAST_LIMIT_BYTES = 16_000;
 /** A limit is forgotten after this time, because the proxy may have been changed. To find it again costs a few calls. */
 const LIMIT_KEPT_MS = 60_000;
-/** What a receiver holds of one call at most, as much as POST /raft takes at once, and of how many calls. */
+/** A receiver's limits: the size of one call (the same as for POST /raft), the number of calls, and their total size. */
 const MOST_CALL_BYTES = 16 << 20;
 const MOST_OPEN_CALLS = 16;
 const MOST_OPEN_BYTES = 2 * MOST_CALL_BYTES;
@@ -77,8 +77,8 @@ export class PartSender {
   }
 
   /**
-   * A call has failed, with requests of up to `bytes`. If an empty part gets through, the size may be the cause, and later
-   * calls are cut smaller. Resolves with whether they are.
+   * A call with requests of up to `bytes` has failed. If an empty part gets through, the size may be the cause, and
+   * later calls use smaller parts. Resolves with whether they do.
    */
   async shrink(head: RequestHead, bytes: number, timeoutMs: number): Promise<boolean> {
     if (bytes <= LEAST_LIMIT_BYTES) return false;
@@ -113,10 +113,10 @@ export class PartSender {
     limit: number,
     timeoutMs: number,
   ): Promise<TransportReply> {
-    const call = `${this.#context.runs.run}-${++this.#calls}`;
+    const call = `${this.#context.incarnations.run}-${++this.#calls}`;
     const total = bytes.length;
-    const room = limit - byteLength(partBody(head, { call, offset: total, total, data: "" }));
-    const step = 3 * Math.floor(Math.max(room, limit / 2) / 4);
+    const diskQuota = limit - byteLength(partBody(head, { call, offset: total, total, data: "" }));
+    const step = 3 * Math.floor(Math.max(diskQuota, limit / 2) / 4);
     for (let offset = 0; ; offset += step) {
       const data = toBase64(bytes.subarray(offset, offset + step));
       const reply = await this.#post(head, partBody(head, { call, offset, total, data }), timeoutMs);

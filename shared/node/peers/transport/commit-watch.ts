@@ -17,25 +17,25 @@ interface LeaderCall {
 }
 
 /**
- * Knows why writes cannot commit although there is a leader: a majority answers heartbeats, but does not take entries.
- * Only the leader sees that. It tells its followers with its calls, so that each node can show the cause.
+ * Explains why writes cannot commit although there is a leader: a majority answers heartbeats, but accepts no entries.
+ * Only the leader sees that. Its calls carry the cause to the followers, so that each node can show it.
  */
 export class CommitWatch {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
-  readonly #reach: PeerHealth;
+  readonly #health: PeerHealth;
   /** Since when this node leads and is awake; null while it does not. */
   #leadsSince: number | null = null;
   /** Since when entries wait while the commit index stays at `index`; null while none waits. */
   #waiting: { readonly since: number; readonly index: LogIndex } | null = null;
-  /** What calls say. It is worked out once for each heartbeat, not for each call. */
-  #said: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
-  #told: LeaderCall | null = null;
+  /** The problem that outgoing calls report. It is computed once for each heartbeat, not for each call. */
+  #announced: { readonly at: number; readonly problem: string | null } = { at: 0, problem: null };
+  #lastLeaderCall: LeaderCall | null = null;
 
-  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerHealth) {
+  constructor(context: NodeContext, directory: PeerDirectory, health: PeerHealth) {
     this.#context = context;
     this.#directory = directory;
-    this.#reach = reach;
+    this.#health = health;
   }
 
   /** To be called in every turn. */
@@ -46,15 +46,15 @@ export class CommitWatch {
     this.#leadsSince = leads ? (this.#leadsSince ?? now) : null;
     if (!leads || commitIndex === lastIndex) this.#waiting = null;
     else if (this.#waiting?.index !== commitIndex) this.#waiting = { since: now, index: commitIndex };
-    if (this.#said.problem !== null || now - this.#said.at >= options.timings.heartbeatMs)
-      this.#said = { at: now, problem: this.#ownProblem() };
+    if (this.#announced.problem !== null || now - this.#announced.at >= options.timings.heartbeatMs)
+      this.#announced = { at: now, problem: this.#ownProblem() };
   }
 
-  /** What this node, if it leads, tells the peer at `address`. */
+  /** The notes that this node, if it leads, sends to the peer at `address`. */
   notesFor(address: string): LeaderNotes {
     if (this.#leadsSince === null) return {};
-    const writeProblem = this.#said.problem;
-    const callProblem = this.#reach.refusalAt(address);
+    const writeProblem = this.#announced.problem;
+    const callProblem = this.#health.refusalAt(address);
     return { ...(writeProblem !== null && { writeProblem }), ...(callProblem !== null && { callProblem }) };
   }
 
@@ -62,7 +62,7 @@ export class CommitWatch {
   recordCall(head: RequestHead): void {
     if (head.id !== this.#context.raft.leader) return;
     const { id, to, writeProblem, callProblem } = head;
-    this.#told = { id, to, writeProblem, callProblem };
+    this.#lastLeaderCall = { id, to, writeProblem, callProblem };
   }
 
   /** Why writes cannot commit, in one line; null when nothing is known against it. */
@@ -70,10 +70,10 @@ export class CommitWatch {
     return this.#ownProblem() ?? this.#notes()?.writeProblem ?? null;
   }
 
-  /** Calls to or from this node that are refused on their way, in one line; null when there are none. */
+  /** Calls to or from this node that an intermediary refuses, in one line; null when there are none. */
   callProblem(): string | null {
     const refused = this.#directory.peers().flatMap(({ id, address }) => {
-      const problem = this.#reach.refusalAt(address);
+      const problem = this.#health.refusalAt(address);
       return problem === null ? [] : `${id ?? "a peer"} at ${address} ${problem}`;
     });
     const notes = this.#notes();
@@ -83,7 +83,7 @@ export class CommitWatch {
   }
 
   #notes(): LeaderCall | null {
-    return this.#told?.id === this.#context.view.leader ? this.#told : null;
+    return this.#lastLeaderCall?.id === this.#context.view.leader ? this.#lastLeaderCall : null;
   }
 
   #ownProblem(): string | null {
@@ -106,7 +106,7 @@ export class CommitWatch {
       const seen = isSilent(contactMs)
         ? "does not answer"
         : `lacks ${lag} ${lag === 1 ? "entry" : "entries"}`;
-      return `${id} at ${address} ${this.#reach.problemAt(address) ?? seen}`;
+      return `${id} at ${address} ${this.#health.problemAt(address) ?? seen}`;
     });
     return `no majority takes the entries of leader ${self}: ${causes.join(", ")}`;
   }

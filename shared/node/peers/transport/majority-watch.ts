@@ -5,7 +5,7 @@ import type { PeerDirectory } from "../discovery/peer-directory.ts";
 import type { RollbackDetector } from "../identity/rollback-detector.ts";
 import type { PeerHealth } from "./peer-health.ts";
 
-/** How often a node without a leader says whom it waits for. */
+/** How often a node without a leader logs which peers it waits for. */
 const SAID_EVERY_MS = 10_000;
 /** Not earlier: the nodes of a cluster are started one after the other. */
 const FIRST_SAID_AFTER_MS = 5_000;
@@ -14,22 +14,27 @@ const NO_VOTE = "answers, but does not vote for this node";
 const NOT_ADDED = "answers, but no leader has added and reached this node";
 
 /**
- * Knows which peers a node without a majority waits for, and reports them now and then. It has no timer: a node that
- * looks for a leader has turns anyway, and a quiet node is not woken for a line of log.
+ * Tracks which peers a node without a majority waits for, and reports them periodically. It needs no timer: a
+ * leaderless node runs turns anyway, and a quiet node is not woken for a log line.
  */
 export class MajorityWatch {
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
-  readonly #reach: PeerHealth;
-  readonly #history: RollbackDetector;
+  readonly #health: PeerHealth;
+  readonly #rollbackDetector: RollbackDetector;
   /** When to report next; null while there is a leader, or this node looks for none. */
   #reportAt: number | null = null;
 
-  constructor(context: NodeContext, directory: PeerDirectory, reach: PeerHealth, history: RollbackDetector) {
+  constructor(
+    context: NodeContext,
+    directory: PeerDirectory,
+    health: PeerHealth,
+    rollbackDetector: RollbackDetector,
+  ) {
     this.#context = context;
     this.#directory = directory;
-    this.#reach = reach;
-    this.#history = history;
+    this.#health = health;
+    this.#rollbackDetector = rollbackDetector;
   }
 
   /** To be called in every turn. */
@@ -56,13 +61,15 @@ export class MajorityWatch {
   /** Whether this node looks for a leader and knows none. */
   #isLeaderless(): boolean {
     const { leader, quiet } = this.#context.raft;
-    return leader === null && !quiet && this.#directory.outside === null && this.#history.problem === null;
+    return (
+      leader === null && !quiet && this.#directory.outside === null && this.#rollbackDetector.problem === null
+    );
   }
 
   /** `problem`: why calls to the peer fail; null while they do not. */
   #others(): (Omit<AwaitedPeer, "problem"> & { readonly problem: string | null })[] {
     const peers = this.#directory.peers();
-    return peers.map((peer) => ({ ...peer, problem: this.#reach.problemAt(peer.address) }));
+    return peers.map((peer) => ({ ...peer, problem: this.#health.problemAt(peer.address) }));
   }
 
   /** Why there can be no leader, as text for parentheses; null where enough peers can be called. */

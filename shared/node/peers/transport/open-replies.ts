@@ -5,14 +5,14 @@ import type { PeerLink, ReplySlot } from "./peer-link.ts";
 import { laneOf } from "./peer-link.ts";
 
 /**
- * Replies to calls of peers. Each is held until the loop has taken in the call's messages, and until what its answers
- * promise is durable.
+ * Replies to peers' calls. Each is held until the loop has processed the call's messages, and until the writes that its
+ * responses depend on are durable.
  */
 export class OpenReplies {
   readonly #links: ReadonlyMap<NodeId, PeerLink>;
   readonly #clock: Clock;
   readonly #holdMs: number;
-  /** Replies whose messages the loop has not taken in yet. */
+  /** Replies whose messages the loop has not processed yet. */
   #fresh: { readonly link: PeerLink; readonly slot: ReplySlot; readonly peer: NodeId }[] = [];
 
   /** `holdMs`: how long a reply is held for the disk. */
@@ -36,8 +36,8 @@ export class OpenReplies {
   }
 
   /**
-   * The loop has taken in everything that was delivered: replies leave, except those that hold an answer which waits
-   * for the write of that number.
+   * The loop has processed all delivered messages. Sends the replies, except those with a response that waits for the
+   * write `writeNumber`.
    */
   endTurn(waiting: readonly NodeMessage[], writeNumber: number): void {
     const fresh = this.#fresh;

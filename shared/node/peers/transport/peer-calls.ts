@@ -9,23 +9,26 @@ import type { CallFailure, PeerHealth } from "./peer-health.ts";
 import { errorCodeOf, failureOfError, failureOfReply } from "./peer-health.ts";
 import { hasPayload } from "./peer-link.ts";
 
-/** `refusal`: a node refuses this one. `error`: any other status but 200, from a node or from something on the way. */
+/** `refusal`: a node refuses this one. `error`: any other status but 200, from a node or from an intermediary. */
 export type CallEnd =
   | { readonly type: "exchange"; readonly response: ExchangeResponse }
   | { readonly type: "refusal" | "error"; readonly reply: TransportReply }
   | { readonly type: "unreadable"; readonly reply: TransportReply; readonly error: unknown };
 
-/** Brings one call to a peer and reads its reply. Notes whether it got through, and has later ones cut where that helps. */
+/**
+ * Makes one call to a peer and reads the reply. Records whether it got through, and has later calls split if that
+ * helps.
+ */
 export class PeerCalls {
   readonly #context: NodeContext;
-  readonly #reach: PeerHealth;
+  readonly #health: PeerHealth;
   readonly #parts: PartSender;
   readonly #knownReplies = new KnownHeads();
   #closed = false;
 
-  constructor(context: NodeContext, reach: PeerHealth) {
+  constructor(context: NodeContext, health: PeerHealth) {
     this.#context = context;
-    this.#reach = reach;
+    this.#health = health;
     this.#parts = new PartSender(context);
   }
 
@@ -42,7 +45,7 @@ export class PeerCalls {
       if (this.#closed) return;
       if (mayBeSize && typeof body === "string" && (await this.#parts.shrink(head, call.bytes(), timeoutMs)))
         return;
-      if (!this.#closed) this.#reach.recordFailure(address, failure, call);
+      if (!this.#closed) this.#health.recordFailure(address, failure, call);
     };
     let reply: TransportReply;
     try {
@@ -54,7 +57,7 @@ export class PeerCalls {
     }
     const end = this.#read(reply);
     if (end.type === "exchange" || end.type === "refusal")
-      this.#reach.recordSuccess(address, call.hasPayload);
+      this.#health.recordSuccess(address, call.hasPayload);
     // A call that a node has answered was not too large.
     else await fail(failureOfReply(reply), reply.status === 413 || errorCodeOf(reply) === null);
     return end;

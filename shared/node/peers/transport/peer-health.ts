@@ -7,7 +7,7 @@ import { TransportError } from "../../ports.ts";
 import type { PeerDirectory } from "../discovery/peer-directory.ts";
 
 /**
- * Which peers cannot be called, and why. Something on the way may let heartbeats pass and stop calls with entries or
+ * Tracks which peers are unreachable, and why. An intermediary may pass heartbeats and block calls with entries or
  * commands. So a failure of such calls ends only when one of them succeeds.
  */
 
@@ -15,10 +15,7 @@ import type { PeerDirectory } from "../discovery/peer-directory.ts";
 const REPORTED_AFTER_MS = 5_000;
 /** The same for an answer that a restart does not explain. */
 const REFUSAL_REPORTED_AFTER_MS = 1_000;
-/**
- * Calls that fail further apart than this are not one lasting failure: a node hardly calls the peers that it does not
- * lead.
- */
+/** Failures further apart than this are not one persistent failure: a node rarely calls peers that it does not lead. */
 const FORGOTTEN_AFTER_MS = 30_000;
 /** A refusal that is not repeated within this time is no longer shown: the call that met it was given up. */
 const REFUSAL_SHOWN_MS = 10_000;
@@ -26,7 +23,7 @@ const REFUSAL_SHOWN_MS = 10_000;
 export interface CallFailure {
   /** To follow the address in a sentence: "refuses connections". */
   readonly problem: string;
-  /** Something has answered, and not as it does for a node that is away. */
+  /** There was a response, and it is not the usual one for a node that is down. */
   readonly isRefusal: boolean;
   readonly isAnswer: boolean;
 }
@@ -121,7 +118,7 @@ export class PeerHealth {
     return this.#presentAt(address)?.isPassed ?? true;
   }
 
-  /** As `problemAt`, but only a lasting one that is more than a peer that is down. */
+  /** As `problemAt`, but only for a persistent failure that a stopped peer does not explain. */
   refusalAt(address: string): string | null {
     const trouble = this.#presentAt(address, REFUSAL_SHOWN_MS);
     return trouble?.isReported && (trouble.isAnswer || trouble.isOfPayload) ? trouble.problem : null;

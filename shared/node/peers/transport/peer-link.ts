@@ -2,9 +2,9 @@ import type { AppendEntries } from "../../../raft/types.ts";
 import type { NodeMessage } from "../../wire/messages.ts";
 
 /**
- * Messages on their way to one peer. Each of the two lanes has at most one call under way: entries on one, all else on
- * the other, so that a heartbeat or a vote never waits behind a slow disk. Answers to a call of the peer ride in its
- * reply while that is open.
+ * The outgoing messages for one peer. There are two lanes, each with at most one call in flight: one for entries, one
+ * for all else. So a heartbeat or a vote never waits behind a slow disk. Responses to a peer's call go into that call's
+ * reply while it is open.
  */
 export type Lane = "entries" | "control";
 
@@ -24,8 +24,8 @@ export class PeerLink {
   readonly #slots: ReplySlot[] = [];
 
   /**
-   * Puts a message on its lane. A newer message of a kind that tells everything replaces the older one. `afterWrite`:
-   * it has waited for the disk, as the replies that are held for it have.
+   * Queues a message on its lane. A heartbeat or a vote request replaces an older one of its kind. `afterWrite`: the
+   * message has waited for the disk, like the replies that are held for it.
    */
   add(message: NodeMessage, afterWrite: boolean): void {
     if (isAnswer(message) && this.#answer(message, afterWrite)) return;
@@ -43,7 +43,7 @@ export class PeerLink {
     queue.push(message);
   }
 
-  /** Takes the next batch of an idle lane, bounded in size; its call is under way until `finish`. */
+  /** Takes the next batch of an idle lane, bounded in size. Its call is in flight until `finish`. */
   take(lane: Lane): readonly NodeMessage[] {
     const queue = this.#queues[lane];
     if (this.#underWay[lane] || queue.length === 0) return [];
@@ -121,7 +121,7 @@ function payloadBytes(message: NodeMessage): number {
   return 0;
 }
 
-/** A leader that sends again from an index gives up the messages that wait here from that index on. */
+/** When the leader resends from an index, the queued messages from that index on are dropped. */
 function dropRepeated(queue: NodeMessage[], { prevLogIndex }: AppendEntries): void {
   for (let at = queue.length - 1; at >= 0; at--) {
     const queued = queue[at];

@@ -40,7 +40,8 @@ import { problemReply } from "./problem-reply.ts";
 const lanes: readonly Lane[] = ["control", "entries"];
 
 /**
- * This node's side of all exchanges: it calls peers, answers their calls, and learns which node is at which address.
+ * This node's side of the batched RPC (exchanges): it calls peers, answers their calls, and learns which node is at
+ * which address.
  */
 export class PeerRpc {
   readonly admissions: Admissions;
@@ -48,7 +49,7 @@ export class PeerRpc {
   readonly #directory: PeerDirectory;
   readonly #calls: PeerCalls;
   readonly #commits: CommitWatch;
-  readonly #history: RollbackDetector;
+  readonly #rollbackDetector: RollbackDetector;
   /** Of one call on the control lane; entries may take twice as long. */
   readonly #callTimeoutMs: number;
   readonly #self: Introduction;
@@ -66,15 +67,15 @@ export class PeerRpc {
   constructor(
     context: NodeContext,
     directory: PeerDirectory,
-    reach: PeerHealth,
-    history: RollbackDetector,
+    health: PeerHealth,
+    rollbackDetector: RollbackDetector,
     commits: CommitWatch,
   ) {
     this.#context = context;
     this.#directory = directory;
-    this.#calls = new PeerCalls(context, reach);
+    this.#calls = new PeerCalls(context, health);
     this.#commits = commits;
-    this.#history = history;
+    this.#rollbackDetector = rollbackDetector;
     this.#callTimeoutMs = context.options.timings.electionTimeoutMinMs;
     this.#self = directory.introduction();
     this.#replies = new OpenReplies(this.#links, context.clock, this.#callTimeoutMs / 2);
@@ -104,7 +105,7 @@ export class PeerRpc {
     return this.#link(peer).isIdle("control");
   }
 
-  /** Starts a call on every lane that has messages waiting and no call under way. */
+  /** Starts a call on every lane that has queued messages and no call in flight. */
   flush(): void {
     if (this.#closed) return;
     for (const [peer, link] of this.#links) {
@@ -117,7 +118,7 @@ export class PeerRpc {
   #call(peer: NodeId, link: PeerLink, lane: Lane, messages: readonly NodeMessage[]): void {
     const address = this.#directory.addressOf(peer);
     // A store that has lost data sends no messages: its votes and acknowledgements would be wrong. The call says why.
-    const isOut = this.#history.problem !== null;
+    const isOut = this.#rollbackDetector.problem !== null;
     const end = (failed: { neverArrived: boolean } | null) => {
       link.finish(lane);
       this.#directory.moved.recordOutcome(peer, failed === null);
@@ -138,8 +139,8 @@ export class PeerRpc {
   }
 
   /**
-   * One call. Resolves with whether the reply was taken in; rejects when there was none. `asksFor`: a start that has
-   * called in the peer's name, which the peer is to confirm or deny.
+   * One call. Resolves with whether the reply was accepted; rejects if there was none. `asksFor`: an incarnation that
+   * has called in the peer's name, for the peer to confirm or deny.
    */
   #exchange(
     address: string,
@@ -173,7 +174,7 @@ export class PeerRpc {
     return head;
   }
 
-  /** Whether the reply could be taken in. `carried`: the call had messages. */
+  /** Whether the reply was accepted. `carried`: the call had messages. */
   #takeReply(
     call: RequestHead,
     end: CallEnd,
@@ -197,17 +198,18 @@ export class PeerRpc {
     if (response.leaderAt !== undefined) this.#directory.recordLeaderAt(response.leaderAt);
     const isSelf = response.id === this.#self.id;
     if (isSelf || this.#directory.storeIdOf(response.id) !== response.storeId) return !carried;
-    if (this.#directory.moved.addressOf(response.id) !== address) this.#history.recordAtHome(response);
-    const copyRefusal = this.#history.refusalOf(response);
+    if (this.#directory.moved.addressOf(response.id) !== address)
+      this.#rollbackDetector.recordAtHome(response);
+    const copyRefusal = this.#rollbackDetector.refusalOf(response);
     if (copyRefusal !== null) {
       this.#recordRefusal(response.id, address, copyRefusal);
       return false;
     }
-    this.#history.recordAnswer(response, call);
-    if (!this.#history.isKnown(response)) return false;
+    this.#rollbackDetector.recordAnswer(response, call);
+    if (!this.#rollbackDetector.isKnown(response)) return false;
     this.#directory.recordStart(response.storeId, true);
     if (response.denied && call.asksFor !== undefined)
-      this.#history.recordCopy(response.storeId, call.asksFor);
+      this.#rollbackDetector.recordCopy(response.storeId, call.asksFor);
     for (const message of response.messages) this.#context.enqueue(message);
     return true;
   }
@@ -231,7 +233,8 @@ export class PeerRpc {
       return;
     }
     const { refusal, clusterId } = refusalBy(address, status, body);
-    if (refusal.code === REMOVED && clusterId === this.#directory.clusterId) this.#history.recordRemoval();
+    if (refusal.code === REMOVED && clusterId === this.#directory.clusterId)
+      this.#rollbackDetector.recordRemoval();
     const { id, joins } = this.#directory.introduction();
     const meant = joins?.replaces === id ? refusalOfReturn(id, address, refusal) : refusal;
     this.#recordRefusal(peer, address, meant, clusterId);
@@ -249,7 +252,7 @@ export class PeerRpc {
 
   #reportRefusal(peer: NodeId | null, address: string | null, refusal: PeerRefusal): void {
     // A node that takes no part reports that once, not once for each peer.
-    const about = this.#history.problem === null ? { peer, address } : { peer: null, address: null };
+    const about = this.#rollbackDetector.problem === null ? { peer, address } : { peer: null, address: null };
     this.#context.reporter.report({ type: "refused", ...about, ...refusal });
   }
 
@@ -287,7 +290,7 @@ export class PeerRpc {
     const refusal =
       isForAnother && !this.#directory.own.mayBeOfAnother(toStoreId)
         ? wipedRefusal(this.#self.id, request.id)
-        : (this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request));
+        : (this.#directory.refusalOf(request, null) ?? this.#rollbackDetector.refusalOf(request));
     if (refusal !== null) return Promise.resolve(this.#refuse(request, refusal));
     if (request.part !== undefined) {
       const whole = this.#parts.take(request.id, request.part, this.#context.clock.now());
@@ -295,7 +298,7 @@ export class PeerRpc {
     }
     const { leaderAt, refused } = this.admissions.consider(request, from);
     if (refused !== null) return Promise.resolve(this.#refuse(request, refused));
-    const noPlace = this.#directory.placeRefusalOf(request, null);
+    const noPlace = this.#directory.slotRefusalOf(request, null);
     const reply = (messages: readonly NodeMessage[], peer: NodeId | null, also?: Partial<ResponseHead>) => {
       const self = this.#directory.introduction();
       const head = leaderAt === undefined ? self : { ...self, leaderAt };
@@ -311,35 +314,34 @@ export class PeerRpc {
       return Promise.resolve(reply([], null));
     this.#directory.adopt(request);
     this.#directory.recordCall(request, request.to, from);
-    // A stranger that will never be let in must not keep the cluster awake.
+    // A caller that can never join must not keep the cluster awake.
     if (request.messages.length === 0 && this.#directory.concerns(request)) this.#context.wake();
     if (!this.#directory.hears(request) && !this.#directory.hearsRequestOf(request, request.messages)) {
       this.#dialing.askSoon();
       return Promise.resolve(reply([], null));
     }
-    if (request.asksFor !== undefined && !this.#history.isOwn(request.asksFor))
+    if (request.asksFor !== undefined && !this.#rollbackDetector.isOwn(request.asksFor))
       return Promise.resolve(reply([], request.id, { denied: true }));
     if (request.messages.length === 0) {
-      if (request.asksFor === undefined && !this.#history.isKnown(request)) {
+      if (request.asksFor === undefined && !this.#rollbackDetector.isKnown(request)) {
         this.#directory.recordStart(request.storeId, false);
         this.#dialing.askSoon();
       }
       return Promise.resolve(reply([], request.id));
     }
     const take = () => this.converse(request.id, request.messages, (messages) => reply(messages, request.id));
-    // A member that came while this node was away is not in its log yet, and nothing is known that it could be a copy of.
+    // A member that joined while this node was away is not in its log yet, so there is no record to compare it with.
     const isNew = this.#directory.storeIdOf(request.id) === null;
-    if (!isNew && !this.#history.isKnown(request))
+    if (!isNew && !this.#rollbackDetector.isKnown(request))
       return this.#askBack(request).then((refused) => refused ?? take());
-    this.#history.recordHeld(request);
+    this.#rollbackDetector.recordHeld(request);
     this.#commits.recordCall(request);
     return take();
   }
 
   /**
-   * A start that is not known here calls. It may run from a second copy of the directory, so the member's own address
-   * is asked which start runs there. Resolves with the refusal where that is another start, or where it cannot be
-   * learned.
+   * An unknown incarnation calls. It may run from a second copy of the directory, so the member's own address is asked
+   * which incarnation runs there. Resolves with a refusal if that is another one, or if there is no answer.
    */
   async #askBack(request: ExchangeRequest): Promise<ExchangeReply | null> {
     const { id, storeId, run } = request;
@@ -349,9 +351,9 @@ export class PeerRpc {
       this.#directory.moved.recordOutcome(id, await asked.catch(() => false));
     }
     // The id may have passed to another member in the meantime.
-    const refusal = this.#directory.refusalOf(request, null) ?? this.#history.refusalOf(request);
+    const refusal = this.#directory.refusalOf(request, null) ?? this.#rollbackDetector.refusalOf(request);
     if (refusal !== null) return this.#refuse(request, refusal);
-    if (this.#history.isKnown(request) && !this.#closed) return null;
+    if (this.#rollbackDetector.isKnown(request) && !this.#closed) return null;
     const message = `node ${this.#self.id} could not ask node ${id} at its address whether this call is its own`;
     return problemReply(new RaftLiteError("not-confirmed", message, { status: 503 }));
   }
@@ -363,7 +365,7 @@ export class PeerRpc {
     return problemReply(new RaftLiteError(refusal.code, refusal.message, options));
   }
 
-  /** Takes in messages. Resolves with the loop's answers to them, once what the answers promise is durable. */
+  /** Passes messages to the loop. Resolves with the loop's responses, once the writes that they depend on are durable. */
   converse<Reply>(
     peer: NodeId,
     messages: readonly NodeMessage[],
@@ -376,8 +378,8 @@ export class PeerRpc {
   }
 
   /**
-   * The same for one message that came by a route of its own. Anyone may send it in a member's name, so it gets a
-   * return address of its own: an answer to it is never mixed up with one to that member.
+   * The same for a message from a single-message route. Any caller may send one in a member's name, so it gets its own
+   * return address. Its response is never confused with one to that member.
    */
   converseApart<Reply>(
     message: NodeMessage,
@@ -396,11 +398,11 @@ export class PeerRpc {
   settle(written: number, now: number): void {
     this.#replies.settle(written, now);
     this.#parts.expire(now);
-    this.#forgetStrangers();
+    this.#forgetUnknownCallers();
   }
 
   /** Any caller that knows the cluster's id may use any id; nothing of it is kept. */
-  #forgetStrangers(): void {
+  #forgetUnknownCallers(): void {
     for (const [peer, link] of this.#links) {
       if (link.isEmpty && !this.#directory.isMember(peer)) this.#links.delete(peer);
     }

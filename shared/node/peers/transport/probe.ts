@@ -4,7 +4,10 @@ import type { RequestHead } from "../../wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
 import { failureOfError, failureOfReply } from "./peer-health.ts";
 
-/** Asks which node is at `head.to`, and records nothing of the answer. Resolves as a `Probe` does (member-addresses.ts). */
+/**
+ * Asks which node is at `head.to`, and records nothing of the answer. Resolves like an `AddressProbe`
+ * (member-addresses.ts).
+ */
 export function probe({ options }: NodeContext, head: RequestHead, storeId: string): Promise<string | null> {
   const call = encodeExchange({ ...head, messages: [] });
   return options.host.transport.post(head.to, call, 2 * options.timings.electionTimeoutMinMs).then(

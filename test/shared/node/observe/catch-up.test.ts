@@ -55,7 +55,7 @@ describe.each([
     expect(node.node.leaderContactMs()).toBeLessThan(500);
   });
 
-  test("a follower that falls behind says so, still answers stale reads, and tells their age", async () => {
+  test("a follower that falls behind says so, still answers stale reads, and reports their age", async () => {
     const world = await cluster(["A", "B", "C"], { limits });
     const [node] = world.followers as [Machine];
     await write(world, 1);

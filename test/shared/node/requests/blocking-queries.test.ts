@@ -5,12 +5,12 @@ import type { WaitOptions } from "../../../../shared/node/api.ts";
 import { BlockingQueries } from "../../../../shared/node/requests/blocking-queries.ts";
 import { settled, Waiting } from "../support/waiting.ts";
 
-let waits: BlockingQueries;
+let queries: BlockingQueries;
 /** Who is subscribed. */
 let wakes: Set<() => void>;
 
 beforeEach(() => {
-  waits = new BlockingQueries(3);
+  queries = new BlockingQueries(3);
   wakes = new Set();
 });
 
@@ -20,7 +20,7 @@ const subscribe = (wake: () => void) => {
 };
 
 const wait = (options: Partial<WaitOptions> = {}, now = 0) =>
-  new Waiting(waits.add(subscribe, { waitMs: 100, ...options }, now));
+  new Waiting(queries.add(subscribe, { waitMs: 100, ...options }, now));
 
 const wakeAll = () => {
   for (const wake of [...wakes]) wake();
@@ -36,7 +36,7 @@ test("subscribes at once: what changes from then on is not missed", async () => 
 
 test("a wake-up during the call that subscribes is not missed", async () => {
   const one = new Waiting(
-    waits.add(
+    queries.add(
       (wake) => {
         wake();
         return subscribe(wake);
@@ -47,7 +47,7 @@ test("a wake-up during the call that subscribes is not missed", async () => {
   );
   await settled();
   expect(one.value).toBe("woken");
-  expect(waits.count).toBe(0);
+  expect(queries.count).toBe(0);
   expect(wakes.size).toBe(0);
 });
 
@@ -55,40 +55,40 @@ test("a subscription that is refused leaves nothing behind", async () => {
   const refuse = () => {
     throw new RaftLiteError("bad-key", "the key is empty", { status: 400 });
   };
-  const one = new Waiting(waits.add(refuse, { waitMs: 100 }, 0));
+  const one = new Waiting(queries.add(refuse, { waitMs: 100 }, 0));
   await settled();
   expect(one.error.code).toBe("bad-key");
-  expect(waits.count).toBe(0);
-  expect(waits.counters.started).toBe(0);
+  expect(queries.count).toBe(0);
+  expect(queries.counters.started).toBe(0);
 });
 
 test("ends when its time is over, the soonest first", async () => {
   const [late, soon] = [wait({ waitMs: 200 }), wait({ waitMs: 50 }, 100)];
-  expect(waits.deadline).toBe(150);
-  waits.expire(149);
+  expect(queries.deadline).toBe(150);
+  queries.expire(149);
   await settled();
   expect([late.isPending, soon.isPending]).toEqual([true, true]);
-  waits.expire(150);
+  queries.expire(150);
   await settled();
   expect(soon.value).toBe("timeout");
   expect(late.isPending).toBe(true);
-  expect(waits.deadline).toBe(200);
-  waits.expire(1000);
+  expect(queries.deadline).toBe(200);
+  queries.expire(1000);
   await settled();
   expect(late.value).toBe("timeout");
-  expect(waits.deadline).toBe(Number.POSITIVE_INFINITY);
+  expect(queries.deadline).toBe(Number.POSITIVE_INFINITY);
 });
 
 test.each(["leader-change", "stopping"] as const)("all end with %s", async (end) => {
   const all = [wait(), wait()];
-  waits.endAll(end);
+  queries.endAll(end);
   await settled();
   expect(all.map(({ value }) => value)).toEqual([end, end]);
 });
 
 test("all are refused when the node has failed", async () => {
   const one = wait();
-  waits.rejectAll(new RaftLiteError("failed", "it has", { status: 503 }));
+  queries.rejectAll(new RaftLiteError("failed", "it has", { status: 503 }));
   await settled();
   expect(one.error.code).toBe("failed");
 });
@@ -96,24 +96,24 @@ test("all are refused when the node has failed", async () => {
 describe("whichever way it ends", () => {
   test.each([
     ["woken", () => wakeAll()],
-    ["timeout", () => waits.expire(100)],
-    ["leader-change", () => waits.endAll("leader-change")],
+    ["timeout", () => queries.expire(100)],
+    ["leader-change", () => queries.endAll("leader-change")],
     ["aborted", (abort: AbortController) => abort.abort()],
   ] as const)("%s: the wait is unsubscribed, and ends only once", async (end, bringAbout) => {
     const abort = new AbortController();
     const one = wait({ signal: abort.signal });
     const [wake] = wakes;
     bringAbout(abort);
-    expect(waits.count).toBe(0);
+    expect(queries.count).toBe(0);
     expect(wakes.size).toBe(0);
     wake?.();
     abort.abort();
-    waits.expire(1000);
-    waits.endAll("stopping");
+    queries.expire(1000);
+    queries.endAll("stopping");
     await settled();
     expect(one.value).toBe(end);
     expect(getEventListeners(abort.signal, "abort")).toHaveLength(0);
-    expect(waits.counters).toEqual({ started: 1, woken: end === "woken" ? 1 : 0 });
+    expect(queries.counters).toEqual({ started: 1, woken: end === "woken" ? 1 : 0 });
   });
 });
 
@@ -122,7 +122,7 @@ test("a client that is gone before does not begin to wait", async () => {
   await settled();
   expect(one.value).toBe("aborted");
   expect(wakes.size).toBe(0);
-  expect(waits.count).toBe(0);
+  expect(queries.count).toBe(0);
 });
 
 test("more than the limit are refused, until one has ended", async () => {

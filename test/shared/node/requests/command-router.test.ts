@@ -8,7 +8,7 @@ const ignored = () => undefined;
 /** A router of a node that has just become leader; returns the ranges of the log that it looks through. */
 function rangesOfNewLeader(
   applied: number,
-  told: number,
+  reportedIndex: number,
   lastIndex: number,
 ): [first: number, last: number][] {
   const ranges: [number, number][] = [];
@@ -21,12 +21,12 @@ function rangesOfNewLeader(
         return [];
       },
     },
-    applier: { applied, passed: applied, told },
+    applier: { applied, passed: applied, reportedIndex },
   };
   const clients = {
     commands: { recordLeaderChange: ignored },
     reads: { recordLeaderChange: ignored },
-    waits: { endAll: ignored },
+    blockingQueries: { endAll: ignored },
   };
   new CommandRouter(...([context, {}, clients] as unknown as Parts)).noticeLeader();
   return ranges;

@@ -103,7 +103,7 @@ test("a command that comes to a leader again is in its log once", async () => {
   expect(replies.flatMap(messagesOf)).toMatchObject([taken, taken]);
 });
 
-test("a caller that names no start of the leader is not told that a command was refused", async () => {
+test("a caller that names no incarnation of the leader is not told that a command was refused", async () => {
   const world = await cluster();
   const [node, other] = world.followers as [Machine, Machine];
   const commands = [{ sequence: 1, floor: 1, cmd: "SET x=1" }];
@@ -112,7 +112,7 @@ test("a caller that names no start of the leader is not told that a command was 
   expect(messagesOf(call)).toMatchObject([{ type: "ForwardResponse", results: [] }]);
 });
 
-test("a copy of a call that was refused is not taken in later", async () => {
+test("a copy of a call that was refused is not accepted later", async () => {
   const world = await cluster();
   const [node, other] = world.followers as [Machine, Machine];
   const toRun = await runOf(world, node);
@@ -133,7 +133,7 @@ test("a copy of a call that was refused is not taken in later", async () => {
   expect(node.log).toEqual([]);
 });
 
-test("a copy of a call is taken in by the run that it was made for, and by no later one", async () => {
+test("a copy of a call is accepted by the incarnation that it was made for, and by no later one", async () => {
   const world = await cluster();
   const [node, other] = world.followers as [Machine, Machine];
   const toRun = await runOf(world, node);
@@ -162,7 +162,7 @@ test("a command whose call was repeated, with the leader started again in betwee
   let copies = 0;
   world.fate = ({ body }, to) => {
     if (!body.includes('"type":"Forward"') || copies++ > 0) return "arrives";
-    // The first copy is taken in, and its connection breaks; what is between the two sends it again.
+    // The first copy is accepted, and its connection breaks. An intermediary sends it again.
     void to?.receive(body).catch(() => undefined);
     return { afterMs: 60 };
   };

@@ -21,7 +21,7 @@ class Reader {
   readonly log = LogStore.open(this.storage, { id: "F", mintStoreId: () => "store" });
   readonly raft: { snapshotFrom: string | null } = { snapshotFrom: null };
   readonly #sent: NodeMessage[] = [];
-  readonly #fetched: SnapshotReceiver;
+  readonly #receiver: SnapshotReceiver;
 
   constructor() {
     const context = {
@@ -30,19 +30,19 @@ class Reader {
       applier: { dropUnflushed() {} },
       raft: this.raft,
       log: this.log,
-      room: new DiskQuota(undefined),
+      diskQuota: new DiskQuota(undefined),
       clock: { now: () => this.now },
       reporter: {
         report: ({ problem }: { problem?: string }) => problem !== undefined && this.problems.push(problem),
       },
     };
-    const exchanges = { post: (message: NodeMessage) => this.#sent.push(message) };
-    this.#fetched = new SnapshotReceiver(context as unknown as NodeContext, exchanges as unknown as PeerRpc);
+    const rpc = { post: (message: NodeMessage) => this.#sent.push(message) };
+    this.#receiver = new SnapshotReceiver(context as unknown as NodeContext, rpc as unknown as PeerRpc);
   }
 
   /** What it asks for now, if anything. */
   ask(): SnapshotRequest | undefined {
-    this.#fetched.poll(this.now);
+    this.#receiver.poll(this.now);
     return this.#sent.shift() as SnapshotRequest | undefined;
   }
 
@@ -50,12 +50,12 @@ class Reader {
   take(from: string, frames: readonly Frame[], isLast = false): void {
     const writer = new FrameWriter();
     const bytes = joinBytes(frames.map((frame) => writer.write(frame)));
-    this.#fetched.take({ type: "SnapshotPart", from, to: "F", snapshot: 7, offset: 0, bytes, isLast });
+    this.#receiver.take({ type: "SnapshotPart", from, to: "F", snapshot: 7, offset: 0, bytes, isLast });
     this.write();
   }
 
   write(): void {
-    this.storage.transactionSync(() => this.#fetched.write());
+    this.storage.transactionSync(() => this.#receiver.write());
   }
 
   /** Its log gets `count` entries. */
@@ -67,12 +67,12 @@ class Reader {
   }
 
   get isComplete(): boolean {
-    return this.#fetched.finish() !== null;
+    return this.#receiver.finish() !== null;
   }
 
   /** Puts the snapshot in place. Returns the indexes in the log then. */
   takeOver(): number[] {
-    this.storage.transactionSync(this.#fetched.finish()!);
+    this.storage.transactionSync(this.#receiver.finish()!);
     return [...this.storage.sql.exec<{ idx: number }>("SELECT idx FROM entries ORDER BY idx")].map(
       ({ idx }) => idx,
     );

@@ -62,7 +62,7 @@ test("a follower that lacks removed entries gets a snapshot, while others write"
   expect(dump(away)).toEqual(dump(world.leader));
 });
 
-test("a follower whose file system is nearly full waits for room with its snapshot", async () => {
+test("a follower whose file system is nearly full waits for disk space with its snapshot", async () => {
   const [world, away] = await withOneLeftBehind();
   away.disk = { used: 1e9, quota: 10e9, free: 1e6 };
   await away.start();

@@ -5,32 +5,32 @@ import { CrashingStorage } from "../../../../sim/cluster/crashing-storage.ts";
 import { origin } from "../support/entries.ts";
 
 const open = () => CommandDedup.open(new CrashingStorage());
-const has = (sessions: CommandDedup, sequences: readonly number[], boot = 1) =>
-  sequences.filter((sequence) => sessions.has({ node: "N", boot, sequence }));
+const has = (dedup: CommandDedup, sequences: readonly number[], boot = 1) =>
+  sequences.filter((sequence) => dedup.has({ node: "N", boot, sequence }));
 
 test("a command is known once it was applied, and no other", () => {
-  const sessions = open();
-  for (const sequence of [5, 3, 9, 4]) sessions.add(origin(sequence));
-  expect(has(sessions, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10])).toEqual([3, 4, 5, 9]);
-  expect(sessions.has({ node: "M", boot: 1, sequence: 3 })).toBe(false);
+  const dedup = open();
+  for (const sequence of [5, 3, 9, 4]) dedup.add(origin(sequence));
+  expect(has(dedup, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10])).toEqual([3, 4, 5, 9]);
+  expect(dedup.has({ node: "M", boot: 1, sequence: 3 })).toBe(false);
 });
 
 test("what lies below the floor is finished, applied or not", () => {
-  const sessions = open();
-  sessions.add(origin(2));
-  sessions.add(origin(8, { floor: 6 }));
-  expect(has(sessions, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9])).toEqual([0, 1, 2, 3, 4, 5, 8]);
+  const dedup = open();
+  dedup.add(origin(2));
+  dedup.add(origin(8, { floor: 6 }));
+  expect(has(dedup, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9])).toEqual([0, 1, 2, 3, 4, 5, 8]);
 });
 
 test("of every node the newest boot counts, and late copies of older ones are dropped", () => {
-  const sessions = open();
-  sessions.add(origin(7, { boot: 2 }));
-  expect(has(sessions, [1, 7], 1)).toEqual([1, 7]);
-  expect(has(sessions, [1, 7], 2)).toEqual([7]);
-  expect(has(sessions, [1, 7], 3)).toEqual([]);
-  sessions.add(origin(1, { boot: 3 }));
-  expect(has(sessions, [1, 7], 2)).toEqual([1, 7]);
-  expect(has(sessions, [1, 7], 3)).toEqual([1]);
+  const dedup = open();
+  dedup.add(origin(7, { boot: 2 }));
+  expect(has(dedup, [1, 7], 1)).toEqual([1, 7]);
+  expect(has(dedup, [1, 7], 2)).toEqual([7]);
+  expect(has(dedup, [1, 7], 3)).toEqual([]);
+  dedup.add(origin(1, { boot: 3 }));
+  expect(has(dedup, [1, 7], 2)).toEqual([1, 7]);
+  expect(has(dedup, [1, 7], 3)).toEqual([1]);
 });
 
 const sequences = 40;
@@ -46,10 +46,10 @@ const history = fc.array(
 
 /** The plain way to say it: all that was applied, and how far all is finished. */
 class Model {
-  readonly #sessions = new Map<string, { boot: number; applied: Set<number>; floor: number }>();
+  readonly #dedup = new Map<string, { boot: number; applied: Set<number>; floor: number }>();
 
   has({ node, boot, sequence }: { node: string; boot: number; sequence: number }): boolean {
-    const session = this.#sessions.get(node);
+    const session = this.#dedup.get(node);
     if (session === undefined || session.boot < boot) return false;
     return session.boot > boot || session.applied.has(sequence) || sequence < session.floor;
   }
@@ -65,11 +65,11 @@ class Model {
     sequence: number;
     floor: number;
   }): void {
-    let session = this.#sessions.get(node);
+    let session = this.#dedup.get(node);
     if (session?.boot !== boot) session = { boot, applied: new Set(), floor: 0 };
     session.applied.add(sequence);
     session.floor = Math.max(session.floor, floor);
-    this.#sessions.set(node, session);
+    this.#dedup.set(node, session);
   }
 }
 
@@ -77,7 +77,7 @@ test("sessions match a set of all commands for any commands in any order, in mem
   fc.assert(
     fc.property(history, fc.nat(120), (origins, flushAfter) => {
       const storage = new CrashingStorage();
-      const sessions = CommandDedup.open(storage);
+      const dedup = CommandDedup.open(storage);
       const model = new Model();
       const agree = (one: CommandDedup) => {
         for (const node of ["A", "B"]) {
@@ -91,37 +91,37 @@ test("sessions match a set of all commands for any commands in any order, in mem
       };
       origins.forEach((one, at) => {
         // As the applier does.
-        if (!sessions.has(one)) {
-          sessions.add(one);
+        if (!dedup.has(one)) {
+          dedup.add(one);
           model.add(one);
         }
-        if (at === flushAfter) storage.transactionSync(() => sessions.flush());
+        if (at === flushAfter) storage.transactionSync(() => dedup.flush());
       });
-      agree(sessions);
-      storage.transactionSync(() => sessions.flush());
+      agree(dedup);
+      storage.transactionSync(() => dedup.flush());
       const reopened = CommandDedup.open(storage);
       agree(reopened);
-      expect(reopened.dump()).toEqual(sessions.dump());
+      expect(reopened.dump()).toEqual(dedup.dump());
     }),
     { numRuns: 60 },
   );
 });
 
 test("ranges are kept, not single sequences", () => {
-  const sessions = open();
+  const dedup = open();
   const order = [...Array(1000).keys()].sort((a, b) => ((a * 7919) % 1009) - ((b * 7919) % 1009));
-  for (const sequence of order) sessions.add(origin(sequence + 1));
-  expect(sessions.dump()).toEqual([["N", { boot: 1, applied: [[1, 1000]] }]]);
+  for (const sequence of order) dedup.add(origin(sequence + 1));
+  expect(dedup.dump()).toEqual([["N", { boot: 1, applied: [[1, 1000]] }]]);
 });
 
 test("what was not flushed is gone after a crash, with what it belongs to", async () => {
   const storage = new CrashingStorage();
-  const sessions = CommandDedup.open(storage);
-  sessions.add(origin(1));
-  storage.transactionSync(() => sessions.flush());
+  const dedup = CommandDedup.open(storage);
+  dedup.add(origin(1));
+  storage.transactionSync(() => dedup.flush());
   await storage.sync();
-  sessions.add(origin(2));
-  storage.transactionSync(() => sessions.flush());
+  dedup.add(origin(2));
+  storage.transactionSync(() => dedup.flush());
   const after = CommandDedup.open(storage.crash(() => 0, "none"));
   expect(has(after, [1, 2])).toEqual([1]);
 });

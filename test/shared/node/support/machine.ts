@@ -58,7 +58,7 @@ export class Machine {
   limits: Partial<RaftLimits> = {};
   /** As on Node. */
   busyCommands: number | undefined = 8;
-  /** The room on its disk; undefined: the host does not tell. */
+  /** Its disk space; undefined: the host does not report it. */
   disk: DiskSpace | undefined;
   /** Makes the state machine of its next start; null: the key-value store. */
   program: (() => StateMachine) | null = null;

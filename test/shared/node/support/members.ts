@@ -13,9 +13,14 @@ export const remove = (world: World, machine: Machine, id: string): Promise<read
 export const rolesOf = (members: readonly MemberStatus[]): string[] =>
   members.map(({ id, role }) => `${id} ${role}`).sort();
 
-export async function join(world: World, id: string, via: string, wish: JoinWish = {}): Promise<Machine> {
+export async function join(
+  world: World,
+  id: string,
+  via: string,
+  joinOptions: JoinWish = {},
+): Promise<Machine> {
   const machine = world.add(id, [via]);
-  machine.joins = wish;
+  machine.joins = joinOptions;
   await machine.start();
   return machine;
 }

@@ -170,7 +170,7 @@ export class World implements Surroundings {
   /** The one that leads in the newest term. */
   get leader(): Machine {
     const [newest] = this.leaders.sort((a, b) => b.status.term - a.status.term);
-    if (newest === undefined) throw new Error("nobody leads");
+    if (newest === undefined) throw new Error("no node leads");
     return newest;
   }
 

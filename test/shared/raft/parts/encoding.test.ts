@@ -83,7 +83,7 @@ test("two runs with the same events are equal to the byte, work included", () =>
   expect(run()).toEqual(run());
 });
 
-test("moments are told relative to now", () => {
+test("times are encoded relative to now", () => {
   const at = (now: number) => {
     const node = new Solo({ settings: { electionTimeoutMaxMs: 500 } });
     node.sleep(now);

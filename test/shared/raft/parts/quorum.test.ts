@@ -55,8 +55,8 @@ describe("an election", () => {
     ["one against one", ["A"], ["B"], "pending"],
     ["two against", ["A"], ["B", "C"], "lost"],
     ["the same one twice", ["A", "A"], [], "pending"],
-    ["strangers", ["A", "X", "Y"], [], "pending"],
-    ["refusals of strangers", ["A"], ["X", "Y"], "pending"],
+    ["non-members", ["A", "X", "Y"], [], "pending"],
+    ["refusals of non-members", ["A"], ["X", "Y"], "pending"],
   ] as const)("with %s", (_how, granted, refused, result) => {
     expect(voteResult(configurationOf(["A", "B", "C"]), { granted, refused })).toBe(result);
   });

@@ -39,7 +39,7 @@ test("an empty node stands when it knows a majority of the listed ones, not befo
   expect(withdrawn.timeout().send).toEqual([]);
 });
 
-test("an empty node votes for those it was told of, and for no stranger", () => {
+test("an empty node votes for its listed peers, and for no unknown node", () => {
   for (const [configuration, granted] of [
     [null, false],
     [configurationOf(["N", "B"]), false],
@@ -54,7 +54,7 @@ test("an empty node votes for those it was told of, and for no stranger", () => 
   }
 });
 
-test("an empty node votes for a stranger that has a log: that log says who votes", () => {
+test("an empty node votes for an unknown node that has a log: that log says who votes", () => {
   const work = empty(null).receive(requestVote("A", 1, [1, 1]));
   expect(held(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: true }]);
 });

@@ -57,7 +57,7 @@ describe("with a delay for commit notices", () => {
     expect(node.step({ type: "deadline" }).send).toEqual([]);
   });
 
-  test("each follower is told when it holds the entry, within the same time", () => {
+  test("each follower gets the commit index when it holds the entry, within the same time", () => {
     const node = patient();
     node.timeout();
     commitOne(node);
@@ -70,7 +70,7 @@ describe("with a delay for commit notices", () => {
     expect(appends(work, "B")).toHaveLength(1);
   });
 
-  test("a heartbeat tells it, and nothing is left to tell then", () => {
+  test("a heartbeat carries it, and no further notice follows", () => {
     const node = leader({ settings: { commitNoticeMs: 1000 } });
     node.timeout();
     commitOne(node);
@@ -80,7 +80,7 @@ describe("with a delay for commit notices", () => {
     expect(appends(next, "A")).toMatchObject([{ round: (appends(work, "A")[0]?.round ?? 0) + 1 }]);
   });
 
-  test("only the follower whose client waits for the entry is told at once", () => {
+  test("only the follower whose client waits for the entry is notified at once", () => {
     const node = patient();
     node.timeout();
     node.step({ type: "propose", proposals: [{ size: 1 }], awaitedBy: "A" });
@@ -94,7 +94,7 @@ describe("with a delay for commit notices", () => {
     expect(commitOne(node).send).toEqual([]);
   });
 
-  test("a follower that reads is told at once of what its read must see", () => {
+  test("a follower that reads is notified at once of what its read must see", () => {
     const node = patient();
     node.timeout();
     // A does not hold the entry yet when it asks.

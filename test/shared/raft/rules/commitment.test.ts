@@ -43,7 +43,7 @@ test("entries of earlier terms are not committed by counting (rule 1), and follo
   expect(node.receive(ack("A", 3, 5)).commit).toEqual({ first: 1, last: 5 });
 });
 
-test("a commit is handed out once, in order, and told to the followers that hold it", () => {
+test("a commit is returned once, in order, and sent to the followers that hold it", () => {
   const node = leader();
   node.propose(2);
   node.persist();

@@ -48,7 +48,7 @@ describe.each([1, 2, 3, 4, 5, 6, 7])("of %i nodes", (size) => {
   );
 });
 
-test("one voter counts once, and a stranger not at all", () => {
+test("one voter counts once, and a non-member not at all", () => {
   const node = candidate({ peers: others(5) });
   for (let i = 0; i < 3; i++) node.receive(voteReply("A", 2, true));
   node.receive(voteReply("X", 2, true), voteReply("Y", 2, true));
@@ -103,7 +103,7 @@ describe("a voter", () => {
     expect(work.persist === null).toBe(votedFor !== null);
   });
 
-  test("writes its vote before it tells it", () => {
+  test("writes its vote before it sends it", () => {
     const work = new Solo().receive(requestVote("A", 5, [1, 1]));
     expect(work.persist?.hardState).toEqual({ term: 5, votedFor: "A" });
     expect(work.send).toEqual([]);
@@ -134,7 +134,7 @@ describe("a voter", () => {
     [[1, 2], [9, 1], false],
     [[1, 2], [2, 2], true],
     [[1, 1, 2], [2, 2], false],
-  ] as const)("with log %j judges a candidate with last entry %j", (log, last, granted) => {
+  ] as const)("with log %j answers a candidate with last entry %j", (log, last, granted) => {
     for (const preVote of [false, true]) {
       const node = new Solo({ log, term: 3 });
       const work = node.receive(requestVote("A", 4, last, { preVote }));

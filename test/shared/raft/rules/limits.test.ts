@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { ack, reject } from "../support/messages.ts";
 import { leader, sent, spans } from "../support/solo.ts";
 
-/** Flow control: what a leader has under way, and what it takes in. */
+/** Flow control: what a leader has in flight, and which proposals it accepts. */
 
 const appends = (work: Parameters<typeof sent>[0], to = "A") => spans(sent(work, "AppendEntries", to));
 
@@ -141,7 +141,7 @@ describe("proposals", () => {
     expect(node.result.accepted).toBe(true);
   });
 
-  test("of this term count toward the limit; entries of an earlier term neither use nor free room", () => {
+  test("of this term count toward the limit; entries of an earlier term do not change the count", () => {
     const node = leader({ log: Array.from({ length: 40 }, () => 1), term: 1, commit: 1, settings }, false);
     node.propose(11);
     node.receive(ack("A", 2, 41));

@@ -6,9 +6,9 @@ import { held, leader, Solo, sent } from "../support/solo.ts";
 
 /** Nodes come and go one at a time: thesis 4.1 and its erratum. */
 
-const join = (wish: Partial<Learner> = {}): RaftEvent => ({
+const join = (options: Partial<Learner> = {}): RaftEvent => ({
   type: "join",
-  learner: { id: "D", storeId: "store-D", address: "http://D", ...wish },
+  learner: { id: "D", storeId: "store-D", address: "http://D", ...options },
 });
 const leaderOfTwo = (options: SoloOptions = {}, settled = true): Solo =>
   leader({ level: 2, ...options }, settled);

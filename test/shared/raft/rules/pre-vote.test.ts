@@ -39,7 +39,7 @@ test("a refusal for an old term carries the voter's own, and the asker learns it
 test.each([
   ["grants for another term", voteReply("A", 1, true, { requestTerm: 3, preVote: true })],
   ["votes", voteReply("A", 1, true, { requestTerm: 2 })],
-  ["grants of a stranger", preVoteReply("X", 2, true)],
+  ["grants of a non-member", preVoteReply("X", 2, true)],
 ])("%s do not carry a pre-candidate further", (_what, message) => {
   const node = new Solo({ term: 1 });
   node.timeout();

@@ -224,7 +224,7 @@ describe("a follower goes quiet", () => {
     node.persist();
   }
 
-  test("and, once woken, grants a pre-vote only after it has asked its leader in vain", () => {
+  test("and, once woken, grants a pre-vote only after its leader has failed to answer", () => {
     const node = follower();
     node.receive(request(2, 1));
     node.sleep(10_000);
@@ -254,7 +254,7 @@ describe("a quiet leader", () => {
     return node;
   }
 
-  test("confirms its office before it answers a read", () => {
+  test("confirms its leadership before it answers a read", () => {
     const node = quietLeader();
     const work = node.step({ type: "read", readId: 5 });
     expect(work.reads).toEqual([]);

@@ -85,7 +85,7 @@ test("before the term's first entry is committed no read has an index (rule 7)",
   expect(node.receive(ack("A", 2, 4, { round: 2 })).reads).toEqual([{ readId: 1, readIndex: 4 }]);
 });
 
-test("of five, two others must confirm; strangers and the same one twice do not", () => {
+test("of five, two others must confirm; non-members and the same one twice do not", () => {
   const node = leader({ peers: ["A", "B", "C", "D"] });
   node.step(read(1));
   node.receive(ack("A", 2, 2, { round: 2 }), ack("A", 2, 2, { round: 2 }), ack("X", 2, 2, { round: 2 }));

@@ -121,7 +121,7 @@ describe("a follower", () => {
     ["a conflict", [2, 1], [3, 3], [3, 4], 3],
     ["a conflict at the end of known ones", [1, 1], [1, 3], [3], 3],
     ["fewer than it has", [1, 1], [1], [], 0],
-  ] as const)("takes in %s", (_what, prev, terms, written, truncated) => {
+  ] as const)("accepts %s", (_what, prev, terms, written, truncated) => {
     const node = follower();
     const entries = entriesOf(terms, prev[0] + 1);
     const work = node.receive(append("A", 3, prev, entries));

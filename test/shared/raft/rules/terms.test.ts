@@ -61,7 +61,7 @@ test("says nothing that depends on a new term before that is durable", () => {
   expect(sent(node.receive(append("A", 5, [9, 9])), "AppendEntriesResponse")).toHaveLength(1);
 });
 
-test("takes in nothing that is meant for another node, or comes from itself", () => {
+test("accepts nothing that is meant for another node, or comes from itself", () => {
   const node = new Solo();
   const before = node.core.encode();
   node.receive({ ...append("A", 5, [1, 1]), to: "B" }, { ...append("A", 5, [1, 1]), from: "N" });

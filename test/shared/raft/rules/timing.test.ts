@@ -50,8 +50,8 @@ test("a deadline that is served early does nothing", () => {
   const before = node.core.encode();
   node.step({ type: "deadline" });
   expect(node.core.encode()).toBe(before);
-  const office = leader();
-  expect(office.step({ type: "deadline" }).send).toEqual([]);
+  const leading = leader();
+  expect(leading.step({ type: "deadline" }).send).toEqual([]);
 });
 
 describe("the leader's announced heartbeat", () => {
@@ -197,8 +197,8 @@ describe("a lost leader", () => {
     const before = node.core.encode();
     node.step({ type: "peer-lost", peer: "B" });
     expect(node.core.encode()).toBe(before);
-    const office = leader();
-    expect(office.step(lost).trace).toEqual([]);
+    const leading = leader();
+    expect(leading.step(lost).trace).toEqual([]);
   });
 });
 
@@ -235,7 +235,7 @@ describe("a deadline served late by more than a heartbeat", () => {
     expect(sent(work, "AppendEntries")).toHaveLength(2);
   });
 
-  test("does not keep a leader that hears no follower in office for ever", () => {
+  test("does not let a leader that hears no follower lead forever", () => {
     const node = leader();
     for (let i = 0; i < 12; i++) {
       node.now = node.work.deadline + 150;

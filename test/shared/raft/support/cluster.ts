@@ -147,7 +147,7 @@ export class Cluster {
     return result;
   }
 
-  /** Steps several events before any of their work is done, as a loop does that gathers what has arrived. */
+  /** Steps several events before any of their work is done, as the node loop does in one turn. */
   stepTogether(id: NodeId, events: readonly RaftEvent[]): void {
     for (const event of events) this.core(id).step(event, this.clock(id));
     this.#work(this.machine(id));

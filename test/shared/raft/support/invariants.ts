@@ -1,7 +1,7 @@
 import type { Entry, NodeId, RoleName } from "../../../../shared/raft/types.ts";
 import type { Image } from "./disk.ts";
 
-/** The promises of paper Figure 3 and their companions, judged from outside: nothing here asks the core's opinion. */
+/** The invariants of paper Figure 3 and related ones, checked from outside the core. */
 
 /** One node as an observer who sees everything sees it. */
 export interface Observed {

@@ -61,7 +61,7 @@ test("no message goes to an address that a caller announced until the member ans
   const { storeId } = lost.raft;
   lost.crash();
   const heard: { readonly messages: readonly unknown[] }[] = [];
-  const stranger = {
+  const outsider = {
     version: 1,
     clusterId: leader.raft.clusterId,
     id: lost.id,
@@ -71,7 +71,7 @@ test("no message goes to an address that a caller announced until the member ans
   world.fate = ({ address, body }) => {
     if (address !== MOVED) return "arrives";
     heard.push(JSON.parse(body) as { messages: unknown[] });
-    return { reply: { status: 200, body: JSON.stringify(stranger) } };
+    return { reply: { status: 200, body: JSON.stringify(outsider) } };
   };
   exchangeAs(other, leader, [], { id: lost.id, storeId, address: MOVED });
   await world.run(10_000);

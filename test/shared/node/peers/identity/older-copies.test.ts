@@ -52,7 +52,7 @@ describe("a node that comes back with an older copy of its directory is out", ()
     node.storage = copy;
     await node.start();
     await expectOut(world, node, world.followers, "older-copy");
-    // For good: also when no peer is there that could tell it.
+    // Permanently: also when no peer is there to refuse it.
     world.isolate(node);
     node.crash();
     await node.start();
@@ -311,7 +311,7 @@ test("a node that was merely started again is never refused, whichever peers wer
   }
 });
 
-test("a call that comes late, from an earlier start, is neither taken in nor reported", async () => {
+test("a call that comes late, from an earlier incarnation, is neither accepted nor reported", async () => {
   const world = await cluster();
   const [node, other] = world.followers as [Machine, Machine];
   await restart(world, node);

@@ -4,7 +4,7 @@ import type { TransportFailure } from "../../../../../shared/node/ports.ts";
 import type { Machine } from "../../support/machine.ts";
 import { cluster, World } from "../../support/world.ts";
 
-/** What a node says of peers that it calls in vain. */
+/** What a node reports about unreachable peers. */
 
 function said(machine: Machine): string[] {
   return machine.events
@@ -71,7 +71,7 @@ describe("a peer that is not reached", () => {
     expect(said(leader)).toEqual([]);
   });
 
-  test("took nothing in when its name has no address: a command for it has certainly not been carried out", async () => {
+  test("received nothing when its name has no address: a command for it has certainly not been carried out", async () => {
     const world = await cluster();
     const { leader } = world;
     const [node] = world.followers as [Machine];

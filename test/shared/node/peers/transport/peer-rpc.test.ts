@@ -175,7 +175,7 @@ describe("an answer", () => {
   );
 });
 
-test("a caller that expects another data directory here is refused, and nothing of it is taken in", async () => {
+test("a caller that expects another data directory here is refused, and none of its messages is accepted", async () => {
   const world = await cluster();
   const [node, other] = world.followers as [Machine, Machine];
   const { term, raft } = node.status;
