@@ -10,7 +10,7 @@ import type { EntryCounter, NodeEventSink, NodeTrace } from "../shared/node/obse
 import type { ListedPeer } from "../shared/node/peers/discovery/peer-list.ts";
 import type { Clock } from "../shared/node/ports.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
-import type { JoinWish } from "../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../shared/node/wire/messages.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { BUSY_COMMANDS } from "./defaults.ts";
@@ -50,7 +50,7 @@ export interface NodeSettings {
   /** The others; empty for a single node. */
   readonly peers: readonly ListedPeer[];
   /** How the node comes into the cluster of `peers`; null: it founds one with them, unless it is a member already. */
-  readonly joins: JoinWish | null;
+  readonly joins: JoinOptions | null;
   readonly dataDirectory: string;
   /** The most that the node's data may take, in bytes; null: as much as its file system has. */
   readonly quota: number | null;

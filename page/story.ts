@@ -1,6 +1,6 @@
 import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
-import type { ToldEvent } from "../shared/node/observe/recent-events.ts";
+import type { NumberedEvent } from "../shared/node/observe/recent-events.ts";
 import { linesOf, logEnd, votersOf } from "./seen-node.ts";
 import { duration, listed, majorityOf, shortened } from "./words.ts";
 
@@ -157,7 +157,7 @@ const REFUSALS = {
 } as const;
 
 /** Other sentences say the same. */
-const UNTOLD: readonly ToldEvent["type"][] = [
+const UNTOLD: readonly NumberedEvent["type"][] = [
   "term",
   "vote-received",
   "candidacy-cause",
@@ -167,7 +167,7 @@ const UNTOLD: readonly ToldEvent["type"][] = [
   "awake",
 ];
 
-function sentenceOf(event: ToldEvent, before: ObserveReply | null, look: ObserveReply): Sentence | null {
+function sentenceOf(event: NumberedEvent, before: ObserveReply | null, look: ObserveReply): Sentence | null {
   const { node } = look;
   switch (event.type) {
     case "candidate":

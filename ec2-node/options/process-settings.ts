@@ -8,7 +8,7 @@ import { parseTimings } from "../../shared/config/timings.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { nodeIdProblem } from "../../shared/ids.ts";
 import { defaultTimings, labTimings } from "../../shared/node/defaults.ts";
-import type { JoinWish } from "../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import { bareName } from "../../shared/stray-guard.ts";
 import { DEFAULT_DATA_DIRECTORY, TRACE_DIRECTORY } from "../defaults.ts";
 import type { NodeSettings } from "../run-node.ts";
@@ -155,7 +155,9 @@ export function readPeers(
   return others;
 }
 
-export function readJoinWish(flags: Pick<NodeFlags, "id" | "join" | "replace" | "learner">): JoinWish | null {
+export function readJoinWish(
+  flags: Pick<NodeFlags, "id" | "join" | "replace" | "learner">,
+): JoinOptions | null {
   const { id, replace, learner } = flags;
   if (flags.join === undefined) {
     if (replace !== undefined) throw usageError("--replace needs --join URL");

@@ -123,7 +123,7 @@ export interface NodeStatus {
 }
 
 /** A status whose log is read lazily, because it may be very long. */
-export interface StatusPicture extends Omit<NodeStatus, "log"> {
+export interface LazyStatus extends Omit<NodeStatus, "log"> {
   readonly log: Iterable<LogLine>;
 }
 
@@ -227,7 +227,7 @@ export interface NodeApi {
    * `status` with a lazily read log, which throws `log-changed` 503 if a leader replaces its end meanwhile. Left out:
    * `status` is used.
    */
-  picture?(logLimit: number): StatusPicture;
+  picture?(logLimit: number): LazyStatus;
   /**
    * All members, as the leader sees them. With `remove`, that member is removed first. Rejects with `unknown-member`
    * 404, `last-voter`, `no-majority` and `older-members` 409, and `no-leader` 503. Left out: the node offers no member

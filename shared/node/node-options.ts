@@ -7,7 +7,7 @@ import type { NodeRecorder } from "./observe/recorder.ts";
 import type { ListedPeer } from "./peers/discovery/peer-list.ts";
 import type { Host } from "./ports.ts";
 import type { StateMachine } from "./state-machine/state-machine.ts";
-import type { JoinWish } from "./wire/messages.ts";
+import type { JoinOptions } from "./wire/messages.ts";
 
 /** The identity, ports and settings of a node. */
 export interface NodeOptions {
@@ -28,7 +28,7 @@ export interface NodeOptions {
   /** Further addresses of that kind. A leader tries them in this order if a joining node does not answer at the first. */
   readonly otherAddresses?: (() => readonly string[]) | undefined;
   /** How the node joins an existing cluster. undefined: it is a founder. */
-  readonly joins?: JoinWish | undefined;
+  readonly joins?: JoinOptions | undefined;
   /** With `joins`: the node never founds a cluster, and waits until one exists. */
   readonly neverFounds?: boolean | undefined;
   readonly timings: Timings;

@@ -6,6 +6,7 @@ import type {
   CommandOutcome,
   ExchangeReply,
   Health,
+  LazyStatus,
   MemberStatus,
   Metric,
   MetricFamily,
@@ -14,7 +15,6 @@ import type {
   ReadPoint,
   RequestOptions,
   SingleMessageType,
-  StatusPicture,
   Subscribe,
   Undecided,
   WaitEnd,
@@ -36,7 +36,7 @@ export class RaftNode implements NodeApi {
   readonly #options: NodeOptions;
   #loop!: NodeLoop;
   /** Set while the node restarts from a snapshot: the end of the restart, and the last status before it. */
-  #starting: { readonly done: Promise<void>; readonly picture: StatusPicture } | null = null;
+  #starting: { readonly done: Promise<void>; readonly picture: LazyStatus } | null = null;
   #isStopped = false;
   #isCutOff = false;
 
@@ -172,7 +172,7 @@ export class RaftNode implements NodeApi {
     return await this.#loop.backups.begin();
   }
 
-  picture(logLimit: number): StatusPicture {
+  picture(logLimit: number): LazyStatus {
     if (this.#starting !== null) return this.#starting.picture;
     return this.#loop.status.status(logLimit);
   }

@@ -3,7 +3,7 @@ import { KNOWN_LEVEL } from "../raft/level.ts";
 import type { NodeId } from "../raft/types.ts";
 import { RELEASE } from "../release.ts";
 import type { LogEntry } from "../storage/entry.ts";
-import type { Health, LogLine, Metric, MetricFamily, PeerStatus, StatusPicture } from "./api.ts";
+import type { Health, LazyStatus, LogLine, Metric, MetricFamily, PeerStatus } from "./api.ts";
 import { bytesLeft, lackingSpaceText } from "./disk-quota.ts";
 import type { GroupCommit } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
@@ -30,7 +30,7 @@ export class StatusReader {
   }
 
   /** The log of the result is read from the disk lazily. */
-  status(logLimit: number): StatusPicture {
+  status(logLimit: number): LazyStatus {
     try {
       return this.#status(logLimit);
     } catch (error) {
@@ -39,7 +39,7 @@ export class StatusReader {
     }
   }
 
-  #status(logLimit: number): StatusPicture {
+  #status(logLimit: number): LazyStatus {
     const { id, log, raft, applier, tail, view, catchUp } = this.#context;
     const space = this.#space();
     const { directory, health, rollbackDetector, commits } = this.#peers;

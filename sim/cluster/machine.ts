@@ -5,7 +5,7 @@ import type { ListedPeer } from "../../shared/node/peers/discovery/peer-list.ts"
 import { REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
-import type { JoinWish } from "../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import type { ElectionPriority, RaftLimits } from "../../shared/raft/core.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import type { Witness } from "../invariants/monitor.ts";
@@ -86,7 +86,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** Its node has learned of its removal, and has ended. */
   isRetired = false;
   /** As `--join`, for the next starts; null: it is one of the founders. */
-  joins: { readonly via: string; readonly joinOptions: JoinWish } | null = null;
+  joins: { readonly via: string; readonly joinOptions: JoinOptions } | null = null;
   /** Where it is now. */
   address: string;
   /** What its next starts announce in place of `address`. */

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { JoinWish } from "../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import type { SimulatedCluster } from "../cluster/machine.ts";
 import { pickMachine, SimulatedMachine } from "../cluster/machine.ts";
@@ -215,7 +215,7 @@ export class MemberChanges {
   /** `old`: the machine that the new one replaces; with `inPlace` it gets the addresses of that one. */
   #add(
     kinds: string[],
-    joinOptions: JoinWish,
+    joinOptions: JoinOptions,
     { id = newNames[this.#added.length]!, old, inPlace }: JoinPlan = {},
   ): void {
     const { machines, monitor, network, scheduler } = this.#cluster;

@@ -1,5 +1,5 @@
 import type { NodeId } from "../../raft/types.ts";
-import type { ToldEvent } from "./recent-events.ts";
+import type { NumberedEvent } from "./recent-events.ts";
 
 /** The newest event that an observer has seen. */
 export interface SeenEvents {
@@ -28,5 +28,5 @@ export interface Observation {
   readonly starts: number;
   /** Commands and reads of clients that wait here. */
   readonly waiting: number;
-  readonly events: readonly ToldEvent[];
+  readonly events: readonly NumberedEvent[];
 }

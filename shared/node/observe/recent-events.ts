@@ -6,7 +6,7 @@ import { logText } from "./log-text.ts";
 type RecentTrace = NodeEvent["trace"];
 
 /** An event as GET /v1/observe returns it. */
-export type ToldEvent = RecentTrace & {
+export type NumberedEvent = RecentTrace & {
   /** Counted from 1 in each incarnation. */
   readonly number: number;
   /** Milliseconds since the epoch, by the node's clock. */
@@ -46,7 +46,7 @@ export class RecentEvents {
   }
 
   /** Those with a number above `after`, the oldest first. */
-  after(after: number, id: NodeId, clock: Clock): ToldEvent[] {
+  after(after: number, id: NodeId, clock: Clock): NumberedEvent[] {
     const wanted = this.#events.slice(Math.max(0, this.#events.length - (this.#count - after)));
     const offset = clock.wallTime() - clock.now();
     return wanted.map(({ now, trace }, at) => ({

@@ -139,7 +139,7 @@ export interface Histories {
 }
 
 /** The options of a request to join a cluster. */
-export interface JoinWish {
+export interface JoinOptions {
   /** The voter to replace. The node's own id: the earlier member with this id. */
   readonly replaces?: NodeId;
   /** The node stays a learner. */
@@ -177,7 +177,7 @@ export interface Introduction extends Histories {
   /** The sender has no disk space for new values. The leader counts such members (peers.ts). */
   readonly diskFull?: true;
   /** The sender asks to join the receiver's cluster. */
-  readonly joins?: JoinWish;
+  readonly joins?: JoinOptions;
   /** To such a caller, from a member that does not lead: where the leader is, or a voter that may become it. */
   readonly leaderAt?: string;
   /** To a caller that seeks a cluster: this one has no slot for it. */

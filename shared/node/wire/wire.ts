@@ -10,7 +10,7 @@ import type {
   ExchangeRequest,
   ExchangeResponse,
   Introduction,
-  JoinWish,
+  JoinOptions,
   NodeMessage,
   RequestHead,
   ResponseHead,
@@ -104,7 +104,7 @@ function decodeAddress(address: unknown): string {
   return MessageFields.of({ address }, "otherAddresses").name("address");
 }
 
-function decodeJoinOptions(fields: MessageFields): JoinWish {
+function decodeJoinOptions(fields: MessageFields): JoinOptions {
   return {
     ...(fields.has("replaces") && { replaces: fields.name("replaces") }),
     ...(fields.booleanOr("stays", false) && { stays: true }),

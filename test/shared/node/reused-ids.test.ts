@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { JoinWish } from "../../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../../shared/node/wire/messages.ts";
 import type { Machine } from "./support/machine.ts";
 import { addressOf } from "./support/machine.ts";
 import { configurationAt, join, membersAt, remove, rolesOf, untilVoters } from "./support/members.ts";
@@ -11,7 +11,7 @@ import { cluster, isCaughtUp } from "./support/world.ts";
 
 const FIVE = ["A", "B", "C", "D", "E"];
 
-async function wipeAndReturn(world: World, machine: Machine, joinOptions: JoinWish = {}): Promise<void> {
+async function wipeAndReturn(world: World, machine: Machine, joinOptions: JoinOptions = {}): Promise<void> {
   machine.crash({ wipe: true });
   machine.events = [];
   machine.joins = { replaces: machine.id, ...joinOptions };

@@ -1,6 +1,6 @@
 import { KNOWN_LEVEL } from "../../../raft/level.ts";
 import type { NodeId } from "../../../raft/types.ts";
-import type { Histories, Introduction, JoinWish } from "../../wire/messages.ts";
+import type { Histories, Introduction, JoinOptions } from "../../wire/messages.ts";
 
 /** The most unidentified callers whose dialled address is kept. No peer list is longer. */
 const mostUnknownCallers = 32;
@@ -23,7 +23,7 @@ export interface SelfOptions {
   /** Of this node's state machine; 1 unless given. */
   readonly stateMachineVersion?: number;
   /** How this node joins an existing cluster. undefined: it is a founder. */
-  readonly joins?: JoinWish | undefined;
+  readonly joins?: JoinOptions | undefined;
   /** Whether this node has no disk space for new values. */
   readonly isFull?: () => boolean;
 }

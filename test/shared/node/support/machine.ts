@@ -4,7 +4,7 @@ import { RaftNode } from "../../../../shared/node/node.ts";
 import type { EntryStep, NodeEvent } from "../../../../shared/node/observe/events.ts";
 import type { DiskSpace, Host, TransportError, TransportReply } from "../../../../shared/node/ports.ts";
 import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
-import type { JoinWish } from "../../../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../../../shared/node/wire/messages.ts";
 import type { RaftLimits } from "../../../../shared/raft/core.ts";
 import { TEXT_SCHEMA } from "../../../../shared/storage/entry.ts";
 import type { SqlValue } from "../../../../shared/storage/port.ts";
@@ -64,7 +64,7 @@ export class Machine {
   program: (() => StateMachine) | null = null;
   compaction: Partial<CompactionLimits> | undefined;
   /** Of its next start: it is to come into the cluster of its peers. */
-  joins: JoinWish | undefined;
+  joins: JoinOptions | undefined;
   /** What happened since the test last cleared it. */
   events: Trace[] = [];
   /** What it was asked to count, and whether it does, instead of hearing of each. */

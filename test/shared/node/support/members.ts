@@ -1,5 +1,5 @@
 import type { MemberStatus } from "../../../../shared/node/api.ts";
-import type { JoinWish } from "../../../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../../../shared/node/wire/messages.ts";
 import type { Machine } from "./machine.ts";
 import { Waiting } from "./waiting.ts";
 import type { World } from "./world.ts";
@@ -17,7 +17,7 @@ export async function join(
   world: World,
   id: string,
   via: string,
-  joinOptions: JoinWish = {},
+  joinOptions: JoinOptions = {},
 ): Promise<Machine> {
   const machine = world.add(id, [via]);
   machine.joins = joinOptions;
