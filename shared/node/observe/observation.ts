@@ -1,5 +1,5 @@
 import type { NodeId } from "../../raft/types.ts";
-import type { ToldEvent } from "./recent-events.ts";
+import type { NumberedEvent } from "./recent-events.ts";
 
 /** The newest event that an observer has seen. */
 export interface SeenEvents {
@@ -7,9 +7,9 @@ export interface SeenEvents {
   readonly number: number;
 }
 
-/** What a node tells an observer beyond its status. */
+/** What a node reports to an observer beyond its status. */
 export interface Observation {
-  /** The id of this start of the node. */
+  /** The id of this incarnation. */
   readonly run: string;
   /** Milliseconds since the epoch, by the node's clock. */
   readonly time: number;
@@ -28,5 +28,5 @@ export interface Observation {
   readonly starts: number;
   /** Commands and reads of clients that wait here. */
   readonly waiting: number;
-  readonly events: readonly ToldEvent[];
+  readonly events: readonly NumberedEvent[];
 }

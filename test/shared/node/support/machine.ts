@@ -4,7 +4,7 @@ import { RaftNode } from "../../../../shared/node/node.ts";
 import type { EntryStep, NodeEvent } from "../../../../shared/node/observe/events.ts";
 import type { DiskSpace, Host, TransportError, TransportReply } from "../../../../shared/node/ports.ts";
 import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
-import type { JoinWish } from "../../../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../../../shared/node/wire/messages.ts";
 import type { RaftLimits } from "../../../../shared/raft/core.ts";
 import { TEXT_SCHEMA } from "../../../../shared/storage/entry.ts";
 import type { SqlValue } from "../../../../shared/storage/port.ts";
@@ -58,13 +58,13 @@ export class Machine {
   limits: Partial<RaftLimits> = {};
   /** As on Node. */
   busyCommands: number | undefined = 8;
-  /** The room on its disk; undefined: the host does not tell. */
+  /** Its disk space; undefined: the host does not report it. */
   disk: DiskSpace | undefined;
   /** Makes the state machine of its next start; null: the key-value store. */
   program: (() => StateMachine) | null = null;
   compaction: Partial<CompactionLimits> | undefined;
   /** Of its next start: it is to come into the cluster of its peers. */
-  joins: JoinWish | undefined;
+  joins: JoinOptions | undefined;
   /** What happened since the test last cleared it. */
   events: Trace[] = [];
   /** What it was asked to count, and whether it does, instead of hearing of each. */

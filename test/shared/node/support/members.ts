@@ -1,5 +1,5 @@
 import type { MemberStatus } from "../../../../shared/node/api.ts";
-import type { JoinWish } from "../../../../shared/node/wire/messages.ts";
+import type { JoinOptions } from "../../../../shared/node/wire/messages.ts";
 import type { Machine } from "./machine.ts";
 import { Waiting } from "./waiting.ts";
 import type { World } from "./world.ts";
@@ -13,9 +13,14 @@ export const remove = (world: World, machine: Machine, id: string): Promise<read
 export const rolesOf = (members: readonly MemberStatus[]): string[] =>
   members.map(({ id, role }) => `${id} ${role}`).sort();
 
-export async function join(world: World, id: string, via: string, wish: JoinWish = {}): Promise<Machine> {
+export async function join(
+  world: World,
+  id: string,
+  via: string,
+  joinOptions: JoinOptions = {},
+): Promise<Machine> {
   const machine = world.add(id, [via]);
-  machine.joins = wish;
+  machine.joins = joinOptions;
   await machine.start();
   return machine;
 }
