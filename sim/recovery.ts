@@ -195,7 +195,9 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   if (voters.length === 0) return true;
   const logOf = ({ process }: SimulatedMachine) => process!.disk.written.log;
   const newest = voters.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
-  return !hasMajority(monitor.logs.electorateAt(newest.id), (id) => ids.has(id));
+  // If only a lost disk knew that the founding has committed, the others still count the open slots.
+  const knowsFounding = remaining.some(({ process }) => process!.disk.written.clusterId !== null);
+  return !hasMajority(monitor.logs.electorateAt(newest.id, knowsFounding), (id) => ids.has(id));
 }
 
 /** All machines but those that were removed, and founders whose open slot was dropped before they came. */

@@ -141,16 +141,16 @@ export class LogInvariants {
     }
   }
 
-  /** By the configuration that is in force at `id`. */
-  electorateAt(id: NodeId): Electorate {
+  /** By the configuration that is in force at `id`. `knowsFounding`: whether it can know that the founding has committed. */
+  electorateAt(id: NodeId, knowsFounding = true): Electorate {
     const { proposed, written } = this.#replica(id);
-    return this.#electorateOf((proposed ?? written.log.at(-1))?.configuration);
+    return this.#electorateOf((proposed ?? written.log.at(-1))?.configuration, knowsFounding);
   }
 
-  #electorateOf(configuration: Configuration | undefined): Electorate {
+  #electorateOf(configuration: Configuration | undefined, knowsFounding = true): Electorate {
     if (configuration === undefined) return this.#founders;
     const isFounded = this.committedLog[0]?.configuration?.clusterId === configuration.clusterId;
-    return electorateOf(configuration, isFounded);
+    return electorateOf(configuration, isFounded && knowsFounding);
   }
 
   committed(id: NodeId, index: LogIndex, previous: LogIndex): void {

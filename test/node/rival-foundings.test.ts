@@ -90,3 +90,14 @@ test("a node that is bound while another founding's entry waits for its turn doe
   await D.start();
   await world.until(() => isCaughtUp(world, D));
 });
+
+test("two of three founders that have not heard of the commit wait for the third, also with all other nodes up", async () => {
+  const [world, A, B, C, D, E] = five();
+  for (const machine of [B, C, D]) found(world, machine, "BCD", 1);
+  for (const machine of [A, C, D, E]) await machine.start();
+  await world.run(20_000);
+  // A and E look like members with wiped disks, and B may have committed more with them.
+  expect(world.leaders).toEqual([]);
+  await B.start();
+  await world.until(() => world.machines.every((machine) => isCaughtUp(world, machine)));
+});

@@ -18,6 +18,7 @@ interface Still {
   readonly stored?: string;
   readonly stops?: boolean;
   readonly hasLostDisk?: boolean;
+  readonly clusterId?: string | null;
 }
 
 const well: readonly Still[] = ["A", "B", "C"].map((id) => ({ id, leader: "A" }));
@@ -30,7 +31,10 @@ function recoveryOf(stills: readonly Still[], outcome: "ok" | "unknown" = "ok"):
       process:
         still.hasLostDisk === true
           ? null
-          : ({ disk: { written: { log: [still.log ?? ""] } }, stateMachine: {} } as object | null),
+          : ({
+              disk: { written: { log: [still.log ?? ""], clusterId: still.clusterId } },
+              stateMachine: {},
+            } as object | null),
       node: { status: () => shown(still) },
       options: { dump: () => still.state ?? "" },
       stop() {
@@ -49,7 +53,11 @@ function recoveryOf(stills: readonly Still[], outcome: "ok" | "unknown" = "ok"):
         logs: {
           committedIndex: 1,
           of: () => ({ matched: 1 }),
-          electorateAt: () => ({ voters: ["A", "B", "C"], quorum: 2 }),
+          // Three founders of five listed nodes.
+          electorateAt: (_id: string, knowsFounding = true) => ({
+            voters: ["A", "B", "C"],
+            quorum: knowsFounding ? 2 : 3,
+          }),
         },
       },
     } as unknown as Recovery["cluster"],
@@ -105,6 +113,19 @@ test.each([
   const end = awaitLeader(recoveryOf(stills));
   if (says === null) expect(await end).toBe(false);
   else await expect(end).rejects.toMatchObject(named("liveness", says));
+});
+
+test("two of three founders may stand still only if neither knows that the founding has committed", async () => {
+  const after = (clusterId: string | null) =>
+    awaitLeader(
+      recoveryOf([
+        { id: "A", leader: null, clusterId: null },
+        { id: "B", leader: null, clusterId },
+        { id: "C", leader: null, hasLostDisk: true },
+      ]),
+    );
+  expect(await after(null)).toBe(false);
+  await expect(after("known")).rejects.toMatchObject(named("liveness", "no leader of all"));
 });
 
 test.each<[InvariantName, string, string, Partial<Still>]>([
