@@ -60,7 +60,7 @@ export function servesLocks(context: HttpContext): context is LockContext {
 
 /** A request as the router hands it on. */
 export interface RoutedRequest extends HttpRequest {
-  /** Each route checks what it reads and writes against this. */
+  /** The caller's rights. The router has checked the route's right; keys and sessions are checked by access/checks.ts. */
   readonly access: Access;
   /** Of the query, decoded. */
   readonly parameters: URLSearchParams;

@@ -3,6 +3,8 @@ import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { showValue } from "../../store/commands/results.ts";
 import { acceptCommand } from "../../store/commands/text-commands.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
+import type { Unchecked } from "../access/checks.ts";
+import { checkedCommand, unchecked } from "../access/checks.ts";
 import type { HttpContext, RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
 import { badField, bodyText, kindOf, parseObject } from "../json.ts";
@@ -19,9 +21,7 @@ export function commandRoute(context: HttpContext): RouteHandler {
   const { node, store } = context;
   return textRoute(context, async (request, options) => {
     const { text, body } = await readCommand(context, request, '{"cmd":"SET x=5"}');
-    const { command, bytes } = acceptCommand(text);
-    if (command.verb !== "GET") refuseGuards(request, body);
-    request.access.check(command.verb === "GET" ? "read" : "write", command.key);
+    const { command, bytes } = checkedCommand(request, parseCommand(request, text, body));
     if (command.verb !== "GET") return bytes;
     const point = await node.read(options);
     const found = store.get(command.key);
@@ -39,6 +39,16 @@ export function textCommandRoute(
     refuseGuards(request, body);
     return acceptText(text);
   });
+}
+
+function parseCommand(
+  request: RoutedRequest,
+  text: string,
+  body: CommandBody,
+): Unchecked<ReturnType<typeof acceptCommand>> {
+  const parsed = acceptCommand(text);
+  if (parsed.command.verb !== "GET") refuseGuards(request, body);
+  return unchecked(parsed);
 }
 
 function refuseGuards(request: RoutedRequest, body: CommandBody): void {

@@ -1,6 +1,6 @@
 import type { TransactionStep, TransactionResult } from "../../store/locks/transaction.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../store/locks/transaction.ts";
-import { checkRights } from "../access/session-access.ts";
+import { checkedStep } from "../access/checks.ts";
 import { clientCommand } from "../command/client-command.ts";
 import type { HttpContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
@@ -15,9 +15,12 @@ import { badParameter, parameter } from "../parameters.ts";
  */
 export function conditionalPutRoute(context: HttpContext): RouteHandler {
   const prepare = async (request: RoutedRequest) => {
-    const { cas, ...put } = putRequest(context.host, request);
-    const step = { ...put, ...conditionOf(request), index: cas ?? 0 };
-    await checkRights(context, request, [step]);
+    const { key, cas, ...flags } = putRequest(context.host, request);
+    const step = await checkedStep(context, request, key, {
+      ...flags,
+      ...conditionOf(request),
+      index: cas ?? 0,
+    });
     return await withBody(context, request, (value) => encodeTransaction([{ ...step, value }]));
   };
   return clientCommand(context, TRANSACTION_SCHEMA, prepare, ({ result }) => {

@@ -3,7 +3,8 @@ import { SESSION_SCHEMA } from "../../storage/entry.ts";
 import type { Session } from "../../store/locks/lock-sessions.ts";
 import { encodeSessionCommand, isSessionId } from "../../store/locks/session-command.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
-import { ownSession } from "../access/session-access.ts";
+import type { Unchecked } from "../access/checks.ts";
+import { checkedSession, unchecked } from "../access/checks.ts";
 import { clientCommand } from "../command/client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
@@ -24,12 +25,10 @@ const SESSION: GuardPlace = { reads: [], advice: "a session is made and destroye
 /** PUT /v1/session/create. */
 export function createSessionRoute(context: LockContext): RouteHandler {
   return (request) => {
-    const { access } = request;
-    if (access.rights.write.length === 0) access.refuse("make sessions, since it may write no key");
     refuseStrayParameters(request, SESSION);
     const id = crypto.randomUUID();
     const encode = (body: Uint8Array) => {
-      const session = { id, owner: access.owner, ...parseSessionTerms(bodyText(body), context.node) };
+      const session = { id, owner: request.access.owner, ...parseSessionTerms(bodyText(body), context.node) };
       return encodeSessionCommand({ type: "create", session });
     };
     const prepare = () => withBody(context, request, encode);
@@ -44,9 +43,8 @@ export function destroySessionRoute(context: LockContext): RouteHandler {
   const answer = () => jsonReply(context.host, true);
   const prepare = async (request: RoutedRequest) => {
     refuseStrayParameters(request, SESSION);
-    const id = sessionIn(request);
-    if ((await ownSession(context, request, id)) === undefined && !request.access.rights.hasAll)
-      return answer();
+    const { id, exists } = await checkedSession(context, request, sessionIn(request));
+    if (!exists && !request.access.rights.hasAll) return answer();
     return isSessionId(id) ? encodeSessionCommand({ type: "destroy", id }) : answer();
   };
   return clientCommand(context, SESSION_SCHEMA, prepare, answer);
@@ -56,9 +54,9 @@ export function destroySessionRoute(context: LockContext): RouteHandler {
 export function renewSessionRoute(context: LockContext): RouteHandler {
   const { node, store } = context;
   return async (request) => {
-    const id = sessionIn(request);
+    const named = sessionIn(request);
     const options = requestOptions(request);
-    await ownSession(context, request, id);
+    const { id } = await checkedSession(context, request, named);
     // A leader of an earlier level would not answer a renewal. This node may only be behind, though.
     if (!store.hasLocks) await node.read(options);
     if (store.hasLocks && isSessionId(id)) await node.renew(id, options);
@@ -73,7 +71,7 @@ export function renewSessionRoute(context: LockContext): RouteHandler {
 export function readSessionsRoute(context: LockContext, which: "info" | "list" | "node"): RouteHandler {
   const { store, pacer } = context;
   return async (request) => {
-    const id = which === "info" ? sessionIn(request) : null;
+    const id = which === "info" ? lastSegment(request, "session").toLowerCase() : null;
     const node = which === "node" ? lastSegment(request, "node name") : null;
     await untilReadable(context, request, id);
     const access = context.accessOf(request);
@@ -106,8 +104,8 @@ function sessionsIndex({ node, store }: LockContext): number {
   return Math.max(firstIndex(node), store.lastSessionChange);
 }
 
-function sessionIn(request: RoutedRequest): string {
-  return lastSegment(request, "session").toLowerCase();
+function sessionIn(request: RoutedRequest): Unchecked<string> {
+  return unchecked(lastSegment(request, "session").toLowerCase());
 }
 
 function lastSegment({ params: { name = "" } }: RoutedRequest, what: string): string {

@@ -13,7 +13,8 @@ import {
   VERBS,
 } from "../../store/locks/transaction.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
-import { checkRights } from "../access/session-access.ts";
+import type { Unchecked } from "../access/checks.ts";
+import { checkedSteps, unchecked } from "../access/checks.ts";
 import { clientCommand } from "../command/client-command.ts";
 import type { LockContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
@@ -40,8 +41,8 @@ const KV: GuardPlace = { reads: ["index", "session"], advice };
 /** PUT /v1/txn, as Consul: all operations or none. One that only reads leaves no entry in the log. */
 export function transactionRoute(context: LockContext): RouteHandler {
   const prepare = async (request: RoutedRequest, options: RequestOptions) => {
-    const steps = parseSteps(await withBody(context, request, bodyText));
-    await checkRights(context, request, steps);
+    const named = parseSteps(await withBody(context, request, bodyText));
+    const steps = await checkedSteps(context, request, named);
     if (!steps.every(isRead)) {
       refuseStrayParameters(request, OUTSIDE_KV);
       return encodeTransaction(steps);
@@ -111,7 +112,7 @@ async function answer(
   return host.respond(body, { status: 200, headers: done });
 }
 
-function parseSteps(text: string): TransactionStep[] {
+function parseSteps(text: string): Unchecked<readonly TransactionStep[]> {
   const list = parseArray(text, EXAMPLE);
   if (list.length > MAX_STEPS) {
     const message = `Transaction contains too many operations (${list.length} > ${MAX_STEPS})`;
@@ -119,7 +120,7 @@ function parseSteps(text: string): TransactionStep[] {
   }
   const steps = list.map(parseStep);
   checkSteps(steps);
-  return steps;
+  return unchecked(steps);
 }
 
 function parseStep(operation: unknown, position: number): TransactionStep {

@@ -3,6 +3,8 @@ import type { Batch, Operation, TextPut } from "../../store/commands/operations.
 import { FLAGS_RANGE, parseFlags } from "../../store/flags.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
 import { strayGuard } from "../../stray-guard.ts";
+import type { Unchecked } from "../access/checks.ts";
+import { unchecked } from "../access/checks.ts";
 import { httpError } from "../http-error.ts";
 import { kindOf, parseObject } from "../json.ts";
 import { refuseStrayFields } from "./write-guards.ts";
@@ -21,7 +23,7 @@ type OperationFields = Readonly<Record<string, unknown>>;
  * Reads the body of POST /v1/kv. Throws `bad-json` and `bad-field` 400; for a fault in one operation,
  * `details.operation` is its position, from 0. `encodeOperations` checks the limits of keys, numbers and counts.
  */
-export function parseBatch(text: string): Batch<ParsedOperation> {
+export function parseBatch(text: string): Unchecked<Batch<ParsedOperation>> {
   const body = parseObject(text, EXAMPLE);
   refuseStrayFields(body, BATCH);
   const { ops, atomic } = body;
@@ -30,7 +32,7 @@ export function parseBatch(text: string): Batch<ParsedOperation> {
   if (atomic !== undefined && typeof atomic !== "boolean") {
     throw bad(`the field "atomic" must be true or false, not ${kindOf(atomic)}`);
   }
-  return { atomic: atomic === true, operations: ops.map(parseOperation) };
+  return unchecked({ atomic: atomic === true, operations: ops.map(parseOperation) });
 }
 
 function parseOperation(op: unknown, position: number): ParsedOperation {

@@ -1,5 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import { checkKey } from "../../store/keys.ts";
+import type { Unchecked } from "../access/checks.ts";
+import { unchecked } from "../access/checks.ts";
 import type { RoutedRequest } from "../context.ts";
 import type { HttpHost } from "../host.ts";
 import { httpError } from "../http-error.ts";
@@ -14,7 +16,7 @@ export const KV_BATCH_PATH = /^\/v1\/kv\/?$/;
  * The key (or prefix, which may be empty) in a request's path: bytes exact. Throws `bad-path` and `missing-key` 400,
  * `key-too-large` 413.
  */
-export function keyIn(host: HttpHost, request: RoutedRequest, isPrefix: boolean): string {
+export function keyIn(host: HttpHost, request: RoutedRequest, isPrefix: boolean): Unchecked<string> {
   let key: string;
   try {
     const encoded = encodedKey(host, request);
@@ -25,7 +27,7 @@ export function keyIn(host: HttpHost, request: RoutedRequest, isPrefix: boolean)
   }
   if (key === "" && !isPrefix) throw missingKey(request.method);
   checkKey(key, isPrefix);
-  return key;
+  return unchecked(key);
 }
 
 function encodedKey(host: HttpHost, request: RoutedRequest): string {

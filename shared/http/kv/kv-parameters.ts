@@ -1,6 +1,7 @@
 import type { Flags } from "../../store/flags.ts";
 import { FLAGS_RANGE, parseFlags } from "../../store/flags.ts";
 import type { GuardPlace } from "../../stray-guard.ts";
+import type { Unchecked } from "../access/checks.ts";
 import type { RoutedRequest } from "../context.ts";
 import { durationMs } from "../duration.ts";
 import type { HttpHost } from "../host.ts";
@@ -30,8 +31,8 @@ export interface Blocking {
   readonly waitMs: number;
 }
 
-export interface ReadRequest {
-  readonly key: string;
+export interface ReadRequest<Key = string> {
+  readonly key: Key;
   readonly form: ReadForm;
   /** Answer from what this node has applied, however old that is. */
   readonly isStale: boolean;
@@ -47,7 +48,7 @@ const DEFAULT_WAIT_MS = 5 * 60_000;
 const MAX_WAIT_MS = 10 * 60_000;
 
 /** Throws `bad-parameter`, `bad-query`, `bad-path`, `missing-key` 400 and `key-too-large` 413. */
-export function readRequest(host: HttpHost, request: RoutedRequest): ReadRequest {
+export function readRequest(host: HttpHost, request: RoutedRequest): ReadRequest<Unchecked<string>> {
   checkQueryEncoding(request);
   const form = readForm(request);
   const isStale = isStaleRead(request);
@@ -101,7 +102,7 @@ const DELETE: GuardPlace = {
 };
 
 export interface PutRequest extends Flags {
-  readonly key: string;
+  readonly key: Unchecked<string>;
   readonly cas: number | null;
 }
 
@@ -118,7 +119,7 @@ export function putRequest(host: HttpHost, request: RoutedRequest): PutRequest {
 }
 
 export interface DeleteRequest {
-  readonly key: string;
+  readonly key: Unchecked<string>;
   readonly cas: number | null;
   readonly recurse: boolean;
 }

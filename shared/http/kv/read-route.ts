@@ -1,7 +1,7 @@
 import type { NodeApi, RequestOptions, Undecided } from "../../node/api.ts";
 import { commitUnknownError } from "../../node/requests/refusals.ts";
 import { TouchedKeys } from "../../store/commands/touched-keys.ts";
-import { checkRights } from "../access/session-access.ts";
+import { checkedRead } from "../access/checks.ts";
 import type { HttpContext, RouteHandler } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { requestOptions } from "../parameters.ts";
@@ -14,12 +14,10 @@ import { isList, readRequest } from "./kv-parameters.ts";
 export function kvReadRoute(context: HttpContext): RouteHandler {
   const answer = pacedAnswers(context);
   return async (request) => {
-    const asked = readRequest(context.host, request);
+    const named = readRequest(context.host, request);
     const options = requestOptions(request);
-    if (!request.access.may("read", asked.key))
-      await checkRights(context, request, [
-        { verb: isList(asked.form) ? "get-tree" : "get", key: asked.key, session: "" },
-      ]);
+    const checked = checkedRead<ReadRequest>(context, request, named, isList(named.form));
+    const asked = checked instanceof Promise ? await checked : checked;
     // A signal is made when it is first asked for, and costs more than the rest of a read.
     const signal = asked.blocking ? request.signal : undefined;
     const hasWaited = await untilReadable(context, asked, options, signal);

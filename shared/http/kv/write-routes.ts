@@ -1,6 +1,7 @@
 import type { Operation } from "../../store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../store/commands/operations.ts";
 import type { BatchResult, OperationResult } from "../../store/commands/results.ts";
+import { checkedBatch, checkedKey } from "../access/checks.ts";
 import { clientCommand } from "../command/client-command.ts";
 import { conditionalPutRoute } from "../consul/conditional-put.ts";
 import { withTextErrors } from "../consul/text-errors.ts";
@@ -16,8 +17,8 @@ import { refuseStrayParameters } from "./write-guards.ts";
 /** PUT /v1/kv/KEY, as Consul: the body is the value; `false` when its cas did not hold, or the lock is another's. */
 export function kvPutRoute(context: HttpContext): RouteHandler {
   const plain = write(context, (request) => {
-    const { key, cas, flags, exactFlags } = putRequest(context.host, request);
-    request.access.check("write", key);
+    const { key: named, cas, flags, exactFlags } = putRequest(context.host, request);
+    const key = checkedKey(request, "write", named);
     return withBody(context, request, (value) => one({ type: "put", key, value, flags, exactFlags, cas }));
   });
   const conditional = conditionalPutRoute(context);
@@ -33,9 +34,8 @@ export function kvPutRoute(context: HttpContext): RouteHandler {
 /** DELETE /v1/kv/KEY, as Consul: `true` also when there was nothing to delete. */
 export function kvDeleteRoute(context: HttpContext): RouteHandler {
   return write(context, (request) => {
-    const deletion = deleteRequest(context.host, request);
-    request.access.check("write", deletion.key);
-    return one({ type: "delete", ...deletion });
+    const { key, cas, recurse } = deleteRequest(context.host, request);
+    return one({ type: "delete", key: checkedKey(request, "write", key), cas, recurse });
   });
 }
 
@@ -56,11 +56,9 @@ function one(operation: Operation): Uint8Array {
 export function kvBatchRoute(context: HttpContext): RouteHandler {
   const prepare = (request: RoutedRequest) => {
     refuseStrayParameters(request, BATCH_QUERY);
-    return withBody(context, request, (body) => {
-      const batch = parseBatch(bodyText(body));
-      for (const { key } of batch.operations) request.access.check("write", key);
-      return encodeOperations(batch);
-    });
+    return withBody(context, request, (body) =>
+      encodeOperations(checkedBatch(request, parseBatch(bodyText(body)))),
+    );
   };
   return clientCommand(context, OPERATIONS_SCHEMA, prepare, ({ result }) => {
     const { ok, results } = result as BatchResult;

@@ -1,0 +1,62 @@
+import { isMarked } from "../browser/browser-request.ts";
+import type { HandlerOptions } from "../handler-options.ts";
+import { httpError } from "../http-error.ts";
+import type { Access } from "./access.ts";
+import { NO_ACCESS } from "./access.ts";
+import type { Guard, Guards } from "./auth.ts";
+
+/** What a caller needs in order to use a route. Every row of the route table names one. */
+export type Right =
+  /** No credential. */
+  | "public"
+  /** Any valid token. The handler leaves out of its response what the token may not read. */
+  | "any-token"
+  /** The right to each key that the request names. The keys are `Unchecked` until checks.ts has checked them. */
+  | "named-keys"
+  /** Ownership of the session that the path names. Its id is `Unchecked` in the same way. */
+  | "own-session"
+  /** The right to write at least one prefix, which a token needs to create sessions. */
+  | "create-sessions"
+  /** `read:*`. */
+  | "read-all"
+  /** `all`. */
+  | "all"
+  /** The cluster's secret. */
+  | "peer";
+
+export interface RightRule {
+  /** Runs before any part of the request is parsed or read. */
+  readonly authenticate: Guard;
+  /** Runs before the handler, and throws `forbidden` 403. */
+  readonly authorize?: (access: Access) => void;
+}
+
+/** How the router enforces each right. */
+export function rightRules(
+  { client, raft }: Guards,
+  { checkPeer, clientsOnly }: HandlerOptions,
+): Readonly<Record<Right, RightRule>> {
+  const peer: Guard = (request) => {
+    if (isMarked(request.headers)) {
+      throw httpError(403, "raft-routes-closed", "the nodes' routes are closed to browsers");
+    }
+    checkPeer?.(request);
+    return raft(request);
+  };
+  const token = { authenticate: client };
+  return {
+    public: { authenticate: () => NO_ACCESS },
+    "any-token": token,
+    "named-keys": token,
+    "own-session": token,
+    "create-sessions": {
+      ...token,
+      authorize(access) {
+        if (access.rights.write.length === 0) access.refuse("make sessions, since it may write no key");
+      },
+    },
+    "read-all": { ...token, authorize: (access) => access.check("read", "") },
+    all: { ...token, authorize: (access) => access.checkAll() },
+    peer: { authenticate: clientsOnly ? raft : peer },
+  };
+}

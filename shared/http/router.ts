@@ -1,0 +1,71 @@
+import type { IRequest } from "itty-router";
+import { IttyRouter } from "itty-router";
+import type { Right, RightRule } from "./access/rights.ts";
+import type { RoutedRequest, RouteHandler } from "./context.ts";
+import type { HttpHost } from "./host.ts";
+import { KV_BATCH_PATH, KV_PATH } from "./kv/key-path.ts";
+import { parametersOf } from "./parameters.ts";
+import type { HttpRequest } from "./request.ts";
+import type { Route } from "./routes.ts";
+import type { ListedRoute } from "./unrouted.ts";
+
+type GuardedHandler = (request: IRequest) => Response | Promise<Response>;
+
+export interface NodeRouter {
+  /** Resolves with undefined if no route matches. */
+  readonly dispatch: (request: HttpRequest) => Response | Promise<Response | undefined>;
+  /** For the 404 and 405 responses. */
+  readonly listed: readonly ListedRoute[];
+}
+
+/**
+ * Routes requests by the table, and enforces the right of each row. Most requests take a shortcut: a map lookup by method
+ * and path, which parses no URL. itty-router tries the rest route by route. Both call the same guarded handler.
+ */
+export function createRouter(
+  host: HttpHost,
+  table: readonly Route[],
+  rules: Readonly<Record<Right, RightRule>>,
+): NodeRouter {
+  const router = IttyRouter();
+  const exact = new Map<string, GuardedHandler>();
+  const keyed = new Map<string, GuardedHandler>();
+  for (const route of table) {
+    const { path, pattern } = route;
+    const handle = guarded(route, rules[route.right]);
+    for (const method of route.methods) {
+      if (pattern === undefined) router[method.toLowerCase()]?.(path, handle);
+      else router.routes.push([method, pattern, [handle], path]);
+      if (pattern === KV_PATH) keyed.set(method, handle);
+      else if (pattern === undefined || pattern === KV_BATCH_PATH) exact.set(`${method} ${path}`, handle);
+    }
+  }
+  return {
+    dispatch(request) {
+      const path = host.plainPath?.(request);
+      // The path as it was sent decides, where it is known: `/v1/kv/..` names a key, but the URL class would resolve it.
+      const isKey = (path ?? host.sentPath?.(request))?.startsWith("/v1/kv/");
+      const shortcut = isKey ? keyed.get(request.method) : path && exact.get(`${request.method} ${path}`);
+      return shortcut ? shortcut(request as IRequest) : router.fetch(request);
+    },
+    listed: router.routes
+      .filter(([method]) => method !== "ALL")
+      .map(([method, pattern, , path]) => ({ method, pattern, path: path ?? "" })),
+  };
+}
+
+/** The order is: authenticate (401), parse the query, the row's middleware, authorize (403), the handler. */
+function guarded({ handler, middleware }: Route, { authenticate, authorize }: RightRule): GuardedHandler {
+  const authorized: RouteHandler = authorize
+    ? (request) => {
+        authorize(request.access);
+        return handler(request);
+      }
+    : handler;
+  const next = middleware?.(authorized) ?? authorized;
+  return (request) => {
+    const access = authenticate(request);
+    const parameters = parametersOf(request.url);
+    return next(Object.assign(request as unknown as RoutedRequest, { parameters, access }));
+  };
+}

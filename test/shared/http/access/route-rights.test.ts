@@ -1,0 +1,127 @@
+import { describe, expect, expectTypeOf, test } from "vitest";
+import { FULL_ACCESS } from "../../../../shared/http/access/access.ts";
+import type { Right } from "../../../../shared/http/access/rights.ts";
+import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
+import { webHost } from "../../../../shared/http/host.ts";
+import type { parseBatch } from "../../../../shared/http/kv/batch.ts";
+import type { keyIn } from "../../../../shared/http/kv/key-path.ts";
+import { Pacer } from "../../../../shared/http/pacer.ts";
+import { routeTable } from "../../../../shared/http/routes.ts";
+import { isRouteSegment } from "../../../../shared/ids.ts";
+import { UNKNOWN_SESSION } from "../consul/support.ts";
+import { EMPTY_STORE, FACES, fakeNode } from "../support.ts";
+
+const secretOf = (name: string) => name.repeat(25);
+const TOKENS = { admin: "all", app: "write:app/", reader: "read:*", writer: "write:*" };
+const OPTIONS: HandlerOptions = {
+  secret: secretOf("peer"),
+  token: Object.entries(TOKENS)
+    .map(([name, rights]) => `${name} ${secretOf(name)} ${rights}`)
+    .join("\n"),
+  acceptText: (text) => new TextEncoder().encode(text),
+};
+
+/** For each right: a token that lacks it, and the status of the refusal. */
+const LACKING: Record<Exclude<Right, "public">, readonly [token: string, status: number]> = {
+  "any-token": ["unknown", 401],
+  "named-keys": ["app", 403],
+  "own-session": ["writer", 403],
+  "create-sessions": ["reader", 403],
+  "read-all": ["app", 403],
+  all: ["writer", 403],
+  peer: ["admin", 401],
+};
+
+/** A route whose body names keys needs a valid body here, with the key "private". */
+const BODIES: Record<string, unknown> = {
+  "POST /command": { cmd: "SET private=1" },
+  "POST /client": { cmd: "GET private" },
+  "POST /client_command": { cmd: "DEL private" },
+  "POST /v1/kv": { ops: [{ delete: "app/a" }, { delete: "private" }] },
+  "PUT /v1/txn": [{ KV: { Verb: "set", Key: "private" } }],
+};
+
+/** The query of a route's requests. A route whose query names a key needs one here, with the key "private". */
+const QUERIES: Record<string, string> = {
+  "/v1/txn": "?stale",
+};
+
+/** The routes that need no more than a token. The test fails for a new one, so that a reviewer sees it here. */
+const OPEN: Partial<Record<Right, readonly string[]>> = {
+  public: ["/health", "/metrics"],
+  "any-token": [
+    "/status",
+    "/v1/session/info/ID",
+    "/v1/session/list",
+    "/v1/session/node/NODE",
+    "/v1/agent/self",
+    "/v1/status/leader",
+    "/v1/status/peers",
+    "/v1/members",
+    "/v1/observe",
+    "/v1/observe/keys",
+  ],
+};
+
+/** Every session in it is the admin's. */
+const STORE = Object.create(EMPTY_STORE, {
+  sessions: { value: new Map([[UNKNOWN_SESSION, { owner: "" }]]) },
+  readTransaction: { value: unreachable },
+});
+
+function unreachable(): never {
+  throw new Error("a refused request must not get this far");
+}
+
+/** With the optional methods, so that it has all routes. */
+function fullNode() {
+  return fakeNode({ backup: unreachable, members: unreachable, renew: unreachable });
+}
+
+function tableOf(store: typeof EMPTY_STORE | null) {
+  const context = { node: fullNode(), host: webHost, pacer: new Pacer() };
+  return routeTable({ ...context, onPeerRequest: unreachable, accessOf: () => FULL_ACCESS }, store, OPTIONS);
+}
+
+// One face goes through itty-router. The other takes the fast lane and the shortcuts where it can.
+describe.each(FACES)("by %s", (_, open) => {
+  test.each([
+    ["the key-value store", STORE],
+    ["another state machine", null],
+  ])("every route of a node with %s refuses a caller without its right", async (_name, store) => {
+    const node = fullNode();
+    const face = await open(node, store, OPTIONS);
+    try {
+      for (const { methods, path, right } of tableOf(store)) {
+        if (right === "public") continue;
+        const [token, status] = LACKING[right];
+        const url = path.replace("/ID", `/${UNKNOWN_SESSION}`).replace(/\/(KEY|NODE|:\w+\+?)/g, "/private");
+        for (const method of methods) {
+          const name = `${method} ${path}`;
+          const body = name in BODIES ? JSON.stringify(BODIES[name]) : null;
+          const headers = { authorization: `Bearer ${secretOf(token)}` };
+          const target = url + (QUERIES[path] ?? "");
+          expect((await face.call(method, target, body, headers)).status, name).toBe(status);
+          expect((await face.call(method, target, body)).status, `${name} without a token`).toBe(401);
+        }
+      }
+      expect(node.asked).toEqual([]);
+    } finally {
+      await face.close();
+    }
+  });
+});
+
+test.each(Object.entries(OPEN))("only the listed routes have the right %s", (open, paths) => {
+  const rows = tableOf(STORE).filter(({ right }) => right === open);
+  expect(rows.map(({ path }) => path).sort()).toEqual([...paths].sort());
+});
+
+test("the first segment of every route is reserved, so that no node has it as its id", () => {
+  for (const { path } of tableOf(STORE)) expect(isRouteSegment(path.split("/")[1]!), path).toBe(true);
+});
+
+test("the keys of a request cannot be used before they are checked", () => {
+  expectTypeOf<ReturnType<typeof keyIn>>().not.toExtend<string>();
+  expectTypeOf<ReturnType<typeof parseBatch>>().not.toHaveProperty("operations");
+});
