@@ -1,18 +1,22 @@
-import type { LogLine } from "../../node/api.ts";
+import type { LogLine, NodeApi } from "../../node/api.ts";
 import { quote } from "../../store/commands/quote.ts";
+import type { Access } from "../access/access.ts";
 import type { RouteContext, RoutedRequest, RouteHandler, StoreReader } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { idleSteps, jsonArrayBody } from "../json-array.ts";
 import { badValue, parameter } from "../parameters.ts";
 import { freshReply, jsonText } from "../reply.ts";
-import { seenLocks } from "./observe-locks.ts";
-import type { HostFacts, ObserveReply } from "./observe-reply.ts";
+import type { HostFacts, ObserveReply, SeenLock, SeenLocks } from "./observe-reply.ts";
 
 /** The page asks five times a second, so an answer stays small even when clients write long commands. */
 const LOG_LINES = 50;
 const COMMAND_LENGTH = 200;
 const STEPS_PER_LINE = 32;
 const RELAY_TIMEOUT_MS = 1500;
+/** There may be tens of thousands of locks. */
+const MOST_LOCKS_SHOWN = 40;
+const MOST_LOCKS_SCANNED = 200;
+const HOLDER_LENGTH = 80;
 
 /** GET /v1/observe: all that the page shows of one node. It wakes no quiet cluster. */
 export function observeRoute(
@@ -48,6 +52,26 @@ export function observeRoute(
     await pacer.turn();
     return freshReply(host, jsonArrayBody(lines, pacer, around));
   };
+}
+
+/** The first few locks; null when there are none. Only the leader knows their times. */
+function seenLocks(node: NodeApi, store: StoreReader, access: Access): SeenLocks | null {
+  const shown: SeenLock[] = [];
+  let scanned = 0;
+  for (const taken of store.takenKeys?.((key) => access.may("read", key)) ?? []) {
+    if (++scanned > MOST_LOCKS_SCANNED || shown.length === MOST_LOCKS_SHOWN) return { shown, hasMore: true };
+    if (taken === null) continue;
+    const { key, session, isDelayed, timer } = taken;
+    const leftMs = node.timeLeftMs?.(timer) ?? null;
+    shown.push({
+      key,
+      session: session.id,
+      holder: session.name.slice(0, HOLDER_LENGTH),
+      isDelayed,
+      leftMs: isDelayed || session.ttlMs > 0 ? leftMs && Math.round(leftMs) : "unlimited",
+    });
+  }
+  return shown.length === 0 ? null : { shown, hasMore: false };
 }
 
 function* shortLines(log: Iterable<LogLine>): Generator<string | null, void> {
