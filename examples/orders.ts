@@ -53,7 +53,7 @@ export class Orders implements StateMachine {
     return `ORDER ${new TextDecoder().decode(bytes)}`;
   }
 
-  /** For `node.read((orders) => orders.spentBy("ada"))`. A read looks at the tables and at what is not flushed yet. */
+  /** For `node.read((orders) => orders.spentBy("ada"))`. A read covers the tables and what is not flushed yet. */
   spentBy(name: string): number {
     const [row] = this.#sql.exec<{ spent: number }>("SELECT spent FROM customers WHERE name = ?", name);
     let spent = row?.spent ?? 0;

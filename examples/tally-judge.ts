@@ -5,11 +5,11 @@ import type { State } from "./tally.ts";
 import { tally } from "./tally.ts";
 
 type Machine = MemoryStateMachine<State>;
-/** What is asked for, in the judge's own words. */
+/** An operation as the checker sees it. */
 type Asked = { readonly client: string; readonly number: number } & (
   | { readonly do: "add"; readonly by: number }
   | { readonly do: "push"; readonly item: string }
-  | { readonly do: "shift" | "look" }
+  | { readonly do: "shift" | "peek" }
 );
 type TallyOperation = Operation<Machine> & { readonly asked: Asked };
 
@@ -25,7 +25,7 @@ class TallyClients implements Clients<Machine, TallyOperation> {
     const number = (this.#numbers.get(client) ?? 0) + 1;
     this.#numbers.set(client, number);
     const ticket = { client: `c${client}`, number };
-    switch (random.pick(["add", "push", "shift", "look"] as const)) {
+    switch (random.pick(["add", "push", "shift", "peek"] as const)) {
       case "add": {
         const asked = { ...ticket, do: "add", by: random.int(1, 9) } as const;
         return { type: "command", ...tally.commands.add(asked), asked };
@@ -38,9 +38,9 @@ class TallyClients implements Clients<Machine, TallyOperation> {
         const asked = { ...ticket, do: "shift" } as const;
         return { type: "command", ...tally.commands.shift(asked), asked };
       }
-      case "look": {
+      case "peek": {
         const read = ({ state }: Machine) => [state.count, state.queue.length];
-        return { type: "read", name: "look", read, asked: { ...ticket, do: "look" } };
+        return { type: "read", name: "peek", read, asked: { ...ticket, do: "peek" } };
       }
     }
   }
@@ -65,12 +65,12 @@ interface Model {
   readonly newest: Readonly<Record<string, { readonly number: number; readonly result: unknown }>>;
 }
 
-/** What a tally should do, without anything that makes it fast, durable or many. */
+/** The reference model of a tally: sequential, in memory and not replicated. */
 const model: SequentialModel<Model, TallyOperation> = {
   initial: { count: 0, queue: [], newest: {} },
   step(state, { asked }) {
     const { count, queue } = state;
-    if (asked.do === "look") return { state, result: [count, queue.length] };
+    if (asked.do === "peek") return { state, result: [count, queue.length] };
     const last = state.newest[asked.client];
     if (last !== undefined && asked.number <= last.number) return { state, result: last.result };
     const [change, result] =

@@ -1,6 +1,6 @@
 /**
  * `raft-lite/core`: consensus as a pure state machine. One event in, the work it wants done out; no I/O, no clock, no
- * timer, no chance of its own. Imports nothing.
+ * timer, no randomness of its own. Imports nothing.
  */
 export { InvariantViolation } from "../shared/errors.ts";
 export type { RaftSettings } from "../shared/raft/core.ts";

@@ -1,4 +1,4 @@
-/** `raft-lite/http`: a node's whole HTTP face as one function from a fetch Request to a Response. */
+/** `raft-lite/http`: a node's whole HTTP API as one function from a fetch Request to a Response. */
 
 export type { PageOptions, PageRefusal } from "../shared/http/browser/page-rules.ts";
 export type { StoreReader } from "../shared/http/context.ts";

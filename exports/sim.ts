@@ -1,6 +1,7 @@
 /**
  * `raft-lite/sim`: whole nodes with your own state machine in them, in virtual time, through crashes, partitions and
- * everything else that can go wrong, judged. The same seed is the same run. For Node: it simulates disks with SQLite.
+ * everything else that can go wrong, with checked results. The same seed is the same run. For Node: it simulates disks
+ * with SQLite.
  */
 
 export type {

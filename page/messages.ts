@@ -2,7 +2,7 @@ import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import { logEnd } from "./seen-node.ts";
 import { shortened } from "./words.ts";
 
-/** A message for the picture. It has really travelled a moment ago, far too fast to be seen. */
+/** A message to animate. The real one was sent a moment ago, too fast to see. */
 export interface DrawnMessage {
   readonly from: string;
   readonly to: string;
@@ -12,19 +12,19 @@ export interface DrawnMessage {
   readonly isReply: boolean;
 }
 
-/** The messages that a node has sent between two looks at it. Of many entries the newest stands for all. */
-export function messagesBetween(before: ObserveReply, look: ObserveReply): DrawnMessage[] {
-  const { node: from, term, leader, log, raft } = look;
+/** The messages that a node has sent between two of its reports. Of several entries only the newest is drawn. */
+export function messagesBetween(before: ObserveReply, report: ObserveReply): DrawnMessage[] {
+  const { node: from, term, leader, log, raft } = report;
   const toAll = (word: string) =>
     raft.peers.flatMap(({ id }) => (id === null ? [] : { from, to: id, word, term, isReply: false }));
   const reply = (to: string, word: string) => [{ from, to, word, term, isReply: true }];
-  const votes = (look.observed?.events ?? []).flatMap((event) => {
+  const votes = (report.observed?.events ?? []).flatMap((event) => {
     if (event.type === "candidate") return toAll("vote?");
     if (event.type === "vote-granted") return reply(event.to, "yes");
     return event.type === "vote-refused" ? reply(event.to, "no") : [];
   });
   const newest = log.at(-1);
-  if (newest === undefined || leader === null || logEnd(look) <= logEnd(before)) return votes;
+  if (newest === undefined || leader === null || logEnd(report) <= logEnd(before)) return votes;
   const word = shortened(newest.cmd.replace(/^SET\s+/i, ""), 10);
   return [...votes, ...(leader === from ? toAll(word) : reply(leader, "saved"))];
 }

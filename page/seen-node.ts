@@ -3,7 +3,7 @@ import type { LogLine } from "../shared/node/api.ts";
 
 /** A node as the page knows it. */
 export interface SeenNode {
-  /** Its address, for a listed node that has never come. */
+  /** Its address, for a listed node that has never joined. */
   readonly id: string;
   /** Its base URL for this browser. */
   url: string;
@@ -13,29 +13,29 @@ export interface SeenNode {
   isRelayed: boolean;
   /** Its answer takes much longer than the last one did. A paused process is late before it counts as down. */
   isLate: boolean;
-  /** Its last answer, which stays when it is down. */
-  look: ObserveReply | null;
+  /** Its last response to GET /v1/observe. It is kept while the node is down. */
+  report: ObserveReply | null;
   answeredAt: number;
   /** What it has answered instead. */
   refusal: string | null;
 }
 
-export type LiveNode = SeenNode & { look: ObserveReply };
+export type LiveNode = SeenNode & { report: ObserveReply };
 
 export function isLive(node: SeenNode): node is LiveNode {
-  return node.contact === "up" && node.look !== null;
+  return node.contact === "up" && node.report !== null;
 }
 
 export function isCutOff(node: SeenNode): boolean {
-  return isLive(node) && node.look.observed?.isCutOff === true;
+  return isLive(node) && node.report.observed?.isCutOff === true;
 }
 
 export function roleOf(node: SeenNode): string {
   if (!isLive(node)) return node.contact === "asking" ? "No answer yet" : "Down";
-  return node.look.observed?.learners.includes(node.id) ? "Learner" : node.look.state;
+  return node.report.observed?.learners.includes(node.id) ? "Learner" : node.report.state;
 }
 
-/** From the founding on, listed nodes that have never come are none. */
+/** Once the cluster is founded, listed nodes that have never joined do not count. */
 export function votersOf({ raft }: ObserveReply): number {
   return raft.clusterSize - (raft.commitIndex > 0 ? raft.peers.filter(({ id }) => id === null).length : 0);
 }
@@ -45,7 +45,7 @@ export function logEnd({ logStart, log }: ObserveReply): number {
   return logStart + log.length;
 }
 
-/** The lines from index `from` to before `end`, as far as the look has them. */
+/** The lines from index `from` to before `end`, as far as the report has them. */
 export function linesOf(
   { log, logStart }: ObserveReply,
   from: number,
@@ -56,7 +56,7 @@ export function linesOf(
 
 /** The live nodes, those with the newest knowledge first. */
 export function byKnowledge(nodes: readonly SeenNode[]): LiveNode[] {
-  const rank = (node: LiveNode) => [Number(!isCutOff(node)), node.look.term, node.look.raft.commitIndex];
+  const rank = (node: LiveNode) => [Number(!isCutOff(node)), node.report.term, node.report.raft.commitIndex];
   return nodes.filter(isLive).sort(
     (a, b) =>
       rank(b)

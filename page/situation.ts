@@ -16,7 +16,7 @@ export interface Situation {
   readonly headline: Headline & { readonly node?: LiveNode };
   /** How many nodes may fail. */
   readonly margin: Headline;
-  /** null while all nodes have room. */
+  /** null while all nodes have disk space. */
   readonly disks: DiskNotice | null;
 }
 
@@ -30,27 +30,27 @@ type NodeCounts = Omit<Situation, "headline" | "margin">;
 /** null: no node answers. */
 export function situationOf(nodes: readonly SeenNode[]): Situation | null {
   const live = byKnowledge(nodes);
-  const best = live[0]?.look;
+  const best = live[0]?.report;
   if (best === undefined) return null;
   const voters = votersOf(best);
   const linked = live.filter((node) => voters === 1 || !isCutOff(node));
-  const leader = linked.find(({ look }) => look.state === "Leader" && look.term === best.term);
+  const leader = linked.find(({ report }) => report.state === "Leader" && report.term === best.term);
   // In a partition that no user has made, all nodes may answer the page, and not each other.
-  const reachesMajority = ({ look }: LiveNode) =>
-    look.raft.clusterSize - look.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
+  const reachesMajority = ({ report }: LiveNode) =>
+    report.raft.clusterSize - report.raft.peers.filter(({ problem }) => problem).length >= majorityOf(voters);
   // The answers are not of one moment: a new leader may be seen before its followers are.
-  const following = linked.filter(({ look }) => look.leader === leader?.id);
+  const following = linked.filter(({ report }) => report.leader === leader?.id);
   const takesPart = (node: SeenNode) =>
     isLive(node) &&
     linked.includes(node) &&
-    (node.look.raft.quiet ||
+    (node.report.raft.quiet ||
       (following.length >= majorityOf(voters)
         ? following.includes(node)
         : linked.length < majorityOf(voters) || reachesMajority(node)));
   const voting = nodes.filter(({ id }) => !best.observed?.learners.includes(id));
   const missing = voting.filter((node) => !takesPart(node));
   const disks = diskNotice(
-    live.map((node) => ({ id: node.id, isLeader: node === leader, disk: node.look.raft.disk })),
+    live.map((node) => ({ id: node.id, isLeader: node === leader, disk: node.report.raft.disk })),
     voters,
   );
   const counts = {
@@ -75,16 +75,16 @@ function headline(
     const text = `A leader and every write need ${majority} of ${voters} nodes. Fewer must wait: they cannot know whether the others are dead, or go on without them.`;
     return { title: "No majority.", text };
   }
-  if (live[0]?.look.raft.quiet) {
+  if (live[0]?.report.raft.quiet) {
     const text = "It sends no heartbeats until the next command. This page does not wake it.";
     return leader
       ? { node: leader, title: "leads a quiet cluster.", text }
       : { title: "The cluster is quiet.", text };
   }
   if (leader) return { node: leader, title: "leads.", text: whyLeader(leader, voters, live) };
-  const node = live.find((one) => one.look.state === "Candidate" && !isCutOff(one));
+  const node = live.find((one) => one.report.state === "Candidate" && !isCutOff(one));
   if (node) {
-    const text = `To lead term ${node.look.term} it needs ${majority} of ${voters} votes, its own among them.`;
+    const text = `To lead term ${node.report.term} it needs ${majority} of ${voters} votes, its own among them.`;
     return { node, title: "asks for votes.", text };
   }
   return {
@@ -93,19 +93,19 @@ function headline(
   };
 }
 
-function whyLeader({ id, look }: LiveNode, voters: number, live: readonly LiveNode[]): string {
-  const old = live.find((node) => node.id !== id && !node.isLate && node.look.state === "Leader");
+function whyLeader({ id, report }: LiveNode, voters: number, live: readonly LiveNode[]): string {
+  const old = live.find((node) => node.id !== id && !node.isLate && node.report.state === "Leader");
   if (old)
-    return `${old.id} still takes itself for the leader of term ${old.look.term}, but without a majority it commits nothing.`;
+    return `${old.id} still takes itself for the leader of term ${old.report.term}, but without a majority it commits nothing.`;
   if (voters === 1) return "It is the only voter, so its own disk is the majority.";
   const cut = live.filter(isCutOff).map((node) => node.id);
   if (cut.length > 0)
     return `Its side of the partition is a majority, and goes on. ${listed(cut)} can neither be elected nor commit, so the sides never commit different writes.`;
-  const votes = look.observed?.votes ?? [];
+  const votes = report.observed?.votes ?? [];
   const elected =
     votes.length === 0
-      ? `It was elected for term ${look.term}.`
-      : `${listed(votes)} voted for it in term ${look.term}: with its own vote, a majority.`;
+      ? `It was elected for term ${report.term}.`
+      : `${listed(votes)} voted for it in term ${report.term}: with its own vote, a majority.`;
   return `${elected} It puts all writes in one order, and copies them to the others.`;
 }
 
@@ -136,12 +136,12 @@ export function waitsFor(node: SeenNode): string {
   if (node.contact === "crashed") return "crashed; its disk is kept";
   if (!isLive(node)) return node.refusal ?? "does not answer";
   if (node.isLate) return "its answer is late";
-  const { state, leader, commitIndex, raft } = node.look;
+  const { state, leader, commitIndex, raft } = node.report;
   if (raft.problem !== null) return raft.problem;
   if (raft.disk?.full) return "its disk is full";
   if (raft.quiet) return "quiet until it is needed";
   if (state === "Candidate") return "waits for votes";
   if (state === "Leader")
-    return logEnd(node.look) > commitIndex + 1 ? "waits for a majority" : "waits for commands";
+    return logEnd(node.report) > commitIndex + 1 ? "waits for a majority" : "waits for commands";
   return leader === null ? "waits for a majority" : `waits for ${leader}'s heartbeat`;
 }

@@ -16,7 +16,7 @@ export interface TimelineEvent {
 }
 
 const MOST_HAPPENINGS = 300;
-/** Writes with shorter pauses between them are told in one sentence. */
+/** Writes with shorter pauses between them are described in one sentence. */
 const SAME_WRITES_MS = 1500;
 /** Clocks that differ by less are taken as they are: the time that an answer travels would put events out of order. */
 const SAME_CLOCK_MS = 1000;
@@ -34,37 +34,39 @@ export class Story {
   /** The newest election whose sentence does not yet say how long the change took. */
   #election: Pick<TimelineEvent, "key" | "term" | "time"> | null = null;
 
-  /** `before`: the last look at the same node. */
-  takeLook(before: ObserveReply | null, look: ObserveReply, now: number): void {
-    const skew = now - (look.observed?.time ?? now);
-    if (before?.observed && before.observed.run !== look.observed?.run && !look.raft.quiet) {
-      const first = look.observed?.events[0]?.time ?? now - skew;
-      this.#tell(corrected(first, skew), 0, [
-        `${look.node} starts again`,
+  /** `before`: the previous report of the same node. */
+  takeReport(before: ObserveReply | null, report: ObserveReply, now: number): void {
+    const skew = now - (report.observed?.time ?? now);
+    if (before?.observed && before.observed.run !== report.observed?.run && !report.raft.quiet) {
+      const first = report.observed?.events[0]?.time ?? now - skew;
+      this.#addEvent(corrected(first, skew), 0, [
+        `${report.node} starts again`,
         "with the log, the term and the vote on its disk.",
       ]);
     }
-    for (const event of look.observed?.events ?? []) {
+    for (const event of report.observed?.events ?? []) {
       const time = corrected(event.time, skew);
       if (event.type === "links" && event.isCutOff && before?.state === "Leader")
         this.#loss = { term: before.term, time };
-      const sentence = sentenceOf(event, before, look);
-      if (sentence !== null) this.#tell(time, "term" in event ? event.term : 0, sentence);
+      const sentence = sentenceOf(event, before, report);
+      if (sentence !== null) this.#addEvent(time, "term" in event ? event.term : 0, sentence);
       if (event.type === "leader") this.#election = { key: this.#count, term: event.term, time };
       this.#timeChange();
     }
     const stranded =
-      before && look.observed?.isCutOff ? linesOf(look, Math.max(logEnd(before), look.commitIndex + 1)) : [];
-    if (stranded.length > 0 && (look.state === "Leader" || before?.state === "Leader")) {
+      before && report.observed?.isCutOff
+        ? linesOf(report, Math.max(logEnd(before), report.commitIndex + 1))
+        : [];
+    if (stranded.length > 0 && (report.state === "Leader" || before?.state === "Leader")) {
       const why = "but cannot copy it to a majority. So it is not committed, and the client gets no OK.";
       // It took them as the leader, however late the page sees them.
-      const end = look.observed?.events.find(({ type }) => type === "stepped-down");
-      this.#tell(end ? corrected(end.time, skew) - 1 : now, look.term, [
-        `${look.node} takes ${named(stranded)}`,
+      const end = report.observed?.events.find(({ type }) => type === "stepped-down");
+      this.#addEvent(end ? corrected(end.time, skew) - 1 : now, report.term, [
+        `${report.node} takes ${named(stranded)}`,
         why,
       ]);
     }
-    this.#takeCommits(look, now);
+    this.#takeCommits(report, now);
   }
 
   /** `last`: the node's last answer. The loss has its time, so that it stands before the election that it caused. */
@@ -76,12 +78,15 @@ export class Story {
     const why = led
       ? "It was the leader, so the others have to elect a new one."
       : "It gets what it misses when it is back.";
-    this.#tell(time, 0, [`${last.node} ${isCrashed ? "crashes" : "stops answering"}.`, why]);
+    this.#addEvent(time, 0, [`${last.node} ${isCrashed ? "crashes" : "stops answering"}.`, why]);
     this.#timeChange();
   }
 
   takeReturn({ node }: ObserveReply, now: number): void {
-    this.#tell(now, 0, [`${node} answers again.`, "It was paused or out of reach, and has kept its memory."]);
+    this.#addEvent(now, 0, [
+      `${node} answers again.`,
+      "It was paused or out of reach, and has kept its memory.",
+    ]);
   }
 
   /** The page may learn of a loss and of the next election in either order. */
@@ -96,27 +101,27 @@ export class Story {
     this.#loss = this.#election = null;
   }
 
-  #takeCommits(look: ObserveReply, now: number): void {
-    const known = this.#commitIndex ?? look.commitIndex;
-    this.#commitIndex = Math.max(known, look.commitIndex);
-    let count = look.commitIndex - known;
+  #takeCommits(report: ObserveReply, now: number): void {
+    const known = this.#commitIndex ?? report.commitIndex;
+    this.#commitIndex = Math.max(known, report.commitIndex);
+    let count = report.commitIndex - known;
     if (count <= 0) return;
     const [newest] = this.happenings;
     if (newest && newest.key === this.#writes?.key && now - newest.time < SAME_WRITES_MS) {
       count += this.#writes.count;
       this.happenings.shift();
     }
-    const lines = linesOf(look, look.commitIndex + 1 - count, look.commitIndex + 1);
-    const voters = votersOf(look);
+    const lines = linesOf(report, report.commitIndex + 1 - count, report.commitIndex + 1);
+    const voters = votersOf(report);
     const what = `${named(lines, count)} ${count === 1 ? "is" : "are"} committed:`;
-    this.#tell(now, look.term, [
+    this.#addEvent(now, report.term, [
       what,
       `on the disks of at least ${majorityOf(voters)} of ${voters} nodes, for good.`,
     ]);
     this.#writes = { key: this.#count, count };
   }
 
-  #tell(time: number, term: number, sentence: Sentence): void {
+  #addEvent(time: number, term: number, sentence: Sentence): void {
     const all = [{ key: ++this.#count, time, term, sentence }, ...this.happenings];
     this.happenings = all.sort((a, b) => b.time - a.time).slice(0, MOST_HAPPENINGS);
   }
@@ -167,13 +172,13 @@ const UNTOLD: readonly ToldEvent["type"][] = [
   "awake",
 ];
 
-function sentenceOf(event: ToldEvent, before: ObserveReply | null, look: ObserveReply): Sentence | null {
-  const { node } = look;
+function sentenceOf(event: ToldEvent, before: ObserveReply | null, report: ObserveReply): Sentence | null {
+  const { node } = report;
   switch (event.type) {
     case "candidate":
       return [`${node} asks for votes`, `for term ${event.term}: ${CANDIDACIES[event.cause]}`];
     case "leader": {
-      const votes = event.term === look.term ? (look.observed?.votes ?? []) : [];
+      const votes = event.term === report.term ? (report.observed?.votes ?? []) : [];
       const why =
         votes.length === 0
           ? "It has the votes of a majority."
@@ -202,7 +207,7 @@ function sentenceOf(event: ToldEvent, before: ObserveReply | null, look: Observe
           ]
         : [`${node} is connected again.`, ""];
     case "truncated":
-      return dropped(before, look);
+      return dropped(before, report);
     case "quiet":
       return event.leader === node ? ["The cluster goes quiet:", "it has had no work for a while."] : null;
     case "configuration": {
@@ -214,10 +219,10 @@ function sentenceOf(event: ToldEvent, before: ObserveReply | null, look: Observe
   }
 }
 
-function dropped(before: ObserveReply | null, look: ObserveReply): Sentence {
-  const first = Math.max(before?.logStart ?? 0, look.logStart);
-  const now = linesOf(look, first);
+function dropped(before: ObserveReply | null, report: ObserveReply): Sentence {
+  const first = Math.max(before?.logStart ?? 0, report.logStart);
+  const now = linesOf(report, first);
   const gone = before === null ? [] : linesOf(before, first).filter(({ term }, at) => now[at]?.term !== term);
   const why = "and takes the leader's log instead. It was never committed, so no client had been told OK.";
-  return [`${look.node} drops ${gone.length === 0 ? "the end of its log" : named(gone)}`, why];
+  return [`${report.node} drops ${gone.length === 0 ? "the end of its log" : named(gone)}`, why];
 }

@@ -10,7 +10,7 @@ import { byKnowledge, isCutOff } from "./seen-node.ts";
 import { Story } from "./story.ts";
 
 /** A change is to be seen within half a second. */
-const LOOK_EVERY_MS = 200;
+const POLL_EVERY_MS = 200;
 const QUIET_EVERY_MS = 350;
 /** An answer is late after this time, plus twice the time that the last one took. */
 const LATE_MS = 240;
@@ -18,7 +18,7 @@ const LATE_MS = 240;
 const MESSAGE_MS = 1800;
 const DIRECT_AGAIN_MS = 3000;
 
-/** Asks every node again and again, and keeps what they say. */
+/** Polls every node, and keeps the responses. */
 export class Watcher {
   nodes: SeenNode[] = [];
   story = new Story();
@@ -55,9 +55,9 @@ export class Watcher {
 
   /** The URLs of a node's chaos routes. Under `npm start` other nodes answer for one that is down. */
   chaosUrls(node: SeenNode): string[] {
-    const others = this.reached.filter((other) => other !== node && other.look.chaos?.includes("start"));
+    const others = this.reached.filter((other) => other !== node && other.report.chaos?.includes("start"));
     const through = others
-      .filter(({ look }) => look.workerPath === undefined)
+      .filter(({ report }) => report.workerPath === undefined)
       .map(({ url }) => `${url}/${node.id}`);
     const bases =
       node.contact === "up" && !node.isRelayed && !node.isLate ? [node.url] : [...through, node.url];
@@ -108,13 +108,13 @@ export class Watcher {
     this.nodes = nodes.sort((a, b) => a.id.localeCompare(b.id, "en", { numeric: true }));
   }
 
-  /** Asks one node for as long as it is a member. */
+  /** Polls one node for as long as it is a member. */
   async #follow(node: SeenNode): Promise<void> {
     let after = 0;
     let tookMs = 0;
     await this.#pause(0);
     while (this.nodes.includes(node)) {
-      const run = node.look?.observed?.run ?? "";
+      const run = node.report?.observed?.run ?? "";
       const askedAt = Date.now();
       const late = setTimeout(
         () => {
@@ -123,7 +123,7 @@ export class Watcher {
         },
         LATE_MS + 2 * tookMs,
       );
-      const answer = await this.#ask(node, `run=${run}&after=${after}&logMark=${node.look?.logMark ?? ""}`);
+      const answer = await this.#ask(node, `run=${run}&after=${after}&logMark=${node.report?.logMark ?? ""}`);
       clearTimeout(late);
       node.isLate = false;
       tookMs = Date.now() - askedAt;
@@ -131,15 +131,15 @@ export class Watcher {
       if (answer.ok) {
         const { observed } = answer.body;
         after = observed?.events.at(-1)?.number ?? (observed?.run === run ? after : 0);
-        this.#takeLook(node, answer.body);
+        this.#takeReport(node, answer.body);
       } else if (answer.status === 401) this.needsToken = true;
       else await this.#takeSilence(node, answer.problem);
       this.#onChange();
-      await this.#pause(node.look?.raft.quiet ? QUIET_EVERY_MS : LOOK_EVERY_MS);
+      await this.#pause(node.report?.raft.quiet ? QUIET_EVERY_MS : POLL_EVERY_MS);
     }
   }
 
-  /** Asks by the way that worked last, and then by the other: directly, or through another node. */
+  /** Tries the path that worked last, and then the other: directly, or through another node. */
   async #ask(node: SeenNode, query: string): Promise<PageResponse<ObserveReply>> {
     const relay = this.reached.find((other) => other !== node)?.url ?? this.#home;
     const canRelay = this.#first?.workerPath === undefined && relay !== node.url;
@@ -167,35 +167,40 @@ export class Watcher {
     return other;
   }
 
-  #takeLook(node: SeenNode, answer: ObserveReply): void {
+  #takeReport(node: SeenNode, answer: ObserveReply): void {
     const now = Date.now();
-    const before = node.look?.raft.storeId === answer.raft.storeId ? node.look : null;
-    const look =
+    const before = node.report?.raft.storeId === answer.raft.storeId ? node.report : null;
+    const report =
       before?.logMark !== undefined && before.logMark === answer.logMark
         ? { ...answer, log: before.log }
         : answer;
-    if (node.contact === "down" && before !== null && before.observed?.run === look.observed?.run)
-      this.story.takeReturn(look, now);
-    Object.assign(node, { look, contact: "up", answeredAt: now, refusal: null } satisfies Partial<SeenNode>);
+    if (node.contact === "down" && before !== null && before.observed?.run === report.observed?.run)
+      this.story.takeReturn(report, now);
+    Object.assign(node, {
+      report,
+      contact: "up",
+      answeredAt: now,
+      refusal: null,
+    } satisfies Partial<SeenNode>);
     if (byKnowledge(this.nodes)[0] === node) {
       // The cluster was started afresh.
-      if (this.#clusterId !== null && look.raft.clusterId !== this.#clusterId) this.story = new Story();
-      this.#clusterId = look.raft.clusterId;
-      this.#takeMembers(look);
+      if (this.#clusterId !== null && report.raft.clusterId !== this.#clusterId) this.story = new Story();
+      this.#clusterId = report.raft.clusterId;
+      this.#takeMembers(report);
     }
-    this.story.takeLook(before, look, now);
+    this.story.takeReport(before, report, now);
     const isFree = (message: DrawnMessage) =>
       !this.messages.some(
         ({ from, to, term }) => from === message.from && to === message.to && term === message.term,
       );
-    const sent = before === null ? [] : messagesBetween(before, look).filter(isFree);
+    const sent = before === null ? [] : messagesBetween(before, report).filter(isFree);
     this.messages = [...this.messages, ...sent.map((message) => ({ ...message, sentAt: now }))];
   }
 
   async #takeSilence(node: SeenNode, { code, detail }: Problem): Promise<void> {
     // Under load a log may be shortened while it is read. The node is well.
     if (code === "log-changed" || code === "overloaded") return;
-    const { contact, look } = node;
+    const { contact, report } = node;
     node.refusal = code === "node-unreachable" ? null : (detail ?? null);
     if (code === "stopped") node.contact = "crashed";
     else if (contact !== "crashed") {
@@ -205,18 +210,18 @@ export class Watcher {
       const state = own === undefined ? null : await get<ChaosState>(url!);
       if (state?.ok && state.body.stopped) node.contact = "crashed";
     }
-    if (contact === "up" && look !== null)
-      this.story.takeLoss(look, node.answeredAt, node.contact === "crashed");
+    if (contact === "up" && report !== null)
+      this.story.takeLoss(report, node.answeredAt, node.contact === "crashed");
   }
 
-  /** A hidden page asks nothing, because on the edge every request is billed. */
+  /** A hidden page does not poll, because on the edge every request is billed. */
   async #pause(ms: number): Promise<void> {
     await sleep(ms);
     while (document.hidden || document.visibilityState === "hidden" || this.needsToken)
-      await sleep(LOOK_EVERY_MS);
+      await sleep(POLL_EVERY_MS);
   }
 }
 
 function newNode(id: string, url: string, contact: SeenNode["contact"]): SeenNode {
-  return { id, url, contact, isRelayed: false, isLate: false, look: null, answeredAt: 0, refusal: null };
+  return { id, url, contact, isRelayed: false, isLate: false, report: null, answeredAt: 0, refusal: null };
 }

@@ -1,6 +1,6 @@
 /**
- * Base64 (RFC 4648, section 4), strict and padded. The runtime's own way where it has one, tables where it has none: a
- * value is up to a megabyte, and by way of `btoa` it takes more than a hundred times as long.
+ * Base64 (RFC 4648, section 4), strict and padded. Uses the runtime's native codec if there is one, and lookup tables
+ * otherwise. A value has up to a megabyte, and `btoa` takes more than a hundred times as long.
  */
 
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";

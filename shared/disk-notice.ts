@@ -1,16 +1,19 @@
 import { sizeText } from "./size-text.ts";
 
-/** `raft.disk` of /status, in bytes. Older releases tell only `used` and `quota`. */
+/** `raft.disk` of /status, in bytes. Older releases report only `used` and `quota`. */
 export interface DiskStatus {
   /** What the node's data takes. */
   readonly used: number;
   /** What it may take. */
   readonly quota: number;
-  /** By how much it may grow until the quota or the file system leaves no room for new values. */
+  /** By how much it may grow until the quota or the file system leaves no space for new values. */
   readonly left?: number;
-  /** This node has no room for new values. */
+  /** This node has no disk space for new values. */
   readonly full?: boolean;
-  /** Only at a leader that is not quiet: the cluster refuses new values, because the leader or a majority has no room. */
+  /**
+   * Only at a leader that is not quiet: the cluster refuses new values, because the leader or a majority has no disk
+   * space.
+   */
   readonly writesRefused?: boolean;
 }
 
@@ -30,12 +33,14 @@ export interface DiskNotice {
 
 /** The same as in the alert RaftLiteDiskFilling (docs/operations.md). */
 const NEARLY_FULL = 0.15;
-/** Values may fill so much of the quota. The rest is the reserve: for deletions, configurations, terms and votes. */
+/**
+ * The share of the quota that values may fill. The rest is the reserve: for deletions, configurations, terms and votes.
+ */
 export const FOR_VALUES = 0.9;
 const ADVICE =
   "Delete keys, free space on the disk, or raise the quota (--quota, or RAFT_QUOTA of a Worker).";
 
-/** `nodes` are those that answer. null: all have room, or do not tell. */
+/** `nodes` are those that answer. null: all have disk space, or do not report it. */
 export function diskNotice(nodes: readonly NodeDisk[], voters: number): DiskNotice | null {
   const disks = nodes.flatMap(({ disk, ...node }) =>
     disk === undefined ? [] : { ...node, ...completed(disk) },

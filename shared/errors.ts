@@ -1,7 +1,6 @@
 /**
- * The one error type of Raft Lite. `code` is kebab-case and stable: it becomes the `code` of a problem+json
- * reply (RFC 9457) and names the failure in logs; `message` is one line that says what is wrong and, where it can,
- * how to mend it.
+ * The one error type of Raft Lite. `code` is kebab-case and stable: it becomes the `code` of a problem+json reply (RFC
+ * 9457) and names the failure in logs; `message` is one line that says what is wrong and, where it can, how to fix it.
  */
 export class RaftLiteError extends Error {
   override readonly name: string = "RaftLiteError";

@@ -1,4 +1,4 @@
-/** Node ids: who may be called what. Shared by the command line, the routes and the nodes' exchange. */
+/** The rules for node ids. Shared by the command line, the routes and the nodes' exchange. */
 
 /**
  * First segments of routes, present and planned. A node's id is itself a first segment where several nodes share one

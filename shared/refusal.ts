@@ -23,9 +23,9 @@ export function isRefusal(result: unknown): result is Refusal {
 }
 
 /**
- * What its client is told. The log holds the command, and it will never do anything: outcome none. Only where the state
- * machine failed over it (5xx) part of it may have been done; `applied` then says that it ran and will not run again, so
- * that the client does not repeat it.
+ * The error that the client gets. The command is in the log but will never take effect, so the outcome is `none`. If
+ * the state machine failed on it (5xx), part of it may have been done; `applied` then says that it ran and will not run
+ * again, so that the client does not repeat it.
  */
 export function refusalError({ refused, message, status }: Refusal): RaftLiteError {
   const details = status < 500 ? { outcome: "none" } : { outcome: "unknown", applied: true };

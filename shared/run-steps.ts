@@ -1,4 +1,4 @@
-/** Takes all steps of a generator at once, and returns its result. */
+/** Runs a generator to its end without yielding, and returns its result. */
 export function runSteps<Result>(steps: Generator<void, Result>): Result {
   for (;;) {
     const { done, value } = steps.next();
@@ -6,7 +6,7 @@ export function runSteps<Result>(steps: Generator<void, Result>): Result {
   }
 }
 
-/** The same, with a turn for others after each step. */
+/** The same, but yields to the event loop after each step. */
 export async function runYielding<Result>(
   steps: Generator<void, Result>,
   others: (() => Promise<void> | undefined) | undefined,

@@ -1,6 +1,6 @@
 /**
- * How a line of log reaches people: on a terminal with the time since the start in front. Programs read pipes and files,
- * and get the line as it is.
+ * Formats a log line. On a terminal it is prefixed with the time since the start. Pipes and files get it unchanged,
+ * because programs read them.
  */
 export function terminalLine(
   stream: { readonly isTTY?: boolean },

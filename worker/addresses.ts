@@ -6,7 +6,7 @@ import type { Config } from "./config.ts";
 /**
  * The nodes' addresses in the log and in each other's lists. An object's address is the Worker's URL and the object's
  * name. The Worker's URL is RAFT_URL, by which nodes elsewhere reach it. Without RAFT_URL the addresses are stored with
- * a stand-in, and a client sees them with the URL that it used itself.
+ * a placeholder, and a client sees them with the URL that it used itself.
  */
 export class Addresses {
   readonly #config: Config;
@@ -23,8 +23,8 @@ export class Addresses {
   }
 
   /**
-   * The name of the object with that address; null for a node elsewhere. An address with the stand-in counts too, and
-   * so does an object that RAFT_NODES does not name, because it may be a member.
+   * The name of the object with that address; null for a node elsewhere. An address with the placeholder counts too,
+   * and so does an object that RAFT_NODES does not name, because it may be a member.
    */
   objectAt(address: string): string | null {
     if (this.#config.nodes.some(({ url }) => url === address)) return null;

@@ -5,7 +5,7 @@ import { webHost } from "../shared/http/host.ts";
 import { errorReply, jsonReply } from "../shared/http/reply.ts";
 import type { Config } from "./config.ts";
 
-/** `stop` and `cut` last over an eviction. `crash` ends the object soon after it resolves. */
+/** `stop` and `cut` survive an eviction. `crash` ends the object soon after it resolves. */
 interface ObjectFaults extends Readonly<Record<ChaosAction, () => Promise<void>>> {
   state(): ChaosState;
 }
@@ -17,13 +17,13 @@ export function chaosRoutes(
 ): (request: Request) => Promise<Response | null> {
   const guard = guards(config);
   return async (request) => {
-    const wish = chaosWish(new URL(request.url).pathname);
-    if (wish === null) return null;
+    const action = chaosWish(new URL(request.url).pathname);
+    if (action === null) return null;
     try {
       guard.client(request).checkAll();
-      checkChaosMethod(wish, request.method);
-      if (wish === "state") return jsonReply(webHost, faults.state());
-      await faults[wish]();
+      checkChaosMethod(action, request.method);
+      if (action === "state") return jsonReply(webHost, faults.state());
+      await faults[action]();
       return jsonReply(webHost, { ok: true });
     } catch (error) {
       return errorReply(webHost, request, error);

@@ -1,7 +1,7 @@
 import type { Clock } from "../shared/node/ports.ts";
 
 /**
- * A clock that never goes back, made from one that may. The platform corrects `Date.now()` now and then, and in
+ * A monotonic clock, made from one that may step back. The platform corrects `Date.now()` now and then, and in
  * production it stands still while code runs: it shows the time of the last event. After a step back the difference is
  * added from then on. A step ahead only makes deadlines come early, which is safe for elections and reads.
  */

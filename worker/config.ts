@@ -34,7 +34,7 @@ export interface ConfiguredNode {
 /** The Worker's configuration, checked. */
 export interface Config {
   readonly nodes: readonly ConfiguredNode[];
-  /** New nodes, each with the member whose place it takes. */
+  /** New nodes, each with the member that it replaces. */
   readonly replacements: ReadonlyMap<string, string>;
   readonly timings: Timings;
   /** A cluster led from here becomes quiet after this time without work; 0: never. */

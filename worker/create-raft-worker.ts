@@ -119,12 +119,12 @@ function askElsewhere(url: string, request: Request): Promise<Response> {
   return fetch(target, new Request(request, { redirect: "manual", headers }));
 }
 
-/** Tells the object the Worker's path. A header of that name from the client is replaced. */
+/** Passes the Worker's path to the object in a header. A header of that name from the client is replaced. */
 function withPath(request: Request, path: string): Request {
   if (path === "" && !request.headers.has(PATH_HEADER)) return request;
-  const told = new Request(request);
-  told.headers.set(PATH_HEADER, path);
-  return told;
+  const forwarded = new Request(request);
+  forwarded.headers.set(PATH_HEADER, path);
+  return forwarded;
 }
 
 function stubOf<Stub>(

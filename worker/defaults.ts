@@ -27,7 +27,10 @@ export const QUIESCE_AFTER_MS = 10_000;
 export const STORAGE_LIMIT_BYTES = 10_000_000_000;
 /** The rest is for deletions, terms and votes. */
 export const LARGEST_QUOTA_BYTES = 0.9 * STORAGE_LIMIT_BYTES;
-/** The limit has room for it twice: a node that receives the whole state keeps its old one until the new one is there. */
+/**
+ * It fits into the limit twice, because a node that receives a snapshot keeps its old state until the snapshot is
+ * complete.
+ */
 export const DEFAULT_QUOTA = "4.5GB";
 
 /**
@@ -37,7 +40,7 @@ export const DEFAULT_QUOTA = "4.5GB";
 export const BACKSTOP_MS = 45_000;
 
 /**
- * How long the leader waits for new entries before it tells the followers a commit index alone. Each call is billed,
+ * How long the leader waits for new entries before it sends the followers a commit index alone. Each call is billed,
  * and under load the next entries come sooner. A client that waits at a follower hears of a change later by this time.
  */
 export const COMMIT_NOTICE_MS = 50;
@@ -74,10 +77,10 @@ export const CRASH_DELAY_MS = 50;
 export const HOLD_BACK_MS = 5_000;
 
 /**
- * A new object first asks the other nodes whether they have a place for it, which takes some milliseconds. After this
+ * A new object first asks the other nodes whether they have a slot for it, which takes some milliseconds. After this
  * time it answers clients without their answer, because a node elsewhere may be down.
  */
-export const LOOK_AROUND_MS = 1_000;
+export const DISCOVERY_WAIT_MS = 1_000;
 
 /**
  * The log is verified in parts of some 500 entries, each of which takes some milliseconds. After this many parts other
@@ -85,11 +88,11 @@ export const LOOK_AROUND_MS = 1_000;
  */
 export const PARTS_PER_TURN = 8;
 
-/** How long a node rests after its first failure before it is opened again. Each further failure doubles the time. */
-export const FIRST_REST_MS = 1_000;
-/** The longest rest. Each attempt verifies the whole log. */
-export const LONGEST_REST_MS = 60_000;
+/** The backoff after a node's first failure, before it is opened again. Each further failure doubles the time. */
+export const FIRST_BACKOFF_MS = 1_000;
+/** The longest backoff. Each attempt verifies the whole log. */
+export const LONGEST_BACKOFF_MS = 60_000;
 /** An object that ends within this time after its node was opened has failed. An idle one lives longer. */
 export const STABLE_AFTER_MS = 10_000;
-/** After this time without a failure a node begins with the first rest again. */
-export const FORGET_FAILURES_MS = 10 * LONGEST_REST_MS;
+/** After this time without a failure the backoff is reset. */
+export const FORGET_FAILURES_MS = 10 * LONGEST_BACKOFF_MS;

@@ -12,8 +12,8 @@ export interface Disagreement {
 
 /**
  * The differences between RAFT_NODES and the log. The members are those in the log, so RAFT_NODES has no effect there.
- * Empty before the cluster is founded, and while a place is open that a listed node may take. `raft` is the status of
- * the member `self`.
+ * Empty before the cluster is founded, and while there is an open slot that a listed node may claim. `raft` is the
+ * status of the member `self`.
  */
 export function disagreements(
   nodes: readonly ConfiguredNode[],

@@ -1,13 +1,15 @@
 import type { RaftLiteError } from "../shared/errors.ts";
-import { FIRST_REST_MS, FORGET_FAILURES_MS, LONGEST_REST_MS, STABLE_AFTER_MS } from "./defaults.ts";
+import { FIRST_BACKOFF_MS, FORGET_FAILURES_MS, LONGEST_BACKOFF_MS, STABLE_AFTER_MS } from "./defaults.ts";
 
-/** The history of one object's node, over several runs of the object. Times are milliseconds since the epoch. */
+/**
+ * The history of one object's node, over several incarnations of the object. Times are milliseconds since the epoch.
+ */
 interface NodeHistory {
   /** Failures in a row. */
   count: number;
   failedAt: number;
-  restMs: number;
-  /** The answer to callers while the node rests. */
+  backoffMs: number;
+  /** The error that callers get during the backoff. */
   refusal: RaftLiteError | null;
   /** The last known state of the node, and its beginning. */
   state: "opening" | "running" | "ended";
@@ -15,9 +17,9 @@ interface NodeHistory {
 }
 
 /**
- * Records which nodes have failed lately, and how long each rests before it is opened again. An object ends when its
- * node fails, and the next call starts it again; its peers call several times a second. Without rests an object with a
- * full storage would read its whole log, fail at the first write, end, and read its log again without end.
+ * Records which nodes have failed lately, and how long each backs off before it is opened again. An object ends when
+ * its node fails, and the next call starts it again; its peers call several times a second. Without a backoff an object
+ * with a full storage would read its whole log, fail at the first write, end, and read its log again without end.
  *
  * Often the object cannot report its failure, because the platform ends it when a write does not reach the disk (seen:
  * SQLITE_FULL, an opening four times a second). So the beginning of each opening and run is recorded too.
@@ -27,8 +29,8 @@ export class Failures {
 
   /**
    * The object has started again. If it ended while its node was opened, or soon after, that counts as a failure. The
-   * first one is forgiven, because any update of the platform can cause it. Returns how long the node rests, in
-   * milliseconds; null when it may be opened now.
+   * first one causes no backoff, because any update of the platform can cause it. Returns the backoff in milliseconds;
+   * null when it may be opened now.
    */
   reborn(object: string, refusal: RaftLiteError, now: number): number | null {
     const history = this.#histories.get(object);
@@ -36,9 +38,9 @@ export class Failures {
     const { state, since, count } = history;
     history.state = "ended";
     if (state === "running" && !isWithin(STABLE_AFTER_MS, since, now)) return null;
-    const restMs = this.record(object, refusal, now);
-    if (count > 0) return restMs;
-    history.restMs = 0;
+    const backoffMs = this.record(object, refusal, now);
+    if (count > 0) return backoffMs;
+    history.backoffMs = 0;
     return null;
   }
 
@@ -55,19 +57,21 @@ export class Failures {
     this.#change(object, { state: "ended" });
   }
 
-  /** The node has failed. Returns how long it rests, in milliseconds; until then its callers get `refusal`. */
+  /** The node has failed. Returns its backoff in milliseconds; until then its callers get `refusal`. */
   record(object: string, refusal: RaftLiteError, now: number): number {
     const last = this.#histories.get(object);
     const count = last !== undefined && isWithin(FORGET_FAILURES_MS, last.failedAt, now) ? last.count + 1 : 1;
-    const restMs = Math.min(FIRST_REST_MS * 2 ** (count - 1), LONGEST_REST_MS);
-    this.#change(object, { count, failedAt: now, restMs, refusal, state: "ended" });
-    return restMs;
+    const backoffMs = Math.min(FIRST_BACKOFF_MS * 2 ** (count - 1), LONGEST_BACKOFF_MS);
+    this.#change(object, { count, failedAt: now, backoffMs, refusal, state: "ended" });
+    return backoffMs;
   }
 
   /** Why the node must not be opened yet; null when it may be. */
   refusal(object: string, now: number): RaftLiteError | null {
     const history = this.#histories.get(object);
-    return history !== undefined && isWithin(history.restMs, history.failedAt, now) ? history.refusal : null;
+    return history !== undefined && isWithin(history.backoffMs, history.failedAt, now)
+      ? history.refusal
+      : null;
   }
 
   /** The user has stopped, started or crashed the node on purpose, so earlier failures no longer count. */
@@ -76,12 +80,19 @@ export class Failures {
   }
 
   #change(object: string, change: Partial<NodeHistory>): void {
-    const fresh: NodeHistory = { count: 0, failedAt: 0, restMs: 0, refusal: null, state: "ended", since: 0 };
+    const fresh: NodeHistory = {
+      count: 0,
+      failedAt: 0,
+      backoffMs: 0,
+      refusal: null,
+      state: "ended",
+      since: 0,
+    };
     this.#histories.set(object, Object.assign(this.#histories.get(object) ?? fresh, change));
   }
 }
 
-/** Also false after the clock was set back, so that a rest cannot last an hour. */
+/** Also false after the clock was set back, so that a backoff cannot last an hour. */
 function isWithin(limitMs: number, since: number, now: number): boolean {
   return now >= since && now - since < limitMs;
 }

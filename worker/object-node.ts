@@ -15,8 +15,8 @@ import {
   BACKSTOP_MS,
   CRASH_DELAY_MS,
   CRASH_RETURN_MS,
+  DISCOVERY_WAIT_MS,
   HOLD_BACK_MS,
-  LOOK_AROUND_MS,
   WAKE_OTHERS_MS,
 } from "./defaults.ts";
 import { drain } from "./drain.ts";
@@ -34,7 +34,7 @@ const STOPPED = "stopped";
 /** The same for a node that runs without its links to the others. */
 const CUT_OFF = "cut-off";
 
-/** For all objects in this isolate, which outlives them. A new isolate takes longer than a rest. */
+/** For all objects in this isolate, which outlives them. A new isolate takes longer than a backoff. */
 const failures = new Failures();
 
 /** The options of the object's class (create-raft-object.ts). */
@@ -55,8 +55,8 @@ export class ObjectNode<Machine extends StateMachine> {
   #removal: RaftLiteError | null = null;
   /** Settles when the node has been opened. */
   #opening: Promise<void> | null = null;
-  /** Settles when the node knows whether it has a place in the cluster. */
-  #lookingAround: Promise<void> | null = null;
+  /** Settles when the node knows whether it has a slot in the cluster. */
+  #discovery: Promise<void> | null = null;
   #environment: Environment | null = null;
   #chaos: ((request: Request) => Promise<Response | null>) | null = null;
 
@@ -85,10 +85,10 @@ export class ObjectNode<Machine extends StateMachine> {
         state: () => ({ stopped: this.#has(STOPPED), cut: this.#has(CUT_OFF) }),
       });
     }
-    const restMs = failures.reborn(this.#key, this.#failed(), Date.now());
-    if (restMs !== null) {
+    const backoffMs = failures.reborn(this.#key, this.#failed(), Date.now());
+    if (backoffMs !== null) {
       const why = "the object died without a word, over opening its node or soon after: is its storage full?";
-      console.error(`[Node ${this.#id}] ${why} ${nextAttempt(restMs)}`);
+      console.error(`[Node ${this.#id}] ${why} ${nextAttempt(backoffMs)}`);
     }
     // Without a pending alarm the node was quiet. If the alarm itself has just fired, `alarm` wakes the node.
     const quiet = (await this.#state.storage.getAlarm()) === null;
@@ -136,7 +136,7 @@ export class ObjectNode<Machine extends StateMachine> {
     await within(HOLD_BACK_MS, this.#opening);
   }
 
-  /** Opens a node again that has failed, once its rest is over. */
+  /** Opens a node again that has failed, once its backoff is over. */
   async #wake(): Promise<void> {
     if (this.#opening !== null || this.#obstacle() !== null) return;
     await this.#state.blockConcurrencyWhile(() => this.#openSoon());
@@ -176,7 +176,7 @@ export class ObjectNode<Machine extends StateMachine> {
       this.#noteLife();
       running.node.cutOff(this.#has(CUT_OFF));
       running.start();
-      this.#lookAround(running);
+      this.#discover(running);
     } catch (error) {
       this.#refusal = this.#recordFailure(error);
     }
@@ -187,10 +187,10 @@ export class ObjectNode<Machine extends StateMachine> {
     }
   }
 
-  /** A new object asks the others whether they have a place for it, before it answers clients. */
-  #lookAround({ node }: RunningObjectNode<Machine>): void {
-    this.#lookingAround = within(LOOK_AROUND_MS, node.hasLookedAround).then(async () => {
-      this.#lookingAround = null;
+  /** A new object asks the others whether they have a slot for it, before it answers clients. */
+  #discover({ node }: RunningObjectNode<Machine>): void {
+    this.#discovery = within(DISCOVERY_WAIT_MS, node.hasLookedAround).then(async () => {
+      this.#discovery = null;
       if (node.isOutside) await this.#onQuiet(true);
     });
   }
@@ -206,12 +206,14 @@ export class ObjectNode<Machine extends StateMachine> {
   #recordFailure(error: unknown): RaftLiteError {
     if (error instanceof RaftLiteError && error.code === REMOVED) return this.#recordRemoval();
     const refusal = error instanceof RaftLiteError ? error : this.#failed();
-    const restMs = failures.record(this.#key, refusal, Date.now());
-    console.error(`[Node ${this.#id}] ${errorLine(error)} ${nextAttempt(restMs)}`);
+    const backoffMs = failures.record(this.#key, refusal, Date.now());
+    console.error(`[Node ${this.#id}] ${errorLine(error)} ${nextAttempt(backoffMs)}`);
     return refusal;
   }
 
-  /** The storage failed, or a rule of Raft did not hold. The object ends, and after a rest starts from its storage. */
+  /**
+   * The storage failed, or a rule of Raft did not hold. The object ends, and after a backoff starts from its storage.
+   */
   #fail(error: unknown): void {
     this.#running = null;
     this.#refusal = this.#recordFailure(error);
@@ -250,9 +252,9 @@ export class ObjectNode<Machine extends StateMachine> {
     // A quiet node has no alarm. This one was set before an eviction, so the node was awake then.
     this.#running?.node.wake();
     void this.#opening?.then(() => this.#running?.node.wake());
-    const rest = failures.refusal(this.#key, Date.now());
-    const isResting = rest !== null && this.#obstacle() === rest;
-    if (this.#running !== null || this.#opening !== null || isResting) await this.#armBackstop();
+    const backoff = failures.refusal(this.#key, Date.now());
+    const isBackingOff = backoff !== null && this.#obstacle() === backoff;
+    if (this.#running !== null || this.#opening !== null || isBackingOff) await this.#armBackstop();
   }
 
   /** For the other objects. It cannot be called from outside. */
@@ -275,7 +277,7 @@ export class ObjectNode<Machine extends StateMachine> {
 
   async #answer(request: Request): Promise<Response> {
     if (this.#running === null) await this.#wake();
-    if (this.#lookingAround !== null) await this.#lookingAround;
+    if (this.#discovery !== null) await this.#discovery;
     if (this.#running !== null) {
       return await this.#running.handle(request, request.headers.get(PATH_HEADER) ?? "");
     }
@@ -306,7 +308,7 @@ export class ObjectNode<Machine extends StateMachine> {
 
   async #start(): Promise<void> {
     this.#state.storage.kv.delete(STOPPED);
-    // The node is opened at once, also during a rest.
+    // The node is opened at once, also during a backoff.
     failures.forget(this.#key);
     await this.#state.blockConcurrencyWhile(() => this.#openSoon());
     this.#running?.node.wake();
@@ -365,8 +367,8 @@ function missingSql({ storage }: ObjectState): RaftLiteError | null {
   }
 }
 
-function nextAttempt(restMs: number): string {
-  return `(next attempt in ${restMs / 1000} s)`;
+function nextAttempt(backoffMs: number): string {
+  return `(next attempt in ${backoffMs / 1000} s)`;
 }
 
 /** Resolves when `work` has ended, or after `limitMs`. */

@@ -37,8 +37,8 @@ function hasBrowsersName(headers: HttpRequest["headers"]): boolean {
 }
 
 /**
- * The headers of a browser's request for a node elsewhere, without those about the page. The page has been judged here,
- * and the node may have other rules. The request then looks like one of a program's fetch.
+ * The headers of a browser's request for a node elsewhere, without those about the page. The page has been checked
+ * here, and the node may have other rules. The node then treats the request as a program's.
  */
 export function withoutPage(request: Request): Headers {
   const headers = new Headers(request.headers);

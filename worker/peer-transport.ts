@@ -13,7 +13,7 @@ export interface PeerObject {
 
 export interface PeerTransportOptions {
   readonly addresses: Addresses;
-  /** Returns a new stub. After an error the old one may be broken for good. */
+  /** Returns a new stub. After an error the old one may be permanently broken. */
   readonly stubOf: (id: string) => PeerObject;
   /** The cluster's secret, sent to nodes elsewhere. */
   readonly secret: string | undefined;
@@ -78,7 +78,7 @@ export class ObjectTransport implements Transport {
       return await withDeadline(address, timeoutMs, this.#connections.run(call));
     } catch (error) {
       abort.abort();
-      // The platform's errors do not tell whether a connection was refused.
+      // The platform's errors do not show whether a connection was refused.
       throw broken(address, error);
     }
   }

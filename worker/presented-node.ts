@@ -75,7 +75,7 @@ export function presented(
     if (!(error instanceof RaftLiteError)) throw error;
     const { code, message, status, details, cause } = error;
     const { leaderUrl } = details;
-    const told = typeof leaderUrl === "string" ? { ...details, leaderUrl: show(leaderUrl) } : details;
-    throw new RaftLiteError(code, show(message), { status, details: told, cause });
+    const shownDetails = typeof leaderUrl === "string" ? { ...details, leaderUrl: show(leaderUrl) } : details;
+    throw new RaftLiteError(code, show(message), { status, details: shownDetails, cause });
   }
 }

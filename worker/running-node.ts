@@ -90,7 +90,7 @@ export async function openNode<Machine extends StateMachine>(
     advertise: address,
     fallbackAddress: () => address,
     announcedAddress: () => (config.url === null ? undefined : address),
-    // A name that was added to RAFT_NODES later comes into the cluster by itself.
+    // A name that was added to RAFT_NODES later joins the cluster automatically.
     joins: replaces === undefined ? {} : { replaces },
     timings: config.timings,
     storage,
@@ -158,7 +158,7 @@ export async function openNode<Machine extends StateMachine>(
   }
 }
 
-/** Gives other events a turn at every so many calls. */
+/** Yields to other events after a fixed number of calls. */
 function turnAfter(calls: number): () => Promise<void> | undefined {
   let left = calls;
   return () => {

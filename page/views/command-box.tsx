@@ -43,7 +43,7 @@ export function CommandBox({
   };
   const cut = watcher.nodes.find(isCutOff);
   const allowsCuts =
-    watcher.nodes.length > 1 && watcher.nodes.some(({ look }) => look?.chaos?.includes("cut"));
+    watcher.nodes.length > 1 && watcher.nodes.some(({ report }) => report?.chaos?.includes("cut"));
   return (
     <form class="command" onSubmit={send}>
       <div class="row">

@@ -14,7 +14,7 @@ export function Headline({ situation }: { readonly situation: Situation }): VNod
   return (
     <div class="headline" aria-live="polite">
       <h1>
-        {node && <span class={`badge ${node.look.state} ${termClass(node.look.term)}`}>{node.id}</span>}{" "}
+        {node && <span class={`badge ${node.report.state} ${termClass(node.report.term)}`}>{node.id}</span>}{" "}
         {title}
       </h1>
       <p>{text}</p>

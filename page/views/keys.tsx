@@ -73,7 +73,7 @@ function useKeys(node: LiveNode | undefined, search: string): readonly KeySearch
   const [found, setFound] = useState<readonly KeySearchItem[] | null>(null);
   const last = useRef({ search, index: -1, at: 0, isOpen: false }).current;
   useEffect(() => {
-    const index = node?.look.keysIndex;
+    const index = node?.report.keysIndex;
     if (node === undefined || index === undefined || last.isOpen || document.hidden) return;
     const isBusy = Math.abs(index - last.index) > MANY_CHANGES && Date.now() - last.at < BUSY_EVERY_MS;
     if (search === last.search && (index === last.index || isBusy)) return;

@@ -9,12 +9,12 @@ import { waitsFor } from "../situation.ts";
 import type { Watcher } from "../watcher.ts";
 import { termClass } from "./term-class.ts";
 
-/** As many as a node tells. */
+/** As many as a node reports. */
 const COLUMNS = 50;
 
 /** One row for each node, in which entries of the same index stand above each other. */
 export function Logs({ watcher }: { readonly watcher: Watcher }): VNode {
-  const end = Math.max(0, ...watcher.nodes.map(({ look }) => (look === null ? 0 : logEnd(look))));
+  const end = Math.max(0, ...watcher.nodes.map(({ report }) => (report === null ? 0 : logEnd(report))));
   const box = useRef<HTMLDivElement>(null);
   const isAtEnd = useRef(true);
   // It follows the newest entry, unless the user has scrolled back.
@@ -33,7 +33,7 @@ export function Logs({ watcher }: { readonly watcher: Watcher }): VNode {
           {watcher.nodes.map((node) => (
             <section key={node.id} class={isLive(node) ? "node" : "node old"} aria-label={`Node ${node.id}`}>
               <Facts node={node} watcher={watcher} />
-              {node.look && <Log look={node.look} first={Math.max(0, end - COLUMNS)} />}
+              {node.report && <Log report={node.report} first={Math.max(0, end - COLUMNS)} />}
             </section>
           ))}
         </div>
@@ -53,13 +53,13 @@ interface NodeProps {
 }
 
 function Facts({ node, watcher }: NodeProps): VNode {
-  const { id, look } = node;
+  const { id, report } = node;
   return (
     <div class="facts">
       <p>
         <span
           class={
-            isLive(node) ? `badge ${node.look.state} ${termClass(node.look.term)}` : "badge Down no-term"
+            isLive(node) ? `badge ${node.report.state} ${termClass(node.report.term)}` : "badge Down no-term"
           }
         >
           {id}
@@ -68,9 +68,9 @@ function Facts({ node, watcher }: NodeProps): VNode {
         {isCutOff(node) && ", cut off"}{" "}
       </p>
       <p class="note">
-        {look && (
+        {report && (
           <>
-            <span>Term {look.term}</span> · <span>Commit {look.commitIndex}</span>{" "}
+            <span>Term {report.term}</span> · <span>Commit {report.commitIndex}</span>{" "}
           </>
         )}
       </p>
@@ -92,7 +92,7 @@ function FaultButtons({ node, watcher }: NodeProps): VNode {
       {name} {node.id}
     </button>
   );
-  const allowed = (node.look ?? watcher.reached[0]?.look)?.chaos ?? [];
+  const allowed = (node.report ?? watcher.reached[0]?.report)?.chaos ?? [];
   const canStop = node.contact === "crashed" || (node.contact !== "asking" && allowed.includes("stop"));
   return (
     <p class="note faults">
@@ -108,27 +108,27 @@ function FaultButtons({ node, watcher }: NodeProps): VNode {
 }
 
 /** `first`: the index of the first column. A log that ends before it shows its own newest entries. */
-function Log({ look, first }: { readonly look: ObserveReply; readonly first: number }): VNode {
-  const from = logEnd(look) > first ? Math.max(first, look.logStart) : look.logStart;
-  if (look.log.length === 0)
+function Log({ report, first }: { readonly report: ObserveReply; readonly first: number }): VNode {
+  const from = logEnd(report) > first ? Math.max(first, report.logStart) : report.logStart;
+  if (report.log.length === 0)
     return <p class="note">{from === 0 ? "Its log is empty." : "Its older entries were compacted."}</p>;
   return (
     <ol class="log" start={from} style={{ "--skipped": Math.max(0, from - first) }}>
-      {linesOf(look, from).map(({ term, cmd }, at) => {
+      {linesOf(report, from).map(({ term, cmd }, at) => {
         const index = from + at;
         return (
           <li
             key={at}
             class={termClass(term)}
             title={cmd}
-            data-committed={index <= look.commitIndex}
-            data-bar={index === look.commitIndex}
+            data-committed={index <= report.commitIndex}
+            data-bar={index === report.commitIndex}
           >
             <code>{cmd}</code>{" "}
             <small>
               #{index} · term {term}
             </small>{" "}
-            {index > look.commitIndex && <span class="spoken">not committed </span>}
+            {index > report.commitIndex && <span class="spoken">not committed </span>}
           </li>
         );
       })}

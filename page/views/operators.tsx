@@ -49,12 +49,12 @@ export function Operators({
           </thead>
           <tbody>
             {nodes.map((node) => {
-              const peer = leader?.look.raft.peers.find(({ id }) => id === node.id);
+              const peer = leader?.report.raft.peers.find(({ id }) => id === node.id);
               return (
                 <tr key={node.id}>
                   <td>{node.id}</td>
                   {Object.entries(COLUMNS).map(([name, cell]) => (
-                    <td key={name}>{cell(isLive(node) ? node.look : null, peer) ?? "–"}</td>
+                    <td key={name}>{cell(isLive(node) ? node.report : null, peer) ?? "–"}</td>
                   ))}
                 </tr>
               );

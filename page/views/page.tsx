@@ -38,8 +38,8 @@ function Cluster({ watcher }: { readonly watcher: Watcher }): VNode {
       <div class="column">
         {situation && <Margin situation={situation} />}
         <StoryList happenings={watcher.story.happenings} />
-        {nodes.some(({ look }) => look?.keysIndex !== undefined) && <Keys watcher={watcher} />}
-        {situation?.leader?.look.locks && <Locks locks={situation.leader.look.locks} />}
+        {nodes.some(({ report }) => report?.keysIndex !== undefined) && <Keys watcher={watcher} />}
+        {situation?.leader?.report.locks && <Locks locks={situation.leader.report.locks} />}
       </div>
       <Operators nodes={nodes} leader={situation?.leader} />
     </>

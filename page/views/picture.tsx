@@ -90,10 +90,10 @@ function isOpen({ from, to }: DrawnLink): boolean {
 
 function Heartbeat(way: DrawnLink): VNode {
   const { from, to } = way;
-  const { id, look } = from.node as LiveNode;
+  const { id, report } = from.node as LiveNode;
   return (
-    <g class={termClass(look.term)}>
-      {isOpen(way) && to.node.look?.leader === id && <line x1={from.x} y1={from.y} x2={to.x} y2={to.y} />}
+    <g class={termClass(report.term)}>
+      {isOpen(way) && to.node.report?.leader === id && <line x1={from.x} y1={from.y} x2={to.x} y2={to.y} />}
       {!isOpen(way) && (
         <line
           class="broken"
@@ -103,7 +103,7 @@ function Heartbeat(way: DrawnLink): VNode {
           y2={(from.y * 2 + to.y * 3) / 5}
         />
       )}
-      {!look.raft.quiet && !from.node.isLate && <circle class="heartbeat" r={5} style={wayStyle(way)} />}
+      {!report.raft.quiet && !from.node.isLate && <circle class="heartbeat" r={5} style={wayStyle(way)} />}
     </g>
   );
 }
@@ -129,7 +129,7 @@ function Disc({
   readonly isTop: boolean;
 }): VNode {
   const role = roleOf(node);
-  const term = isLive(node) ? node.look.term : 0;
+  const term = isLive(node) ? node.report.term : 0;
   const name = node.id.length > 4 ? `${shortened(node.id, 12)}: ` : "";
   return (
     <g class={`disc ${isLive(node) ? role : "Down"} ${termClass(term)}`} transform={`translate(${x} ${y})`}>
@@ -144,7 +144,7 @@ function Disc({
         />
       )}
       <circle class="body" r={RADIUS} />
-      {isLive(node) && node.look.state === "Follower" && (
+      {isLive(node) && node.report.state === "Follower" && (
         <circle
           class="ring"
           r={RADIUS}
@@ -164,7 +164,7 @@ function Disc({
 }
 
 /** The part of its election timeout that has passed, from 0 to 1. */
-function silenceOf({ look: { observed, raft } }: LiveNode): number {
+function silenceOf({ report: { observed, raft } }: LiveNode): number {
   if (observed === undefined || raft.quiet) return 0;
   const part = observed.heardMs === null ? 1 : observed.heardMs / observed.electionTimeoutMs;
   return part < USUAL_SILENCE ? 0 : Math.min(1, part);

@@ -19,8 +19,8 @@ export interface Lock extends Record<DisposeKey, () => Promise<void>> {
   /** For `check-session` in a transaction. */
   readonly session: string;
   /**
-   * Fires before another client can hold the lock, with ClientError `lock-lost` or `lock-released`. Reading this property
-   * looks at the clocks, so `lock.lost.aborted` is right even in the first statement after a pause.
+   * Fires before another client can hold the lock, with ClientError `lock-lost` or `lock-released`. Reading this
+   * property checks the clocks, so `lock.lost.aborted` is right even in the first statement after a pause.
    */
   readonly lost: AbortSignal;
   /** The time until `lost` fires unless a renewal is confirmed; 0 when it has fired. */
@@ -35,8 +35,8 @@ export interface Lease {
   readonly ageMs: () => number;
 }
 
-/** Timers stand still while a machine is suspended, so the clocks are looked at this often. */
-const LOOK_EVERY_MS = 250;
+/** Timers stand still while a machine is suspended, so the clocks are checked this often. */
+const CLOCK_CHECK_MS = 250;
 const LONGEST_RENEWAL_PERIOD_MS = 30_000;
 
 export function renewalPeriodMs(ttlMs: number): number {
@@ -121,12 +121,12 @@ export function holdLock(caller: Caller, acquired: Acquired, end: AbortControlle
   }
 
   async function watchClocks(): Promise<void> {
-    while (!signal.aborted) await sleep(Math.min(LOOK_EVERY_MS, Math.ceil(remainingMs())), signal);
+    while (!signal.aborted) await sleep(Math.min(CLOCK_CHECK_MS, Math.ceil(remainingMs())), signal);
   }
 
   async function renew(): Promise<void> {
     while (!signal.aborted) {
-      await sleep(Math.max(LOOK_EVERY_MS, periodMs - ageMs()), signal);
+      await sleep(Math.max(CLOCK_CHECK_MS, periodMs - ageMs()), signal);
       const sinceSent = stopwatch();
       try {
         // A short call, because the new TTL counts from its first request.

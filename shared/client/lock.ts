@@ -41,7 +41,10 @@ export const STOP_WITHIN_MS = 3_000;
 const LONGEST_LOCK_DELAY_MS = 60_000;
 const LONGEST_HOLDER = 256;
 
-/** With Consul's `TTL` or `LockDelay` ignored, the lock would be protected for another time than its holder thinks. */
+/**
+ * If Consul's `TTL` or `LockDelay` were ignored, the lock would be protected for a different time than its holder
+ * expects.
+ */
 function refuseOtherNames(options: LockOptions): void {
   for (const name of Object.keys(options)) {
     const meant = ["ttlMs", "lockDelayMs"].find(

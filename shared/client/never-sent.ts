@@ -3,11 +3,11 @@ import { members } from "../json.ts";
 /**
  * Whether a rejection of `fetch` proves that the request was not sent, because no connection could be opened.
  *
- * Only Node's fetch (undici) tells. It rejects with "fetch failed" and the system's error as `cause`. The `syscall` of
- * that error is `getaddrinfo` or `connect` before anything is written, and `read` or `write` after it. Node's fetch
- * never sends a request twice by itself, so the refused connection is not that of a second copy
- * (test/shared/client/never-sent.test.ts checks it). Browsers and Workers report a refused connection like one that broke half
- * way. So there every failure counts as "perhaps sent".
+ * Only Node's fetch (undici) reports this. It rejects with "fetch failed" and the system's error as `cause`. The
+ * `syscall` of that error is `getaddrinfo` or `connect` before anything is written, and `read` or `write` after it.
+ * Node's fetch never sends a request twice by itself, so the refused connection is not that of a second copy
+ * (test/shared/client/never-sent.test.ts checks it). Browsers and Workers report a refused connection like one that
+ * broke half way. So there every failure counts as "perhaps sent".
  */
 export function wasNeverSent(error: unknown): boolean {
   return isBeforeConnection(members(error).cause);

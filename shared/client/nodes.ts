@@ -2,7 +2,7 @@
 export interface KnownNode {
   /** The given URL, without a slash at the end. */
   readonly url: string;
-  /** The node's id; null until a reply has told it. */
+  /** The node's id; null until a reply has named it. */
   id: string | null;
   /** Failures in a row. */
   failures: number;
@@ -56,7 +56,7 @@ export class Nodes {
     node.restsUntil = Number.NEGATIVE_INFINITY;
   }
 
-  /** `spentMs`: how long the call waited in vain. The node rests at least twice as long. */
+  /** `spentMs`: how long the failed request took. The node is avoided for at least twice as long. */
   recordFailure(node: KnownNode, spentMs: number, now: number): void {
     const restMs = Math.min(LONGEST_REST_MS, FIRST_REST_MS * 2 ** node.failures);
     node.restsUntil = now + Math.max(restMs, 2 * spentMs);

@@ -143,7 +143,7 @@ export function commandCall(cmd: string): ClientCall<CommandResult> {
 export interface TypedCommand<Result> {
   /** The command as text. */
   readonly name: string;
-  /** Never set: it tells the compiler the type of the result. */
+  /** Never set: it only carries the result's type. */
   readonly result?: Result;
 }
 

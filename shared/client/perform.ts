@@ -6,7 +6,7 @@ import { backoffMs, Limit, sleep } from "./limit.ts";
 import type { KnownNode, Preference } from "./nodes.ts";
 import { searchLeader } from "./search.ts";
 import type { RetrySafety, RetryVerdict } from "./verdict.ts";
-import { judge } from "./verdict.ts";
+import { classify } from "./verdict.ts";
 
 /** The content of a reply that answers the call. */
 export interface CallResponse<Value> {
@@ -32,7 +32,7 @@ export interface ClientCall<Value> {
   readonly read: (reply: Reply) => CallResponse<Value> | null;
 }
 
-/** A client's connection, and the terms for each single call. */
+/** A client's connection, and the options of each single call. */
 export interface Caller extends Connection {
   readonly timeoutMs: number;
   readonly retryUnknown?: boolean;
@@ -42,7 +42,7 @@ export interface Caller extends Connection {
 const LONGEST_NODE_WAIT_MS = 60_000;
 /** A read that takes longer is tried at another node, because this one may hang. */
 const READ_PATIENCE_MS = 2_000;
-/** Time for the answer to arrive after the node's own timeout, because only that answer tells a write's outcome. */
+/** Time for the answer to arrive after the node's own timeout, because only that answer states a write's outcome. */
 const ON_THE_WAY_MS = 500;
 const KEPT_ATTEMPTS = 20;
 
@@ -126,13 +126,13 @@ export async function perform<Value>(
       return answer;
     }
     const now = performance.now();
-    const verdict = judge(exchanged, safety, retryUnknown, patienceMs);
+    const verdict = classify(exchanged, safety, retryUnknown, patienceMs);
     last = verdict;
     const { outcome, said } = verdict;
     note({ node: node.url, status: verdict.replyStatus, said, outcome });
     if (verdict.nodeFailed) nodes.recordFailure(node, now - startedAt, now);
     if (typeof verdict.details.leader === "string") nodes.recordLeaderId(verdict.details.leader, now);
-    // A pause that is longer than the time left would be in vain.
+    // No retry could follow a pause that is longer than the time left.
     if (!verdict.again || call.isOnce || verdict.pauseMs >= limit.remainingMs) throw error("", verdict);
     return null;
   }

@@ -2,7 +2,7 @@ import { members, parseJson } from "../json.ts";
 import type { ClientCall, Caller } from "./perform.ts";
 import { perform } from "./perform.ts";
 
-/** Sessions, on which locks and updates stand. The keys of a session are deleted when it ends. */
+/** Sessions, which locks and updates are built on. The keys of a session are deleted when it ends. */
 
 /** A node's limits. */
 export const SHORTEST_TTL_MS = 10_000;

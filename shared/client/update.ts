@@ -19,9 +19,10 @@ const FIRST_PAUSE_MS = 5;
 const LONGEST_PAUSE_MS = 250;
 
 /**
- * One read-modify-write. After a lost answer the key cannot tell whether the write was carried out: another client may have
- * written the same value, or overwritten this one. So the write creates a receipt in the same transaction, a key that can be
- * created only once. A client without an answer tries to create that receipt as "void". The first of the two wins.
+ * One read-modify-write. After a lost answer the key does not show whether the write was carried out: another client
+ * may have written the same value, or overwritten this one. So the write creates a receipt in the same transaction, a
+ * key that can be created only once. A client without an answer tries to create that receipt as "void". The first of
+ * the two wins.
  *
  * Receipts belong to a session. Its end deletes them, also after a crash, and refuses all writes that are still under way.
  */

@@ -37,24 +37,27 @@ export interface RetryVerdict {
 export type Unanswered = Exclude<Exchanged, { type: "over" }>;
 
 /**
- * Judges a reply that is not an answer, and a request without a reply. `retryUnknown`: the caller allows that a write
- * is sent again although it may then be carried out twice.
+ * Decides whether to retry after an error reply, or after no reply. `retryUnknown`: the caller allows that a write is
+ * sent again although it may then be carried out twice.
  */
-export function judge(
+export function classify(
   exchanged: Unanswered,
   safety: RetrySafety,
   retryUnknown: boolean,
   patienceMs: number,
 ): RetryVerdict {
   const found =
-    exchanged.type === "reply" ? judgeReply(exchanged.reply) : judgeSilence(exchanged, patienceMs);
+    exchanged.type === "reply" ? classifyReply(exchanged.reply) : classifySilence(exchanged, patienceMs);
   // A read may be `applied` too, because it may be a command of the program's own state machine.
   const outcome = safety === "read" && found.outcome !== "applied" ? "none" : found.outcome;
   const mayRepeat = outcome === "none" || safety === "guarded-write" || retryUnknown;
   return { ...found, outcome, again: found.again && mayRepeat };
 }
 
-function judgeSilence(exchanged: Exclude<Unanswered, { type: "reply" }>, patienceMs: number): RetryVerdict {
+function classifySilence(
+  exchanged: Exclude<Unanswered, { type: "reply" }>,
+  patienceMs: number,
+): RetryVerdict {
   const silence = { again: true, pauseMs: 0, nodeFailed: true, status: 503, replyStatus: null, details: {} };
   if (exchanged.type === "late") {
     const said = `no answer within ${Math.round(patienceMs)} ms`;
@@ -65,7 +68,7 @@ function judgeSilence(exchanged: Exclude<Unanswered, { type: "reply" }>, patienc
   return { ...silence, outcome, code: "unreachable", said: networkReason(cause), cause };
 }
 
-function judgeReply({ status, headers, body }: Reply): RetryVerdict {
+function classifyReply({ status, headers, body }: Reply): RetryVerdict {
   const said = textProblem(headers, body) ?? members(parseJson(body));
   const { code, detail } = said;
   const isNode = typeof code === "string";
@@ -81,7 +84,7 @@ function judgeReply({ status, headers, body }: Reply): RetryVerdict {
     details: isNode ? details(said) : {},
   };
   // By docs/http.md a node has certainly not carried out a request that it answers with 4xx. But a 408 may come from a
-  // proxy that waited for a node in vain.
+  // proxy that timed out waiting for a node.
   if (status >= 400 && status < 500 && (isNode || status !== 408)) {
     return { ...reply, outcome: "none", again: status === 429 || code === "not-leader" };
   }
@@ -91,7 +94,7 @@ function judgeReply({ status, headers, body }: Reply): RetryVerdict {
   const isWrong = status === 500 && headers.get("raft-outcome") === "none";
   if (isFull || isWrong) return { ...reply, nodeFailed: false, outcome: "none", again: false };
   if (isApplied) return { ...reply, outcome: "applied", again: false };
-  // Only a node's own reply tells the outcome. A proxy does not know whether the node behind it has carried out the
+  // Only a node's own reply states the outcome. A proxy does not know whether the node behind it has carried out the
   // write.
   const outcome = isNode && said.outcome === "none" ? "none" : "unknown";
   return { ...reply, outcome, again: status >= 500 || status === 408 };

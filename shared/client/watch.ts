@@ -60,7 +60,7 @@ interface Heard {
   readonly found: IndexedResult<Entry>;
   /** The node was asked to wait for a change. */
   readonly wasHeld: boolean;
-  /** It was, and answered before the wait was over. */
+  /** The node was asked to wait, and answered before the wait was over. */
   readonly isEarly: boolean;
 }
 

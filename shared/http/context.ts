@@ -6,7 +6,7 @@ import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "./limits.ts";
 import type { Pacer } from "./pacer.ts";
 import type { HttpRequest } from "./request.ts";
 
-/** What reads read from: the state machine's view of what this node has applied. */
+/** The read-only view of the state that this node has applied. */
 export type StoreReader = Pick<
   KeyValueStore,
   | "get"
@@ -37,9 +37,9 @@ export interface RouteContext {
   readonly node: NodeApi;
   readonly host: HttpHost;
   readonly onPeerRequest: (request: Request, peer: string) => void;
-  /** Asks for the token again, after a wait in which it may have been withdrawn. Throws `unauthorized`. */
+  /** Authenticates the request again, because its token may have been revoked during a wait. Throws `unauthorized`. */
   readonly accessOf: (request: HttpRequest) => Access;
-  /** For answers that may be long, or may be many. */
+  /** Keeps long responses, and many at once, from blocking the event loop. */
   readonly pacer: Pacer;
 }
 
@@ -80,7 +80,7 @@ export function readBody(
   return context.host.readBody(request, limitBytes);
 }
 
-/** What `use` makes of a client's whole body: at once where the body is there. */
+/** Calls `use` with a client's whole body: synchronously if the body has already arrived. */
 export function withBody<Result>(
   context: RouteContext,
   request: RoutedRequest,

@@ -11,8 +11,8 @@ export interface HandlerOptions {
   /** Called with the name of a token whose rights do not allow a request, and a line that says so. */
   readonly onForbidden?: ((token: string, message: string) => void) | undefined;
   /**
-   * The Raft routes refuse every caller (403 `raft-routes-closed`) unless a secret is set: the nodes have another way to
-   * each other.
+   * The Raft routes refuse every caller (403 `raft-routes-closed`) unless a secret is set: the nodes reach each other
+   * by another transport.
    */
   readonly closesRaftRoutes?: boolean | undefined;
   /**
@@ -32,14 +32,14 @@ export interface HandlerOptions {
   readonly onPeerRequest?: ((request: Request, peer: string) => void) | undefined;
   /** Called with every error that no route expected; the client sees only that there was one. */
   readonly onError?: ((error: unknown) => void) | undefined;
-  /** This runtime's shorter ways (docs/performance.md); fetch's own objects otherwise. */
+  /** This runtime's fast paths (docs/performance.md); fetch's own objects otherwise. */
   readonly host?: HttpHost | undefined;
   /**
    * Makes a text a command of a state machine that is not the key-value store (`StateMachine.acceptText`): POST /command
    * is served then.
    */
   readonly acceptText?: ((text: string) => Uint8Array) | undefined;
-  /** What GET /v1/observe tells of the host. */
+  /** What GET /v1/observe reports about the host. */
   readonly facts?: HostFacts | undefined;
   /** Routes of the program that the node is a part of. */
   readonly fetch?: OwnRoutes | undefined;

@@ -15,9 +15,9 @@ import { routeTable } from "./routes.ts";
 import { unrouted } from "./unrouted.ts";
 
 /**
- * A node's whole HTTP face; without a store there are no routes for keys and values. The handler takes any request and
- * always resolves with a reply: problem details (RFC 9457) for everything that goes wrong. Throws `bad-credential` for
- * a secret or token that no header can carry.
+ * Creates the HTTP handler of a node. Without a store there are no routes for keys and values. The handler takes any
+ * request and always resolves with a reply: problem details (RFC 9457) for everything that goes wrong. Throws
+ * `bad-credential` for a secret or token that no header can carry.
  */
 export function createHandler(
   node: NodeApi,

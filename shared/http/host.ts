@@ -3,8 +3,8 @@ import { bodyIncomplete, bodyTooLarge } from "./limits.ts";
 import type { HttpRequest } from "./request.ts";
 
 /**
- * Where a runtime's own way is much cheaper than fetch's objects, or knows more. `webHost` is right everywhere; a
- * host that has a shorter path brings its own (docs/performance.md, "The way into a node").
+ * The operations for which a runtime's native API is much cheaper than fetch's objects, or knows more. `webHost` works
+ * everywhere. A host with a faster path brings its own (docs/performance.md, "The way into a node").
  */
 export interface HttpHost {
   /**
@@ -19,8 +19,8 @@ export interface HttpHost {
   /** A request for a program's own routes, with all that fetch's requests have, where the host has others. Without it the request is passed on as it is. */
   wholeRequest?(request: HttpRequest): Request;
   /**
-   * The request's path with its percent-encoding, before the URL class has resolved what looks like `.` and `..` in it:
-   * in a key they are characters like others. undefined where that cannot be known.
+   * The request's path with its percent-encoding, before the URL class has resolved `.` and `..` in it. In a key, dots
+   * are ordinary characters. undefined where that cannot be known.
    */
   sentPath?(request: HttpRequest): string | undefined;
   /**
@@ -55,7 +55,7 @@ export function streamHost(discard: (rest: BodyReader) => void | Promise<void>):
   };
 }
 
-/** A sender that never ends its body must not hold the reply back: nothing is awaited. */
+/** Does not await the cancellation, so that a sender that never ends its body cannot delay the response. */
 export const webHost: HttpHost = streamHost((rest) => {
   rest.cancel().catch(() => undefined);
 });

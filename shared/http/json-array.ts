@@ -3,14 +3,14 @@ import type { Pacer } from "./pacer.ts";
 /** A piece is about this long, in characters, which keeps the buffers small even for a very long array. */
 export const PIECE_LENGTH = 128 * 1024;
 const PIECE_STEPS = 256;
-/** To make so many characters takes about as long as a step. */
+/** Producing this many characters takes about as long as a step. */
 const CHARACTERS_PER_STEP = 1024;
 
 const encoder = new TextEncoder();
 
 /** An item that is longer than a piece. It is made when it is sent, so a reply that the host refuses has cost little. */
 interface LongItem {
-  /** About so many characters. */
+  /** Its approximate length in characters. */
   readonly length: number;
   make(): string;
 }
@@ -47,7 +47,7 @@ export function jsonArrayBody(
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
-        // A stream that is given nothing does not ask again.
+        // A stream does not call `pull` again if nothing was enqueued.
         while (text === "" && long === null) {
           await pacer.turn();
           text = take("");

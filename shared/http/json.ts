@@ -60,8 +60,8 @@ const SINGLE_QUOTES = /^\s*\{\s*'/;
 const CHANGED = /^\s*(?:'|\{\s*[\w-]+\s*:)/;
 
 /**
- * What became of the quotes of a body that is no JSON: few people type them wrong, but cmd.exe, PowerShell and PDFs
- * change them on the way. null: something else is wrong.
+ * A hint for an invalid JSON body whose quotes were mangled. Few users mistype quotes, but cmd.exe, PowerShell and PDFs
+ * change them. null: something else is wrong.
  */
 function quoteTrouble(text: string): string | null {
   if (OF_DOCUMENTS.test(text)) {

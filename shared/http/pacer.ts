@@ -1,10 +1,10 @@
-/** Steps that may be made before everything else gets its turn: a few milliseconds of work. */
+/** Steps that may run before the pacer yields to the event loop: a few milliseconds of work. */
 const STEPS_PER_TASK = 512;
 
 /**
  * Shares the event loop between many long pieces of work: ten thousand readers may be woken at once, and each may want
- * a list. They run one by one, in the order in which they came, and between every few of them the node takes in its
- * peers' messages.
+ * a list. They run one by one, in order of arrival. After every few of them the pacer yields, so that the node can
+ * receive its peers' messages.
  */
 export class Pacer {
   #left = STEPS_PER_TASK;

@@ -3,7 +3,7 @@ import { DEFAULT_TIMEOUT_MS, MAX_TIMEOUT_MS } from "../node/defaults.ts";
 import type { RoutedRequest } from "./context.ts";
 import { httpError } from "./http-error.ts";
 
-/** Enough to see what is going on; a long log on every `curl /status` would hide it. */
+/** Enough to show recent activity. A longer log would bury the status in the output of `curl /status`. */
 const DEFAULT_LOG_LINES = 100;
 
 const NO_PARAMETERS = new URLSearchParams();

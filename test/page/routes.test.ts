@@ -13,7 +13,7 @@ import { step } from "../../sim/workloads/locks/operation.ts";
 import { fakeNode } from "../shared/http/support.ts";
 import { cluster } from "../shared/node/support/world.ts";
 import { Bench, put } from "../shared/store/support.ts";
-import { lookAt } from "./support.ts";
+import { observe } from "./support.ts";
 
 test("the page has less than 60 kB compressed", () => {
   expect(gzipSync(PAGE_HTML).length).toBeLessThan(60_000);
@@ -36,22 +36,22 @@ test.each([200, 401, 404])("a program's own answer %i at the page's path stays",
   expect(pageUnless(own, webHost, PAGE_HTML)).toBe(own);
 });
 
-test("a look leaves out the events and the log that the caller has, and cuts long commands", async () => {
+test("an observation leaves out the events and the log that the caller has, and cuts long commands", async () => {
   const world = await cluster();
   await world.answer(world.leader.execute(`SET x=${"y".repeat(5000)}`));
   await world.run(500);
-  const { observed, log, logMark } = await lookAt(world.leader);
+  const { observed, log, logMark } = await observe(world.leader);
   expect(log[0]!.cmd).toHaveLength(201);
   const { events, run } = observed!;
   expect(events.map(({ text }) => text)).toContainEqual(expect.stringContaining("Became Leader"));
   const after = `after=${events.length - 1}`;
-  expect(await lookAt(world.leader, `${after}&run=${run}&logMark=${logMark}`)).toMatchObject({
+  expect(await observe(world.leader, `${after}&run=${run}&logMark=${logMark}`)).toMatchObject({
     log: [],
     observed: { events: events.slice(-1) },
   });
-  expect((await lookAt(world.leader, `${after}&run=earlier`)).observed!.events).toEqual(events);
-  expect(await lookAt(world.leader, "after=x")).toMatchObject({ code: "bad-parameter" });
-  expect(await lookAt(world.leader, "node=Z")).toMatchObject({ code: "unknown-member" });
+  expect((await observe(world.leader, `${after}&run=earlier`)).observed!.events).toEqual(events);
+  expect(await observe(world.leader, "after=x")).toMatchObject({ code: "bad-parameter" });
+  expect(await observe(world.leader, "node=Z")).toMatchObject({ code: "unknown-member" });
 });
 
 test("a node keeps its newest 300 events, and none that come by the thousand", () => {
@@ -86,7 +86,7 @@ test("a search is bounded, and finds a key by its beginning among any number", a
 test.each([
   ["authorization", "Bearer t"],
   ["x-consul-token", "t"],
-])("a look at another member takes the header %s along", async (name, value) => {
+])("observing another member forwards the header %s", async (name, value) => {
   const status = fakeNode().status(0);
   const peers = [{ id: "B", address: "http://b", matchIndex: null, lag: null, contactMs: null }];
   const { store } = new Bench();

@@ -8,19 +8,19 @@ import type { ObserveReply } from "../../shared/http/observe/observe-reply.ts";
 import { STATUS } from "../shared/http/support.ts";
 import type { Machine } from "../shared/node/support/machine.ts";
 import { cluster } from "../shared/node/support/world.ts";
-import { lookAt } from "./support.ts";
+import { observe } from "./support.ts";
 
 /** What the page makes of the answers of whole nodes in virtual time. */
 
 async function seen(machine: Machine): Promise<SeenNode> {
-  const look = machine.isUp ? await lookAt(machine) : null;
+  const report = machine.isUp ? await observe(machine) : null;
   return {
     id: machine.id,
     url: "",
-    contact: look ? "up" : "down",
+    contact: report ? "up" : "down",
     isRelayed: false,
     isLate: false,
-    look,
+    report,
     answeredAt: 0,
     refusal: null,
   };
@@ -50,7 +50,7 @@ test("the margin falls with every loss, also by a partition that no user has mad
 test("a new leader that is seen before its follower, and before the loss, has a majority and a time", async () => {
   const world = await cluster();
   const old = world.leader;
-  const last = await lookAt(old);
+  const last = await observe(old);
   old.crash();
   const stale = await Promise.all(world.machines.map(seen));
   await world.run(3000);
@@ -64,7 +64,7 @@ test("a new leader that is seen before its follower, and before the loss, has a 
   expect(situationOf(opening)!.headline.title).toBe("Asking the cluster.");
 
   const story = new Story();
-  story.takeLook(null, next.look!, next.look!.observed!.time);
+  story.takeReport(null, next.report!, next.report!.observed!.time);
   story.takeLoss(last, last.observed!.time, true);
   expect(story.happenings.map(({ sentence }) => sentence.join(" "))).toContainEqual(
     expect.stringMatching(/leads term.*The change took/),
@@ -74,14 +74,14 @@ test("a new leader that is seen before its follower, and before the loss, has a 
 test("a leader that is cut off takes a write before it steps down, however late that is seen", async () => {
   const world = await cluster();
   const old = world.leader;
-  const before = await lookAt(old);
+  const before = await observe(old);
   old.node.cutOff(true);
   world.isolate(old);
   old.execute("SET lost=1");
   await world.run(3000);
-  const look = await lookAt(old, since(before));
+  const report = await observe(old, since(before));
   const story = new Story();
-  story.takeLook(before, look, look.observed!.time);
+  story.takeReport(before, report, report.observed!.time);
   expect(story.happenings.map(({ sentence: [what] }) => what).join()).toMatch(
     /steps down.*takes SET lost=1.*is cut off/,
   );
@@ -93,24 +93,24 @@ test("a leader that is cut off takes a write before it steps down, however late 
 test("votes and entries become messages", async () => {
   const world = await cluster();
   const left = world.followers;
-  const before = await Promise.all(left.map((machine) => lookAt(machine)));
+  const before = await Promise.all(left.map((machine) => observe(machine)));
   world.leader.crash();
   await world.answer(left[0]!.execute("SET x=5"));
-  const after = await Promise.all(left.map((machine, at) => lookAt(machine, since(before[at]!))));
-  const words = after.flatMap((look, at) => messagesBetween(before[at]!, look)).map(({ word }) => word);
+  const after = await Promise.all(left.map((machine, at) => observe(machine, since(before[at]!))));
+  const words = after.flatMap((report, at) => messagesBetween(before[at]!, report)).map(({ word }) => word);
   expect(words.sort()).toEqual(["saved", "vote?", "vote?", "x=5", "x=5", "yes"]);
 });
 
 test("writes close together are one sentence, and times are the browser's where clocks differ", async () => {
   const world = await cluster();
   const story = new Story();
-  const first = await lookAt(world.leader);
+  const first = await observe(world.leader);
   const now = first.observed!.time + 3_600_000;
-  story.takeLook(null, first, now);
+  story.takeReport(null, first, now);
   expect(now - story.happenings[0]!.time).toBeLessThan(10_000);
   for (const laterMs of [1, 2, 3, 4, 5000, 5001]) {
     await world.answer(world.leader.execute(`SET x=${laterMs}`));
-    story.takeLook(first, await lookAt(world.leader, since(first)), now + laterMs);
+    story.takeReport(first, await observe(world.leader, since(first)), now + laterMs);
   }
   expect(story.happenings.slice(0, 2).map(({ sentence: [what] }) => what)).toEqual([
     "SET x=5000 and SET x=5001 are committed:",

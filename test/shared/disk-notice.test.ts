@@ -65,7 +65,7 @@ test("status names the nodes that fill up, and says that writes are refused exac
   expect(notice(world.machines)).toEqual([]);
 });
 
-test("nodes of older releases are judged by what they tell", () => {
+test("nodes of older releases are assessed by what they report", () => {
   const full = { used: 9.1 * GB, quota: 10 * GB };
   const titleOf = (...disks: (typeof full | undefined)[]) =>
     diskNotice(

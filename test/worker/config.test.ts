@@ -52,15 +52,15 @@ describe("a configuration", () => {
     expect(url).toBe("https://edge.example");
   });
 
-  it("goes quiet and gives way as it is told", () => {
-    const told = readConfig({ RAFT_QUIESCE_AFTER: "off", RAFT_ELECTION_PRIORITY: "low" });
-    expect(told).toMatchObject({ quiesceAfterMs: 0, electionPriority: "low" });
+  it("reads the time until quiet and the election priority", () => {
+    const given = readConfig({ RAFT_QUIESCE_AFTER: "off", RAFT_ELECTION_PRIORITY: "low" });
+    expect(given).toMatchObject({ quiesceAfterMs: 0, electionPriority: "low" });
     expect(readConfig({ RAFT_QUIESCE_AFTER: "60000" }).quiesceAfterMs).toBe(60_000);
   });
 
   it("knows sites whose pages may ask, and names", () => {
-    const told = { RAFT_ALLOW_ORIGIN: "https://a.example, https://b.example", RAFT_HOST_NAME: "raft.lan" };
-    expect(readConfig(told)).toMatchObject({
+    const given = { RAFT_ALLOW_ORIGIN: "https://a.example, https://b.example", RAFT_HOST_NAME: "raft.lan" };
+    expect(readConfig(given)).toMatchObject({
       allowOrigins: ["https://a.example", "https://b.example"],
       hostNames: ["raft.lan"],
     });
@@ -160,7 +160,11 @@ describe("a configuration", () => {
       { RAFT_LOCATIONS: "A=mars" },
       /^RAFT_LOCATIONS: "mars" of node A is none of wnam enam/,
     ],
-    ["a stranger's location", { RAFT_LOCATIONS: "D=weur" }, /^RAFT_LOCATIONS: RAFT_NODES has no node D/],
+    [
+      "the location of an unlisted node",
+      { RAFT_LOCATIONS: "D=weur" },
+      /^RAFT_LOCATIONS: RAFT_NODES has no node D/,
+    ],
     [
       "a location elsewhere",
       { RAFT_NODES: "A=do,C=http://h:1", RAFT_SECRET: SECRET, RAFT_LOCATIONS: "C=weur" },
@@ -189,7 +193,7 @@ describe("a configuration", () => {
     ["an empty secret", { RAFT_SECRET: "" }, /RAFT_SECRET is empty/],
     ["an empty token", { RAFT_TOKEN: "" }, /RAFT_TOKEN is empty/],
     ["control characters", { RAFT_LOG: "\u001b[2J" }, /^RAFT_LOG: "\\u001b\[2J" is none of/],
-  ])("names %s and how to mend it", (_, settings, message) => {
+  ])("names %s and how to fix it", (_, settings, message) => {
     const error = thrownBy(() => readConfig(settings));
     expect(error).toBeInstanceOf(RaftLiteError);
     expect(error).toMatchObject({ code: "bad-configuration", status: 500, details: { outcome: "none" } });

@@ -34,7 +34,7 @@ it("the log leaves no cursor open when it is opened, of more pages than one", as
   });
 });
 
-it("the store leaves no cursor open when it looks for a key", async () => {
+it("the store leaves no cursor open when it looks up a key", async () => {
   await inObject("cursor-keys", (storage) => {
     const log = LogStore.open(storage, identity);
     const store = new KeyValueStore({ dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1 });

@@ -2,9 +2,9 @@ import { abortAllDurableObjects, runDurableObjectAlarm, runInDurableObject } fro
 import { describe, expect, it } from "vitest";
 import { RaftLiteError } from "../../shared/errors.ts";
 import {
-  FIRST_REST_MS,
+  FIRST_BACKOFF_MS,
   FORGET_FAILURES_MS,
-  LONGEST_REST_MS,
+  LONGEST_BACKOFF_MS,
   STABLE_AFTER_MS,
 } from "../../worker/defaults.ts";
 import { Failures } from "../../worker/failures.ts";
@@ -14,30 +14,30 @@ import { faultsOf } from "./support/faulty-object.ts";
 const why = new RaftLiteError("failed", "it failed", { status: 503 });
 
 describe("a node that has failed", () => {
-  it("rests twice as long each time, up to a limit", () => {
+  it("backs off twice as long each time, up to a limit", () => {
     const failures = new Failures();
     let now = 1_000_000;
-    for (let rest = FIRST_REST_MS; rest < LONGEST_REST_MS; rest *= 2) {
-      expect(failures.record("A", why, now)).toBe(rest);
-      expect(failures.refusal("A", now + rest - 1)).toBe(why);
-      expect(failures.refusal("A", now + rest)).toBeNull();
-      now += rest;
+    for (let backoff = FIRST_BACKOFF_MS; backoff < LONGEST_BACKOFF_MS; backoff *= 2) {
+      expect(failures.record("A", why, now)).toBe(backoff);
+      expect(failures.refusal("A", now + backoff - 1)).toBe(why);
+      expect(failures.refusal("A", now + backoff)).toBeNull();
+      now += backoff;
     }
-    for (let time = 0; time < 3; time++) expect(failures.record("A", why, now)).toBe(LONGEST_REST_MS);
+    for (let time = 0; time < 3; time++) expect(failures.record("A", why, now)).toBe(LONGEST_BACKOFF_MS);
     expect(failures.refusal("B", now)).toBeNull();
   });
 
-  it("begins with the first rest again when it has run well for long, or was told to start", () => {
+  it("resets the backoff after a long time without failure, or an explicit start", () => {
     const failures = new Failures();
     failures.record("A", why, 0);
-    expect(failures.record("A", why, FORGET_FAILURES_MS - 1)).toBe(2 * FIRST_REST_MS);
-    expect(failures.record("A", why, 2 * FORGET_FAILURES_MS)).toBe(FIRST_REST_MS);
+    expect(failures.record("A", why, FORGET_FAILURES_MS - 1)).toBe(2 * FIRST_BACKOFF_MS);
+    expect(failures.record("A", why, 2 * FORGET_FAILURES_MS)).toBe(FIRST_BACKOFF_MS);
     failures.forget("A");
     expect(failures.refusal("A", 2 * FORGET_FAILURES_MS)).toBeNull();
-    expect(failures.record("A", why, 2 * FORGET_FAILURES_MS)).toBe(FIRST_REST_MS);
+    expect(failures.record("A", why, 2 * FORGET_FAILURES_MS)).toBe(FIRST_BACKOFF_MS);
   });
 
-  it("does not rest for an hour because the clock was set back by one", () => {
+  it("does not back off for an hour because the clock was set back by one", () => {
     const failures = new Failures();
     failures.record("A", why, 3_600_000);
     expect(failures.refusal("A", 0)).toBeNull();
@@ -50,13 +50,13 @@ describe("a node that has failed", () => {
     failures[state]("A", now);
     expect(failures.reborn("A", why, now)).toBeNull();
     expect(failures.refusal("A", now)).toBeNull();
-    for (const rest of [2 * FIRST_REST_MS, 4 * FIRST_REST_MS]) {
+    for (const backoff of [2 * FIRST_BACKOFF_MS, 4 * FIRST_BACKOFF_MS]) {
       failures[state]("A", now);
-      expect(failures.reborn("A", why, ++now)).toBe(rest);
-      // Made anew once more while it rests: that is no other failure.
+      expect(failures.reborn("A", why, ++now)).toBe(backoff);
+      // Made anew once more during its backoff: that is no other failure.
       expect(failures.reborn("A", why, now)).toBeNull();
-      expect(failures.refusal("A", now + rest - 1)).toBe(why);
-      now += rest;
+      expect(failures.refusal("A", now + backoff - 1)).toBe(why);
+      now += backoff;
       expect(failures.refusal("A", now)).toBeNull();
     }
   });
@@ -90,9 +90,9 @@ const chaos = (name: string, what: string) => ask(name, `/chaos/${what}`, { meth
 const answers = (name: string) =>
   until(`${name} takes writes`, async () => ((await put(name)).status === 200 ? true : undefined));
 
-/** A write may meet the end of a rest, and die with the object. The next one meets the next rest. */
+/** A write may meet the end of a backoff, and die with the object. The next one meets the next backoff. */
 const refusal = (name: string) =>
-  until(`${name} rests`, async () => {
+  until(`${name} backs off`, async () => {
     const answer = await put(name);
     return answer.outcome === "none" ? answer : undefined;
   });
@@ -123,9 +123,9 @@ describe("an object", () => {
     const faults = faultsOf("unreadable");
     faults.failing = /SELECT.*FROM hard_state|CREATE TABLE/s;
     expect(await put("unreadable")).toEqual({ status: 503, code: "failed", outcome: "none" });
-    const calls = await hammer("unreadable", 2.5 * FIRST_REST_MS);
+    const calls = await hammer("unreadable", 2.5 * FIRST_BACKOFF_MS);
     expect(calls).toBeGreaterThan(10);
-    // At once, after one rest, and after another of twice the length if that is over.
+    // At once, after one backoff, and after another of twice the length if that is over.
     expect(faults.openings).toBeGreaterThanOrEqual(2);
     expect(faults.openings).toBeLessThanOrEqual(3);
     faults.failing = null;
@@ -137,7 +137,7 @@ describe("an object", () => {
     await answers("full");
     expect(faults.openings).toBe(1);
     faults.failing = /INTO entries/;
-    const calls = await hammer("full", 2.5 * FIRST_REST_MS);
+    const calls = await hammer("full", 2.5 * FIRST_BACKOFF_MS);
     expect(calls).toBeGreaterThan(10);
     expect(faults.openings).toBeLessThanOrEqual(3);
     expect(await refusal("full")).toMatchObject({
@@ -151,9 +151,9 @@ describe("an object", () => {
   it.concurrent("that is killed silently while it opens is not opened again and again", async () => {
     const faults = faultsOf("killed");
     faults.isKilledBySync = true;
-    const calls = await hammer("killed", 2.5 * FIRST_REST_MS);
+    const calls = await hammer("killed", 2.5 * FIRST_BACKOFF_MS);
     expect(calls).toBeGreaterThan(10);
-    // The first time, once more because the first failure is forgiven, and after a rest of twice the shortest.
+    // The first time, once more because the first failure is forgiven, and after a backoff of twice the shortest.
     expect(faults.openings).toBeGreaterThanOrEqual(2);
     expect(faults.openings).toBeLessThanOrEqual(3);
     expect(await refusal("killed")).toMatchObject({ code: "failed", outcome: "none" });
@@ -181,7 +181,7 @@ describe("an object", () => {
     await answers("slow");
   });
 
-  it("that rests is started at once by chaos/start", async () => {
+  it("that backs off is started at once by chaos/start", async () => {
     const faults = faultsOf("urgent");
     faults.failing = /CREATE TABLE/;
     expect((await put("urgent")).code).toBe("failed");

@@ -83,7 +83,7 @@ describe("the Worker in front", () => {
     },
   );
 
-  it("keeps what the nodes tell it alone to itself", async () => {
+  it("does not pass on the nodes' internal headers", async () => {
     const { get } = frontOver({ ...ALL_FOLLOW_B, C: "stopped" });
     for (const path of ["/A/status", "/C/status"]) {
       const { headers } = await get(path);

@@ -95,7 +95,7 @@ describe("the Worker's own name", () => {
   });
 });
 
-it("a node elsewhere is asked as by a program: the page has been judged", async () => {
+it("a node elsewhere is asked as by a program: the page has been checked", async () => {
   const fetching = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response("done"));
   const { ask } = workerUnder(MIXED);
   const headers = {

@@ -63,7 +63,7 @@ describe("calls between objects", () => {
     expect((body as Uint8Array).buffer.byteLength).toBe((body as Uint8Array).length);
   });
 
-  it("are refused by a node that does not run: nothing was taken in", async () => {
+  it("are refused by a node that does not run: nothing was received", async () => {
     const { transport } = transportTo(async () => null);
     await expect(transport.post(B, "", LONG_MS)).rejects.toMatchObject({ failure: "refused" });
   });

@@ -25,7 +25,7 @@ it("an object above nine tenths of its quota refuses new values, and serves read
   const metrics = await scrape();
   expect(metrics).toContain('raft_lite_refused_requests_total{code="storage-full"} 1\n');
   expect(metrics).toContain("raft_lite_disk_full 1\n");
-  // The node looks at its disk only every 100 ms.
+  // The node checks its disk only every 100 ms.
   await until(
     "the size has all values",
     async () => /^raft_lite_database_size_bytes 1\d{6}$/m.exec(await scrape())?.[0],

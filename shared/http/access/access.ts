@@ -5,7 +5,7 @@ import { httpError } from "../http-error.ts";
 import type { Rights } from "./credentials.ts";
 import { ALL_RIGHTS } from "./credentials.ts";
 
-/** Is told of each request that a token's rights do not allow. */
+/** Called for each request that a token's rights do not allow. */
 export type OnForbidden = (token: string, message: string) => void;
 
 /** What the caller of one request may do. The methods that check throw `forbidden` 403. */
@@ -49,7 +49,7 @@ export class Access {
 
   refuse(action: string): never {
     const { name } = this.rights;
-    // Consul's words, which its clients look for.
+    // Consul's wording, which its clients match on.
     const message = `Permission denied: token ${name} may not ${action}`;
     this.#onForbidden?.(name, message);
     throw httpError(403, "forbidden", message);

@@ -10,10 +10,10 @@ type AuthOptions = Pick<
   "secret" | "token" | "closesRaftRoutes" | "clientsOnly" | "onForbidden"
 >;
 
-/** Throws `unauthorized` (401) or `raft-routes-closed` (403). Looks at the request's header alone. */
+/** Throws `unauthorized` (401) or `raft-routes-closed` (403). Does not read the body. */
 export type Guard = (request: HttpRequest) => Access;
 
-/** Gives the credentials that are good now. */
+/** Returns the credentials that are valid now. */
 type Accepted = () => readonly { readonly secret: string; readonly access: Access }[];
 
 export interface Guards {
@@ -22,9 +22,9 @@ export interface Guards {
 }
 
 /**
- * Both credentials travel as `authorization: Bearer …`: curl, proxies and log redaction know the header. On the clients'
- * routes the forms that Consul's clients use are as good. One request needs one credential, since the cluster's secret is
- * good for every route.
+ * Both credentials travel as `authorization: Bearer …`: curl, proxies and log redaction know the header. On the
+ * clients' routes the forms that Consul's clients use are accepted too. A request needs only one credential, because
+ * the cluster's secret is valid for every route.
  */
 export function guards(options: AuthOptions): Guards {
   const { secret, token } = options;
@@ -55,7 +55,7 @@ export function guards(options: AuthOptions): Guards {
   };
 }
 
-/** A node that is refused prints what it was answered. */
+/** A refused node logs the response, so the hint reaches its operator. */
 const SECRET_HINT = ": give every node the same one, by --secret-file or RAFT_SECRET";
 
 const NOT_WITHOUT_SECRET =
@@ -97,7 +97,7 @@ function guard(
       const message = `this route needs ${what}, sent as "authorization: Bearer …"${hint}`;
       throw httpError(401, "unauthorized", message);
     }
-    // Every one is compared, so that the time taken does not tell which one was nearly right.
+    // All credentials are compared, so that timing does not reveal which one nearly matched.
     let found: Access | undefined;
     for (const present of accepted) {
       for (const { secret, access } of present()) if (equalInConstantTime(shown, secret)) found = access;
@@ -107,7 +107,7 @@ function guard(
   };
 }
 
-/** Takes as long for a wrong first character as for a wrong last one; only the length shows. */
+/** Takes as long for a wrong first character as for a wrong last one. Timing reveals only the length. */
 function equalInConstantTime(left: string, right: string): boolean {
   let difference = left.length ^ right.length;
   for (let i = 0; i < left.length; i++) {

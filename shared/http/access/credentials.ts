@@ -106,8 +106,8 @@ function prefixOf(where: string, right: string): string {
 }
 
 /**
- * Throws `bad-credential` if `text` looks like a rest of the list `before`. A name or a comment that stands alone would be a token
- * with all rights, and so would the secret of a token with few.
+ * Throws `bad-credential` if `text` may be a truncated copy of the list `before`. A name or a comment that stands alone
+ * would be a token with all rights, and so would the secret of a token with few.
  */
 export function checkSuccessor(before: string, text: string): void {
   if (!LIST.test(before) || LIST.test(text)) return;
@@ -118,8 +118,8 @@ export function checkSuccessor(before: string, text: string): void {
 }
 
 /**
- * Gives what `parse` makes of the present text. Throws what `parse` throws for the first text. A later one that cannot be read
- * changes nothing.
+ * Returns a function that gives the parsed current text. Throws if the first text is invalid. A later invalid text is
+ * ignored.
  */
 export function followed<Parsed>(source: CredentialText, parse: (text: string) => Parsed): () => Parsed {
   const present = typeof source === "function" ? source : () => source;

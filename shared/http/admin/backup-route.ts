@@ -5,11 +5,11 @@ import { httpError } from "../http-error.ts";
 import type { Pacer } from "../pacer.ts";
 import { flag, requestOptions } from "../parameters.ts";
 
-/** A client that reads nothing for this time is given up, because the log cannot be shortened during a backup. */
+/** A client that reads nothing for this time is disconnected, because the log cannot be shortened during a backup. */
 const PATIENCE_MS = 30_000;
-/** A piece has at least so many bytes, unless it is the last one. */
+/** The minimum size of every piece but the last. */
 const PIECE_BYTES = 128 << 10;
-/** To copy so many bytes takes about as long as a step of the pacer. */
+/** Copying this many bytes takes about as long as a step of the pacer. */
 const BYTES_PER_STEP = 4 << 10;
 
 /** GET /v1/backup: a consistent copy of the node's data, made as the client takes it. For nodes that give one. */

@@ -2,7 +2,7 @@ import type { ChaosAction } from "../../chaos.ts";
 import { CHAOS_ACTIONS } from "../../chaos.ts";
 import { httpError } from "../http-error.ts";
 
-/** What is asked of a node: a fault, or which faults it has. */
+/** A chaos request: inject a fault, or report the current faults. */
 export type ChaosWish = ChaosAction | "state";
 
 /** Reads the paths /chaos and /chaos/ACTION; null for any other. */
@@ -11,8 +11,8 @@ export function chaosWish(path: string): ChaosWish | null {
 }
 
 /** Throws `method-not-allowed` 405. */
-export function checkChaosMethod(wish: ChaosWish, method: string): void {
-  const allowed = wish === "state" ? "GET" : "POST";
+export function checkChaosMethod(action: ChaosWish, method: string): void {
+  const allowed = action === "state" ? "GET" : "POST";
   if (method !== allowed)
     throw httpError(405, "method-not-allowed", `this route takes ${allowed}`, { allow: [allowed] });
 }

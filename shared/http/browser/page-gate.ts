@@ -7,7 +7,7 @@ type GatedHandler<Asked extends HttpRequest> = (request: Asked) => Promise<Respo
 
 /**
  * Puts the rules for web pages in front of a handler. Nothing of a refused request is carried out; `refuse` answers it,
- * and sees to its body where the host needs that.
+ * and drains its body where the host needs that.
  */
 export function behindPageRules<Asked extends HttpRequest>(
   host: HttpHost,
@@ -24,7 +24,7 @@ export function behindPageRules<Asked extends HttpRequest>(
     }
     if (origin === null) return handler(request);
     const { method, headers } = request;
-    // A browser asks by OPTIONS whether a page of another origin may send what it is about to.
+    // A CORS preflight request.
     const wantedMethod = method === "OPTIONS" ? headers.get("access-control-request-method") : null;
     if (wantedMethod !== null) return preflightReply(host, request, origin, wantedMethod);
     return readableBy(host, origin, await handler(request));

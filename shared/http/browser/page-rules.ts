@@ -3,7 +3,7 @@ import { httpError } from "../http-error.ts";
 import type { HttpRequest } from "../request.ts";
 import { isFromBrowser } from "./browser-request.ts";
 
-/** Which web pages may ask a node, and under which names browsers may reach it. */
+/** Which web pages may send requests to a node, and under which names browsers may reach it. */
 export interface PageOptions {
   /** Origins of other sites whose pages may ask, as browsers write them: `https://tools.example:8443`. */
   readonly allowOrigins?: readonly string[] | undefined;
@@ -43,7 +43,7 @@ export function admitPage(request: HttpRequest, rules: PageRules): string | null
   if (!(rules.isFromBrowser ?? isFromBrowser)(headers)) return null;
   const host = parsed(`http://${headers.get("host") ?? parsed(request.url)?.host}`);
   const members = () => rules.members(request).flatMap((address) => parsed(address) ?? []);
-  // Checked first: to its browser, a page under a rebound name is of the node's own origin.
+  // Checked first, because after DNS rebinding the browser treats the attacker's page as same-origin.
   if (host === null || !isOwnName(host.hostname, rules, members)) {
     throw refused(rules, headers, hostMessage(host, rules));
   }
@@ -91,7 +91,7 @@ function isLoopback(hostname: string): boolean {
   return hostname === "localhost" || hostname === "[::1]" || /^127(\.\d+){3}$/.test(hostname);
 }
 
-/** No DNS answer can lead these elsewhere. */
+/** DNS rebinding cannot redirect these hosts. */
 function isAddress(name: string): boolean {
   return name === "localhost" || name.startsWith("[") || /^\d+(\.\d+){3}$/.test(name);
 }
@@ -100,7 +100,7 @@ function parsed(url: string): URL | null {
   return URL.canParse(url) ? new URL(url) : null;
 }
 
-/** People paste what a message tells them to type: names that mean something to a shell are not repeated. */
+/** Names with shell metacharacters are not echoed, because users paste commands from error messages. */
 const PLAIN_SITE = /^[a-z][a-z0-9+.-]*:\/\/[a-z0-9._:[\]-]{1,260}$/i;
 
 function siteOf(headers: HttpRequest["headers"]): string | null {

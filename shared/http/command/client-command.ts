@@ -15,8 +15,8 @@ type WriteOutcome = "none" | "unknown";
 type PreparedCommand = Uint8Array | Response;
 
 /**
- * A route whose requests are one command each, and so one entry of the log. `answer` tells what came of it. Every error
- * says whether the command may have been carried out.
+ * A route whose requests are one command each, and so one entry of the log. `answer` builds the response from the
+ * result. Every error says whether the command may have been carried out.
  */
 export function clientCommand(
   { node }: RouteContext,
@@ -29,7 +29,7 @@ export function clientCommand(
     try {
       const options = requestOptions(request);
       const prepared = prepare(request, options);
-      // To wait for what is there takes a turn of the queue, and there is one for each put.
+      // Awaiting a plain value would cost each put a microtask.
       const bytes = prepared instanceof Promise ? await prepared : prepared;
       if (!(bytes instanceof Uint8Array)) return bytes;
       outcome = "unknown";
@@ -42,7 +42,7 @@ export function clientCommand(
   };
 }
 
-/** Every 5xx says whether the command may have been carried out; what the node itself says of it goes first. */
+/** Every 5xx says whether the command may have been carried out; an outcome that the node has set takes precedence. */
 function withOutcome(error: unknown, outcome: WriteOutcome): RaftLiteError {
   const known = publicError(error);
   if (known.status < 500 || "outcome" in known.details) return known;

@@ -94,7 +94,7 @@ async function untilReadable(context: LockContext, request: RoutedRequest, id: s
   if (!isStaleRead(request)) await node.read(requestOptions(request));
   else if (node.undecided?.()) throw commitUnknownError();
   if (wait === null || wait.index > sessionsIndex(context)) return;
-  // A session that is there has not changed since it was made.
+  // An existing session has not changed since it was created.
   const changed = store.sessions.get(id ?? "")?.createIndex ?? sessionsIndex(context);
   if (changed > wait.index) return;
   await node.wait((wake) => store.onSessionChange(id, wake), { waitMs: wait.waitMs, signal: request.signal });

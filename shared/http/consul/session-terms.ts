@@ -31,7 +31,10 @@ export function parseSessionTerms(body: string, node: NodeApi): Omit<SessionTerm
   };
 }
 
-/** With `lock_delay`, or the client's `ttlMs`, ignored, a lock would be protected less than its holder thinks, or never end. */
+/**
+ * If `lock_delay` or the client's `ttlMs` were ignored, a lock would be less protected than its holder expects, or
+ * would never expire.
+ */
 function refuseOtherNames({ names }: AnyCase): void {
   for (const name of names) {
     const meant = ["TTL", "LockDelay"].find((one) => bareName(name).replace(/ms$/, "") === one.toLowerCase());
@@ -71,7 +74,10 @@ function lockDelayOf(fields: AnyCase): number {
   return Math.min(MAX_LOCK_DELAY_MS, Math.round(ms));
 }
 
-/** A client that names a check of its own counts on the session to end when that fails. Many name Consul's default. */
+/**
+ * A client that names a health check of its own expects the session to end when the check fails. Many name Consul's
+ * default.
+ */
 function refuseChecks(fields: AnyCase): void {
   for (const name of ["Checks", "NodeChecks", "ServiceChecks"]) {
     const checks = fields.get(name) ?? [];

@@ -30,7 +30,7 @@ import { JSON_TYPE, jsonText } from "../reply.ts";
 import { AnyCase } from "./any-case.ts";
 
 const EXAMPLE = '[{"KV":{"Verb":"set","Key":"x","Value":"NQ=="}},{"KV":{"Verb":"get","Key":"y"}}]';
-/** A part of reading ahead takes all the steps that the pacer allows in a turn. */
+/** One part of a read-ahead takes all the steps that the pacer allows in a turn. */
 const STEPS_PER_PART = 512;
 
 const advice =
@@ -71,7 +71,7 @@ interface TransactionOutcome {
 
 async function read(context: LockContext, steps: readonly TransactionStep[]): Promise<TransactionOutcome> {
   const { store, pacer } = context;
-  // The result is of some moment from now on.
+  // The result reflects the store at this index or a later one.
   const index = currentIndex(context);
   for (const parts = store.readTransaction(steps); ; ) {
     await pacer.turn();

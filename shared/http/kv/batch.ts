@@ -105,7 +105,7 @@ function text(fields: OperationFields, name: string, position: number): string {
   throw wrongKind(position, name, "a string", own);
 }
 
-/** null when it is not there. Its range is judged where the operation is encoded. */
+/** null when it is not there. Its range is checked where the operation is encoded. */
 function number(fields: OperationFields, name: string, position: number): number | null {
   const own = fields[name];
   if (own === undefined) return null;

@@ -8,7 +8,7 @@ import { httpError } from "../http-error.ts";
 
 /** /v1/kv and everything below it; `key` is all that follows, slashes at its end included. */
 export const KV_PATH = /^\/v1\/kv(?:\/(?<key>.*))?$/;
-/** Where it has a key nearly always. */
+/** The prefix of nearly every path that has a key. */
 const KEYS = "/v1/kv/";
 export const KV_BATCH_PATH = /^\/v1\/kv\/?$/;
 
@@ -35,7 +35,7 @@ function encodedKey(host: HttpHost, request: RoutedRequest): string {
   if (sent === undefined) return request.params.key ?? "";
   if (sent.startsWith(KEYS)) return sent.slice(KEYS.length);
   const found = KV_PATH.exec(sent);
-  // The path was found to lead here only once its dots had been resolved.
+  // The path matched this route only after its dot segments were resolved.
   if (found === null)
     throw httpError(400, "bad-path", "the path leads to /v1/kv by way of . or ..; write it as it is");
   return found.groups?.key ?? "";

@@ -8,7 +8,7 @@ import { parameter } from "../parameters.ts";
 import { freshReply, jsonText } from "../reply.ts";
 
 const MOST_FOUND = 50;
-/** So many keys are searched for a text in their middle. Keys that begin with it are found among any number. */
+/** The most keys scanned for a substring match. Prefix matches are found among any number of keys. */
 const MOST_SEARCHED = 10_000;
 const MOST_VALUE_BYTES = 8192;
 /** A value may have a megabyte, so others get a turn after a few. */

@@ -79,7 +79,7 @@ export function blocking(request: RoutedRequest): Blocking | null {
   const index = parameter(request, "index");
   const waitMs = waitTimeMs(parameter(request, "wait"));
   if (index === undefined) return null;
-  // Beyond 2^53 the number is not exact any more; it is above every index all the same.
+  // Above 2^53 the number is inexact, but still greater than every index.
   if (!/^\d{1,20}$/.test(index)) throw badValue("index", index, "an X-Consul-Index: a whole number");
   return { index: Number(index), waitMs };
 }

@@ -7,16 +7,16 @@ import type { HttpContext } from "../context.ts";
 import { JSON_TYPE, jsonText, problemReply } from "../reply.ts";
 import { currentIndex } from "./consul-index.ts";
 
-/** Replies of /v1/kv: each tells how far the store was when it was made. */
+/** Replies of /v1/kv: each carries the store's index at the time it was built. */
 
 type Headers = Readonly<Record<string, string>>;
 
 export function kvReply(
   context: HttpContext,
   json: string | Uint8Array | ReadableStream<Uint8Array>,
-  told: Headers = indexHeaders(currentIndex(context)),
+  storeHeaders: Headers = indexHeaders(currentIndex(context)),
 ): Response {
-  const headers = { "content-type": JSON_TYPE, ...told };
+  const headers = { "content-type": JSON_TYPE, ...storeHeaders };
   return context.host.respond(json, { status: 200, headers });
 }
 
@@ -24,13 +24,13 @@ export function kvReply(
 export function rawReply(
   context: HttpContext,
   value: Uint8Array | ReadableStream<Uint8Array>,
-  told: Headers,
+  storeHeaders: Headers,
 ): Response {
   const headers = {
     "content-type": "application/octet-stream",
     "x-content-type-options": "nosniff",
     "content-security-policy": "sandbox",
-    ...told,
+    ...storeHeaders,
   };
   return context.host.respond(value, { status: 200, headers });
 }
@@ -39,9 +39,9 @@ export function rawReply(
 export function kvProblem(
   context: HttpContext,
   error: RaftLiteError,
-  told: Headers = indexHeaders(currentIndex(context)),
+  storeHeaders: Headers = indexHeaders(currentIndex(context)),
 ): Response {
-  return problemReply(context.host, error, told);
+  return problemReply(context.host, error, storeHeaders);
 }
 
 /** Consul's row. `hasNull`: an empty value is null, as in Consul. Clusters of earlier levels write "". */
@@ -57,7 +57,7 @@ export function indexHeaders(index: number): Headers {
   return { "x-consul-index": String(index), "cache-control": "no-store" };
 }
 
-/** These headers tell a client how old the answer to a `?stale` read may be. The leader has confirmed any other read. */
+/** These headers show how old the response to a `?stale` read may be. The leader has confirmed any other read. */
 export function readHeaders({ node }: HttpContext, index: number, isStale = false): Headers {
   const contactMs = isStale && node.leaderContactMs ? node.leaderContactMs() : 0;
   return {

@@ -18,7 +18,7 @@ export function kvReadRoute(context: HttpContext): RouteHandler {
     const options = requestOptions(request);
     const checked = checkedRead<ReadRequest>(context, request, named, isList(named.form));
     const asked = checked instanceof Promise ? await checked : checked;
-    // A signal is made when it is first asked for, and costs more than the rest of a read.
+    // The signal is created on first access, and costs more than the rest of a read.
     const signal = asked.blocking ? request.signal : undefined;
     const hasWaited = await untilReadable(context, asked, options, signal);
     if (hasWaited) context.accessOf(request).check("read", asked.key);
@@ -46,9 +46,9 @@ export async function untilReadable(
 }
 
 /**
- * The read before the wait was linearizable, and what the node applies while it waits is committed. So the store's
- * content when the wait ends is an answer that the read could have got between its beginning and now, for whichever
- * reason the wait ends. Returns whether it had to wait.
+ * The read stays linearizable, however the wait ends: the read before the wait was linearizable, and the node applies
+ * only committed entries. So the store's content after the wait was current at some time during the request. Returns
+ * whether it had to wait.
  */
 async function untilChanged(
   context: ReadContext,
@@ -57,8 +57,8 @@ async function untilChanged(
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   const { node, store } = context;
-  // Nothing to wait for. Below the first index: 0, or one of the cluster whose backup this one was made from. Above what this
-  // node has: the index is another cluster's, or the node that gave it was ahead.
+  // An index out of range does not wait. One below the first index is 0, or is from the cluster whose backup was
+  // restored here. One above this node's index is from another cluster, or from a node that was ahead.
   if (index < firstIndex(node) || index > currentIndex(context)) return false;
   const isPrefix = isList(form);
   if (isPrefix ? store.hasChangedUnder(key, index) : store.lastChangeOf(key) > index) return false;

@@ -33,10 +33,10 @@ async function lockMetrics(store: StoreReader | null, pacer: Pacer): Promise<Met
   try {
     if (store?.sessions === undefined) return [];
     let locks = 0;
-    let lookedAt = 0;
+    let scanned = 0;
     for (const taken of store.takenKeys?.() ?? []) {
       if (taken?.isDelayed === false) locks++;
-      if (++lookedAt % LOCKS_PER_TURN !== 0) continue;
+      if (++scanned % LOCKS_PER_TURN !== 0) continue;
       await pacer.turn();
       pacer.done(LOCKS_PER_TURN);
     }

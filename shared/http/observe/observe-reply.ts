@@ -2,7 +2,7 @@ import type { ChaosAction } from "../../chaos.ts";
 import type { NodeStatus } from "../../node/api.ts";
 import type { Observation } from "../../node/observe/observation.ts";
 
-/** The answers of the routes that feed the page (look-route.ts, key-search-route.ts). */
+/** The responses of the routes that feed the page (observe-route.ts, key-search-route.ts). */
 
 /** What only the host of a node knows. */
 export interface HostFacts {
@@ -40,7 +40,7 @@ export interface SeenLock {
   readonly leftMs: number | "unlimited" | null;
 }
 
-/** An item of GET /v1/observe/keys. The list ends with `"more"` where not all keys were looked at. */
+/** An item of GET /v1/observe/keys. The list ends with `"more"` if not all keys were scanned. */
 export type KeySearchItem = KeyPreview | "more";
 
 export interface KeyPreview {

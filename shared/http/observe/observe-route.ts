@@ -38,7 +38,7 @@ export function observeRoute(
     const logMark = marks.join(".");
     const locks =
       status.state === "Leader" && store?.hasLocks ? seenLocks(node, store, request.access) : null;
-    const look: Omit<ObserveReply, "log"> = {
+    const head: Omit<ObserveReply, "log"> = {
       ...status,
       ...facts,
       ...(!request.access.rights.hasAll && { chaos: [] }),
@@ -48,7 +48,7 @@ export function observeRoute(
       logMark,
     };
     const lines = shortLines(parameter(request, "logMark") === logMark ? [] : request.access.visible(log));
-    const around = { before: `${jsonText(look).slice(0, -1)},"log":`, behind: "}" };
+    const around = { before: `${jsonText(head).slice(0, -1)},"log":`, behind: "}" };
     await pacer.turn();
     return freshReply(host, jsonArrayBody(lines, pacer, around));
   };

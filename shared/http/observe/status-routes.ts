@@ -65,7 +65,7 @@ export function healthRoute({ node, host }: RouteContext, certificateEndsAt?: ()
   };
 }
 
-/** A path prefix stays: it is what tells the Durable Objects behind one Worker apart. */
+/** Keeps a path prefix, because it distinguishes the Durable Objects behind one Worker. */
 function withoutScheme(url: string): string {
   return url.replace(/^https?:\/\//i, "").replace(/\/$/, "");
 }

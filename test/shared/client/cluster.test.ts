@@ -35,7 +35,7 @@ test("put, get, list, keys, delete, cas and batches, as the nodes understand the
   });
   expect(entry!.value).toEqual(bytes);
 
-  // Each write tells the index that the next one can use.
+  // Each write returns the index that the next one can use.
   const second = await get(client.put("dir/ä b?", "", { cas: first.modifyIndex }));
   expect(second.ok).toBe(true);
   expect(await get(client.put("dir/ä b?", "5", { cas: first.modifyIndex }))).toEqual({

@@ -151,7 +151,7 @@ test("a refusal that names the leader is believed", async () => {
   const script = led({ url: B }, (request) =>
     request.node === B ? problem(403, "not-leader", { leader: "C" })(request) : answer(request),
   );
-  // Clients begin anywhere: by chance one of two is right.
+  // Clients begin anywhere: one in two starts at the right node.
   for (let i = 0; i < 20; i++) {
     const { client, network } = scripted(script, { nodes });
     await success(client.put("x", "5"));
@@ -202,7 +202,7 @@ test("once a leader was found, the next search does not wait long", async () => 
   expect(searches.length).toBeGreaterThan(before);
 });
 
-test("a node that is down at the search gets no write, where fetch does not tell whether one was sent", async () => {
+test("a node that is down at the search gets no write, where fetch does not report whether one was sent", async () => {
   for (let i = 0; i < 20; i++) {
     const { client, network } = scripted(
       (request) => (request.node === A ? broken(request) : led({ url: "" })(request)),

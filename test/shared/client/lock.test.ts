@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import type { Lock } from "../../../shared/client/held-lock.ts";
-import { lookAt } from "../../page/support.ts";
+import { observe } from "../../page/support.ts";
 import { Waiting } from "../node/support/waiting.ts";
 import { breakOff, pause, twoClients } from "./lock-support.ts";
 
@@ -173,26 +173,26 @@ test("elect leads again after a loss, resigns at its signal, and ends as its fun
   expect(sessions()).toEqual([]);
 });
 
-test("a watch tells once that it is in touch again, although nothing has changed", async () => {
+test("a watch reports once that it has reconnected, although nothing has changed", async () => {
   const { client, get, world, intercept } = await twoClients();
-  const told: string[] = [];
+  const calls: string[] = [];
   const watch = client.watch("x", {
     waitMs: 100,
-    onRetry: () => told.push("away"),
-    onReconnect: () => told.push("back"),
+    onRetry: () => calls.push("away"),
+    onReconnect: () => calls.push("back"),
   });
   await get(watch.next());
   intercept("/kv", breakOff);
   void watch.next();
   await world.run(500);
-  expect(told).toEqual(["away", "back"]);
+  expect(calls).toEqual(["away", "back"]);
   await watch.return();
 });
 
-test("the leader's look shows holders, lock-delays and their times, and only a few", async () => {
+test("the leader's observation shows holders, lock-delays and their times, and only a few", async () => {
   const { client, get, world, send, nodes } = await twoClients();
   const { session } = await get(client.lock("job", { holder: "me" }));
-  const seen = async () => (await lookAt(world.leader)).locks;
+  const seen = async () => (await observe(world.leader)).locks;
   const job = { key: "job", holder: "me", session };
   expect((await seen())?.shown).toContainEqual({
     ...job,

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import { describe, expect, test, vi } from "vitest";
 import { networkReason, wasNeverSent } from "../../../shared/client/never-sent.ts";
 
-/** What Node's own fetch tells of a failed request, with real sockets: the ground on which writes are sent again. */
+/** What Node's own fetch reports for a failed request, with real sockets. The retries of writes rely on it. */
 
 const answer = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
 

@@ -75,7 +75,7 @@ class Key {
     if (action === "delete" && this.isThere) this.#change(false);
   }
 
-  /** Carries out a write; gives the reply that tells of it. */
+  /** Carries out a write; returns its reply. */
   carryOut({ body }: Seen): Response {
     const [operation] = JSON.parse(body).ops as [{ put?: string; cas?: number }];
     const { cas } = operation;
@@ -102,7 +102,7 @@ const writes = {
   "delete with cas 10": (client: Client) => client.delete("x", { cas: 10 }),
 };
 
-interface Told {
+interface Reported {
   readonly key: Key;
   readonly settled: Settled<WriteResult>;
   /** The fates that requests have met. */
@@ -114,7 +114,7 @@ async function run(
   isThere: boolean,
   fates: readonly Fate[],
   retryUnknown: boolean,
-): Promise<Told> {
+): Promise<Reported> {
   const key = new Key();
   key.isThere = isThere;
   const met: Fate[] = [];
@@ -149,7 +149,7 @@ async function run(
   return { key, settled, met };
 }
 
-function check({ key, settled, met }: Told, mayRepeat: boolean): void {
+function check({ key, settled, met }: Reported, mayRepeat: boolean): void {
   if (!mayRepeat) expect(key.effects).toBeLessThanOrEqual(1);
   if ("value" in settled) {
     const { ok, modifyIndex } = settled.value;
@@ -172,7 +172,7 @@ function check({ key, settled, met }: Told, mayRepeat: boolean): void {
 const names = fc.constantFrom(...(Object.keys(writes) as (keyof typeof writes)[]));
 const fates = fc.array(fate, { maxLength: 6 });
 
-test("a write takes effect once at most, and its caller is told the truth", async () => {
+test("a write takes effect once at most, and its caller gets the true outcome", async () => {
   await fc.assert(
     fc.asyncProperty(names, fc.boolean(), fates, async (write, isThere, fates) => {
       check(await run(write, isThere, fates, false), false);
@@ -181,7 +181,7 @@ test("a write takes effect once at most, and its caller is told the truth", asyn
   );
 });
 
-test("with retryUnknown it may take effect twice, and its caller is told the truth all the same", async () => {
+test("with retryUnknown it may take effect twice, and its caller still gets the true outcome", async () => {
   await fc.assert(
     fc.asyncProperty(names, fc.boolean(), fates, async (write, isThere, fates) => {
       check(await run(write, isThere, fates, true), true);

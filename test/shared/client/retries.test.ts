@@ -22,7 +22,7 @@ import {
   written,
 } from "./support.ts";
 
-/** What is sent again and what is not, and what a caller is told of what was sent. */
+/** What is sent again and what is not, and which outcome the caller gets. */
 
 useVirtualTimeInEachTest();
 
@@ -103,7 +103,7 @@ describe("a write", () => {
   );
 
   test.each([400, 401, 403, 404, 405, 413, 415, 422])(
-    "%d: is refused for good, and changed nothing",
+    "%d: is refused without a retry, and changed nothing",
     async (code) => {
       for (const answer of [problem(code, "bad-thing", { operation: 3 }), htmlAt(code)]) {
         const { client, network } = scripted(answer);

@@ -29,7 +29,7 @@ import { follow, OneKey, pass, texts } from "./watch-support.ts";
 useVirtualTimeInEachTest();
 
 describe("what goes wrong", () => {
-  test("nodes that fail: the watch goes on at another, from where it was, and tells its callbacks", async () => {
+  test("nodes that fail: the watch goes on at another, from where it was, and calls its callbacks", async () => {
     const store = new OneKey();
     store.set("1");
     const errors: ClientError[] = [];

@@ -144,7 +144,7 @@ describe.each(FACES)("over %s", (_name, open) => {
   });
 
   describe("the nodes' routes", () => {
-    test("POST /raft hands the body over as it is and tells who called", async () => {
+    test("POST /raft hands the body over as it is and reports the caller", async () => {
       const node = fakeNode();
       const peers: [string, string][] = [];
       const onPeerRequest = (request: Request, peer: string) =>
@@ -176,7 +176,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       expect(node.asked).toEqual([{ what: "single", type, body: '{"term":1}' }]);
     });
 
-    test("the node's refusal goes out as it is, and no peer is told of", async () => {
+    test("the node's refusal goes out as it is, and no peer is reported", async () => {
       const refusal = { status: 403, body: '{"code":"foreign-cluster"}', peer: null };
       const peers: string[] = [];
       const reply = await call("POST", "/raft", {
@@ -189,7 +189,7 @@ describe.each(FACES)("over %s", (_name, open) => {
       expect(peers).toEqual([]);
     });
 
-    test("an empty body is the node's to judge", async () => {
+    test("an empty body is left to the node to check", async () => {
       const node = fakeNode();
       await call("POST", "/raft", { node });
       expect(node.asked).toEqual([{ what: "exchange", body: "" }]);

@@ -1,11 +1,11 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 
 /**
- * How long the platform bills objects for being in memory: while an event is under way, and while a timer of the object's
- * own is pending, which keeps it from hibernating. (A call that it waits for has such a timer, for its deadline.) An alarm
- * keeps no object in memory, and an object with nothing pending costs nothing, even before it is evicted: "Compute billing" in
- * developers.cloudflare.com/durable-objects/platform/pricing. All objects here share one isolate, and with it `setTimeout`;
- * which of them a timer belongs to is told by what it was begun in.
+ * How long the platform bills objects for being in memory: while an event is under way, and while a timer of the
+ * object's own is pending, which keeps it from hibernating. (A call that it waits for has such a timer, for its
+ * deadline.) An alarm keeps no object in memory, and an object with nothing pending costs nothing, even before it is
+ * evicted: "Compute billing" in developers.cloudflare.com/durable-objects/platform/pricing. All objects here share one
+ * isolate, and with it `setTimeout`; which of them a timer belongs to follows from the context in which it was set.
  */
 
 const lives = new AsyncLocalStorage<Life>();

@@ -52,11 +52,11 @@ export function stubOf(id: string): DurableObjectStub<RaftObject> {
   return testEnv.RAFT.getByName(id);
 }
 
-/** Resolves with the first value of `look` that is not undefined. Throws after a generous while. */
-export async function until<Value>(what: string, look: () => Promise<Value | undefined>): Promise<Value> {
+/** Resolves with the first value of `poll` that is not undefined. Throws after a generous while. */
+export async function until<Value>(what: string, poll: () => Promise<Value | undefined>): Promise<Value> {
   const end = Date.now() + 20_000;
   for (;;) {
-    const found = await look().catch(() => undefined);
+    const found = await poll().catch(() => undefined);
     if (found !== undefined) return found;
     if (Date.now() > end) throw new Error(`it never came to be that ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 20));

@@ -60,7 +60,7 @@ function faulty(ctx: DurableObjectState): DurableObjectState {
   return ctx;
 }
 
-/** A cluster of one, over a storage that fails when it is told to. */
+/** A cluster of one, over a storage that fails on demand. */
 export class FaultyObject extends DurableObject {
   readonly #node: ObjectNode<KeyValueStore>;
 

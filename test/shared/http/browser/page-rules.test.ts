@@ -21,7 +21,7 @@ const LANGUAGE = { "accept-language": "en-US,en;q=0.9" };
 
 type Sent = Readonly<Record<string, string>>;
 
-function judge(sent: Sent, method = "GET", rules = RULES): string | null {
+function decide(sent: Sent, method = "GET", rules = RULES): string | null {
   const headers = { host: "127.0.0.1:8000", ...sent };
   try {
     return admitPage(new Request("http://127.0.0.1:8000/v1/kv/x", { method, headers }), rules);
@@ -49,7 +49,7 @@ describe("a program's request passes under any name", () => {
     for (const host of ["127.0.0.1:8000", "anything.example", "h:99999"]) {
       expect(isFromBrowser(new Headers({ host, ...sent }))).toBe(false);
       for (const method of ["GET", "PUT", "POST", "DELETE", "OPTIONS"]) {
-        expect(judge({ host, ...sent }, method)).toBeNull();
+        expect(decide({ host, ...sent }, method)).toBeNull();
       }
     }
   });
@@ -131,7 +131,7 @@ describe("a browser's request", () => {
     ["a word that no browser knows yet", "GET", { "sec-fetch-site": "near" }, "refused"],
     ["an extension", "POST", { origin: "chrome-extension://xyz", "sec-fetch-site": "none" }, "refused"],
   ])("%s", (_what, method, sent, expected) => {
-    expect(judge(sent, method)).toBe(expected);
+    expect(decide(sent, method)).toBe(expected);
   });
 
   test.each([
@@ -145,7 +145,7 @@ describe("a browser's request", () => {
   ])("of a page at %s, which is named or a member's, is answered so that it can read", (origin) => {
     for (const site of ["same-site", "cross-site"]) {
       for (const method of ["GET", "PUT", "OPTIONS"]) {
-        expect(judge({ origin, "sec-fetch-site": site }, method)).toBe(origin);
+        expect(decide({ origin, "sec-fetch-site": site }, method)).toBe(origin);
       }
     }
   });
@@ -161,13 +161,13 @@ describe("a browser's request", () => {
     "nonsense",
     "",
   ])("of a page at %j, which only looks like one, is refused", (origin) => {
-    expect(judge({ origin, "sec-fetch-site": "cross-site" })).toBe("refused");
+    expect(decide({ origin, "sec-fetch-site": "cross-site" })).toBe("refused");
   });
 
   test("of a member's page is known by the name under which the machine was reached", () => {
     const sent = { host: "192.168.1.5:8000", "sec-fetch-site": "same-site" };
-    expect(judge({ ...sent, origin: "http://192.168.1.5:8001" })).toBe("http://192.168.1.5:8001");
-    expect(judge({ ...sent, origin: "http://192.168.1.6:8001" })).toBe("refused");
+    expect(decide({ ...sent, origin: "http://192.168.1.5:8001" })).toBe("http://192.168.1.5:8001");
+    expect(decide({ ...sent, origin: "http://192.168.1.6:8001" })).toBe("refused");
   });
 });
 
@@ -185,8 +185,8 @@ describe("the name in Host", () => {
     "edge.example",
     "raft.example:80",
   ])("%s is the node's", (host) => {
-    expect(judge(sameOrigin(host), "POST")).toBeNull();
-    expect(judge({ host, ...LANGUAGE })).toBeNull();
+    expect(decide(sameOrigin(host), "POST")).toBeNull();
+    expect(decide({ host, ...LANGUAGE })).toBeNull();
   });
 
   test.each([
@@ -196,16 +196,16 @@ describe("the name in Host", () => {
     "more.raft.example",
     "h:99999",
   ])("%s is not", (host) => {
-    expect(judge(sameOrigin(host), "POST")).toBe("refused");
-    expect(judge({ host, "sec-fetch-site": "same-origin" })).toBe("refused");
-    expect(judge({ host, "sec-fetch-site": "none", ...navigation })).toBe("refused");
+    expect(decide(sameOrigin(host), "POST")).toBe("refused");
+    expect(decide({ host, "sec-fetch-site": "same-origin" })).toBe("refused");
+    expect(decide({ host, "sec-fetch-site": "none", ...navigation })).toBe("refused");
     // After DNS rebinding a page reads so: no Origin, no Sec-Fetch, and what it can change is changed.
     for (const sent of [
       LANGUAGE,
       { "accept-language": "" },
       { "accept-language": "*", "accept-encoding": "identity" },
     ]) {
-      expect(judge({ host, ...sent })).toBe("refused");
+      expect(decide({ host, ...sent })).toBe("refused");
     }
   });
 });
@@ -213,7 +213,7 @@ describe("the name in Host", () => {
 describe("a refusal says what to type", () => {
   const refusalOf = (sent: Sent, rules: Partial<PageRules> = {}) => {
     const refusals: PageRefusal[] = [];
-    judge(sent, "POST", { ...RULES, ...rules, onRefused: (refusal) => refusals.push(refusal) });
+    decide(sent, "POST", { ...RULES, ...rules, onRefused: (refusal) => refusals.push(refusal) });
     expect(refusals).toHaveLength(1);
     return refusals[0]!;
   };
@@ -226,7 +226,7 @@ describe("a refusal says what to type", () => {
     });
   });
 
-  test("for the origin that the referrer tells", () => {
+  test("for the origin that the referrer names", () => {
     const { site } = refusalOf({ "sec-fetch-site": "cross-site", referer: "http://a.example/path?secret" });
     expect(site).toBe("http://a.example");
   });

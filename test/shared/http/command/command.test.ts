@@ -51,7 +51,7 @@ describe.each(FACES)("POST /command over %s", (_name, open) => {
     expect(node.asked).toMatchObject([{ cmd: "SET x=5" }]);
   });
 
-  test("does not look at the content type", async () => {
+  test("ignores the content type", async () => {
     const headers = { "content-type": "application/x-www-form-urlencoded" };
     expect((await post('{"cmd":"SET x=5"}', { headers })).status).toBe(200);
   });

@@ -108,7 +108,7 @@ test("flags are exact to 64 bits, in the query and in JSON", async () => {
   }
 });
 
-test("reads tell whether a leader is known, and how long ago it was heard", async () => {
+test("reads report whether a leader is known, and how long ago it was heard", async () => {
   const api = await Caller.open();
   const headers = async (query: string) =>
     [
@@ -116,15 +116,15 @@ test("reads tell whether a leader is known, and how long ago it was heard", asyn
       await api.get(`session/list${query}`),
       await api.put(`txn${query}`, [{ KV: { Verb: "get-tree" } }]),
     ].map((answer) => answer.headers);
-  for (const told of await headers(""))
-    expect(told).toMatchObject({ "x-consul-knownleader": "true", "x-consul-lastcontact": "0" });
+  for (const received of await headers(""))
+    expect(received).toMatchObject({ "x-consul-knownleader": "true", "x-consul-lastcontact": "0" });
   api.world.isolate(api.machine);
   await api.world.run(120);
-  for (const told of await headers("?stale"))
-    expect(Number(told["x-consul-lastcontact"])).toBeGreaterThan(100);
+  for (const received of await headers("?stale"))
+    expect(Number(received["x-consul-lastcontact"])).toBeGreaterThan(100);
   await api.world.run(3000);
-  for (const told of await headers("?stale")) {
-    expect(told["x-consul-knownleader"]).toBe("false");
-    expect(Number(told["x-consul-lastcontact"])).toBeGreaterThan(3000);
+  for (const received of await headers("?stale")) {
+    expect(received["x-consul-knownleader"]).toBe("false");
+    expect(Number(received["x-consul-lastcontact"])).toBeGreaterThan(3000);
   }
 });

@@ -73,7 +73,7 @@ test.for([
   ["none", "node A is stopping"],
   ["unknown", "node A is stopping; the write may have been carried out"],
 ] as const)(
-  "the text of a node that stops tells the outcome %s",
+  "the text of a node that stops states the outcome %s",
   async ([outcome, text], { onTestFinished }) => {
     const execute = () => Promise.reject(unavailableError("stopping", "A", outcome));
     const face = await FACES[0]![1](fakeNode({ execute }));

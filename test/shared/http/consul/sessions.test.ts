@@ -50,7 +50,7 @@ describe("sessions", () => {
   test("renewals write nothing, and a session ends just under two TTLs after the last", async () => {
     const api = await Caller.open("AB");
     const { world } = api;
-    const lasting = await api.session();
+    const surviving = await api.session();
     const id = await api.session({ TTL: "10s" });
     const { lastIndex } = world.leader.raft;
     await world.run(5000);
@@ -62,7 +62,7 @@ describe("sessions", () => {
     await world.run(18_500);
     expect(world.leader.raft.lastIndex).toBe(lastIndex);
     await world.run(1400);
-    expect(waiting.map(({ value }) => value.body)).toMatchObject([[], [{ ID: lasting }]]);
+    expect(waiting.map(({ value }) => value.body)).toMatchObject([[], [{ ID: surviving }]]);
     expect((await api.put(`session/renew/${id}`)).status).toBe(404);
   });
 

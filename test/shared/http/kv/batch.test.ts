@@ -165,14 +165,14 @@ describe.each(FACES)("POST /v1/kv over %s", (_name, open) => {
 
     test("a body of exactly the limit goes in, a byte more does not", async () => {
       const [head, tail] = ['{"ops":[{"put":"x","value":"', '"}]}'];
-      const room = LIMIT - head.length - tail.length;
-      expect((await post(head + "v".repeat(room) + tail)).status).toBe(200);
-      const reply = await post(head + "v".repeat(room + 1) + tail);
+      const spare = LIMIT - head.length - tail.length;
+      expect((await post(head + "v".repeat(spare) + tail)).status).toBe(200);
+      const reply = await post(head + "v".repeat(spare + 1) + tail);
       expect(reply).toMatchObject({ status: 413, body: { code: "body-too-large" } });
       expect(kv.solo.log).toHaveLength(1);
     });
 
-    test("a key of 513 bytes is 413 and tells which", async () => {
+    test("a key of 513 bytes is 413, and the error names the operation", async () => {
       const problem = await refused(
         JSON.stringify({ ops: [{ delete: "a" }, { put: "k".repeat(513), value: "" }] }),
       );

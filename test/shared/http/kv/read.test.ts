@@ -41,7 +41,7 @@ describe.each(FACES)("GET /v1/kv over %s", (_name, open) => {
       expect((await kv.get("/x")).body).toMatchObject([{ Value: "NQ==", Flags: 0, ModifyIndex: 2 }]);
     });
 
-    test("an absent key is 404 and tells how far the store is", async () => {
+    test("an absent key is 404 and carries the store's index", async () => {
       await kv.put("/other");
       const reply = await kv.call<Problem>("GET", "/x");
       expect(reply).toMatchObject({ status: 404, index: 2, body: { code: "key-not-found" } });

@@ -15,7 +15,7 @@ export interface Row {
   readonly LockIndex: number;
 }
 
-/** A node without a cluster: carries out at once what it is told, in a store of its own. Time passes when it is told. */
+/** A node without a cluster: applies commands at once, in a store of its own. The test advances its time. */
 export class SoloNode {
   readonly bench = new Bench();
   readonly api: NodeApi & { readonly asked: Asked[] };
@@ -126,7 +126,7 @@ export interface BatchBody {
   readonly operation?: number;
 }
 
-/** A problem's members that tests look at. */
+/** A problem's members that tests check. */
 export interface Problem {
   readonly code: string;
   readonly detail: string;

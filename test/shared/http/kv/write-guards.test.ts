@@ -105,7 +105,7 @@ test("transactions and sessions refuse guards that they would not keep", async (
   expect((await api.txn({ ...set, Index: 0, Session: "", Namespace: "" })).status).toBe(200);
 });
 
-test("transactions, sessions and the nodes' routes tell where JSON is broken", async () => {
+test("transactions, sessions and the nodes' routes report where JSON is broken", async () => {
   const api = await Caller.open("A");
   for (const path of ["txn", "session/create"])
     expect((await api.put(path, "[{},]")).text).toContain("at position 4");
