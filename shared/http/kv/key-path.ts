@@ -1,12 +1,14 @@
 import { RaftLiteError } from "../../errors.ts";
 import { checkKey } from "../../store/keys.ts";
+import type { Unchecked } from "../access/checks.ts";
+import { unchecked } from "../access/checks.ts";
 import type { RoutedRequest } from "../context.ts";
 import type { HttpHost } from "../host.ts";
 import { httpError } from "../http-error.ts";
 
 /** /v1/kv and everything below it; `key` is all that follows, slashes at its end included. */
 export const KV_PATH = /^\/v1\/kv(?:\/(?<key>.*))?$/;
-/** Where it has a key nearly always. */
+/** The prefix of nearly every path that has a key. */
 const KEYS = "/v1/kv/";
 export const KV_BATCH_PATH = /^\/v1\/kv\/?$/;
 
@@ -14,7 +16,7 @@ export const KV_BATCH_PATH = /^\/v1\/kv\/?$/;
  * The key (or prefix, which may be empty) in a request's path: bytes exact. Throws `bad-path` and `missing-key` 400,
  * `key-too-large` 413.
  */
-export function keyIn(host: HttpHost, request: RoutedRequest, isPrefix: boolean): string {
+export function keyIn(host: HttpHost, request: RoutedRequest, isPrefix: boolean): Unchecked<string> {
   let key: string;
   try {
     const encoded = encodedKey(host, request);
@@ -25,7 +27,7 @@ export function keyIn(host: HttpHost, request: RoutedRequest, isPrefix: boolean)
   }
   if (key === "" && !isPrefix) throw missingKey(request.method);
   checkKey(key, isPrefix);
-  return key;
+  return unchecked(key);
 }
 
 function encodedKey(host: HttpHost, request: RoutedRequest): string {
@@ -33,7 +35,7 @@ function encodedKey(host: HttpHost, request: RoutedRequest): string {
   if (sent === undefined) return request.params.key ?? "";
   if (sent.startsWith(KEYS)) return sent.slice(KEYS.length);
   const found = KV_PATH.exec(sent);
-  // The path was found to lead here only once its dots had been resolved.
+  // The path matched this route only after its dot segments were resolved.
   if (found === null)
     throw httpError(400, "bad-path", "the path leads to /v1/kv by way of . or ..; write it as it is");
   return found.groups?.key ?? "";

@@ -1,7 +1,7 @@
 import type { NodeApi, RequestOptions, Undecided } from "../../node/api.ts";
 import { commitUnknownError } from "../../node/requests/refusals.ts";
 import { TouchedKeys } from "../../store/commands/touched-keys.ts";
-import { checkRights } from "../access/session-access.ts";
+import { checkedRead } from "../access/checks.ts";
 import type { HttpContext, RouteHandler } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { requestOptions } from "../parameters.ts";
@@ -14,13 +14,11 @@ import { isList, readRequest } from "./kv-parameters.ts";
 export function kvReadRoute(context: HttpContext): RouteHandler {
   const answer = pacedAnswers(context);
   return async (request) => {
-    const asked = readRequest(context.host, request);
+    const named = readRequest(context.host, request);
     const options = requestOptions(request);
-    if (!request.access.may("read", asked.key))
-      await checkRights(context, request, [
-        { verb: isList(asked.form) ? "get-tree" : "get", key: asked.key, session: "" },
-      ]);
-    // A signal is made when it is first asked for, and costs more than the rest of a read.
+    const checked = checkedRead<ReadRequest>(context, request, named, isList(named.form));
+    const asked = checked instanceof Promise ? await checked : checked;
+    // The signal is created on first access, and costs more than the rest of a read.
     const signal = asked.blocking ? request.signal : undefined;
     const hasWaited = await untilReadable(context, asked, options, signal);
     if (hasWaited) context.accessOf(request).check("read", asked.key);
@@ -48,9 +46,9 @@ export async function untilReadable(
 }
 
 /**
- * The read before the wait was linearizable, and what the node applies while it waits is committed. So the store's
- * content when the wait ends is an answer that the read could have got between its beginning and now, for whichever
- * reason the wait ends. Returns whether it had to wait.
+ * The read stays linearizable, however the wait ends: the read before the wait was linearizable, and the node applies
+ * only committed entries. So the store's content after the wait was current at some time during the request. Returns
+ * whether it had to wait.
  */
 async function untilChanged(
   context: ReadContext,
@@ -59,8 +57,8 @@ async function untilChanged(
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
   const { node, store } = context;
-  // Nothing to wait for. Below the first index: 0, or one of the cluster whose backup this one was made from. Above what this
-  // node has: the index is another cluster's, or the node that gave it was ahead.
+  // An index out of range does not wait. One below the first index is 0, or is from the cluster whose backup was
+  // restored here. One above this node's index is from another cluster, or from a node that was ahead.
   if (index < firstIndex(node) || index > currentIndex(context)) return false;
   const isPrefix = isList(form);
   if (isPrefix ? store.hasChangedUnder(key, index) : store.lastChangeOf(key) > index) return false;
