@@ -11,6 +11,7 @@ import { Vpc } from "./support/vpc.ts";
 
 const PARTS = [
   "bin",
+  "cli",
   "ec2-node",
   "shared",
   "package.json",
