@@ -38,7 +38,7 @@ import type { NodeTls } from "./tls/node-tls.ts";
 import { TlsListener } from "./tls/tls-listener.ts";
 import { TlsTransport } from "./tls/tls-transport.ts";
 
-/** How a node is to run, checked: by flags (cli/node-options.ts) or by the program it is a part of (start-node.ts). */
+/** A node's validated settings. They come from flags (cli/node/process-settings.ts) or from start-node-options.ts. */
 export interface NodeSettings {
   readonly id: string;
   /** 0: any free one. */

@@ -15,7 +15,7 @@ import type { StateMachine } from "../shared/node/state-machine/state-machine.ts
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import type { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { DEFAULT_PORT, LOCAL_HOST, TRACE_DIRECTORY } from "./defaults.ts";
-import { checkPorts, readHost, readJoinWish, readPeers, readUrl } from "./options/process-settings.ts";
+import { checkPorts, readHost, readJoinWish, readPeers, readUrl } from "./options/checks.ts";
 import { ownAddresses } from "./options/self.ts";
 import type { NodeSettings } from "./run-node.ts";
 import type { TlsSettings } from "./tls/settings.ts";

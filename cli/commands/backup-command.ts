@@ -1,9 +1,9 @@
 import type { Command } from "commander";
-import { print } from "../../ec2-node/options/output.ts";
-import { readToken, TOKEN_FLAG } from "../../ec2-node/options/secrets.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { fetchBackup } from "../backup/fetch-backup.ts";
 import { openOutputPipe } from "../backup/pipes.ts";
+import { print } from "../support/output.ts";
+import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { callingCommand, DEFAULT_URL, readNodeUrl } from "../support/trusted-ca.ts";
 

@@ -1,8 +1,6 @@
 import type { Command } from "commander";
 import { Argument } from "commander";
 import { DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
-import { print } from "../../ec2-node/options/output.ts";
-import { readToken, TOKEN_FLAG } from "../../ec2-node/options/secrets.ts";
 import type { ChaosAction } from "../../shared/chaos.ts";
 import { CHAOS_ACTIONS } from "../../shared/chaos.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
@@ -12,6 +10,8 @@ import { members } from "../../shared/json.ts";
 import type { Ask, ChaosTarget } from "../chaos/targets.ts";
 import { answers, findCluster, findTarget, stateOf } from "../chaos/targets.ts";
 import { firstReached, requestJson } from "../support/http-json.ts";
+import { print } from "../support/output.ts";
+import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { commandLine } from "../support/shell-text.ts";
 import { callingCommand, readNodeUrl } from "../support/trusted-ca.ts";
 import { withoutQuotes } from "../support/typed-words.ts";

@@ -1,11 +1,11 @@
 import type { Command } from "commander";
-import { print } from "../../ec2-node/options/output.ts";
-import { readToken, TOKEN_FLAG } from "../../ec2-node/options/secrets.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
 import { printable } from "../../shared/printable.ts";
 import type { JsonReply } from "../support/http-json.ts";
 import { requestJson } from "../support/http-json.ts";
+import { print } from "../support/output.ts";
+import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { callingCommand, DEFAULT_URL, readNodeUrl } from "../support/trusted-ca.ts";
 import { withoutQuotes } from "../support/typed-words.ts";
 

@@ -1,11 +1,11 @@
 import { join } from "node:path";
 import { Command, Option } from "commander";
-import { print } from "../../ec2-node/options/output.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { EXAMPLE_TEMPLATE } from "../lab/harness/template.ts";
 import type { LabOptions } from "../lab/run-lab.ts";
 import { dropVariables } from "../node/node-variables.ts";
+import { print } from "../support/output.ts";
 import { nodeCommand } from "./node-command.ts";
 
 interface LabFlags extends Omit<LabOptions, "patienceMs"> {

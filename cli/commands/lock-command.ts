@@ -1,8 +1,6 @@
 import { hostname } from "node:os";
 import type { Command } from "commander";
 import { Option } from "commander";
-import { printError } from "../../ec2-node/options/output.ts";
-import { readToken, TOKEN_FLAG } from "../../ec2-node/options/secrets.ts";
 import { fetchTrusting } from "../../ec2-node/tls/fetch-trusting.ts";
 import { createClient } from "../../shared/client/client.ts";
 import type { Lock } from "../../shared/client/held-lock.ts";
@@ -10,6 +8,8 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { durationMs } from "../../shared/http/duration.ts";
 import { exitCodeOf, PASSED_SIGNALS, runLocked } from "../lock/locked-run.ts";
+import { printError } from "../support/output.ts";
+import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { callingCommand, DEFAULT_URL, readNodeUrl, trustedCa } from "../support/trusted-ca.ts";
 
 interface LockFlags {

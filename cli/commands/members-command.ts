@@ -1,12 +1,12 @@
 import type { Command } from "commander";
-import { print } from "../../ec2-node/options/output.ts";
-import { readToken, TOKEN_FLAG } from "../../ec2-node/options/secrets.ts";
 import { listItems } from "../../shared/config/lists.ts";
 import { isUsageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { MemberStatus } from "../../shared/node/api.ts";
 import type { JsonRequest } from "../support/http-json.ts";
 import { firstReached, requestJson } from "../support/http-json.ts";
+import { print } from "../support/output.ts";
+import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { textTable } from "../support/text-table.ts";
 import { callingCommand, DEFAULT_URL, readNodeUrl } from "../support/trusted-ca.ts";
 import { failure } from "./command-command.ts";

@@ -1,12 +1,12 @@
 import { Command } from "commander";
 import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
-import { print } from "../../ec2-node/options/output.ts";
-import { checkId, readUrl } from "../../ec2-node/options/process-settings.ts";
+import { checkId, readUrl } from "../../ec2-node/options/checks.ts";
 import { emptyDirectoryFor, hostOf, isLoopback, newId } from "../../ec2-node/restored/joiners.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { openInputPipe } from "../backup/pipes.ts";
 import { exactLine } from "../node/node-line.ts";
+import { print } from "../support/output.ts";
 import { quoted } from "../support/shell-text.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { nodeCommand } from "./node-command.ts";

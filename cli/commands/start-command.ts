@@ -1,7 +1,7 @@
 import { Command } from "commander";
 import { DEFAULT_DATA_DIRECTORY, DEFAULT_NODES, DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
-import { ALLOW_ORIGIN_HELP, append, HOST_NAME_HELP } from "../../ec2-node/options/process-settings.ts";
 import { dropVariables } from "../node/node-variables.ts";
+import { ALLOW_ORIGIN_HELP, append, HOST_NAME_HELP } from "../node/process-settings.ts";
 import type { StartFlags } from "../start/start-options.ts";
 import { readStartOptions } from "../start/start-options.ts";
 import { nodeCommand } from "./node-command.ts";

@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
-import { print } from "../../ec2-node/options/output.ts";
-import { readToken, TOKEN_FLAG } from "../../ec2-node/options/secrets.ts";
 import { listItems } from "../../shared/config/lists.ts";
 import { clusterTable, judgeCluster, judgeDisks, statusVerdict } from "../support/cluster-view.ts";
 import type { NodeReport } from "../support/node-report.ts";
 import { reportOf } from "../support/node-report.ts";
+import { print } from "../support/output.ts";
+import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { callingCommand, DEFAULT_URL, readNodeUrl } from "../support/trusted-ca.ts";
 
 const TIMEOUT_MS = 2000;

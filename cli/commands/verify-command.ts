@@ -1,7 +1,7 @@
 import { Command } from "commander";
-import { print } from "../../ec2-node/options/output.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { print } from "../support/output.ts";
 import { judgeRecordings } from "../verify/check-recordings.ts";
 import { verdictText } from "../verify/verdict-text.ts";
 

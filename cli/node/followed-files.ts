@@ -1,9 +1,9 @@
-import { followCredentials } from "../../ec2-node/options/credential-files.ts";
-import type { ProcessSettings } from "../../ec2-node/options/process-settings.ts";
 import { NodeTls } from "../../ec2-node/tls/node-tls.ts";
 import type { CredentialText } from "../../shared/http/access/credentials.ts";
 import type { NodeTrace } from "../../shared/node/observe/events.ts";
 import { onReloadSignal } from "../support/stop-signals.ts";
+import { followCredentials } from "./credential-files.ts";
+import type { ProcessSettings } from "./process-settings.ts";
 
 /** A changed file counts after two equal reads. After SIGHUP they are this far apart. */
 const SECOND_READ_MS = 50;

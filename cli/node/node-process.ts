@@ -2,8 +2,6 @@ import type { Command } from "commander";
 import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../../ec2-node/defaults.ts";
 import { DiskFullSupervisor } from "../../ec2-node/disk-full-supervisor.ts";
 import { systemClock } from "../../ec2-node/host.ts";
-import { printError } from "../../ec2-node/options/output.ts";
-import type { ProcessSettings } from "../../ec2-node/options/process-settings.ts";
 import { packageVersion } from "../../ec2-node/options/version.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { NodeEvent, NodeTrace } from "../../shared/node/observe/events.ts";
@@ -13,10 +11,12 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { terminalLine } from "../../shared/terminal-line.ts";
 import { allowsChaos, NodeChaos } from "../chaos/node-chaos.ts";
 import { LineOutput } from "../support/line-output.ts";
+import { printError } from "../support/output.ts";
 import { openStdout } from "../support/stdout.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { followFiles } from "./followed-files.ts";
 import { nodeLine } from "./node-line.ts";
+import type { ProcessSettings } from "./process-settings.ts";
 import { isSupervised, onSupervisorGone, WIPED_EXIT_CODE } from "./supervision.ts";
 
 /** How often the log is asked for its summary of entries that were too many to log one by one. */

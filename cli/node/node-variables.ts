@@ -1,9 +1,9 @@
 import type { Option } from "commander";
 import { Command } from "commander";
-import type { NodeFlags } from "../../ec2-node/options/process-settings.ts";
 import { parseTimings } from "../../shared/config/timings.ts";
 import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
+import type { NodeFlags } from "./process-settings.ts";
 
 /** Flags that keep strangers out. */
 const PROTECTIONS = ["--secret-file", "--token-file", "--tls-cert", "--tls-key", "--tls-ca"];

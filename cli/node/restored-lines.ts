@@ -1,12 +1,12 @@
 import type { Command } from "commander";
-import { print } from "../../ec2-node/options/output.ts";
 import { parsePeers } from "../../ec2-node/options/peers.ts";
-import type { ProcessSettings } from "../../ec2-node/options/process-settings.ts";
 import type { Joiner } from "../../ec2-node/restored/joiners.ts";
 import { emptyDirectoryFor, hostOf, isLoopback } from "../../ec2-node/restored/joiners.ts";
 import { RestoredStartError } from "../../ec2-node/restored/restored-start.ts";
+import { print } from "../support/output.ts";
 import type { Changes } from "./node-line.ts";
 import { nodeLine } from "./node-line.ts";
+import type { ProcessSettings } from "./process-settings.ts";
 
 /**
  * Prints why a restored directory does not start with the flags of `command`, and the lines to type. Returns the exit code.

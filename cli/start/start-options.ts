@@ -1,10 +1,11 @@
 import { join } from "node:path";
-import type { NodeFlags } from "../../ec2-node/options/process-settings.ts";
-import { readHost, readTrace } from "../../ec2-node/options/process-settings.ts";
+import { readHost } from "../../ec2-node/options/checks.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { readHostNames, readOrigins } from "../../shared/config/page-settings.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { PageOptions } from "../../shared/http/browser/page-rules.ts";
+import type { NodeFlags } from "../node/process-settings.ts";
+import { readTrace } from "../node/process-settings.ts";
 
 /** The flags of `start` as typed. */
 export interface StartFlags

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Command, CommanderError } from "commander";
-import { printError } from "../../ec2-node/options/output.ts";
 import { packageVersion } from "../../ec2-node/options/version.ts";
 import { isUsageError } from "../../shared/config/usage-error.ts";
 import { printable } from "../../shared/printable.ts";
+import { printError } from "./output.ts";
 import { joinPeerWords, withHyphens } from "./typed-words.ts";
 
 const WRONG_USAGE = 2;

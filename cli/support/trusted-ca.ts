@@ -1,6 +1,6 @@
 import { Command, Option } from "commander";
 import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
-import { readUrl } from "../../ec2-node/options/process-settings.ts";
+import { readUrl } from "../../ec2-node/options/checks.ts";
 import { certificatesOf, readPem } from "../../ec2-node/tls/pem-files.ts";
 
 /** The first node of `start`. */

@@ -2,8 +2,8 @@ import { expect, test, vi } from "vitest";
 import { nodeCommand } from "../../../cli/commands/node-command.ts";
 import { nodeLine } from "../../../cli/node/node-line.ts";
 import { dropVariables, namingVariables } from "../../../cli/node/node-variables.ts";
-import type { NodeFlags } from "../../../ec2-node/options/process-settings.ts";
-import { readProcessSettings } from "../../../ec2-node/options/process-settings.ts";
+import type { NodeFlags } from "../../../cli/node/process-settings.ts";
+import { readProcessSettings } from "../../../cli/node/process-settings.ts";
 
 function parse(variables: Record<string, string>, typed = "") {
   for (const [name, value] of Object.entries({ RAFT_ID: "A", ...variables })) vi.stubEnv(name, value);

@@ -1,6 +1,6 @@
 import { checkSuccessor, parseSecrets, parseTokens } from "../../shared/http/access/credentials.ts";
-import { errorLine } from "./output.ts";
-import { readCredentialFile } from "./secrets.ts";
+import { errorLine } from "../support/output.ts";
+import { readCredentialFile } from "../support/secrets.ts";
 
 /** The file is read, not watched: a watch misses files that are replaced through a link, as Kubernetes does it. */
 const READ_EVERY_MS = 1000;

@@ -1,24 +1,20 @@
 import { join } from "node:path";
-import { baseUrl } from "../../shared/config/base-url.ts";
+import { DEFAULT_DATA_DIRECTORY, TRACE_DIRECTORY } from "../../ec2-node/defaults.ts";
+import type { MembershipOptions } from "../../ec2-node/options/checks.ts";
+import { checkId, checkPorts, readHost, readJoinWish, readPeers, readUrl } from "../../ec2-node/options/checks.ts";
+import { ownAddresses } from "../../ec2-node/options/self.ts";
+import type { NodeSettings } from "../../ec2-node/run-node.ts";
+import type { TlsSettings } from "../../ec2-node/tls/settings.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { readHostNames, readOrigins } from "../../shared/config/page-settings.ts";
 import { readElectionPriority, readQuiesceAfter } from "../../shared/config/participation.ts";
 import { LEAST_QUOTA_BYTES, readSize } from "../../shared/config/sizes.ts";
 import { parseTimings } from "../../shared/config/timings.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import { nodeIdProblem } from "../../shared/ids.ts";
 import { defaultTimings, labTimings } from "../../shared/node/defaults.ts";
-import type { JoinWish } from "../../shared/node/wire/messages.ts";
 import { bareName } from "../../shared/stray-guard.ts";
-import { DEFAULT_DATA_DIRECTORY, TRACE_DIRECTORY } from "../defaults.ts";
-import type { NodeSettings } from "../run-node.ts";
-import type { TlsSettings } from "../tls/settings.ts";
+import { secretOf } from "../support/secrets.ts";
 import { readCredentials } from "./credential-files.ts";
-import type { PeerAddress } from "./peers.ts";
-import { parsePeers } from "./peers.ts";
-import { secretOf } from "./secrets.ts";
-import type { SelfDescription } from "./self.ts";
-import { ownAddresses, withoutSelf } from "./self.ts";
 
 export const ALLOW_ORIGIN_HELP = "other sites whose pages may ask the nodes: https://tools.example,...";
 export const HOST_NAME_HELP = "names under which browsers may reach the nodes, beside the advertised ones";
@@ -29,15 +25,10 @@ export function append(value: string, previous: readonly string[] = []): string[
 }
 
 /** The flags of `node` as typed. */
-export interface NodeFlags {
-  readonly id: string;
+export interface NodeFlags extends MembershipOptions {
   readonly port: string;
   readonly clientPort?: string | undefined;
   readonly host: string;
-  readonly peers?: readonly string[] | undefined;
-  readonly join?: readonly string[] | undefined;
-  readonly replace?: string | undefined;
-  readonly learner?: boolean | undefined;
   readonly dataDir?: string | undefined;
   readonly quota?: string | undefined;
   readonly trace?: string | undefined;
@@ -135,39 +126,6 @@ function refuseUnreadVariables(flags: NodeFlags, env: { readonly RAFT_SECRET?: s
   }
 }
 
-/**
- * The other nodes, or those of the cluster that this one is to join. Errors call the two settings `listName` and `joinName`.
- * Throws usage errors.
- */
-export function readPeers(
-  { peers, join: joined }: Pick<NodeFlags, "peers" | "join">,
-  self: SelfDescription,
-  listName = "--peers",
-  joinName = "--join",
-): PeerAddress[] {
-  if (peers !== undefined && joined !== undefined)
-    throw usageError(`${joinName} and ${listName}: a node joins a cluster, or founds one with its peers`);
-  const list = joined ?? peers;
-  const name = joined === undefined ? listName : joinName;
-  const others = list === undefined ? [] : withoutSelf(parsePeers(list, name), self, name);
-  if (joined !== undefined && others.length === 0)
-    throw usageError(`${name} names no other node: give the URL of a node of the cluster`);
-  return others;
-}
-
-export function readJoinWish(flags: Pick<NodeFlags, "id" | "join" | "replace" | "learner">): JoinWish | null {
-  const { id, replace, learner } = flags;
-  if (flags.join === undefined) {
-    if (replace !== undefined) throw usageError("--replace needs --join URL");
-    if (learner) throw usageError("--learner needs --join URL");
-    return null;
-  }
-  if (replace !== undefined) checkId(replace, "--replace");
-  if (replace !== undefined && replace !== id && learner)
-    throw usageError("--replace and --learner: a learner replaces no voter");
-  return { ...(replace !== undefined && { replaces: replace }), ...(learner && { stays: true }) };
-}
-
 function readTlsFlags({ tlsCert, tlsKey, tlsCa, tlsOptional }: NodeFlags): TlsSettings | undefined {
   if (tlsCert !== undefined && tlsKey !== undefined) {
     return { certFile: tlsCert, keyFile: tlsKey, caFile: tlsCa, optional: tlsOptional };
@@ -176,33 +134,8 @@ function readTlsFlags({ tlsCert, tlsKey, tlsCa, tlsOptional }: NodeFlags): TlsSe
   throw usageError("TLS needs both --tls-cert and --tls-key; raft-lite certs makes them");
 }
 
-export function checkId(id: string, flag = "--id"): void {
-  const problem = nodeIdProblem(id);
-  if (problem !== null) throw usageError(`${flag}: "${id}" ${problem}`);
-}
-
 /** The directory to record in: `own` unless given; null for the word `off`. (A directory of that name is `./off`.) */
 export function readTrace(text: string | undefined, own: string): string | null {
   if (text === "") throw usageError("--trace is empty: give a directory, or off");
   return text === "off" ? null : (text ?? own);
-}
-
-/** Throws a usage error where both are the same port. 0 stands for any free port, so two of them differ. */
-export function checkPorts(port: number, clientPort: number | null, name: string, clientName: string): void {
-  if (port === 0 || port !== clientPort) return;
-  throw usageError(`${clientName}: ${port} is ${name} too: clients and nodes need a port each`);
-}
-
-/** Reads the base URL given to `flag`. Throws a usage error. */
-export function readUrl(flag: string, text: string): string {
-  const parsed = baseUrl(text, { portRequired: true });
-  if ("url" in parsed) return parsed.url;
-  throw usageError(`${flag}: "${text}" is not a base URL such as http://10.0.0.1:8000: ${parsed.problem}`);
-}
-
-/** Reads an address or name to listen on. An IPv6 address may have brackets, as in URLs. */
-export function readHost(text: string, name = "--host"): string {
-  const host = text.replace(/^\[(.*)\]$/, "$1");
-  if (/^[\p{L}\p{N}:._%-]+$/u.test(host) && !/^[^:]*:[^:]*$/.test(host)) return host;
-  throw usageError(`${name}: "${text}" is not an address or name to listen on, such as 0.0.0.0`);
 }

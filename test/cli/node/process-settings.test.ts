@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
-import { errorLine } from "../../../ec2-node/options/output.ts";
-import type { NodeFlags } from "../../../ec2-node/options/process-settings.ts";
-import { readProcessSettings } from "../../../ec2-node/options/process-settings.ts";
+import type { NodeFlags } from "../../../cli/node/process-settings.ts";
+import { readProcessSettings } from "../../../cli/node/process-settings.ts";
+import { errorLine } from "../../../cli/support/output.ts";
 import { isUsageError } from "../../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { readToken } from "../../../ec2-node/options/secrets.ts";
+import { readToken } from "../../../cli/support/secrets.ts";
 import { parseSecrets, parseTokens } from "../../../shared/http/access/credentials.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-secrets-"));

@@ -1,0 +1,77 @@
+import { baseUrl } from "../../shared/config/base-url.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { nodeIdProblem } from "../../shared/ids.ts";
+import type { JoinWish } from "../../shared/node/wire/messages.ts";
+import type { PeerAddress } from "./peers.ts";
+import { parsePeers } from "./peers.ts";
+import type { SelfDescription } from "./self.ts";
+import { withoutSelf } from "./self.ts";
+
+/** The checks that the options of `startNode` and the flags of `raft-lite node` have in common. */
+
+/** The options that say which cluster a node founds or joins. */
+export interface MembershipOptions {
+  readonly id: string;
+  readonly peers?: readonly string[] | undefined;
+  readonly join?: readonly string[] | undefined;
+  readonly replace?: string | undefined;
+  readonly learner?: boolean | undefined;
+}
+
+/**
+ * The other nodes, or those of the cluster that this one is to join. Errors call the two settings `listName` and `joinName`.
+ * Throws usage errors.
+ */
+export function readPeers(
+  { peers, join: joined }: Pick<MembershipOptions, "peers" | "join">,
+  self: SelfDescription,
+  listName = "--peers",
+  joinName = "--join",
+): PeerAddress[] {
+  if (peers !== undefined && joined !== undefined)
+    throw usageError(`${joinName} and ${listName}: a node joins a cluster, or founds one with its peers`);
+  const list = joined ?? peers;
+  const name = joined === undefined ? listName : joinName;
+  const others = list === undefined ? [] : withoutSelf(parsePeers(list, name), self, name);
+  if (joined !== undefined && others.length === 0)
+    throw usageError(`${name} names no other node: give the URL of a node of the cluster`);
+  return others;
+}
+
+export function readJoinWish(options: Omit<MembershipOptions, "peers">): JoinWish | null {
+  const { id, replace, learner } = options;
+  if (options.join === undefined) {
+    if (replace !== undefined) throw usageError("--replace needs --join URL");
+    if (learner) throw usageError("--learner needs --join URL");
+    return null;
+  }
+  if (replace !== undefined) checkId(replace, "--replace");
+  if (replace !== undefined && replace !== id && learner)
+    throw usageError("--replace and --learner: a learner replaces no voter");
+  return { ...(replace !== undefined && { replaces: replace }), ...(learner && { stays: true }) };
+}
+
+export function checkId(id: string, flag = "--id"): void {
+  const problem = nodeIdProblem(id);
+  if (problem !== null) throw usageError(`${flag}: "${id}" ${problem}`);
+}
+
+/** Throws a usage error where both are the same port. 0 stands for any free port, so two of them differ. */
+export function checkPorts(port: number, clientPort: number | null, name: string, clientName: string): void {
+  if (port === 0 || port !== clientPort) return;
+  throw usageError(`${clientName}: ${port} is ${name} too: clients and nodes need a port each`);
+}
+
+/** Reads the base URL given to `flag`. Throws a usage error. */
+export function readUrl(flag: string, text: string): string {
+  const parsed = baseUrl(text, { portRequired: true });
+  if ("url" in parsed) return parsed.url;
+  throw usageError(`${flag}: "${text}" is not a base URL such as http://10.0.0.1:8000: ${parsed.problem}`);
+}
+
+/** Reads an address or name to listen on. An IPv6 address may have brackets, as in URLs. */
+export function readHost(text: string, name = "--host"): string {
+  const host = text.replace(/^\[(.*)\]$/, "$1");
+  if (/^[\p{L}\p{N}:._%-]+$/u.test(host) && !/^[^:]*:[^:]*$/.test(host)) return host;
+  throw usageError(`${name}: "${text}" is not an address or name to listen on, such as 0.0.0.0`);
+}
