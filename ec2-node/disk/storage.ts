@@ -17,7 +17,6 @@ import { neverClose } from "./failed-databases.ts";
 import { syncDirectory } from "./file-names.ts";
 import { DEFAULT_KEPT_FREE_BYTES, pageShrinker } from "./free-pages.ts";
 import { findLogDamage } from "./log-damage.ts";
-import { loadSqlite } from "./sqlite.ts";
 import type { FileSyncs, SyncedFile } from "./write-ahead-log.ts";
 import { DEFAULT_WAL_LIMIT_BYTES, realSyncs, WriteAheadLog } from "./write-ahead-log.ts";
 
@@ -233,4 +232,18 @@ export class NodeStorage extends SqliteStorage {
     if (!foundNoRoom(error)) neverClose(this.#database);
     return error;
   }
+}
+
+/**
+ * Node's own SQLite. Throws `sqlite-missing`. It is not imported, because Node 22.12 has it only with a flag: an import would
+ * fail without this explanation, and also in a program that never starts a node.
+ */
+function loadSqlite(): typeof import("node:sqlite") {
+  const sqlite = process.getBuiltinModule("node:sqlite");
+  // The type says that it always exists.
+  if ((sqlite as unknown) !== undefined) return sqlite;
+  throw new RaftLiteError(
+    "sqlite-missing",
+    `this Node (${process.version}) has no SQLite: use 22.13 or newer, or start 22.12 with --experimental-sqlite`,
+  );
 }

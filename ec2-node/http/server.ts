@@ -3,7 +3,9 @@ import { createServer } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { sendNodeResponse } from "srvx/node";
+import type { RaftLiteError } from "../../shared/errors.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { httpError } from "../../shared/http/http-error.ts";
 import { errorReply } from "../../shared/http/reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import type { PeerStreamsIn } from "../peers/peer-streams-in.ts";
@@ -11,7 +13,6 @@ import type { TlsListener } from "../tls/tls-listener.ts";
 import { TLS_REQUIRED } from "../tls/tls-problem.ts";
 import { ConnectionLimit, defaultMostConnections } from "./connection-limit.ts";
 import { FastLane } from "./fast-lane.ts";
-import { hostProblem } from "./host-header.ts";
 import { fetchRequest, nodeHttpHost } from "./http-host.ts";
 import { MalformedRequests } from "./malformed-requests.ts";
 import { UnreadAnswers } from "./unread-answers.ts";
@@ -284,4 +285,22 @@ function listenError(
 function baseUrl(scheme: string, host: string, port: number): string {
   const reachable = host === "0.0.0.0" ? "127.0.0.1" : host === "::" ? "::1" : host;
   return `${scheme}://${reachable.includes(":") ? `[${reachable}]` : reachable}:${port}`;
+}
+
+/** A name, an IPv4 address or one of IPv6 in brackets, and perhaps a port (RFC 3986, 3.2.2). */
+const HOST = /^(?:[\w.~!$&'()*+,;=%-]*|\[[\da-f:.]+\])(?::\d*)?$/i;
+
+/** Why a request is refused for its host lines (RFC 9112, 3.2); null: it has what it needs. */
+function hostProblem({ headers, httpVersion, rawHeaders }: IncomingMessage): RaftLiteError | null {
+  const { host } = headers;
+  if (host === undefined) {
+    return httpVersion === "1.1"
+      ? httpError(400, "missing-host", "an HTTP/1.1 request names its host: send a host header")
+      : null;
+  }
+  const lines = rawHeaders.filter((name, at) => at % 2 === 0 && name.toLowerCase() === "host");
+  if (lines.length > 1) return httpError(400, "bad-host", "the request names its host more than once");
+  return HOST.test(host)
+    ? null
+    : httpError(400, "bad-host", "the host header is no name or address with a port");
 }

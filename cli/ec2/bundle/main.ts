@@ -1,11 +1,15 @@
+import { existsSync, unlinkSync } from "node:fs";
+import { dirname } from "node:path";
+import { syncDirectory } from "../../../ec2-node/disk/file-names.ts";
 import { backupCommand } from "../../commands/backup-command.ts";
 import { commandCommand } from "../../commands/command-command.ts";
 import { nodeCommand } from "../../commands/node-command.ts";
 import { restoreCommand } from "../../commands/restore-command.ts";
 import { statusCommand } from "../../commands/status-command.ts";
 import { verifyCommand } from "../../commands/verify-command.ts";
+import type { ManagedMachine } from "../../node/node-process.ts";
 import { runProgram } from "../../support/program.ts";
-import { thisInstance } from "./instance.ts";
+import { ec2Line, KEEP_ID_FILE } from "../names.ts";
 
 /** The command line on instances: runs a node, and inspects one. */
 await runProgram([
@@ -16,3 +20,21 @@ await runProgram([
   restoreCommand(),
   verifyCommand(),
 ]);
+
+/**
+ * The instance that this process is the service of; undefined without the variables of its user data. The request to
+ * replace the node's earlier self is a file, which is deleted once the node is a voter. So a later loss is refused again.
+ */
+function thisInstance(environment: NodeJS.ProcessEnv): ManagedMachine | undefined {
+  const { RAFT_CLUSTER: cluster, RAFT_ID: id, AWS_REGION: region } = environment;
+  if (!cluster || !id || !region) return undefined;
+  return {
+    keepsId: existsSync(KEEP_ID_FILE),
+    keepIdLine: ec2Line(`replace ${id} --keep-id`, cluster, region),
+    onMember() {
+      if (!existsSync(KEEP_ID_FILE)) return;
+      unlinkSync(KEEP_ID_FILE);
+      syncDirectory(dirname(KEEP_ID_FILE));
+    },
+  };
+}
