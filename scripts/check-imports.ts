@@ -10,4 +10,4 @@ const refused = files.flatMap((file) => refusedImports(file, readFileSync(file, 
 
 for (const line of refused) console.error(line);
 if (refused.length > 0) process.exitCode = 1;
-else console.log(`${files.length} files keep to their rooms`);
+else console.log(`${files.length} files keep to their layers`);

@@ -6,102 +6,102 @@ import { importsOf } from "./imports.ts";
  * checked here on resolved paths.
  */
 
-/** A path that a room may import from. A folder opens all files in it; a path that ends in .ts opens that file alone. */
-interface Arrow {
+/** A path that a layer may import from. A folder opens all files in it; a path that ends in .ts opens that file alone. */
+interface AllowedImport {
   readonly to: string;
   /** Only `import type` and `export type`, which leave nothing behind at run time. */
   readonly typesOnly?: true;
 }
 
-interface Room {
-  /** Its folder, or one file in it. A file belongs to the room with the longest path that holds it. */
+interface Layer {
+  /** Its folder, or one file in it. A file belongs to the layer with the longest path that holds it. */
   readonly path: string;
-  /** Where else in the repository it may import from. Its own folder is always open to a room. */
-  readonly arrows?: readonly Arrow[];
+  /** Where else in the repository it may import from. A layer may always import its own files. */
+  readonly imports?: readonly AllowedImport[];
   /** Packages and `node:` modules it may import: exact names, or "*" for a whole kind. */
   readonly packages?: readonly string[];
 }
 
-/** Every room may import the single files at the top of shared/: they import at most one another. */
+/** Every layer may import the single files at the top of shared/: they import at most one another. */
 const LEAF = /^shared\/[^/]+\.ts$/;
 
-const open = (...paths: string[]): Arrow[] => paths.map((to) => ({ to }));
-const types = (...paths: string[]): Arrow[] => paths.map((to) => ({ to, typesOnly: true }));
+const open = (...paths: string[]): AllowedImport[] => paths.map((to) => ({ to }));
+const types = (...paths: string[]): AllowedImport[] => paths.map((to) => ({ to, typesOnly: true }));
 
-function inNode(...paths: string[]): Arrow[] {
+function inNode(...paths: string[]): AllowedImport[] {
   return open("shared/storage", "shared/raft", ...paths.map((path) => `shared/node/${path}`));
 }
 
-const ROOMS: readonly Room[] = [
+const LAYERS: readonly Layer[] = [
   { path: "shared/raft" },
-  { path: "shared/storage", arrows: open("shared/raft") },
+  { path: "shared/storage", imports: open("shared/raft") },
   {
     path: "shared/store",
     // The store fulfils the node's port, and knows nothing else of the node.
-    arrows: [
+    imports: [
       ...open("shared/storage", "shared/raft"),
       ...types("shared/node/state-machine/state-machine.ts"),
     ],
   },
   // Not the store: a node runs with any state machine, which comes in through its port.
-  { path: "shared/node", arrows: inNode("wire", "state-machine", "observe", "peers", "requests") },
-  // The rooms of the node, the lowest first. Each may import those below it, and the context that the loop hands to it.
-  { path: "shared/node/wire", arrows: inNode() },
-  { path: "shared/node/state-machine", arrows: inNode("log-tail.ts", "wire/packed-rows.ts") },
-  { path: "shared/node/observe", arrows: inNode("ports.ts", "state-machine") },
-  { path: "shared/node/peers", arrows: inNode("node-context.ts", "ports.ts", "api.ts", "wire", "observe") },
+  { path: "shared/node", imports: inNode("wire", "state-machine", "observe", "peers", "requests") },
+  // The layers of the node, the lowest first. Each may import those below it, and the context that the loop hands to it.
+  { path: "shared/node/wire", imports: inNode() },
+  { path: "shared/node/state-machine", imports: inNode("log-tail.ts", "wire/packed-rows.ts") },
+  { path: "shared/node/observe", imports: inNode("ports.ts", "state-machine") },
+  { path: "shared/node/peers", imports: inNode("node-context.ts", "ports.ts", "api.ts", "wire", "observe") },
   {
     path: "shared/node/requests",
-    arrows: [
+    imports: [
       ...inNode("node-context.ts", "api.ts", "defaults.ts", "log-tail.ts"),
       ...inNode("wire", "state-machine", "observe", "peers"),
     ],
   },
   {
     path: "shared/recording",
-    // A recorder is told what its node does through the node's ports.
-    arrows: [
+    // A recorder receives its node's events through the node's ports.
+    imports: [
       ...open("shared/storage", "shared/raft"),
       ...types("shared/node/observe/recorder.ts", "shared/node/ports.ts"),
     ],
   },
   {
     path: "shared/http",
-    arrows: open("shared/node", "shared/store", "shared/storage", "shared/raft"),
+    imports: open("shared/node", "shared/store", "shared/storage", "shared/raft"),
     packages: ["itty-router"],
   },
   // Flags and variables, checked: the same words and limits at every host.
-  { path: "shared/config", arrows: open("shared/node", "shared/raft") },
+  { path: "shared/config", imports: open("shared/node", "shared/raft") },
   // The client runs where no server code is loaded. It knows the routes from docs/client.md.
   { path: "shared/client" },
   // The single files of shared/. A new folder in shared/ needs a line of its own.
   { path: "shared" },
   // The Node host is a library: it knows no command line.
-  { path: "ec2-node", arrows: open("shared"), packages: ["node:*", "srvx"] },
+  { path: "ec2-node", imports: open("shared"), packages: ["node:*", "srvx"] },
   // A node runs without the AWS SDK: only `ec2` loads what imports it (cli/commands/ec2-command.ts).
   {
     path: "cli",
-    arrows: open("shared", "ec2-node", "cli/ec2", "cli/certs/issue.ts"),
+    imports: open("shared", "ec2-node", "cli/ec2", "cli/certs/issue.ts"),
     packages: ["node:*", "commander"],
   },
-  { path: "cli/ec2", arrows: open("shared", "ec2-node", "cli"), packages: ["node:*", "*"] },
+  { path: "cli/ec2", imports: open("shared", "ec2-node", "cli"), packages: ["node:*", "*"] },
   {
     path: "cli/certs/issue.ts",
-    arrows: open("ec2-node"),
+    imports: open("ec2-node"),
     packages: ["node:*", "@peculiar/x509", "reflect-metadata"],
   },
   // It runs in browsers, and knows the nodes by the types of their answers.
-  { path: "page", arrows: types("shared"), packages: ["preact"] },
-  { path: "worker", arrows: open("shared"), packages: ["cloudflare:*", "*"] },
-  { path: "sim", arrows: open("shared"), packages: ["node:*", "*"] },
+  { path: "page", imports: types("shared"), packages: ["preact"] },
+  { path: "worker", imports: open("shared"), packages: ["cloudflare:*", "*"] },
+  { path: "sim", imports: open("shared"), packages: ["node:*", "*"] },
   // The package's entries: they name what is public, and hold no code.
-  { path: "exports", arrows: open("shared", "ec2-node", "worker", "sim") },
+  { path: "exports", imports: open("shared", "ec2-node", "worker", "sim") },
   // Written as programs that use the package: they import its entries only.
   { path: "examples", packages: ["node:*", "raft-lite"] },
-  { path: "examples/worker", arrows: open("examples/tally.ts"), packages: ["cloudflare:*", "raft-lite"] },
+  { path: "examples/worker", imports: open("examples/tally.ts"), packages: ["cloudflare:*", "raft-lite"] },
   {
     path: "bench",
-    arrows: open(
+    imports: open(
       "shared",
       "ec2-node",
       "cli",
@@ -113,17 +113,17 @@ const ROOMS: readonly Room[] = [
     packages: ["node:*", "*"],
   },
   // It starts the sources in the repository, and the compiled files in the package.
-  { path: "bin", arrows: open("cli/main.ts", "dist/cli"), packages: ["node:*"] },
-  { path: "scripts", arrows: open("cli/support/shell-text.ts"), packages: ["node:*", "*"] },
+  { path: "bin", imports: open("cli/main.ts", "dist/cli"), packages: ["node:*"] },
+  { path: "scripts", imports: open("cli/support/shell-text.ts"), packages: ["node:*", "*"] },
   // The fuzz itself runs wherever nodes do; the files beside it drive it on Node.
   {
     path: "test/verification/fuzz/portable",
-    arrows: [...types("shared/store"), ...open("test/shared/store/model.ts")],
+    imports: [...types("shared/store"), ...open("test/shared/store/model.ts")],
     packages: ["fast-check"],
   },
   {
     path: "test",
-    arrows: [
+    imports: [
       ...open("shared", "ec2-node", "cli", "worker", "sim", "scripts", "bin", "exports", "examples", "page"),
       ...open("test/verification/fuzz/portable", "bench/edge-bill.ts"),
     ],
@@ -132,46 +132,46 @@ const ROOMS: readonly Room[] = [
 ];
 
 /** Configuration files of tools, at the top of the repository. */
-const TOP: Room = { path: "", arrows: open("scripts"), packages: ["node:*", "*"] };
+const TOP: Layer = { path: "", imports: open("scripts"), packages: ["node:*", "*"] };
 
 /** One line for each import of a file that is refused. `file` is relative to the repository, with slashes. */
 export function refusedImports(file: string, source: string): string[] {
-  const room = roomOf(file);
-  if (room === undefined) return [`${file}: lies in no room of scripts/import-rules.ts`];
+  const layer = layerOf(file);
+  if (layer === undefined) return [`${file}: lies in no layer of scripts/import-rules.ts`];
   return importsOf(file, source).flatMap((found) => {
-    const reason = refusal(room, file, found);
+    const reason = refusal(layer, file, found);
     return reason === undefined ? [] : [`${file}:${found.line}: ${reason}`];
   });
 }
 
-function refusal(room: Room, file: string, { specifier, typeOnly }: Import): string | undefined {
-  const name = room.path || "the top";
+function refusal(layer: Layer, file: string, { specifier, typeOnly }: Import): string | undefined {
+  const name = layer.path || "the top";
   if (specifier === undefined) {
-    return room.path.startsWith("shared") ? "a computed import() cannot be checked" : undefined;
+    return layer.path.startsWith("shared") ? "a computed import() cannot be checked" : undefined;
   }
   if (specifier.startsWith("/") || specifier.startsWith("file:")) return `absolute import ${specifier}`;
   if (!specifier.startsWith(".")) {
-    return packageAllowed(room, specifier) ? undefined : `${name} may not import ${specifier}`;
+    return packageAllowed(layer, specifier) ? undefined : `${name} may not import ${specifier}`;
   }
   const target = resolve(file, specifier);
   if (target === undefined) return `${specifier} leads out of the repository`;
-  if (LEAF.test(target) || room === roomOf(target)) return undefined;
-  const arrow = room.arrows?.find(({ to }) => holds(to, target));
-  if (arrow === undefined) return `${name} may not import ${target}`;
-  if (arrow.typesOnly && !typeOnly) return `${name} may import only types from ${target}`;
+  if (LEAF.test(target) || layer === layerOf(target)) return undefined;
+  const allowed = layer.imports?.find(({ to }) => holds(to, target));
+  if (allowed === undefined) return `${name} may not import ${target}`;
+  if (allowed.typesOnly && !typeOnly) return `${name} may import only types from ${target}`;
   return undefined;
 }
 
-function roomOf(file: string): Room | undefined {
+function layerOf(file: string): Layer | undefined {
   if (!file.includes("/")) return TOP;
-  return ROOMS.filter(({ path }) => holds(path, file)).sort((a, b) => b.path.length - a.path.length)[0];
+  return LAYERS.filter(({ path }) => holds(path, file)).sort((a, b) => b.path.length - a.path.length)[0];
 }
 
 function holds(path: string, file: string): boolean {
   return file === path || file.startsWith(`${path}/`);
 }
 
-function packageAllowed({ packages = [] }: Room, specifier: string): boolean {
+function packageAllowed({ packages = [] }: Layer, specifier: string): boolean {
   const scheme = /^[a-z]+:/.exec(specifier)?.[0];
   if (scheme !== undefined) return packages.includes(`${scheme}*`);
   const name = specifier.split("/", specifier.startsWith("@") ? 2 : 1).join("/");

@@ -66,7 +66,7 @@ describe("forbidden imports", () => {
     ["shared/raft/raft.ts", type("../node/ports.ts"), "shared/raft may not import shared/node/ports.ts"],
     ["shared/raft/raft.ts", value("itty-router"), "shared/raft may not import itty-router"],
     ["shared/raft/quorum/joint.ts", value("../../store/store.ts"), "may not import shared/store/store.ts"],
-    // Each room of shared/ looks down only.
+    // Each layer of shared/ imports only lower layers.
     ["shared/storage/log.ts", value("../node/ports.ts"), "may not import shared/node/ports.ts"],
     ["shared/storage/log.ts", value("../store/store.ts"), "may not import shared/store/store.ts"],
     ["shared/store/store.ts", value("../node/node.ts"), "may not import shared/node/node.ts"],
@@ -156,7 +156,7 @@ describe("what leads nowhere", () => {
   test.each([
     ["shared/raft/raft.ts", value("/etc/passwd.ts"), "absolute import"],
     ["shared/raft/raft.ts", value("../../../elsewhere.ts"), "out of the repository"],
-    ["attic/old.ts", value("./a.ts"), "lies in no room"],
+    ["attic/old.ts", value("./a.ts"), "lies in no layer"],
   ])("%s: %s", (file, source, reason) => {
     expect(refusedImports(file, source)).toEqual([expect.stringContaining(reason)]);
   });
