@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { DEFAULT_DATA_DIRECTORY, TRACE_DIRECTORY } from "../../ec2-node/defaults.ts";
-import type { MembershipOptions } from "../../ec2-node/options/checks.ts";
+import type { FoundOrJoinOptions } from "../../ec2-node/options/checks.ts";
 import { checkId, checkPorts, readHost, readJoinWish, readPeers, readUrl } from "../../ec2-node/options/checks.ts";
 import { ownAddresses } from "../../ec2-node/options/self.ts";
 import type { NodeSettings } from "../../ec2-node/run-node.ts";
@@ -25,7 +25,7 @@ export function append(value: string, previous: readonly string[] = []): string[
 }
 
 /** The flags of `node` as typed. */
-export interface NodeFlags extends MembershipOptions {
+export interface NodeFlags extends FoundOrJoinOptions {
   readonly port: string;
   readonly clientPort?: string | undefined;
   readonly host: string;

@@ -10,7 +10,7 @@ import { withoutSelf } from "./self.ts";
 /** The checks that the options of `startNode` and the flags of `raft-lite node` have in common. */
 
 /** The options that say which cluster a node founds or joins. */
-export interface MembershipOptions {
+export interface FoundOrJoinOptions {
   readonly id: string;
   readonly peers?: readonly string[] | undefined;
   readonly join?: readonly string[] | undefined;
@@ -23,7 +23,7 @@ export interface MembershipOptions {
  * Throws usage errors.
  */
 export function readPeers(
-  { peers, join: joined }: Pick<MembershipOptions, "peers" | "join">,
+  { peers, join: joined }: Pick<FoundOrJoinOptions, "peers" | "join">,
   self: SelfDescription,
   listName = "--peers",
   joinName = "--join",
@@ -38,7 +38,7 @@ export function readPeers(
   return others;
 }
 
-export function readJoinWish(options: Omit<MembershipOptions, "peers">): JoinWish | null {
+export function readJoinWish(options: Omit<FoundOrJoinOptions, "peers">): JoinWish | null {
   const { id, replace, learner } = options;
   if (options.join === undefined) {
     if (replace !== undefined) throw usageError("--replace needs --join URL");
