@@ -4,8 +4,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 export const LIMIT_MS = 60_000;
 
 /**
- * Asks until the answer is neither null, undefined nor false, and gives it back. An error counts as "not yet". Fails
- * after `limitMs` with `what` was waited for and the last error.
+ * Polls until the result is neither null, undefined nor false, and returns it. An error counts as "not yet". Throws
+ * after `limitMs`, with `what` in the message and the last error as the cause.
  */
 export async function until<T>(
   what: string,
@@ -25,7 +25,7 @@ export async function until<T>(
       reason = error;
     }
     if (performance.now() > end) {
-      throw new Error(`waited ${limitMs} ms in vain: ${what}`, reason === undefined ? {} : { cause: reason });
+      throw new Error(`timed out after ${limitMs} ms: ${what}`, reason === undefined ? {} : { cause: reason });
     }
     await sleep(pauseMs);
   }

@@ -5,6 +5,7 @@ import { allQuiet } from "../../support/process/quiet.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
+import { untilVoters } from "../../support/process/voters.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 
 /** RAFT_NODES says otherwise than the log of a cluster that exists. */
@@ -28,21 +29,6 @@ test("an object that RAFT_NODES leaves out stays a member, and is named", async 
 interface Member {
   readonly id: string;
   readonly role: string;
-}
-
-/** The voters, once they are these. */
-async function untilVoters(url: string, wanted: readonly string[]): Promise<void> {
-  await expect
-    .poll(
-      async () => {
-        const { status, text } = await call(`${url}/v1/members`);
-        if (status !== 200) return text;
-        const members = JSON.parse(text) as readonly Member[];
-        return members.flatMap(({ id, role }) => (role === "voter" ? [id] : [])).sort();
-      },
-      { timeout: 60_000, interval: 200 },
-    )
-    .toEqual(wanted);
 }
 
 test("a process joins objects, and the leading object is removed through the Worker", async ({ sandbox }) => {

@@ -35,7 +35,7 @@ export async function simulatedTarget({ ids, seed, secret, token }: ClusterPlan)
     longestPassMs: 5_000,
     settledMs: 500,
     send: (node, request) => send(handlers[node]!, request),
-    until: (isTrue, limitMs) => until(world, isTrue, limitMs),
+    stepUntil: (isTrue, limitMs) => stepUntil(world, isTrue, limitMs),
     pass: (ms) => world.run(ms),
     now: () => world.now,
     inside: {
@@ -78,7 +78,7 @@ function send(
   return pending;
 }
 
-async function until(world: World, isTrue: () => boolean, limitMs: number): Promise<boolean> {
+async function stepUntil(world: World, isTrue: () => boolean, limitMs: number): Promise<boolean> {
   const end = world.now + limitMs;
   await settled();
   while (!isTrue()) {
