@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { call, post } from "../../support/process/http.ts";
-import { Register } from "../../support/process/register.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
+import { OneKeyClients } from "../../verification/histories/one-key-clients.ts";
 
 test.concurrent("the leader stands still for 5 s and wakes up: no stale read, nothing lost, it follows", async ({
   sandbox,
@@ -15,15 +15,15 @@ test.concurrent("the leader stands still for 5 s and wakes up: no stale read, no
   const others = cluster.others(old);
   const { term } = await old.status();
   // Three of the readers are at the one that stands still: their requests wait in its socket for it to wake up.
-  const register = new Register("x", [...cluster.nodes, old, old], others);
-  await register.moreWrites(50);
+  const clients = new OneKeyClients("x", [...cluster.nodes, old, old], others);
+  await clients.moreWrites(50);
   old.process.signal("SIGSTOP");
   const stoppedAt = performance.now();
-  await register.moreWrites(50);
+  await clients.moreWrites(50);
   await sleep(Math.max(0, 5_000 - (performance.now() - stoppedAt)));
   // What comes in at the very moment of waking meets a node that still takes itself for the leader.
   const first = Array.from({ length: 20 }, () => old.command("GET x").catch(() => null));
-  const newest = register.acknowledged;
+  const newest = clients.acknowledged;
   old.process.signal("SIGCONT");
   for (const reply of await Promise.all(first)) {
     if (reply?.status === 200) expect(Number(JSON.parse(reply.text).result)).toBeGreaterThanOrEqual(newest);
@@ -32,12 +32,12 @@ test.concurrent("the leader stands still for 5 s and wakes up: no stale read, no
   expect(others).toContain(leader);
   expect((await old.status()).state).toBe("Follower");
   expect((await leader.status()).term).toBeGreaterThan(term);
-  await register.moreWrites(50);
-  await register.moreReads(old, 20);
-  await register.stop();
-  register.judge();
+  await clients.moreWrites(50);
+  await clients.moreReads(old, 20);
+  await clients.stop();
+  expect(clients.refutation()).toBeNull();
   const { log } = await cluster.converged();
-  expect(log.length).toBeGreaterThanOrEqual(register.acknowledged);
+  expect(log.length).toBeGreaterThanOrEqual(clients.acknowledged);
 });
 
 test.concurrent("a follower stands still and wakes up: the leader stays, the term too", async ({
