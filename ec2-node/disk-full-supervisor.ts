@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../shared/errors.ts";
 import { errorReply } from "../shared/http/reply.ts";
 import type { HttpRequest } from "../shared/http/request.ts";
-import { foundNoRoom } from "./disk/data-directory.ts";
-import { hasRoomToStart } from "./disk/disk-space.ts";
+import { isDiskFull } from "./disk/data-directory.ts";
+import { hasSpaceToStart } from "./disk/disk-space.ts";
 import { nodeHttpHost } from "./http/http-host.ts";
 import type { HttpServer } from "./http/server.ts";
 import { listen } from "./http/server.ts";
@@ -12,9 +12,9 @@ import { runNode } from "./run-node.ts";
 import { TlsListener } from "./tls/tls-listener.ts";
 
 /** Time between two looks at a full disk. */
-const LOOK_EVERY_MS = 1_000;
+const POLL_EVERY_MS = 1_000;
 
-export interface LastingNodeHooks {
+export interface DiskFullHooks {
   /** What a start of the node is made of. A state machine must be a new one each time. */
   readonly parts: () => Omit<NodeParts, "onFatal">;
   /** The disk is full, and the node waits for room. */
@@ -30,13 +30,13 @@ export interface LastingNodeHooks {
  */
 export class DiskFullSupervisor {
   #settings: NodeSettings;
-  readonly #hooks: LastingNodeHooks;
+  readonly #hooks: DiskFullHooks;
   #running: RunningNode | null = null;
   readonly #stopped = new AbortController();
   /** The present start, or the wait for room and the start after it. */
   #starting: Promise<void> | null = null;
 
-  constructor(settings: NodeSettings, hooks: LastingNodeHooks) {
+  constructor(settings: NodeSettings, hooks: DiskFullHooks) {
     this.#settings = settings;
     this.#hooks = hooks;
   }
@@ -75,8 +75,8 @@ export class DiskFullSupervisor {
         this.#settings = { ...this.#settings, port: running.port, clientPort: running.clientPort };
         return;
       } catch (error) {
-        if (!foundNoRoom(error)) throw error;
-        await this.#waitForRoom(error);
+        if (!isDiskFull(error)) throw error;
+        await this.#waitForSpace(error);
       }
     }
   }
@@ -84,23 +84,23 @@ export class DiskFullSupervisor {
   /** The node has failed. */
   async #startAgain(error: unknown): Promise<void> {
     try {
-      if (!foundNoRoom(error) || this.#stopped.signal.aborted) throw error;
+      if (!isDiskFull(error) || this.#stopped.signal.aborted) throw error;
       const running = this.#running;
       this.#running = null;
       await running?.stop();
-      await this.#waitForRoom(error);
+      await this.#waitForSpace(error);
       await this.#start();
     } catch (cause) {
       this.#hooks.onFatal(cause);
     }
   }
 
-  async #waitForRoom(error: RaftLiteError): Promise<void> {
+  async #waitForSpace(error: RaftLiteError): Promise<void> {
     this.#hooks.onFull(error);
     const servers = await this.#answerMeanwhile();
     const { signal } = this.#stopped;
-    do await sleep(LOOK_EVERY_MS, undefined, { signal }).catch(() => undefined);
-    while (!signal.aborted && !hasRoomToStart(this.#settings.dataDirectory));
+    do await sleep(POLL_EVERY_MS, undefined, { signal }).catch(() => undefined);
+    while (!signal.aborted && !hasSpaceToStart(this.#settings.dataDirectory));
     await Promise.all(servers.map((server) => server.close(0)));
   }
 

@@ -3,10 +3,10 @@ import { RaftLiteError } from "../shared/errors.ts";
 import type { RaftNode } from "../shared/node/node.ts";
 import type { NodeTrace } from "../shared/node/observe/events.ts";
 
-const LOOK_EVERY_MS = 250;
+const POLL_EVERY_MS = 250;
 /** How often it is said how much the node lacks. */
-const TELL_EVERY_MS = 1000;
-const PATIENCE_MS = 30_000;
+const REPORT_EVERY_MS = 1000;
+const JOIN_TIMEOUT_MS = 30_000;
 
 export type JoiningNode = Pick<RaftNode, "id" | "status" | "members" | "health">;
 
@@ -17,13 +17,13 @@ export type JoiningNode = Pick<RaftNode, "id" | "status" | "members" | "health">
 export async function followJoining(
   node: JoiningNode,
   stays: boolean,
-  tell: (trace: NodeTrace) => void,
+  report: (trace: NodeTrace) => void,
   pause: Pause,
 ): Promise<void> {
   // A member is started by the same line as ever, and says nothing about joining.
-  let isJoining = !isTakenIn(node);
-  if (!(await untilTakenIn(node, pause))) return;
-  let told: { readonly at: number; readonly lag: number | null } | null = null;
+  let isJoining = !isAdmitted(node);
+  if (!(await untilAdmitted(node, pause))) return;
+  let reported: { readonly at: number; readonly lag: number | null } | null = null;
   let caughtUpAt = Number.POSITIVE_INFINITY;
   do {
     const own = (await node.members(null, 5000).catch(() => [])).find(({ id }) => id === node.id);
@@ -34,42 +34,42 @@ export async function followJoining(
     const hasCaughtUp = lag === 0 || node.health().healthy;
     if (lag === 0) caughtUpAt = Math.min(caughtUpAt, now);
     // A node that came with --learner stays one, also when it is started without that flag.
-    const staysLearner = stays ? !isJoining || hasCaughtUp : now > caughtUpAt + PATIENCE_MS;
+    const staysLearner = stays ? !isJoining || hasCaughtUp : now > caughtUpAt + JOIN_TIMEOUT_MS;
     if (role === "voter" || staysLearner) {
-      if (isJoining) tell({ type: "joined", role });
+      if (isJoining) report({ type: "joined", role });
       return;
     }
     isJoining = true;
-    if (told === null || (lag !== told.lag && now > told.at + TELL_EVERY_MS)) {
-      told = { at: now, lag };
-      tell({ type: "joining", lag });
+    if (reported === null || (lag !== reported.lag && now > reported.at + REPORT_EVERY_MS)) {
+      reported = { at: now, lag };
+      report({ type: "joining", lag });
     }
-  } while (await pause(LOOK_EVERY_MS));
+  } while (await pause(POLL_EVERY_MS));
 }
 
 /** Returns false when the node was stopped first. */
-async function untilTakenIn(node: JoiningNode, pause: Pause): Promise<boolean> {
+async function untilAdmitted(node: JoiningNode, pause: Pause): Promise<boolean> {
   let heardAt = performance.now();
-  while (!isTakenIn(node)) {
+  while (!isAdmitted(node)) {
     const { leader, raft } = node.status(0);
     // A leader calls only nodes that it has taken in. Its snapshot may take any time.
     const isCut = raft.peers.some(({ id, problem }) => id === leader && problem !== undefined);
     if (leader !== null && !isCut) heardAt = performance.now();
     if (leader === null && raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);
-    if (performance.now() > heardAt + PATIENCE_MS) {
+    if (performance.now() > heardAt + JOIN_TIMEOUT_MS) {
       const advice = "check the addresses, that the cluster has a leader, and that it can reach this node";
       throw new RaftLiteError(
         "no-cluster",
-        `no cluster to join has answered for ${PATIENCE_MS / 1000} s: ${advice}`,
+        `no cluster to join has answered for ${JOIN_TIMEOUT_MS / 1000} s: ${advice}`,
       );
     }
-    if (!(await pause(LOOK_EVERY_MS))) return false;
+    if (!(await pause(POLL_EVERY_MS))) return false;
   }
   return true;
 }
 
 /** The cluster's first entry is committed here. */
-function isTakenIn(node: JoiningNode): boolean {
+function isAdmitted(node: JoiningNode): boolean {
   return node.status(0).raft.clusterId !== null;
 }
 

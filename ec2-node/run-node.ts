@@ -161,19 +161,19 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     );
     const connections = new PeerConnections((peer) => void watch.connectionClosed(peer));
     const ownRoutes = parts.fetch?.(node);
-    const tellRefusal = (code: string, address: string | null, message: string) =>
+    const reportRefusal = (code: string, address: string | null, message: string) =>
       onEvent({ now: host.clock.now(), trace: { type: "refused", peer: null, address, code, message } });
     const listener = tls && new TlsListener(tls, "nodes");
     const handler = (clientsOnly: boolean) =>
       createHandler(node, stateMachine instanceof KeyValueStore ? stateMachine : null, {
         secret: settings.secret ?? undefined,
         token: settings.token ?? undefined,
-        onForbidden: (token, message) => tellRefusal("forbidden", `token ${token}`, message),
+        onForbidden: (token, message) => reportRefusal("forbidden", `token ${token}`, message),
         clientsOnly,
         pages: {
           allowOrigins: settings.allowOrigins,
           hostNames: settings.hostNames,
-          onRefused: ({ site, message }) => tellRefusal("cross-site", site, message),
+          onRefused: ({ site, message }) => reportRefusal("cross-site", site, message),
         },
         host: secure ? { ...nodeHttpHost, askMember: secure.ask.bind(secure) } : nodeHttpHost,
         checkPeer: listener && ((request) => checkPeer(listener, request)),
@@ -217,8 +217,8 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     node.start();
     const stopped = new AbortController();
     if (settings.joins !== null) {
-      const tell = (told: NodeTrace) => onEvent({ now: host.clock.now(), trace: told });
-      followJoining(node, settings.joins.stays === true, tell, pauseUntil(stopped.signal))
+      const report = (event: NodeTrace) => onEvent({ now: host.clock.now(), trace: event });
+      followJoining(node, settings.joins.stays === true, report, pauseUntil(stopped.signal))
         .then(() => stopped.signal.aborted || parts.onMember?.())
         .catch(onFatal);
     }

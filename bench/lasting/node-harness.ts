@@ -1,7 +1,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../../test/support/process/cluster.ts";
-import type { LabNode } from "../../test/support/process/node.ts";
+import type { ProcessNode } from "../../test/support/process/node.ts";
 import type { Sandbox } from "../../test/support/process/sandbox.ts";
 import { DEFAULT_TIMING } from "../../test/support/process/timings.ts";
 import { ReleasedNode } from "../../test/system/compat/support/mixed-cluster.ts";
@@ -53,7 +53,7 @@ export async function openNodes(sandbox: Sandbox, release: Release): Promise<Ben
 }
 
 /** Recordings lie in a folder, and so are not counted. */
-function bytesOf({ dataDirectory }: LabNode): number {
+function bytesOf({ dataDirectory }: ProcessNode): number {
   const files = readdirSync(dataDirectory, { withFileTypes: true }).filter((entry) => entry.isFile());
   return sum(files.map(({ name }) => statSync(join(dataDirectory, name)).size));
 }

@@ -2,7 +2,7 @@ import { Command, Option } from "commander";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { DEFAULT_CLUSTER_NAME, readClusterName } from "../ec2/names.ts";
 import type { Tools } from "../ec2/tools.ts";
-import type { Wishes } from "../ec2/wanted.ts";
+import type { RequestedCluster } from "../ec2/wanted.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { readDataGb, readInstanceType, readLines, readNodes, readSubnets, readWait } from "./ec2-flags.ts";
 
@@ -46,7 +46,7 @@ export function ec2Command(): Command {
     )
     .option("--dry-run", "show the plan and what it costs, and change nothing")
     .option("--yes", "do not ask")
-    .action((flags: Options<"up"> & Wishes) => run("up", { ...flags, wishes: flags }));
+    .action((flags: Options<"up"> & RequestedCluster) => run("up", { ...flags, requested: flags }));
 
   subcommand("status", "show instances and nodes; exit code 1 without a quorum");
 
@@ -114,7 +114,7 @@ export function ec2Command(): Command {
       readSubnets,
     )
     .option("--private", "without public addresses")
-    .action((flags: Options<"doctor"> & Wishes) => run("doctor", { ...flags, wishes: flags }));
+    .action((flags: Options<"doctor"> & RequestedCluster) => run("doctor", { ...flags, requested: flags }));
 
   return parent;
 }

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
 import { listItems } from "../../shared/config/lists.ts";
-import { clusterTable, judgeCluster, judgeDisks, statusVerdict } from "../support/cluster-view.ts";
+import { clusterTable, assessCluster, assessDisks, statusVerdict } from "../support/cluster-view.ts";
 import type { NodeReport } from "../support/node-report.ts";
 import { reportOf } from "../support/node-report.ts";
 import { print } from "../support/output.ts";
@@ -27,9 +27,9 @@ export function statusCommand(): Command {
         urls.size > 0
           ? await Promise.all([...urls].map((text) => ask(readNodeUrl("status", text))))
           : await discover(ask);
-      const view = judgeCluster(reports);
+      const view = assessCluster(reports);
       const { summary, exitCode } = statusVerdict(reports);
-      const writesRefused = judgeDisks(reports)?.writesRefused ?? false;
+      const writesRefused = assessDisks(reports)?.writesRefused ?? false;
       const lines = flags.json
         ? [
             JSON.stringify({

@@ -2,7 +2,7 @@ import { Command } from "commander";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { print } from "../support/output.ts";
-import { judgeRecordings } from "../verify/check-recordings.ts";
+import { checkRecordings } from "../verify/check-recordings.ts";
 import { verdictText } from "../verify/verdict-text.ts";
 
 /** `raft-lite verify`: judges the recordings of nodes. Exit code 1 when they are refused, 2 when none can be judged. */
@@ -15,7 +15,7 @@ export function verifyCommand(): Command {
     )
     .option("--json", "print JSON")
     .action(async (paths: string[], flags: { readonly json?: boolean }) => {
-      const verdict = await judgeRecordings(paths).catch((error: unknown) => {
+      const verdict = await checkRecordings(paths).catch((error: unknown) => {
         // There are no recordings, or they cannot be read: the paths are wrong.
         const isInput = error instanceof RaftLiteError && error.code.startsWith("recording-");
         throw isInput ? usageError(error.message) : error;

@@ -81,7 +81,7 @@ export class DeployContext {
     });
   }
 
-  async look(): Promise<FoundResources> {
+  async discover(): Promise<FoundResources> {
     return this.#trusting(await this.progress.task("look at what is there", () => discover(this.account)));
   }
 
@@ -98,7 +98,7 @@ export class DeployContext {
 
   /** The cluster, which must exist. Throws `no-such-cluster`. */
   async existing(): Promise<DeployedCluster> {
-    const found = await this.look();
+    const found = await this.discover();
     const { record } = found;
     if (record !== null) return { ...found, record };
     const { cluster, region, id } = this.account;

@@ -12,7 +12,7 @@ import { isStandardFamily, vcpuQuota, vcpusOf, vcpusRunning } from "./quotas.ts"
 import { simulateOperator } from "./simulate.ts";
 import type { LaunchPlace } from "./trials.ts";
 import { tryAddress, tryGroup, tryLaunch, tryVolume } from "./trials.ts";
-import type { Wishes } from "./wanted.ts";
+import type { RequestedCluster } from "./wanted.ts";
 import { DEFAULT_INSTANCE_TYPE, DEFAULT_NODES } from "./wanted.ts";
 
 /** What one check of the account has shown. */
@@ -30,28 +30,28 @@ interface CheckOutcome<T> extends Omit<DoctorCheck, "name"> {
 
 /**
  * Checks whether a cluster of these wishes could be made, or what is missing of an existing one. Changes nothing.
- * Passes each check to `tell` when it is done. A check that fails does not stop the others.
+ * Passes each check to `report` when it is done. A check that fails does not stop the others.
  */
 export async function examine(
   account: Account,
-  wishes: Wishes,
-  tell: (check: DoctorCheck) => void,
+  requested: RequestedCluster,
+  report: (check: DoctorCheck) => void,
 ): Promise<void> {
-  const check = async <T>(name: string, look: () => Promise<CheckOutcome<T>>): Promise<T | undefined> => {
-    const { verdict, text, found } = await look().catch((error: unknown) => {
+  const check = async <T>(name: string, inspect: () => Promise<CheckOutcome<T>>): Promise<T | undefined> => {
+    const { verdict, text, found } = await inspect().catch((error: unknown) => {
       if (error instanceof RaftLiteError) return failed<T>(error.message);
       throw error;
     });
-    tell({ name, verdict, text });
+    report({ name, verdict, text });
     return found;
   };
   await check("region", () => checkRegion(account));
   const found = await check("cluster", () => checkCluster(account));
   const record = found?.record ?? null;
-  const size = wishes.nodes ?? record?.nodes.length ?? DEFAULT_NODES;
-  const instanceType = wishes.instanceType ?? record?.instanceType ?? DEFAULT_INSTANCE_TYPE;
-  const subnets = wishes.subnets ?? record?.nodes.map(({ subnetId }) => subnetId) ?? [];
-  const isPrivate = wishes.private ?? record?.isPrivate ?? false;
+  const size = requested.nodes ?? record?.nodes.length ?? DEFAULT_NODES;
+  const instanceType = requested.instanceType ?? record?.instanceType ?? DEFAULT_INSTANCE_TYPE;
+  const subnets = requested.subnets ?? record?.nodes.map(({ subnetId }) => subnetId) ?? [];
+  const isPrivate = requested.private ?? record?.isPrivate ?? false;
   const lacking = record === null ? size : countLacking(found);
 
   const network = await check("network", () => checkNetwork(account, subnets));

@@ -1,6 +1,6 @@
 import { parseJson } from "../../shared/json.ts";
 import type { ClusterView } from "../support/cluster-view.ts";
-import { judgeCluster, lagOf } from "../support/cluster-view.ts";
+import { assessCluster, lagOf } from "../support/cluster-view.ts";
 import type { NodeReport, ReportedStatus } from "../support/node-report.ts";
 import { readStatus } from "../support/node-report.ts";
 import type { DeployContext } from "./deploy-context.ts";
@@ -49,7 +49,7 @@ export function showHealth(context: DeployContext, cluster: DeployedCluster): Pr
 export async function askCluster(context: DeployContext, cluster: DeployedCluster): Promise<ClusterHealth> {
   const ids = cluster.record.nodes.map(({ id }) => id);
   const reports = await Promise.all(ids.map((id) => askNode(context, cluster, id)));
-  const view = judgeCluster(reports);
+  const view = assessCluster(reports);
   const nodes = ids.map((id, at): NodeHealth => {
     const report = reports[at]!;
     const { status } = report;

@@ -8,7 +8,7 @@ export interface SubnetChoice {
   readonly zone: string;
 }
 
-export interface PlacementWish {
+export interface PlacementRequest {
   readonly nodes: number;
   /** Where nodes may be placed, in any order. */
   readonly subnets: readonly SubnetChoice[];
@@ -26,7 +26,7 @@ export const FEWEST_ZONES = 3;
  * the first by its id, and fills the zones in the order of their names. Throws an error of one line where there are
  * fewer than three zones.
  */
-export function placeNodes({ nodes, subnets, offered, instanceType, kept }: PlacementWish): PlacedNode[] {
+export function placeNodes({ nodes, subnets, offered, instanceType, kept }: PlacementRequest): PlacedNode[] {
   const others = NODE_IDS.filter((id) => !kept.has(id));
   const ids = [...kept.keys(), ...others].slice(0, nodes).sort();
   const subnetOf = new Map<string, string>();

@@ -82,7 +82,7 @@ export function operatorStatements(place: PolicyScope): PolicyStatement[] {
   const sendCommand = ["ssm:SendCommand"];
 
   return [
-    allow("Look", LOOKING, ["*"], { "aws:RequestedRegion": region }),
+    allow("Look", READ_ACTIONS, ["*"], { "aws:RequestedRegion": region }),
     allow("Quota", ["servicequotas:GetServiceQuota"], [arn(place, "servicequotas", `ec2/${VCPU_QUOTA}`)]),
     allow("Create", CREATING, owned, becomesOwn),
     allow("TagWhatIsCreated", ["ec2:CreateTags"], [ec2("*")], {
@@ -134,7 +134,7 @@ export function operatorStatements(place: PolicyScope): PolicyStatement[] {
 const BUNDLES = bundleKey("*").replace("*.tar.gz", "*");
 
 /** Actions that support no resources. */
-const LOOKING = [
+const READ_ACTIONS = [
   "ec2:DescribeAccountAttributes",
   "ec2:DescribeAddresses",
   "ec2:DescribeAvailabilityZones",

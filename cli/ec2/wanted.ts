@@ -8,7 +8,7 @@ import { placeNodes } from "./placement.ts";
 import { volumeOf } from "./plan.ts";
 
 /** What the user asks of a cluster; undefined for each flag that is not given. */
-export interface Wishes {
+export interface RequestedCluster {
   readonly nodes?: 3 | 5 | undefined;
   readonly instanceType?: string | undefined;
   readonly dataGb?: number | undefined;
@@ -25,11 +25,11 @@ const DEFAULT_DATA_GB = 10;
  * Checks that the wishes agree with an existing cluster. Throws an error of one line for the first that does not: what
  * the first `up` has decided is changed by other commands, or not at all.
  */
-export function checkWishes(record: ClusterRecord, wishes: Wishes, cluster: string): void {
+export function checkRequested(record: ClusterRecord, requested: RequestedCluster, cluster: string): void {
   const refuse = (message: string): never => {
     throw new RaftLiteError("cluster-differs", `the cluster ${cluster} ${message}`);
   };
-  const { nodes, instanceType, dataGb, subnets, private: isPrivate } = wishes;
+  const { nodes, instanceType, dataGb, subnets, private: isPrivate } = requested;
   if (nodes !== undefined && nodes < record.nodes.length) {
     refuse(
       `has ${record.nodes.length} nodes, and none is taken away: leave --nodes away, or choose another --name for a cluster of ${nodes}`,
@@ -62,7 +62,7 @@ export function checkWishes(record: ClusterRecord, wishes: Wishes, cluster: stri
 /** Decides what a new cluster is to be. It takes over data volumes that an earlier cluster of its name left behind. */
 export async function recordOfNew(
   account: Account,
-  wishes: Wishes,
+  requested: RequestedCluster,
   found: FoundResources,
   bundle: BundleName,
   now: number,
@@ -72,7 +72,7 @@ export async function recordOfNew(
     const volume = volumeOf(found, id);
     if (volume !== null) kept.set(id, volume.zone);
   }
-  const nodes = wishes.nodes ?? (kept.size === 5 ? 5 : DEFAULT_NODES);
+  const nodes = requested.nodes ?? (kept.size === 5 ? 5 : DEFAULT_NODES);
   if (kept.size > 0 && kept.size !== nodes) {
     const list = found.volumes.map(({ id, node }) => `${id} (${node ?? "of no node"})`).join(", ");
     throw new RaftLiteError(
@@ -81,14 +81,14 @@ export async function recordOfNew(
         "say --nodes as it was, delete them with `raft-lite ec2 destroy --delete-data`, or choose another --name",
     );
   }
-  const instanceType = wishes.instanceType ?? DEFAULT_INSTANCE_TYPE;
+  const instanceType = requested.instanceType ?? DEFAULT_INSTANCE_TYPE;
   const [network, offered] = await Promise.all([
-    findNetwork(account, wishes.subnets ?? []),
+    findNetwork(account, requested.subnets ?? []),
     zonesOffering(account, instanceType),
   ]);
   const placed = placeNodes({ nodes, subnets: network.subnets, offered, instanceType, kept });
   const keptGb = Math.max(...found.volumes.flatMap(({ node, sizeGb }) => (node === null ? [] : sizeGb)));
-  if (kept.size > 0 && wishes.dataGb !== undefined && wishes.dataGb !== keptGb) {
+  if (kept.size > 0 && requested.dataGb !== undefined && requested.dataGb !== keptGb) {
     throw new RaftLiteError(
       "data-volumes-kept",
       `an earlier cluster of this name has left data volumes of ${keptGb} GB, which this one takes over: ` +
@@ -101,8 +101,8 @@ export async function recordOfNew(
     vpcId: network.vpcId,
     nodes: placed,
     instanceType,
-    dataGb: kept.size > 0 ? keptGb : (wishes.dataGb ?? DEFAULT_DATA_GB),
-    isPrivate: wishes.private ?? false,
+    dataGb: kept.size > 0 ? keptGb : (requested.dataGb ?? DEFAULT_DATA_GB),
+    isPrivate: requested.private ?? false,
     // Instances whose record was deleted go on as they were started.
     hasTls:
       found.instances.every(({ state }) => state === "shutting-down") ||

@@ -240,8 +240,8 @@ export class LabCluster {
   #needsOwnEntry(leader: Sample): boolean {
     const last = this.#written.at(-1);
     if (last === undefined || last.leader.term === leader.term) return false;
-    const officeMs = this.now - this.observer.journal.phaseOf(leader.id).atMs;
-    return this.callsCommitted(leader, last.command) !== true && officeMs > RETRY_MS;
+    const leadingMs = this.now - this.observer.journal.phaseOf(leader.id).atMs;
+    return this.callsCommitted(leader, last.command) !== true && leadingMs > RETRY_MS;
   }
 
   /** What is wrong if things stay as they are. */

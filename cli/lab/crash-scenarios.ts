@@ -49,7 +49,7 @@ const replication: Scenario = {
     const { command, leader, tookMs } = await cluster.neededWrite("x", 5);
     yield `${leader.id} took ${command}${inTerm(leader.term)} and confirmed it after ${duration(tookMs)}. A leader appends a write, sends it to the followers by AppendEntries, and commits it when a majority has it.`;
     yield agreement(await cluster.converge());
-    cluster.observer.safety.judgeCommits();
+    cluster.observer.safety.checkCommits();
   },
 };
 

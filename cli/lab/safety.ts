@@ -16,11 +16,11 @@ export class SafetyChecker {
   readonly #committed = new Map<number, { readonly entry: LabEntry; readonly by: Sample }>();
   /** What the program's commitIndex calls the first entry: 0 or 1. More: it also counts entries that the log does not show. */
   #firstIndex = 0;
-  #judgesCommits = false;
+  #checksCommits = false;
 
   /** To be called after a first commit, which shows how the program counts. */
-  judgeCommits(): void {
-    this.#judgesCommits = true;
+  checkCommits(): void {
+    this.#checksCommits = true;
   }
 
   /** The index after the last entry that a node calls committed; null: that cannot be told. */
@@ -35,13 +35,13 @@ export class SafetyChecker {
     if (sample.role === "Leader" && before?.role === "Leader" && before.term !== sample.term) return;
     if (
       sample.commitIndex !== null &&
-      (sample.role === "Leader" || (before === null && !this.#judgesCommits))
+      (sample.role === "Leader" || (before === null && !this.#checksCommits))
     ) {
       this.#firstIndex = Math.max(this.#firstIndex, sample.commitIndex + 1 - logEnd(sample));
     }
     this.#checkLeader(sample);
     this.#checkMatch(sample);
-    if (this.#judgesCommits) this.#checkCommitted(sample, before);
+    if (this.#checksCommits) this.#checkCommitted(sample, before);
   }
 
   #checkLeader(sample: Sample): void {

@@ -31,12 +31,12 @@ export interface FollowedFile {
   readonly reread: () => void;
 }
 
-/** Follows the file from the text `first` on. `tell` gets a line for each change, and for each mistake. */
+/** Follows the file from the text `first` on. `notify` gets a line for each change, and for each mistake. */
 export function followCredentials(
   flag: CredentialFlag,
   file: string,
   first: string,
-  tell: (line: string) => void,
+  notify: (line: string) => void,
 ): FollowedFile {
   let inForce = first;
   let readLast = first;
@@ -49,15 +49,15 @@ export function followCredentials(
       if (text === readLast && (text !== inForce || complaint !== "")) {
         inForce = text;
         complaint = "";
-        tell(`Read ${file} again: ${DESCRIBE[flag](flag, text)}`);
+        notify(`Read ${file} again: ${DESCRIBE[flag](flag, text)}`);
       }
       readLast = text;
     } catch (error) {
-      if (complaint !== errorLine(error)) tell(`Goes on with what ${file} held before: ${errorLine(error)}`);
+      if (complaint !== errorLine(error)) notify(`Goes on with what ${file} held before: ${errorLine(error)}`);
       complaint = errorLine(error);
     }
   };
-  if (/\s/.test(first)) tell(`Read ${file}: ${DESCRIBE[flag](flag, first)}`);
+  if (/\s/.test(first)) notify(`Read ${file}: ${DESCRIBE[flag](flag, first)}`);
   setInterval(reread, READ_EVERY_MS).unref();
   return { text: () => inForce, reread };
 }

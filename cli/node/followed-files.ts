@@ -16,9 +16,9 @@ interface FollowedSettings {
 
 /** A node's certificate, secret and tokens. Their files are read again every second, and at SIGHUP. Throws `bad-tls-file`. */
 export function followFiles(options: ProcessSettings, report: (trace: NodeTrace) => void): FollowedSettings {
-  const tell = (message: string) => report({ type: "notice", message });
+  const notify = (message: string) => report({ type: "notice", message });
   const follow = (flag: "--secret-file" | "--token-file", file: string | undefined, first: string | null) =>
-    file === undefined || first === null ? undefined : followCredentials(flag, file, first, tell);
+    file === undefined || first === null ? undefined : followCredentials(flag, file, first, notify);
   const tls = options.tlsSettings && new NodeTls(options.tlsSettings, report);
   const secret = follow("--secret-file", options.secretFile, options.secret);
   const token = follow("--token-file", options.tokenFile, options.token);
@@ -26,7 +26,7 @@ export function followFiles(options: ProcessSettings, report: (trace: NodeTrace)
     for (const files of [tls, secret, token]) files?.reread();
   };
   onReloadSignal(() => {
-    tell("SIGHUP: rereads its certificate, secret and token files, and keeps running");
+    notify("SIGHUP: rereads its certificate, secret and token files, and keeps running");
     reread();
     setTimeout(reread, SECOND_READ_MS).unref();
   });

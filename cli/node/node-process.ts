@@ -89,7 +89,7 @@ export async function runNodeProcess(
     process.stderr.write(`${TOKEN_ALONE}\n`);
 
   const report = (trace: NodeTrace) => log.report({ now: systemClock.now(), trace });
-  const tell = (message: string) => report({ type: "notice", message });
+  const notify = (message: string) => report({ type: "notice", message });
   const settings = { ...options, ...followFiles(options, report) };
 
   let hasAdvised = options.joins?.replaces === options.id;
@@ -97,7 +97,7 @@ export async function runNodeProcess(
   const adviseOnMachine = (problem: string, isDamaged = false) => {
     if (!machine || hasAdvised || !(isDamaged || problem.endsWith(`--replace ${options.id}`))) return;
     hasAdvised = true;
-    tell(
+    notify(
       `If the data of ${options.id} is lost, bring it back from your own machine with: ${machine.keepIdLine}`,
     );
   };
@@ -113,7 +113,7 @@ export async function runNodeProcess(
     const others = options.peers.map(({ address }) => address).join(",");
     const line = nodeLine(command, { "--peers": null, "--join": others || "URL", "--replace": options.id });
     const stays = !supervised && options.joins === null;
-    tell(
+    notify(
       `If the data of ${options.id} is lost, ${stays ? "stop this process and " : ""}bring it back with: ${line}`,
     );
     // No user can stop one process of `start`, and the line needs its port.

@@ -63,8 +63,8 @@ function text(lines: readonly string[]): string {
  * @internal for tests
  */
 export function frameLines(table: readonly string[], log: readonly string[], rows: number): string[] {
-  const room = Math.max(1, (rows || USUAL_ROWS) - 1);
-  const head = table.slice(0, room);
-  const space = room - head.length - 1;
+  const usableRows = Math.max(1, (rows || USUAL_ROWS) - 1);
+  const head = table.slice(0, usableRows);
+  const space = usableRows - head.length - 1;
   return space < 1 || log.length === 0 ? [...head] : [...head, "", ...log.slice(-space)];
 }

@@ -14,7 +14,7 @@ export interface ClusterView {
 }
 
 /** Judges the nodes' answers. */
-export function judgeCluster(reports: readonly NodeReport[]): ClusterView {
+export function assessCluster(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.flatMap(({ status }) => status ?? []);
   const clusters = Map.groupBy(
     answers.filter(({ clusterId }) => clusterId !== undefined),
@@ -25,7 +25,7 @@ export function judgeCluster(reports: readonly NodeReport[]): ClusterView {
     const summary = printable(`the nodes are of different clusters: ${named.join("; ")}`);
     return { leader: null, quorum: false, summary };
   }
-  const view = judgeMajority(reports);
+  const view = assessMajority(reports);
   const problem = view.quorum ? writeProblem(answers, view.leader) : (view.leader?.writeProblem ?? null);
   return problem === null
     ? view
@@ -37,8 +37,8 @@ function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus
   if (leader?.writeProblem !== undefined) return leader.writeProblem;
   const term = Math.max(...answers.map((status) => status.term));
   const voters = answers.filter((status) => status.term === term && !status.isLearner);
-  const told = answers.find((status) => status.term === term && status.writeProblem)?.writeProblem;
-  if (told || leader === null) return told ?? null;
+  const reported = answers.find((status) => status.term === term && status.writeProblem)?.writeProblem;
+  if (reported || leader === null) return reported ?? null;
   const names = (nodes: readonly ReportedStatus[]) => [...new Set(nodes.map(({ node }) => node))];
   const behind = names(voters.filter(({ lacksEntries }) => lacksEntries));
   const able = leader.clusterSize - behind.length - leader.peers.filter(isDown).length;
@@ -55,7 +55,7 @@ function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus
  * answers. Where only some nodes of a cluster were asked, one healthy node of the newest term is enough: it heard a
  * majority, or its leader, within an election timeout.
  */
-function judgeMajority(reports: readonly NodeReport[]): ClusterView {
+function assessMajority(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.filter((report) => report.status !== null);
   if (answers.length === 0) return { leader: null, quorum: false, summary: "no quorum: no node answers" };
   const newest = Math.max(...answers.map(({ status }) => status.term));
@@ -88,8 +88,8 @@ function judgeMajority(reports: readonly NodeReport[]): ClusterView {
 }
 
 /** null while all nodes that answer have room. */
-export function judgeDisks(reports: readonly NodeReport[]): DiskNotice | null {
-  const { leader } = judgeCluster(reports);
+export function assessDisks(reports: readonly NodeReport[]): DiskNotice | null {
+  const { leader } = assessCluster(reports);
   const answers = reports.flatMap(({ status }) => status ?? []);
   const disks = answers.map((status) => ({
     id: status.node,
@@ -101,17 +101,17 @@ export function judgeDisks(reports: readonly NodeReport[]): DiskNotice | null {
 
 /** The last line of `status`, and its exit code. */
 export function statusVerdict(reports: readonly NodeReport[]): { summary: string; exitCode: 0 | 1 } {
-  const { quorum, summary } = judgeCluster(reports);
-  if (!quorum || !judgeDisks(reports)?.writesRefused) return { summary, exitCode: quorum ? 0 : 1 };
+  const { quorum, summary } = assessCluster(reports);
+  if (!quorum || !assessDisks(reports)?.writesRefused) return { summary, exitCode: quorum ? 0 : 1 };
   return { summary: `${summary}, but the cluster is full and refuses writes`, exitCode: 1 };
 }
 
 /** The table of `status` and `start`: a heading, a line for each node, one for each problem, and a notice of full disks. */
 export function clusterTable(reports: readonly NodeReport[]): string[] {
-  const { leader } = judgeCluster(reports);
+  const { leader } = assessCluster(reports);
   const rows = reports.map((report) => row(report, reports, leader));
   const problems = reports.flatMap(problemLines);
-  const disks = judgeDisks(reports);
+  const disks = assessDisks(reports);
   return [
     ...textTable([["node", "role", "term", "leader", "log", "commit", "lag", "address"], ...rows]),
     ...problems.map(printable),

@@ -11,7 +11,7 @@ interface ListedProcess {
   readonly session: number;
 }
 
-const LOOK_EVERY_MS = 50;
+const POLL_EVERY_MS = 50;
 const KILLED_WITHIN_MS = 5000;
 
 /**
@@ -48,7 +48,7 @@ export class ProcessTree {
     const killAt = performance.now() + graceMs;
     let isAlive = this.#signal(graceMs > 0 ? "SIGTERM" : "SIGKILL");
     while (isAlive && performance.now() < killAt + KILLED_WITHIN_MS) {
-      await sleep(LOOK_EVERY_MS);
+      await sleep(POLL_EVERY_MS);
       isAlive = this.#signal(performance.now() < killAt ? 0 : "SIGKILL");
     }
     return !isAlive;

@@ -10,7 +10,7 @@ const MOST_ATTEMPTS = 10;
  * Finds the recordings in `paths` and judges them. Nodes may be running: when one of them removes its oldest file in the
  * meantime, this begins anew. Throws what `findRecordings`, reading and `verifyRecordings` throw.
  */
-export async function judgeRecordings(
+export async function checkRecordings(
   paths: readonly string[],
   find: typeof findRecordings = findRecordings,
 ): Promise<Verdict> {

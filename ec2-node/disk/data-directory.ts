@@ -140,7 +140,7 @@ export function explainSqliteError(error: unknown, directory: string): RaftLiteE
  * Whether SQLite found no room for a write. Then it has undone the transaction, and all that was written before stands. After
  * a sync that found no room that is not certain: what it left out is lost.
  */
-export function foundNoRoom(error: unknown): error is RaftLiteError {
+export function isDiskFull(error: unknown): error is RaftLiteError {
   return error instanceof RaftLiteError && primaryCodeOf(error.cause) === SQLITE_FULL;
 }
 

@@ -18,14 +18,14 @@ export function diskSpace(storage: NodeStorage, quota: number | null): DiskSpace
 }
 
 /** Whether a node whose disk was full can start: its first writes must find room, and those that follow. */
-export function hasRoomToStart(directory: string): boolean {
+export function hasSpaceToStart(directory: string): boolean {
   const { size, available } = fileSystemOf(directory);
-  return available > Math.min(size / 40, LEAST_ROOM_BYTES);
+  return available > Math.min(size / 40, LEAST_FREE_BYTES);
 }
 
-const LEAST_ROOM_BYTES = 32 << 20;
+const LEAST_FREE_BYTES = 32 << 20;
 
-const NOT_TOLD = { size: Number.MAX_SAFE_INTEGER, available: Number.MAX_SAFE_INTEGER };
+const UNKNOWN_SIZE = { size: Number.MAX_SAFE_INTEGER, available: Number.MAX_SAFE_INTEGER };
 
 function fileSystemOf(directory: string): { readonly size: number; readonly available: number } {
   try {
@@ -34,9 +34,9 @@ function fileSystemOf(directory: string): { readonly size: number; readonly avai
     // Blocks are counted in frsize, which older Nodes do not give. On Docker Desktop's mounts bsize is 256 times as much.
     const unit = stats.frsize || stats.bsize;
     // Some network file systems do not tell.
-    return blocks === 0 ? NOT_TOLD : { size: blocks * unit, available: bavail * unit };
+    return blocks === 0 ? UNKNOWN_SIZE : { size: blocks * unit, available: bavail * unit };
   } catch {
     // The directory was moved or cannot be looked at any more. The node goes on with the files that it has open.
-    return NOT_TOLD;
+    return UNKNOWN_SIZE;
   }
 }

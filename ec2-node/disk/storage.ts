@@ -7,7 +7,7 @@ import {
   damagedDatabase,
   explainError,
   explainSqliteError,
-  foundNoRoom,
+  isDiskFull,
   makeDataDirectory,
   removeHolder,
   unusable,
@@ -92,7 +92,7 @@ export function openNodeStorage(directory: string, options: NodeStorageOptions =
 
 /** Whether the directory stays locked until the process ends. */
 function isFinal(failure: RaftLiteError): boolean {
-  return FINAL_FAILURES.includes(failure.code) && !foundNoRoom(failure);
+  return FINAL_FAILURES.includes(failure.code) && !isDiskFull(failure);
 }
 
 function lock(database: DatabaseSync): void {
@@ -125,7 +125,7 @@ function prepare(database: DatabaseSync, directory: string): void {
  * event loop (write-ahead-log.ts). A statement outside `transactionSync` is a transaction of its own.
  *
  * After a failed write or sync every later call throws or rejects with that error, and the process should end. Only after a
- * write that found no room (`foundNoRoom`) the storage can be closed, and the directory be opened again.
+ * write that found no room (`isDiskFull`) the storage can be closed, and the directory be opened again.
  *
  * No other code in this process may open and close the database file, not even to read it: closing any descriptor of a file
  * drops the process's lock on it (fcntl(2)).
@@ -184,10 +184,10 @@ export class NodeStorage extends SqliteStorage {
    * the directory stays locked until the process ends.
    */
   async close(): Promise<void> {
-    if (!foundNoRoom(this.#failure)) await this.sync();
+    if (!isDiskFull(this.#failure)) await this.sync();
     // `sync` has recorded a failure of what is still under way.
     await this.#log.idle().catch(() => undefined);
-    if (!foundNoRoom(this.#failure)) this.beforeUse();
+    if (!isDiskFull(this.#failure)) this.beforeUse();
     this.#failure = new RaftLiteError("storage-closed", `Data directory ${this.directory} has been closed.`);
     // With this setting SQLite syncs while it copies the log into the database and deletes the log.
     this.#database.exec("PRAGMA synchronous = FULL");
@@ -227,9 +227,9 @@ export class NodeStorage extends SqliteStorage {
 
   #fail(error: RaftLiteError): RaftLiteError {
     // A sync that was under way when a write found no room may fail after it, which is worse.
-    if (this.#failure !== null && !foundNoRoom(this.#failure)) return this.#failure;
+    if (this.#failure !== null && !isDiskFull(this.#failure)) return this.#failure;
     this.#failure = error;
-    if (!foundNoRoom(error)) neverClose(this.#database);
+    if (!isDiskFull(error)) neverClose(this.#database);
     return error;
   }
 }

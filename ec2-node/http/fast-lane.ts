@@ -40,31 +40,31 @@ export class FastLane {
   readonly #options: FastLaneOptions;
   readonly #open = new Set<LaneConnection>();
   readonly #ended: Socket[] = [];
-  readonly #lookMs: number;
-  #looking: NodeJS.Timeout | undefined;
+  readonly #idleCheckMs: number;
+  #idleTimer: NodeJS.Timeout | undefined;
   /** Each connection ends with the answer that is under way. */
   isClosing = false;
 
   constructor(options: FastLaneOptions) {
     this.#options = options;
-    this.#lookMs = Math.min(MOST_LOOK_MS, options.firstWithinMs / 4, options.keepAliveMs / 4);
+    this.#idleCheckMs = Math.min(MOST_IDLE_CHECK_MS, options.firstWithinMs / 4, options.keepAliveMs / 4);
   }
 
   take(accepted: Socket): void {
     this.#open.add(new LaneConnection(accepted, this.#options, this));
-    this.#looking ??= setInterval(() => this.#look(), this.#lookMs).unref();
+    this.#idleTimer ??= setInterval(() => this.#checkIdle(), this.#idleCheckMs).unref();
   }
 
   forget(connection: LaneConnection): void {
     this.#open.delete(connection);
     if (this.#open.size > 0) return;
-    clearInterval(this.#looking);
-    this.#looking = undefined;
+    clearInterval(this.#idleTimer);
+    this.#idleTimer = undefined;
   }
 
   /** One timer for all connections: a socket's own timer would be set anew with every read and write. */
-  #look(): void {
-    for (const connection of this.#open) connection.look(this.#lookMs);
+  #checkIdle(): void {
+    for (const connection of this.#open) connection.checkIdle(this.#idleCheckMs);
   }
 
   /** Ends a connection that its client has ended. Thousands may do so at once, and each takes several system calls. */
@@ -87,7 +87,7 @@ export class FastLane {
 }
 
 /** From one look at all connections to the next. An idle connection is closed up to two looks late. */
-const MOST_LOOK_MS = 1_000;
+const MOST_IDLE_CHECK_MS = 1_000;
 const ENDS_PER_TURN = 100;
 
 /** So much may come before the answer to an earlier request; then the client has to wait. */
@@ -122,7 +122,7 @@ class LaneConnection {
   }
 
   /** A look, `sinceMs` after the last: ends the connection if it has been idle for too long, and never sooner. */
-  look(sinceMs: number): void {
+  checkIdle(sinceMs: number): void {
     const { keepAliveMs, firstWithinMs } = this.#options;
     if (this.isBusy) return;
     // Counted from the first look after the last bytes came, so that a connection is never closed too soon.

@@ -9,7 +9,7 @@ import { PlainResponse } from "./plain-response.ts";
 const LARGE_BYTES = 64 * 1024;
 /** Milliseconds for which a count of the waiting bytes is used again. */
 const COUNTED_MS = 50;
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 /** Lists may take this part of the limit: they can wait, and so leave room for short answers. */
 const STREAMS_PART = 1 / 4;
 
@@ -42,7 +42,7 @@ export class UnreadAnswers {
   #reserved = 0;
   #countedAt = Number.NEGATIVE_INFINITY;
   #lastAdmitted: Content = null;
-  #looking: NodeJS.Timeout | undefined;
+  #pollTimer: NodeJS.Timeout | undefined;
 
   constructor(limits: Partial<UnreadLimits> = {}) {
     this.#limits = { ...DEFAULT_LIMITS, ...limits };
@@ -75,7 +75,7 @@ export class UnreadAnswers {
     return new ReadableStream(
       {
         pull: async (controller) => {
-          while (this.#areTooMany(STREAMS_PART)) await sleep(LOOK_MS);
+          while (this.#areTooMany(STREAMS_PART)) await sleep(POLL_MS);
           const reserved = expected;
           this.#reserved += reserved;
           const { done, value } = await reader.read().finally(() => {
@@ -104,7 +104,7 @@ export class UnreadAnswers {
   begin(socket: Socket, content: Content): void {
     this.#open.set(socket, { content, isUrgent: false });
     socket.setTimeout(this.#limits.patienceMs);
-    this.#looking ??= setInterval(() => this.#look(), LOOK_MS).unref();
+    this.#pollTimer ??= setInterval(() => this.#poll(), POLL_MS).unref();
   }
 
   /** The same until it has been sent. */
@@ -122,11 +122,11 @@ export class UnreadAnswers {
   end(socket: Socket): void {
     this.#open.delete(socket);
     if (this.#open.size > 0) return;
-    clearInterval(this.#looking);
-    this.#looking = undefined;
+    clearInterval(this.#pollTimer);
+    this.#pollTimer = undefined;
   }
 
-  #look(): void {
+  #poll(): void {
     this.#count();
     if (this.#bytes < STREAMS_PART * this.#limits.mostBytes) return;
     for (const [socket, answer] of this.#open) {

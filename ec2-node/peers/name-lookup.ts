@@ -79,11 +79,11 @@ export class NameLookup {
       const at = this.#waiting.findIndex(({ error }) => error === null || failing < MOST_FAILING_LOOKUPS);
       const [name] = at < 0 ? [] : this.#waiting.splice(at, 1);
       if (name === undefined) return;
-      void this.#look(name);
+      void this.#runLookup(name);
     }
   }
 
-  async #look(name: CachedName): Promise<void> {
+  async #runLookup(name: CachedName): Promise<void> {
     this.#underWay.add(name);
     const begunAt = this.#now();
     let pauseMs = FRESH_MS;

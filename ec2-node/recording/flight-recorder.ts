@@ -161,8 +161,8 @@ export function createFlightRecorder(options: FlightRecorderOptions): FlightReco
   }
 
   async function append(bytes: Buffer): Promise<void> {
-    const room = limitBytes - bytes.length;
-    if (total === null || total > room) total = await directory!.prune(room);
+    const keptBytes = limitBytes - bytes.length;
+    if (total === null || total > keptBytes) total = await directory!.prune(keptBytes);
     total += bytes.length;
     for (let at = 0; at < bytes.length; ) {
       const { bytesWritten } = await file!.write(bytes, at);

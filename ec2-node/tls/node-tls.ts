@@ -39,11 +39,11 @@ export class NodeTls {
   }
 
   /** A refusal may happen with every connection, so the log shows it once a minute for each code and address. */
-  tellRefusal(code: string, address: string, message: string): void {
+  reportRefusal(code: string, address: string, message: string): void {
     this.#report({ type: "refused", peer: null, address, code, message });
   }
 
-  tell(message: string): void {
+  notify(message: string): void {
     this.#report({ type: "notice", message });
   }
 
@@ -69,7 +69,7 @@ export class NodeTls {
   }
 
   #complain(problem: string): void {
-    if (problem !== this.#complaint) this.tell(`Goes on with the certificate that it had: ${problem}`);
+    if (problem !== this.#complaint) this.notify(`Goes on with the certificate that it had: ${problem}`);
     this.#complaint = problem;
   }
 
@@ -79,7 +79,7 @@ export class NodeTls {
     this.#inForce = text;
     this.#complaint = "";
     for (const listener of this.onRenewed) listener(isWithdrawn);
-    this.tell(
+    this.notify(
       `Read the TLS files again: the certificate is valid until ${new Date(next.endsAt).toISOString()}`,
     );
     this.#warn();
@@ -90,7 +90,7 @@ export class NodeTls {
     const now = Date.now();
     const warn = (message: string): void => {
       this.#warnedAt = now;
-      this.tell(message);
+      this.notify(message);
     };
     if (flaw !== null) warn(`Other nodes will refuse this certificate: ${flaw}`);
     if (this.isOptional)

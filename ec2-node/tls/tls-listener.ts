@@ -67,7 +67,7 @@ export class TlsListener {
       this.#hasSslError = false;
       if (!wasRefused && !this.#hangUps.persist(from)) return;
       const message = `The TLS handshake with a caller at ${from} failed: it may trust another CA, or expect another name in this node's certificate`;
-      this.#tls.tellRefusal("tls-handshake", from, message);
+      this.#tls.reportRefusal("tls-handshake", from, message);
     });
     socket.once("data", (first: Buffer) => {
       socket.pause().unshift(first);
@@ -87,7 +87,7 @@ export class TlsListener {
     const asksForStream = this.#asksForCertificates && headers.upgrade?.toLowerCase() === PEER_PROTOCOL;
     if (this.serves(socket)) return asksForStream ? this.peerRefusal(socket) : null;
     const from = socket.remoteAddress ?? "";
-    this.#tls.tellRefusal(TLS_REQUIRED, from, `Refused plain HTTP from ${from}: this port speaks TLS`);
+    this.#tls.reportRefusal(TLS_REQUIRED, from, `Refused plain HTTP from ${from}: this port speaks TLS`);
     const message = "this port speaks TLS, and the request came as plain HTTP: use https://";
     return httpError(400, TLS_REQUIRED, message, { outcome: "none" });
   }
@@ -96,7 +96,7 @@ export class TlsListener {
   peerRefusal(socket: Socket | undefined): RaftLiteError | null {
     if (socket !== undefined && this.mayBePeer(socket)) return null;
     const problem = (socket && this.#problems.get(socket)) ?? NO_CERTIFICATE;
-    this.#tellStranger(socket, problem);
+    this.#reportUntrusted(socket, problem);
     return httpError(403, "certificate-refused", `the caller is no node of this cluster: ${problem}`);
   }
 
@@ -112,10 +112,10 @@ export class TlsListener {
     return this.#tls.identity.pem.ca === undefined || this.#proven.has(socket);
   }
 
-  #tellStranger(socket: Socket | undefined, problem: string): void {
+  #reportUntrusted(socket: Socket | undefined, problem: string): void {
     const from = socket?.remoteAddress ?? "";
     const code = problem === NO_CERTIFICATE ? "certificate-missing" : "certificate-refused";
-    this.#tls.tellRefusal(code, from, `Refused a caller at ${from} as a node: ${problem}`);
+    this.#tls.reportRefusal(code, from, `Refused a caller at ${from} as a node: ${problem}`);
   }
 
   /** A new server has new ticket keys, so no session is resumed that an earlier CA has proven. */
@@ -136,7 +136,7 @@ export class TlsListener {
         return;
       }
       socket.disableRenegotiation();
-      this.#judge(socket);
+      this.#checkCertificate(socket);
       arrival.admit(socket);
     });
     return server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {
@@ -146,7 +146,7 @@ export class TlsListener {
     });
   }
 
-  #judge(socket: TLSSocket): void {
+  #checkCertificate(socket: TLSSocket): void {
     // `authorized` alone is no proof: it can be true for a resumed session in which no certificate was shown.
     const shown = socket.getPeerX509Certificate();
     if (shown === undefined) return;
@@ -161,7 +161,7 @@ export class TlsListener {
     const code = hasExpired ? "CERT_HAS_EXPIRED" : String(socket.authorizationError);
     const problem = certificateProblem(code, "--tls-ca") ?? `its certificate is not valid (${code})`;
     this.#problems.set(socket, problem);
-    this.#tellStranger(socket, problem);
+    this.#reportUntrusted(socket, problem);
   }
 }
 

@@ -52,7 +52,7 @@ export class TlsTransport implements Transport {
       if (this.#fallsBack(address, error)) return await postTo(address);
       const problem = tlsProblem((error as Error).cause, "--tls-ca");
       if (problem !== null)
-        this.#tls.tellRefusal("tls-peer", secure, `Refused the peer at ${secure}: ${problem}`);
+        this.#tls.reportRefusal("tls-peer", secure, `Refused the peer at ${secure}: ${problem}`);
       throw error;
     }
   }
@@ -78,7 +78,7 @@ export class TlsTransport implements Transport {
       return false;
     this.#plain.add(address);
     setTimeout(() => this.#plain.delete(address), PLAIN_FOR_MS).unref();
-    this.#tls.tellRefusal("peer-without-tls", address, `Calls ${address} over plain HTTP: it has no TLS yet`);
+    this.#tls.reportRefusal("peer-without-tls", address, `Calls ${address} over plain HTTP: it has no TLS yet`);
     return true;
   }
 

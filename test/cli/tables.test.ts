@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { failure, resultText } from "../../cli/commands/command-command.ts";
 import { frameLines, LiveView } from "../../cli/start/live-view.ts";
-import { clusterTable, judgeCluster } from "../../cli/support/cluster-view.ts";
+import { clusterTable, assessCluster } from "../../cli/support/cluster-view.ts";
 import type { NodeReport } from "../../cli/support/node-report.ts";
 import { readStatus } from "../../cli/support/node-report.ts";
 import { textTable } from "../../cli/support/text-table.ts";
@@ -110,7 +110,7 @@ describe("a quorum", () => {
     ["one follower asked, in touch with its leader", [said("B")], true],
     ["one follower asked, out of touch", [said("B", { healthy: false })], false],
   ])("%s: %#", (_name, reports, quorum) => {
-    expect(judgeCluster(reports).quorum).toBe(quorum);
+    expect(assessCluster(reports).quorum).toBe(quorum);
   });
 
   test("is not made of nodes of different clusters, even if one of these is sound", () => {
@@ -120,38 +120,38 @@ describe("a quorum", () => {
       said("B", of("one")),
       said("C", of("two")),
     ];
-    expect(judgeCluster(reports)).toMatchObject({
+    expect(assessCluster(reports)).toMatchObject({
       quorum: false,
       summary: "the nodes are of different clusters: A, B of one; C of two",
     });
   });
 
   test("has no learner in it", () => {
-    expect(judgeCluster([leaderA(), said("D", { raft: { learner: true } }), away("B")]).quorum).toBe(false);
+    expect(assessCluster([leaderA(), said("D", { raft: { learner: true } }), away("B")]).quorum).toBe(false);
   });
 
   test("is judged by the followers under a leader that does not tell whether it can commit", () => {
     const behind = { raft: { lacksEntries: true } };
-    expect(judgeCluster([leaderA(), said("B", behind), said("C")]).quorum).toBe(true);
-    expect(judgeCluster([leaderA(), said("B", behind), said("C", behind)])).toMatchObject({
+    expect(assessCluster([leaderA(), said("B", behind), said("C")]).quorum).toBe(true);
+    expect(assessCluster([leaderA(), said("B", behind), said("C", behind)])).toMatchObject({
       quorum: false,
       summary: "writes cannot commit: no majority takes the entries of leader A: B, C must catch up first",
     });
   });
 
   test("is a majority of different nodes, not of addresses", () => {
-    expect(judgeCluster([leaderA(), leaderA(), away("B")]).quorum).toBe(false);
+    expect(assessCluster([leaderA(), leaderA(), away("B")]).quorum).toBe(false);
   });
 
   test("nodes that sleep are enough of them, leader or not: they find one when they are needed", () => {
     const asleep = (id: string) => said(id, { leader: null, quiet: true });
-    expect(judgeCluster([asleep("A"), asleep("B"), away("C")])).toEqual({
+    expect(assessCluster([asleep("A"), asleep("B"), away("C")])).toEqual({
       leader: null,
       quorum: true,
       summary: "2 of 3 nodes are quiet until they are needed",
     });
-    expect(judgeCluster([asleep("A"), away("B"), away("C")]).quorum).toBe(false);
-    expect(judgeCluster([asleep("A"), said("B", { leader: null, term: 4 }), away("C")]).quorum).toBe(false);
+    expect(assessCluster([asleep("A"), away("B"), away("C")]).quorum).toBe(false);
+    expect(assessCluster([asleep("A"), said("B", { leader: null, term: 4 }), away("C")]).quorum).toBe(false);
   });
 });
 

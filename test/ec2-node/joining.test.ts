@@ -15,7 +15,7 @@ async function pause(ms: number): Promise<boolean> {
 /** Seconds after its start at which a node hears a leader, has the data, has a vote, and loses its leader. Absent: never. */
 type Course = Partial<Record<"leader" | "data" | "vote" | "cut", number>>;
 
-async function told(course: Course, { stays = false, lag = 0 } = {}): Promise<NodeTrace[]> {
+async function reported(course: Course, { stays = false, lag = 0 } = {}): Promise<NodeTrace[]> {
   time.now = 0;
   vi.spyOn(performance, "now").mockImplementation(() => time.now);
   const has = (what: keyof Course) => time.now >= 1000 * (course[what] ?? Number.POSITIVE_INFINITY);
@@ -42,32 +42,32 @@ async function told(course: Course, { stays = false, lag = 0 } = {}): Promise<No
 }
 
 test("a node gives up when no cluster has answered for 30 s", async () => {
-  await expect(told({})).rejects.toMatchObject({ code: "no-cluster" });
+  await expect(reported({})).rejects.toMatchObject({ code: "no-cluster" });
   expect(Math.round(time.now / 1000)).toBe(30);
 });
 
 test("a snapshot may take longer than that", async () => {
-  expect(await told({ leader: 1, data: 120, vote: 120 })).toEqual([{ type: "joined", role: "voter" }]);
+  expect(await reported({ leader: 1, data: 120, vote: 120 })).toEqual([{ type: "joined", role: "voter" }]);
 });
 
 test("a node whose leader dies during the snapshot gives up 30 s later", async () => {
-  await expect(told({ leader: 1, cut: 50 })).rejects.toMatchObject({ code: "no-cluster" });
+  await expect(reported({ leader: 1, cut: 50 })).rejects.toMatchObject({ code: "no-cluster" });
   expect(Math.round(time.now / 1000)).toBe(80);
 });
 
 test("a member that starts before there is a leader says nothing about joining", async () => {
-  expect(await told({ leader: 60, data: 0, vote: 0 })).toEqual([]);
+  expect(await reported({ leader: 60, data: 0, vote: 0 })).toEqual([]);
 });
 
 test("a learner that is started without --learner says once that it is one", async () => {
-  expect(await told({ leader: 0, data: 0 })).toEqual([
+  expect(await reported({ leader: 0, data: 0 })).toEqual([
     { type: "joining", lag: 0 },
     { type: "joined", role: "learner" },
   ]);
 });
 
 test("a learner has joined once it is healthy, although writes keep it an entry behind", async () => {
-  expect(await told({ leader: 1, data: 2 }, { stays: true, lag: 1 })).toEqual([
+  expect(await reported({ leader: 1, data: 2 }, { stays: true, lag: 1 })).toEqual([
     { type: "joined", role: "learner" },
   ]);
 });

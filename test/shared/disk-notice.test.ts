@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { clusterTable, judgeCluster, statusVerdict } from "../../cli/support/cluster-view.ts";
+import { clusterTable, assessCluster, statusVerdict } from "../../cli/support/cluster-view.ts";
 import type { NodeReport } from "../../cli/support/node-report.ts";
 import { readStatus } from "../../cli/support/node-report.ts";
 import { diskNotice } from "../../shared/disk-notice.ts";
@@ -58,7 +58,7 @@ test("status names the nodes that fill up, and says that writes are refused exac
     `  ${other.id} is full: 1 GB of 10 GB used; its file system is the limit.`,
   );
   expect(notice([leader])).toEqual([REFUSED, ADVICE]);
-  expect(judgeCluster(world.machines.map(reportOf)).quorum).toBe(true);
+  expect(assessCluster(world.machines.map(reportOf)).quorum).toBe(true);
 
   one.disk = roomy;
   expect(await isRefusedAfter(other, roomy)).toBe(false);

@@ -19,7 +19,7 @@ export function destroy(options: DestroyOptions, tools: Tools): Promise<number> 
   const { deleteData = false } = options;
   return DeployContext.run(options, tools, async (context) => {
     const { account } = context;
-    const found = await context.look();
+    const found = await context.discover();
     const steps = planDestroy(found, deleteData);
     if (steps.length > 0) {
       context.say(`Of the cluster ${account.cluster} in ${account.region}, account ${account.id}:`);
@@ -33,8 +33,8 @@ export function destroy(options: DestroyOptions, tools: Tools): Promise<number> 
     }
     // AWS may list deleted resources for a while, so this looks until nothing is left, or that takes too long.
     const until = (left: FoundResources): boolean => planDestroy(left, deleteData).length === 0;
-    const look = () => poll(account.pace, () => discover(account), { withinMs: GONE_WITHIN_MS, until });
-    const left = await context.progress.task("look at what is left", look);
+    const pollUntilGone = () => poll(account.pace, () => discover(account), { withinMs: GONE_WITHIN_MS, until });
+    const left = await context.progress.task("look at what is left", pollUntilGone);
     const volumes = left.volumes.map(({ id, node, zone, sizeGb }) => ({ id, node, zone, sizeGb }));
     const kept = deleteData ? [] : volumes;
     const remaining = planDestroy(left, deleteData);

@@ -7,10 +7,10 @@ import type { DoctorCheck } from "../doctor.ts";
 import { examine } from "../doctor.ts";
 import { operatorPolicy } from "../policies.ts";
 import type { Tools } from "../tools.ts";
-import type { Wishes } from "../wanted.ts";
+import type { RequestedCluster } from "../wanted.ts";
 
 export interface DoctorOptions extends CommonOptions {
-  readonly wishes: Wishes;
+  readonly requested: RequestedCluster;
   /** Print the operator's policy alone. */
   readonly policy?: boolean;
 }
@@ -23,10 +23,10 @@ const INTRODUCTION =
  * prints the policy that allows what is needed. Changes nothing. Exit code 1 where a check fails.
  */
 export async function doctor(options: DoctorOptions, tools: Tools): Promise<number> {
-  const { name: cluster, wishes } = options;
+  const { name: cluster, requested } = options;
   const checks: DoctorCheck[] = [];
   const people = options.json || options.policy ? tools.stderr : tools.stdout;
-  const tell = (check: DoctorCheck): void => {
+  const report = (check: DoctorCheck): void => {
     checks.push(check);
     if (!options.policy) people.write(`${checkLine(check)}\n`);
   };
@@ -37,13 +37,13 @@ export async function doctor(options: DoctorOptions, tools: Tools): Promise<numb
     const clients = await tools.openClients(region);
     region = clients.region;
     account = await Account.open(clients, tools.pace, cluster);
-    tell({ name: "credentials", verdict: "ok", text: `${account.caller}, account ${account.id}` });
+    report({ name: "credentials", verdict: "ok", text: `${account.caller}, account ${account.id}` });
   } catch (error) {
     if (!(error instanceof RaftLiteError)) throw error;
     const name = error.code === "region-unknown" || isUsageError(error) ? "region" : "credentials";
-    tell({ name, verdict: "failed", text: error.message });
+    report({ name, verdict: "failed", text: error.message });
   }
-  if (account !== null && !options.policy) await examine(account, wishes, tell);
+  if (account !== null && !options.policy) await examine(account, requested, report);
   const place = account ?? { id: "ACCOUNT", region: region ?? "REGION", partition: "aws", cluster };
   const policy = operatorPolicy(place);
   if (options.policy) {

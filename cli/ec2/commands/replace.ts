@@ -33,7 +33,7 @@ export function replace(options: ReplaceOptions, tools: Tools): Promise<number> 
     const node = requireNode(options.node, found);
     const typed = await withInstanceType(context, found.record, node, options.instanceType);
     const health = await showHealth(context, found);
-    judgeOthers(context, health, node, options.force ?? false);
+    checkOthers(context, health, node, options.force ?? false);
     if (!options.force) refuseSecondReplacement(node, found);
     if (options.newNode || hasLostData(node, found)) {
       const change = await withNewNode(context, { ...found, record: typed }, node);
@@ -105,7 +105,7 @@ export function requireNode(text: string, { record: { nodes } }: DeployedCluster
 }
 
 /** Throws where the other nodes have no majority without this one. Where no node answers, it only says so. */
-function judgeOthers(context: DeployContext, health: ClusterHealth, node: NodeName, force: boolean): void {
+function checkOthers(context: DeployContext, health: ClusterHealth, node: NodeName, force: boolean): void {
   if (health.isBlind) {
     context.say(
       "note: no node answers here, so it cannot be told whether the others have a majority meanwhile",

@@ -13,13 +13,13 @@ import { costLines, estimateCost } from "../prices.ts";
 import type { DeployPlan } from "../steps.ts";
 import { bundleText } from "../steps.ts";
 import type { Tools } from "../tools.ts";
-import type { Wishes } from "../wanted.ts";
-import { checkWishes, recordOfNew } from "../wanted.ts";
+import type { RequestedCluster } from "../wanted.ts";
+import { checkRequested, recordOfNew } from "../wanted.ts";
 import { givenCidrs, ownCidrs, warnIfOpen } from "./authorize.ts";
 import { awaitHealth, describeNodes, nodeLines } from "./ready.ts";
 
 export interface UpOptions extends CommonOptions {
-  readonly wishes: Wishes;
+  readonly requested: RequestedCluster;
   /** `auto`, or blocks of addresses. Undefined: the blocks that are allowed now, and `auto` for a new cluster. */
   readonly clientCidr?: string | undefined;
   readonly dryRun?: boolean;
@@ -49,7 +49,7 @@ export function up(options: UpOptions, tools: Tools): Promise<number> {
 
 async function bringUp(context: DeployContext, options: UpOptions, given: string[] | null): Promise<number> {
   const { account, tools } = context;
-  const found = await context.look();
+  const found = await context.discover();
   const local = await context.progress.task("make the bundle", () => tools.loadBundle());
   const decided = await decideRecord(context, options, found, local);
   const hasClients = found.group?.rules.some(({ kind }) => kind === "clients");
@@ -121,17 +121,17 @@ async function carryOut(
 
 async function decideRecord(
   context: DeployContext,
-  { wishes }: UpOptions,
+  { requested }: UpOptions,
   found: FoundResources,
   local: BundleName,
 ): Promise<ClusterRecord> {
   const { account, tools } = context;
   const { record } = found;
   const bundle = { sha256: local.sha256, version: local.version };
-  if (record === null) return recordOfNew(account, wishes, found, bundle, tools.wallTime());
-  checkWishes(record, wishes, account.cluster);
-  if (wishes.nodes !== undefined && wishes.nodes > record.nodes.length) {
-    return withMoreNodes(context, { ...found, record }, wishes.nodes);
+  if (record === null) return recordOfNew(account, requested, found, bundle, tools.wallTime());
+  checkRequested(record, requested, account.cluster);
+  if (requested.nodes !== undefined && requested.nodes > record.nodes.length) {
+    return withMoreNodes(context, { ...found, record }, requested.nodes);
   }
   // An earlier run died before it uploaded its bundle. No instance runs that one, so this one takes its place.
   const isLost = !found.bucket?.bundles.includes(record.bundle.sha256) && found.instances.length === 0;

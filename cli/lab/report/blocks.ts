@@ -48,12 +48,12 @@ function scenarioBlocks(
   timeline: LabResult["timeline"],
 ): ReportBlock[] {
   const { title, result, question, sentences, failure, nodes, lines, fromMs, toMs } = scenario;
-  const told: ReportBlock[] = [
+  const intro: ReportBlock[] = [
     { type: "heading", level: 2, text: `${number}. ${title}: ${result}` },
     text(question),
     ...sentences.map(text),
   ];
-  if (result === "left out") return told;
+  if (result === "left out") return intro;
   const rows = nodes.map(({ id, state, term, commitIndex, log }) =>
     [id, state, term, commitIndex, log && logText(log)].map((cell) => String(cell ?? "–")),
   );
@@ -62,7 +62,7 @@ function scenarioBlocks(
     ...(nodes.some(({ log }) => log?.length) ? [logsPicture(nodes)] : []),
   ];
   return [
-    ...told,
+    ...intro,
     ...failureParts(failure).map(labelled),
     ...pictures.map((svg): ReportBlock => ({ type: "picture", svg })),
     table(["Node", "State", "Term", "commitIndex", "Log"], rows),

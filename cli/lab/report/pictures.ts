@@ -28,12 +28,12 @@ export function timelinePicture(timeline: readonly RolePhase[], fromMs: number, 
       const width = xOf(phases[at + 1]?.atMs ?? toMs) - x;
       if (width === 0) return [];
       const shownTerm = state === "Leader" || state === "Follower" || state === "Candidate" ? term : null;
-      const look = state === "Leader" ? "solid" : state === "Follower" ? "outlined" : "dashed";
+      const style = state === "Leader" ? "solid" : state === "Follower" ? "outlined" : "dashed";
       const names = shownTerm === null ? [state] : [`${state}, term ${term}`, `${state[0]} ${term}`];
       const wall = isCutOff
         ? `<rect x="${x}" y="${row * ROW + BOX + 4}" width="${width}" height="4" fill="#14232b"/>`
         : "";
-      return box(x, row, width, shownTerm, look, names) + wall;
+      return box(x, row, width, shownTerm, style, names) + wall;
     });
   });
   const ticks = Array.from({ length: TICKS }, (_, at) => fromMs + (spanMs * at) / TICKS).map((ms) =>
@@ -69,14 +69,14 @@ function box(
   row: number,
   width: number,
   term: number | null,
-  look: LineStyle,
+  style: LineStyle,
   names: readonly string[],
 ): string {
   const colour = (term && TERM_COLOURS[term % TERM_COLOURS.length]) || GREY;
   const name = names.find(({ length }) => length * CHARACTER + 8 <= width) ?? "";
-  const paint = `fill="${look === "solid" ? colour : "#fff"}" stroke="${colour}"${look === "dashed" ? ' stroke-dasharray="4 3"' : ""}`;
+  const paint = `fill="${style === "solid" ? colour : "#fff"}" stroke="${colour}"${style === "dashed" ? ' stroke-dasharray="4 3"' : ""}`;
   const rect = `<rect x="${x}" y="${row * ROW + 1}" width="${width}" height="${BOX}" rx="3" ${paint}><title>${escapeHtml(names[0] ?? "")}</title></rect>`;
-  return rect + label(x + 5, row * ROW + 19, name, look === "solid" ? "#fff" : colour);
+  return rect + label(x + 5, row * ROW + 19, name, style === "solid" ? "#fff" : colour);
 }
 
 function axisLabel(x: number, text: string): string {

@@ -12,14 +12,14 @@ async function running(): Promise<Deployment> {
   return d;
 }
 
-const nodeOf = (d: Deployment, id: string) => d.nodes.nodes().find(({ told }) => told.id === id)!;
+const nodeOf = (d: Deployment, id: string) => d.nodes.nodes().find(({ launched }) => launched.id === id)!;
 
 /** The volume of one node is deleted, and the instance of another ended: no majority is left. */
 async function deprived(): Promise<Deployment> {
   const d = await running();
   const [a, b] = [nodeOf(d, "A"), nodeOf(d, "B")];
   d.cloud.ec2.instances.end(b.instance, { Code: "Server.ScheduledStop", Message: "The hardware fails." });
-  d.cloud.ec2.volumes.all.delete(a.told.volumeId);
+  d.cloud.ec2.volumes.all.delete(a.launched.volumeId);
   await d.comeBack(600_000);
   return d;
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { NodeHealth } from "../../../cli/ec2/health.ts";
 import { othersBehind } from "../../../cli/ec2/health.ts";
-import { judgeCluster } from "../../../cli/support/cluster-view.ts";
+import { assessCluster } from "../../../cli/support/cluster-view.ts";
 import { readStatus } from "../../../cli/support/node-report.ts";
 
 function node(id: string, raft: object): NodeHealth {
@@ -11,5 +11,5 @@ function node(id: string, raft: object): NodeHealth {
 
 test("a node that lacks few entries, but has lacked them for long, has not caught up", () => {
   const nodes = [node("A", {}), node("B", {}), node("C", { lacksEntries: true })];
-  expect(othersBehind({ nodes, view: judgeCluster([]), isBlind: false }, "A")).toEqual(["C is behind"]);
+  expect(othersBehind({ nodes, view: assessCluster([]), isBlind: false }, "A")).toEqual(["C is behind"]);
 });

@@ -5,7 +5,7 @@ import { bundleOf, Deployment } from "./support/deployment.ts";
 import type { CloudOptions } from "./support/fake-cloud.ts";
 import { ingress, shape, untagged } from "./support/inventory.ts";
 import { mockClients } from "./support/mock-clients.ts";
-import { toldOf } from "./support/on-cloud.ts";
+import { launchOf } from "./support/on-cloud.ts";
 
 const MOMENTS = ["before", "after"] as const;
 
@@ -84,7 +84,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
       async (d) => {
         await d.up();
         if (how === "wiped") d.nodes.wipe("B");
-        else d.cloud.ec2.volumes.all.delete(toldOf(d, "B").volumeId);
+        else d.cloud.ec2.volumes.all.delete(launchOf(d, "B").volumeId);
       },
       (d) => d.replace("B", { keepId: true }),
     );
@@ -95,7 +95,7 @@ describe("killed at any call and run again, it ends in the same state", () => {
       async (d) => {
         await d.up();
       },
-      (d) => d.up({ wishes: { nodes: 5 } }),
+      (d) => d.up({ requested: { nodes: 5 } }),
     );
   });
 

@@ -25,7 +25,7 @@ describe("destroy", () => {
     await d.destroy();
     expect((await d.up()).code).toBe(0);
     expect(d.nodes.nodes().map(({ problem }) => problem)).toEqual([null, null, null]);
-    for (const { told } of d.nodes.nodes()) expect(owners.get(told.volumeId)).toBe(told.id);
+    for (const { launched } of d.nodes.nodes()) expect(owners.get(launched.volumeId)).toBe(launched.id);
     expect(d.nodes.disks).toEqual(owners);
   });
 
@@ -33,9 +33,9 @@ describe("destroy", () => {
     const d = onCloud();
     await d.up();
     await d.destroy();
-    const { error } = await d.up({ wishes: { dataGb: 50 } });
+    const { error } = await d.up({ requested: { dataGb: 50 } });
     expect(error?.message).toMatch(/has left data volumes of 10 GB.*leave --data-gb away/);
-    expect((await d.up({ wishes: { dataGb: 10 } })).code).toBe(0);
+    expect((await d.up({ requested: { dataGb: 10 } })).code).toBe(0);
   });
 
   test("kept volumes of some nodes only are refused: a node without its data would be refused by the others", async () => {

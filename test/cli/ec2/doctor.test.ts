@@ -49,7 +49,7 @@ async function examine(
     ...tools,
   };
   const code = await doctor(
-    { name: "raft-lite", region: undefined, json: false, wishes: {}, policy: false, ...options },
+    { name: "raft-lite", region: undefined, json: false, requested: {}, policy: false, ...options },
     all as Tools,
   );
   const shown = [...out, ...err].join("").matchAll(/^(ok|FAILED|unknown) {2,}(\S(?:.*?\S)?) {2,}(.*)$/gm);
@@ -291,7 +291,7 @@ describe("the doctor", () => {
   });
 
   test("goes by the wishes: five nodes, no public addresses", async () => {
-    const { lines } = await examine({ wishes: { nodes: 5, private: true, instanceType: "m7i.large" } });
+    const { lines } = await examine({ requested: { nodes: 5, private: true, instanceType: "m7i.large" } });
     expect(lines.get("vCPUs")?.text).toBe("0 of 32 are used, 10 more are needed");
     expect(lines.get("instance type")?.text).toMatch(/^m7i.large/);
     expect(lines.has("addresses")).toBe(false);
@@ -299,7 +299,7 @@ describe("the doctor", () => {
   });
 
   test("says that a family with a quota of its own is not looked at", async () => {
-    const { lines } = await examine({ wishes: { instanceType: "p5.4xlarge" } });
+    const { lines } = await examine({ requested: { instanceType: "p5.4xlarge" } });
     expect(lines.get("vCPUs")).toEqual({
       verdict: "unknown",
       text: "p5.4xlarge has a quota of its own, which is not looked at",

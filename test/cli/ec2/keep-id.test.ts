@@ -3,12 +3,12 @@ import { ec2Command } from "../../../cli/commands/ec2-command.ts";
 import { REPLACED_TAG } from "../../../cli/ec2/names.ts";
 import type { Deployment } from "./support/deployment.ts";
 import { bundleOf } from "./support/deployment.ts";
-import { instanceOf, onCloud, running, toldOf } from "./support/on-cloud.ts";
+import { instanceOf, onCloud, running, launchOf } from "./support/on-cloud.ts";
 
 const KEEP = { keepId: true };
 const LINE = "`npx raft-lite ec2 replace B --keep-id --region ";
 
-const dropVolume = (d: Deployment, id: string) => d.cloud.ec2.volumes.all.delete(toldOf(d, id).volumeId);
+const dropVolume = (d: Deployment, id: string) => d.cloud.ec2.volumes.all.delete(launchOf(d, id).volumeId);
 const end = (d: Deployment, id: string) =>
   d.cloud.ec2.instances.end(instanceOf(d, id), { Code: "Client.UserInitiatedShutdown", Message: "by hand" });
 const changes = ({ cloud }: Deployment) =>
@@ -38,35 +38,35 @@ describe("replace --keep-id", () => {
   test("brings back a node whose volume is gone, with its addresses", async () => {
     const d = await running();
     const { interfaceId } = instanceOf(d, "B");
-    const { advertise } = toldOf(d, "B");
+    const { advertise } = launchOf(d, "B");
     dropVolume(d, "B");
     expect((await d.up()).error?.message).toContain(LINE);
     expect((await d.status()).stdout).toContain(LINE);
     await expectBack(d);
     expect(instanceOf(d, "B").interfaceId).toBe(interfaceId);
-    expect(toldOf(d, "B")).toMatchObject({ advertise, joins: true, keepsId: true, replaces: null });
+    expect(launchOf(d, "B")).toMatchObject({ advertise, joins: true, keepsId: true, replaces: null });
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
   test("keeps a wiped volume as no node's, each time, and the next cluster takes up the newest", async () => {
     const d = await running();
     for (let time = 0; time < 5; time++) {
-      const { volumeId } = toldOf(d, "B");
+      const { volumeId } = launchOf(d, "B");
       d.nodes.wipe("B");
       expect((await d.status()).stdout).toContain(LINE);
       await expectBack(d);
-      expect(toldOf(d, "B").volumeId).not.toBe(volumeId);
+      expect(launchOf(d, "B").volumeId).not.toBe(volumeId);
       expect(d.cloud.ec2.volumes.all.get(volumeId)?.tags.get(REPLACED_TAG)).toBe("B");
     }
-    const { volumeId } = toldOf(d, "B");
+    const { volumeId } = launchOf(d, "B");
     await d.destroy();
     expect((await d.up()).error).toBeNull();
-    expect(toldOf(d, "B")).toMatchObject({ volumeId, keepsId: false });
+    expect(launchOf(d, "B")).toMatchObject({ volumeId, keepsId: false });
   });
 
   test("works without public addresses, and for a node that was added later", async () => {
     const d = onCloud();
-    await d.up({ wishes: { private: true } });
+    await d.up({ requested: { private: true } });
     await d.replace("B", { newNode: true });
     d.nodes.wipe("D");
     expect((await d.replace("d", KEEP)).stdout).toContain("D is a voter again.");
@@ -108,7 +108,7 @@ describe("replace --keep-id", () => {
   test("is named by status for a node that ends at each start, and brings it back", async () => {
     const d = await running();
     expect((await d.status()).stdout).not.toContain("--keep-id");
-    d.nodes.disks.set(toldOf(d, "B").volumeId, "damaged");
+    d.nodes.disks.set(launchOf(d, "B").volumeId, "damaged");
     expect((await d.status()).stdout).toContain(LINE);
     await expectBack(d);
   });
@@ -126,7 +126,7 @@ describe("replace --keep-id", () => {
     d.answer = false;
     expect((await d.replace("B", { ...KEEP, yes: false })).code).toBe(1);
     expect(d.questions.at(-1)).toMatch(/^Give up the data of B/);
-    expect(toldOf(d, "B").keepsId).toBe(false);
+    expect(launchOf(d, "B").keepsId).toBe(false);
   });
 });
 
@@ -135,7 +135,7 @@ describe("never by itself", () => {
     const d = await wiped();
     await expectBack(d);
     expect((await d.replace("B")).error).toBeNull();
-    expect(toldOf(d, "B").keepsId).toBe(false);
+    expect(launchOf(d, "B").keepsId).toBe(false);
     d.nodes.wipe("B");
     end(d, "B");
     const { error, stdout } = await d.up();
@@ -153,7 +153,7 @@ describe("never by itself", () => {
     end(d, "B");
     d.nodes.waiting.clear();
     expect((await d.up()).stdout).toContain(LINE);
-    expect(toldOf(d, "B").keepsId).toBe(false);
+    expect(launchOf(d, "B").keepsId).toBe(false);
     await expectBack(d);
   });
 });
@@ -166,7 +166,7 @@ describe("replace --keep-id is refused before anything is changed", () => {
     await expectRefusal(d, "node-is-well", "add --force");
     d.nodes.hidden.clear();
     await expectBack(d, { force: true });
-    expect(toldOf(d, "B").keepsId).toBe(true);
+    expect(launchOf(d, "B").keepsId).toBe(true);
   });
 
   test("where the others have no majority, also with --force", async () => {

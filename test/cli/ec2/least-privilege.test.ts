@@ -2,8 +2,8 @@ import { afterEach, describe, expect, test } from "vitest";
 import { operatorPolicy } from "../../../cli/ec2/policies.ts";
 import { questionsOf } from "./support/authorization.ts";
 import { bundleOf, Deployment } from "./support/deployment.ts";
-import type { Policy } from "./support/iam-judge.ts";
-import { isAllowed } from "./support/iam-judge.ts";
+import type { Policy } from "./support/iam-evaluator.ts";
+import { isAllowed } from "./support/iam-evaluator.ts";
 import { mockClients } from "./support/mock-clients.ts";
 
 let mocked: ReturnType<typeof mockClients> | undefined;

@@ -1,14 +1,14 @@
 import { describe, expect, test } from "vitest";
 import type { RaftLiteError } from "../../../shared/errors.ts";
 import type { Deployment } from "./support/deployment.ts";
-import { instanceOf, onCloud, running, toldOf } from "./support/on-cloud.ts";
+import { instanceOf, onCloud, running, launchOf } from "./support/on-cloud.ts";
 
 describe("a node whose data is lost", () => {
-  const dropVolume = (d: Deployment, id: string) => d.cloud.ec2.volumes.all.delete(toldOf(d, id).volumeId);
+  const dropVolume = (d: Deployment, id: string) => d.cloud.ec2.volumes.all.delete(launchOf(d, id).volumeId);
   const ids = (d: Deployment) =>
     d.nodes
       .nodes()
-      .map(({ told, problem }) => `${told.id} ${problem}`)
+      .map(({ launched, problem }) => `${launched.id} ${problem}`)
       .toSorted();
 
   test("is replaced by a new one, which joins and is waited for", async () => {
@@ -25,7 +25,7 @@ describe("a node whose data is lost", () => {
     expect(stdout).toContain("D is a member of the cluster, in the place of B.");
     expect(b.state).toBe("terminated");
     expect(ids(d)).toEqual(["A null", "C null", "D null"]);
-    expect(toldOf(d, "D")).toMatchObject({ joins: true, replaces: "B" });
+    expect(launchOf(d, "D")).toMatchObject({ joins: true, replaces: "B" });
     expect(instanceOf(d, "D").zone).toBe(b.zone);
     expect(d.cloud.ec2.addresses.all.size).toBe(3);
     expect(await d.status()).toMatchObject({ code: 0, stdout: expect.stringMatching(/3 of 3 nodes follow/) });
@@ -45,7 +45,7 @@ describe("a node whose data is lost", () => {
 
   test("with a damaged volume: it is kept, and no later cluster takes it up", async () => {
     const d = await running();
-    const { volumeId } = toldOf(d, "B");
+    const { volumeId } = launchOf(d, "B");
     expect((await d.replace("B", { newNode: true })).code).toBe(0);
     expect(ids(d)).toEqual(["A null", "C null", "D null"]);
     expect((await d.destroy()).stdout).toContain(`kept: data volume ${volumeId} (of no node`);
@@ -59,7 +59,7 @@ describe("a node whose data is lost", () => {
     d.nodes.broken.add("D");
     expect((await d.replace("B", { wait: 30 })).error?.message).toMatch(/^after 30 s: D: /);
     expect((await d.replace("D", { newNode: true })).code).toBe(0);
-    expect(toldOf(d, "E")).toMatchObject({ joins: true, replaces: "B" });
+    expect(launchOf(d, "E")).toMatchObject({ joins: true, replaces: "B" });
     expect(ids(d)).toEqual(["A null", "C null", "E null"]);
   });
 
@@ -75,7 +75,7 @@ describe("a node whose data is lost", () => {
 
   test("without public addresses the members are asked by way of Systems Manager", async () => {
     const d = onCloud();
-    expect((await d.up({ wishes: { private: true } })).code).toBe(0);
+    expect((await d.up({ requested: { private: true } })).code).toBe(0);
     dropVolume(d, "B");
     expect((await d.replace("B")).stdout).toContain("D is a member of the cluster");
   });
@@ -97,7 +97,7 @@ describe("up --nodes 5 on a cluster of three", () => {
   test("adds two, one after the other, which join", async () => {
     const d = await running();
     const before = d.nodes.nodes().map(({ instance }) => instance.id);
-    const { code, stdout } = await d.up({ wishes: { nodes: 5 } });
+    const { code, stdout } = await d.up({ requested: { nodes: 5 } });
     expect(code).toBe(0);
     expect(stdout.indexOf("wait for D")).toBeGreaterThan(0);
     expect(stdout.indexOf("wait for D")).toBeLessThan(stdout.lastIndexOf("+ instance of E"));
@@ -106,10 +106,10 @@ describe("up --nodes 5 on a cluster of three", () => {
       expect.any(String),
       expect.any(String),
     ]);
-    for (const id of ["D", "E"]) expect(toldOf(d, id)).toMatchObject({ joins: true, replaces: null });
+    for (const id of ["D", "E"]) expect(launchOf(d, id)).toMatchObject({ joins: true, replaces: null });
     expect(await d.status()).toMatchObject({ code: 0, stdout: expect.stringMatching(/5 of 5 nodes follow/) });
-    expect((await d.up({ wishes: { nodes: 5 } })).stdout).toContain("nothing to do");
-    expect((await d.up({ wishes: { nodes: 3 } })).error?.message).toMatch(
+    expect((await d.up({ requested: { nodes: 5 } })).stdout).toContain("nothing to do");
+    expect((await d.up({ requested: { nodes: 3 } })).error?.message).toMatch(
       /has 5 nodes, and none is taken away/,
     );
   });
@@ -119,7 +119,7 @@ describe("up --nodes 5 on a cluster of three", () => {
     d.nodes.broken.add("C");
     await d.up({ wait: 0 });
     await d.cloud.clock.sleep(60_000);
-    expect((await d.up({ wishes: { nodes: 5 } })).error).toMatchObject({
+    expect((await d.up({ requested: { nodes: 5 } })).error).toMatchObject({
       code: "not-founded",
       message: expect.stringMatching(/C never joined the others/),
     });

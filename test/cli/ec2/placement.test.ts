@@ -1,10 +1,10 @@
 import { describe, expect, test } from "vitest";
-import type { PlacementWish } from "../../../cli/ec2/placement.ts";
+import type { PlacementRequest } from "../../../cli/ec2/placement.ts";
 import { placeNodes } from "../../../cli/ec2/placement.ts";
 
 const subnets = (...zones: string[]) => zones.map((zone) => ({ zone, subnetId: `subnet-${zone}` }));
 
-const wish = (more: Partial<PlacementWish>): PlacementWish => ({
+const request = (more: Partial<PlacementRequest>): PlacementRequest => ({
   nodes: 3,
   subnets: subnets("1a", "1b", "1c", "1d"),
   offered: new Set(["1a", "1b", "1c", "1d"]),
@@ -13,13 +13,13 @@ const wish = (more: Partial<PlacementWish>): PlacementWish => ({
   ...more,
 });
 
-const zonesOf = (more: Partial<PlacementWish>): string =>
-  placeNodes(wish(more))
+const zonesOf = (more: Partial<PlacementRequest>): string =>
+  placeNodes(request(more))
     .map(({ id, zone }) => `${id}:${zone}`)
     .join(" ");
 
 describe("nodes are placed", () => {
-  const cases: [string, Partial<PlacementWish>, string][] = [
+  const cases: [string, Partial<PlacementRequest>, string][] = [
     ["three in three zones", {}, "A:1a B:1b C:1c"],
     ["five in four zones", { nodes: 5 }, "A:1a B:1b C:1c D:1d E:1a"],
     [
@@ -54,7 +54,7 @@ describe("nodes are placed", () => {
       { zone: "1a", subnetId: "subnet-1" },
       ...subnets("1b", "1c"),
     ];
-    expect(placeNodes(wish({ subnets: twice }))[0]).toEqual({
+    expect(placeNodes(request({ subnets: twice }))[0]).toEqual({
       id: "A",
       zone: "1a",
       subnetId: "subnet-1",
@@ -64,7 +64,7 @@ describe("nodes are placed", () => {
 });
 
 describe("nodes are not placed", () => {
-  const cases: [string, Partial<PlacementWish>, RegExp][] = [
+  const cases: [string, Partial<PlacementRequest>, RegExp][] = [
     [
       "in fewer than three zones",
       { subnets: subnets("1a", "1b") },
@@ -94,6 +94,6 @@ describe("nodes are not placed", () => {
     ],
   ];
   test.each(cases)("%s", (_, more, expected) => {
-    expect(() => placeNodes(wish(more))).toThrow(expected);
+    expect(() => placeNodes(request(more))).toThrow(expected);
   });
 });

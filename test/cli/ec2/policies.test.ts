@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { S3_ACTIONS } from "../../../cli/ec2/account.ts";
 import { instancePolicy, operatorPolicy, trustPolicy } from "../../../cli/ec2/policies.ts";
-import type { Context, Policy } from "./support/iam-judge.ts";
-import { isAllowed, many } from "./support/iam-judge.ts";
+import type { Context, Policy } from "./support/iam-evaluator.ts";
+import { isAllowed, many } from "./support/iam-evaluator.ts";
 
 const ACCOUNT = "123456789012";
 const REGION = "eu-west-1";

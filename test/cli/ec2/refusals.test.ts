@@ -68,14 +68,14 @@ const REFUSALS: readonly Refusal[] = [
   {
     name: "an instance type that there is not",
     arrange: () => {},
-    run: (d) => d.up({ wishes: { instanceType: "t9.small" } }),
+    run: (d) => d.up({ requested: { instanceType: "t9.small" } }),
     code: "instance-type-not-offered",
     says: [/t9\.small/, /--instance-type/],
   },
   {
     name: "subnets that there are not",
     arrange: () => {},
-    run: (d) => d.up({ wishes: { subnets: ["subnet-0123456789abcdef0"] } }),
+    run: (d) => d.up({ requested: { subnets: ["subnet-0123456789abcdef0"] } }),
     code: "subnet-unknown",
     says: [/subnet-0123456789abcdef0/, /describe-subnets/],
   },

@@ -132,9 +132,9 @@ describe("under any faults of AWS, the same cluster is made and destroyed", () =
 function placesOf(d: Deployment): string[] {
   return d.nodes
     .nodes()
-    .map(({ instance, told }) => {
+    .map(({ instance, launched }) => {
       const address = d.cloud.ec2.interfaces.publicOf(instance.interfaceId)?.address;
-      return `${told.id} ${instance.interfaceId} ${address} ${told.volumeId}`;
+      return `${launched.id} ${instance.interfaceId} ${address} ${launched.volumeId}`;
     })
     .toSorted();
 }
@@ -146,7 +146,7 @@ function expectWhole(d: Deployment): void {
     expect.stringMatching(/^7000-7000 sg-/),
     "8000-8000 198.51.100.7/32",
   ]);
-  const nodes = d.nodes.nodes().map(({ told, problem }) => `${told.id} ${problem}`);
+  const nodes = d.nodes.nodes().map(({ launched, problem }) => `${launched.id} ${problem}`);
   expect(nodes.toSorted()).toEqual(["A null", "B null", "C null"]);
 }
 

@@ -5,7 +5,7 @@ import { instanceOf, onCloud, running } from "./support/on-cloud.ts";
 
 const PARAMETERS = "/raft-lite/raft-lite";
 const DAY_MS = 86_400_000;
-const schemes = (d: Deployment) => [...new Set(d.nodes.nodes().map(({ told }) => told.scheme))];
+const schemes = (d: Deployment) => [...new Set(d.nodes.nodes().map(({ launched }) => launched.scheme))];
 
 test("keys are in encrypted parameters alone, and no instance may read the CA's", async () => {
   const d = onCloud();
@@ -26,7 +26,7 @@ test("new nodes come under the same CA", async () => {
   const d = await running();
   const { stdout } = await d.ca();
   expect(await d.replace("B", { newNode: true })).toMatchObject({ code: 0 });
-  expect(await d.up({ wishes: { nodes: 5 } })).toMatchObject({ code: 0 });
+  expect(await d.up({ requested: { nodes: 5 } })).toMatchObject({ code: 0 });
   expect([schemes(d), (await d.ca()).stdout]).toEqual([["https"], stdout]);
 });
 
@@ -47,7 +47,7 @@ test("a cluster whose record is of an earlier version stays without TLS", async 
   d.cloud.ssm.parameters.set(made.name, { ...made, value: made.value.replace('"hasTls":true,', "") });
   expect(await d.up()).toMatchObject({ code: 0 });
   expect(await d.replace("B")).toMatchObject({ code: 0 });
-  expect(await d.up({ wishes: { nodes: 5 } })).toMatchObject({ code: 0 });
+  expect(await d.up({ requested: { nodes: 5 } })).toMatchObject({ code: 0 });
   expect([schemes(d), d.cloud.ssm.parameters.size]).toEqual([["http"], 2]);
   expect((await d.ca()).error?.message).toContain("made without TLS");
 });

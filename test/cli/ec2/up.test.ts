@@ -84,7 +84,7 @@ describe("up", () => {
   test("five nodes: no majority in a zone, and the user data still fits", async () => {
     const d = onCloud({ zones: ["a", "b", "c"] });
     d.cloud.ec2.catalogue.maxElasticIps = 5;
-    expect((await d.up({ wishes: { nodes: 5 } })).code).toBe(0);
+    expect((await d.up({ requested: { nodes: 5 } })).code).toBe(0);
     const instances = [...d.cloud.ec2.instances.all.values()];
     const perZone = Map.groupBy(instances, ({ zone }) => zone);
     expect([...perZone.values()].map(({ length }) => length).toSorted()).toEqual([1, 2, 2]);
@@ -100,14 +100,14 @@ describe("up", () => {
     const subnets = ["a", "b", "c"].map(
       (zone, index) => network.addSubnet(vpc, `us-east-1${zone}`, `10.9.${16 * index}`, false).id,
     );
-    expect((await d.up({ wishes: { subnets } })).code).toBe(0);
+    expect((await d.up({ requested: { subnets } })).code).toBe(0);
     expect([...d.cloud.ec2.interfaces.all.values()].map(({ subnetId }) => subnetId)).toEqual(subnets);
   });
 
   test("without public addresses, where none are wanted", async () => {
     const d = onCloud();
     d.nodes.operator = "172.31.200.1";
-    expect((await d.up({ wishes: { private: true } })).code).toBe(0);
+    expect((await d.up({ requested: { private: true } })).code).toBe(0);
     expect(d.cloud.ec2.addresses.all.size).toBe(0);
     expect((await d.up()).stdout).toContain("nothing to do");
     expect((await d.destroy({ deleteData: true })).code).toBe(0);
@@ -116,7 +116,7 @@ describe("up", () => {
 
   test("without public addresses from outside, asking the nodes by way of Systems Manager", async () => {
     const d = onCloud();
-    expect(await d.up({ wishes: { private: true } })).toMatchObject({ code: 0, error: null });
+    expect(await d.up({ requested: { private: true } })).toMatchObject({ code: 0, error: null });
     const { code, stdout } = await d.status();
     expect(code).toBe(0);
     expect(stdout).toContain("3 of 3 nodes follow");
@@ -128,7 +128,7 @@ describe("up", () => {
 
   test("in a region that a bucket must be told of, and on the other processor", async () => {
     const d = onCloud({ region: "eu-central-1" });
-    expect((await d.up({ wishes: { instanceType: "t4g.small" } })).code).toBe(0);
+    expect((await d.up({ requested: { instanceType: "t4g.small" } })).code).toBe(0);
     expect([...d.cloud.s3.buckets.keys()]).toEqual(["raft-lite-raft-lite-123456789012-eu-central-1"]);
   });
 
@@ -208,11 +208,11 @@ describe("up", () => {
     ["another instance type", { instanceType: "m7i.large" }, /replace NODE --instance-type m7i\.large/],
     ["other volumes", { dataGb: 20 }, /--data-gb/],
     ["no public addresses", { private: true }, /--private/],
-  ])("%s than the cluster has is refused, and changes nothing", async (_, wishes, says) => {
+  ])("%s than the cluster has is refused, and changes nothing", async (_, requested, says) => {
     const d = onCloud();
     await d.up();
     const before = changes(d).length;
-    const { error } = await d.up({ wishes });
+    const { error } = await d.up({ requested });
     expect((error as RaftLiteError).code).toBe("cluster-differs");
     expect(error?.message).toMatch(says);
     expect(changes(d)).toHaveLength(before);
@@ -232,7 +232,7 @@ describe("up", () => {
     expect(
       d.nodes
         .nodes()
-        .map(({ told, problem }) => `${told.id} ${problem}`)
+        .map(({ launched, problem }) => `${launched.id} ${problem}`)
         .toSorted(),
     ).toEqual(["A null", "B null", "C null"]);
     expect(sources(d)).toContain("tcp 7000-7000 itself");

@@ -3,17 +3,17 @@ import type { RaftLiteError } from "../../../shared/errors.ts";
 import type { Deployment } from "./support/deployment.ts";
 import { bundleOf } from "./support/deployment.ts";
 import { ingress } from "./support/inventory.ts";
-import { instanceOf, onCloud, running, toldOf } from "./support/on-cloud.ts";
+import { instanceOf, onCloud, running, launchOf } from "./support/on-cloud.ts";
 
 /** What a node keeps: its addresses and its data. */
 function places(d: Deployment): Record<string, object> {
   return Object.fromEntries(
-    d.nodes.nodes().map(({ instance, told, problem }) => [
-      told.id,
+    d.nodes.nodes().map(({ instance, launched, problem }) => [
+      launched.id,
       {
         interfaceId: instance.interfaceId,
         address: d.cloud.ec2.interfaces.publicOf(instance.interfaceId)?.address,
-        volumeId: told.volumeId,
+        volumeId: launched.volumeId,
         problem,
       },
     ]),
@@ -104,9 +104,9 @@ describe("replace", () => {
 
   test("tells the new instance to join the cluster that is there", async () => {
     const d = await running();
-    expect(d.nodes.nodes().map(({ told }) => told.joins)).toEqual([false, false, false]);
+    expect(d.nodes.nodes().map(({ launched }) => launched.joins)).toEqual([false, false, false]);
     await d.replace("B");
-    expect(toldOf(d, "B")).toMatchObject({
+    expect(launchOf(d, "B")).toMatchObject({
       joins: true,
       replaces: null,
       advertise: expect.stringMatching(/:8000$/),

@@ -67,14 +67,14 @@ test.skipIf(IS_WINDOWS)("a node is told who it is and whom it talks to", () => {
 test.skipIf(IS_WINDOWS)(
   "a node that comes to a cluster joins it, and the others reach it where it says that it is",
   () => {
-    const told = (more: Partial<NodeLaunch>) =>
+    const launched = (more: Partial<NodeLaunch>) =>
       variablesOf(contentOf(configOf({ ...launchOf("B"), ...more }), "/etc/raft-lite/node.env"));
-    expect(told({ joins: { replaces: "A" } })).toMatchObject({
+    expect(launched({ joins: { replaces: "A" } })).toMatchObject({
       RAFT_PEERS_FLAG: "--join",
       RAFT_REPLACE_FLAG: "--replace=A",
       RAFT_ADVERTISE: "http://172.31.100.11:7000",
     });
-    const member = told({ isFounded: true });
+    const member = launched({ isFounded: true });
     expect(member).toMatchObject({
       RAFT_PEERS_FLAG: "--join",
       RAFT_ADVERTISE: "http://203.0.113.10:8000",

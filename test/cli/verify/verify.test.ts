@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
-import { judgeRecordings } from "../../../cli/verify/check-recordings.ts";
+import { checkRecordings } from "../../../cli/verify/check-recordings.ts";
 import { findRecordings } from "../../../cli/verify/find-recordings.ts";
 import { verdictText } from "../../../cli/verify/verdict-text.ts";
 import type { Verdict } from "../../../shared/recording/verdict.ts";
@@ -116,7 +116,7 @@ describe("files that go while they are read", () => {
   test("because a running node makes room: what is left is judged", async () => {
     const directory = store("room", [rotated()]);
     let segment = 0;
-    const verdict = await judgeRecordings([directory], async (paths) => {
+    const verdict = await checkRecordings([directory], async (paths) => {
       const found = await findRecordings(paths);
       if (++segment < 3) rmSync(file(directory, segment));
       return found;
@@ -134,7 +134,7 @@ describe("files that go while they are read", () => {
       rmSync(file(directory, 2));
       return found;
     };
-    await expect(judgeRecordings([directory], find)).rejects.toMatchObject({ code: "recording-gone" });
+    await expect(checkRecordings([directory], find)).rejects.toMatchObject({ code: "recording-gone" });
   });
 });
 

@@ -41,7 +41,7 @@ class Harness {
   }
 
   /** A port that was free a moment ago. */
-  async nobody(): Promise<string> {
+  async unusedAddress(): Promise<string> {
     const server = createTcpServer();
     const address = await this.#listen(server);
     await new Promise((resolve) => server.close(resolve));
@@ -60,23 +60,23 @@ class Harness {
 }
 
 testTransport("HttpTransport", async (): Promise<TransportHarness> => {
-  const stage = new Harness();
+  const harness = new Harness();
   return {
-    transport: stage.transport(),
+    transport: harness.transport(),
     peer: (answer) =>
-      stage.http(async (req, res) => {
+      harness.http(async (req, res) => {
         const { status, body } = await answer(await text(req));
         res.writeHead(status).end(body);
       }),
-    hangingUp: () => stage.tcp((socket) => void socket.once("data", () => socket.destroy())),
-    nobody: () => stage.nobody(),
-    close: () => stage.close(),
+    hangingUp: () => harness.tcp((socket) => void socket.once("data", () => socket.destroy())),
+    unusedAddress: () => harness.unusedAddress(),
+    close: () => harness.close(),
   };
 });
 
 describe("HttpTransport", () => {
-  const stage = new Harness();
-  afterEach(() => stage.close());
+  const harness = new Harness();
+  afterEach(() => harness.close());
 
   test.each([
     ["", "/raft"],
@@ -85,21 +85,21 @@ describe("HttpTransport", () => {
     ["/A/", "/A/raft"],
     ["/cluster/A", "/cluster/A/raft"],
   ])("base path %j posts to %s", async (base, path) => {
-    const address = await stage.http((req, res) => res.end(`${req.method} ${req.url}`));
-    expect((await stage.transport().post(address + base, "{}", LONG_MS)).body).toBe(`POST ${path}`);
+    const address = await harness.http((req, res) => res.end(`${req.method} ${req.url}`));
+    expect((await harness.transport().post(address + base, "{}", LONG_MS)).body).toBe(`POST ${path}`);
   });
 
   test("sends the secret, the type and the length", async () => {
-    const address = await stage.http((req, res) => res.end(JSON.stringify(req.headers)));
-    const { body } = await stage.transport("s3cret").post(address, "\u00e4", LONG_MS);
+    const address = await harness.http((req, res) => res.end(JSON.stringify(req.headers)));
+    const { body } = await harness.transport("s3cret").post(address, "\u00e4", LONG_MS);
     expect(JSON.parse(String(body))).toMatchObject({
       ...{ authorization: "Bearer s3cret", "content-type": "application/json", "content-length": "2" },
     });
   });
 
   test("without a secret sends none", async () => {
-    const address = await stage.http((req, res) => res.end(JSON.stringify(req.headers)));
-    expect(JSON.parse(String((await stage.transport().post(address, "", LONG_MS)).body))).not.toHaveProperty(
+    const address = await harness.http((req, res) => res.end(JSON.stringify(req.headers)));
+    expect(JSON.parse(String((await harness.transport().post(address, "", LONG_MS)).body))).not.toHaveProperty(
       "authorization",
     );
   });
@@ -110,25 +110,25 @@ describe("HttpTransport", () => {
 
   test("one connection serves one call after the other", async () => {
     const ports = new Set<number | undefined>();
-    const address = await stage.http((req, res) => {
+    const address = await harness.http((req, res) => {
       ports.add(req.socket.remotePort);
       res.end();
     });
-    const transport = stage.transport();
+    const transport = harness.transport();
     for (let i = 0; i < 5; i++) await transport.post(address, "{}", LONG_MS);
     expect(ports.size).toBe(1);
   });
 
   test("a kept connection found dead is reported, and the call is not repeated", async () => {
     let requests = 0;
-    const address = await stage.tcp((socket) => {
+    const address = await harness.tcp((socket) => {
       socket.on("data", () => {
         requests += 1;
         if (requests === 1) socket.write("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n");
         else socket.destroy();
       });
     });
-    const transport = stage.transport();
+    const transport = harness.transport();
     await transport.post(address, "{}", LONG_MS);
     await expect(transport.post(address, "{}", LONG_MS)).rejects.toMatchObject({ failure: "broken" });
     expect(requests).toBe(2);
@@ -136,12 +136,12 @@ describe("HttpTransport", () => {
 
   test("a redirect is returned as a reply and not followed", async () => {
     let called = 0;
-    const other = await stage.http((_req, res) => {
+    const other = await harness.http((_req, res) => {
       called++;
       res.end();
     });
-    const address = await stage.http((_req, res) => res.writeHead(307, { location: other }).end());
-    expect((await stage.transport().post(address, "{}", LONG_MS)).status).toBe(307);
+    const address = await harness.http((_req, res) => res.writeHead(307, { location: other }).end());
+    expect((await harness.transport().post(address, "{}", LONG_MS)).status).toBe(307);
     expect(called).toBe(0);
   });
 
@@ -151,48 +151,48 @@ describe("HttpTransport", () => {
     ["half a body", "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\nhalf"],
     ["half a chunk", "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n10\r\nhalf"],
   ])("%s: broken", async (_what, reply) => {
-    const address = await stage.tcp((socket) => void socket.once("data", () => socket.end(reply)));
-    await expect(stage.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({
+    const address = await harness.tcp((socket) => void socket.once("data", () => socket.end(reply)));
+    await expect(harness.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({
       ...{ name: "TransportError", failure: "broken" },
     });
   });
 
   test("the time limit covers the reply's body", async () => {
-    const address = await stage.http((_req, res) => {
+    const address = await harness.http((_req, res) => {
       res.write("{");
     });
-    await expect(stage.transport().post(address, "{}", 50)).rejects.toMatchObject({ failure: "timeout" });
+    await expect(harness.transport().post(address, "{}", 50)).rejects.toMatchObject({ failure: "timeout" });
   });
 
   test("a reply without end is broken off", async () => {
     const piece = Buffer.alloc(1_048_576, 0x20);
-    const address = await stage.http((_req, res) => {
+    const address = await harness.http((_req, res) => {
       const more = (): void => {
         while (!res.destroyed && res.write(piece));
       };
       res.on("drain", more);
       more();
     });
-    await expect(stage.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({
+    await expect(harness.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({
       ...{ failure: "broken", message: expect.stringContaining("larger than") },
     });
   });
 
   test("a reply of 16 MiB arrives", async () => {
     const whole = "x".repeat(16 * 1_048_576);
-    const address = await stage.http((_req, res) => res.end(whole));
-    expect((await stage.transport().post(address, "{}", LONG_MS)).body).toHaveLength(whole.length);
+    const address = await harness.http((_req, res) => res.end(whole));
+    expect((await harness.transport().post(address, "{}", LONG_MS)).body).toHaveLength(whole.length);
   });
 
   test("TLS where none is spoken: broken", async () => {
-    const address = (await stage.http((_req, res) => res.end())).replace("http:", "https:");
-    await expect(stage.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({ failure: "broken" });
+    const address = (await harness.http((_req, res) => res.end())).replace("http:", "https:");
+    await expect(harness.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({ failure: "broken" });
   });
 
   test("close breaks off what is under way and refuses what comes later", async () => {
     const asked = Promise.withResolvers<Socket>();
-    const address = await stage.http((req) => asked.resolve(req.socket));
-    const transport = stage.transport();
+    const address = await harness.http((req) => asked.resolve(req.socket));
+    const transport = harness.transport();
     const call = transport.post(address, "{}", LONG_MS);
     call.catch(() => undefined);
     const socket = await asked.promise;

@@ -51,9 +51,9 @@ describe("connections of a peer", () => {
     const peer = dial();
     await peer.post(address, "B", LONG_MS);
     await peer.post(address, "B", LONG_MS);
-    const told = someClosed();
+    const reported = someClosed();
     peer.close();
-    await told;
+    await reported;
     expect(closed).toEqual(["B"]);
   });
 
@@ -64,9 +64,9 @@ describe("connections of a peer", () => {
     await second.post(address, "B", LONG_MS);
     await other.post(address, "C", LONG_MS);
     first.close();
-    const told = someClosed();
+    const reported = someClosed();
     other.close();
-    await told;
+    await reported;
     expect(closed).toEqual(["C"]);
     const toldAgain = someClosed();
     second.close();
@@ -82,9 +82,9 @@ describe("connections of a peer", () => {
     await peer.post(address, "D", LONG_MS);
     proxy.close();
     stranger.close();
-    const told = someClosed();
+    const reported = someClosed();
     peer.close();
-    await told;
+    await reported;
     expect(closed).toEqual(["D"]);
   });
 

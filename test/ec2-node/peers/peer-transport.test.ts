@@ -84,7 +84,7 @@ class Harness {
     return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
 
-  async nobody(): Promise<string> {
+  async unusedAddress(): Promise<string> {
     const server = createTcpServer().listen(0, "127.0.0.1");
     await once(server, "listening");
     const { port } = server.address() as AddressInfo;
@@ -97,25 +97,25 @@ class Harness {
   }
 }
 
-function harness(stage: Harness, peer: TransportHarness["peer"]): TransportHarness {
+function harness(harness: Harness, peer: TransportHarness["peer"]): TransportHarness {
   return {
-    transport: stage.transport(),
+    transport: harness.transport(),
     peer,
-    hangingUp: () => stage.tcp((socket) => void socket.once("data", () => socket.destroy())),
-    nobody: () => stage.nobody(),
-    close: () => stage.close(),
+    hangingUp: () => harness.tcp((socket) => void socket.once("data", () => socket.destroy())),
+    unusedAddress: () => harness.unusedAddress(),
+    close: () => harness.close(),
   };
 }
 
 testTransport("PeerTransport, between nodes,", async () => {
-  const stage = new Harness();
-  return harness(stage, async (answer) => (await stage.node((body) => answer(body as string))).url);
+  const harness = new Harness();
+  return harness(harness, async (answer) => (await harness.node((body) => answer(body as string))).url);
 });
 
 testTransport("PeerTransport, where there are no streams,", async () => {
-  const stage = new Harness();
-  return harness(stage, (answer) =>
-    stage.plain(async (req, res) => {
+  const harness = new Harness();
+  return harness(harness, (answer) =>
+    harness.plain(async (req, res) => {
       const { status, body } = await answer(await text(req));
       res.writeHead(status).end(body);
     }),
@@ -123,18 +123,18 @@ testTransport("PeerTransport, where there are no streams,", async () => {
 });
 
 describe("a stream", () => {
-  let stage = new Harness();
+  let harness = new Harness();
   afterEach(async () => {
     vi.useRealTimers();
-    await stage.close();
-    stage = new Harness();
+    await harness.close();
+    harness = new Harness();
   });
 
   const echo: Exchange = async (body) => ({ status: 200, body });
 
   test("carries one call after the other, and bytes as they are", async () => {
-    const { url } = await stage.node(echo);
-    const transport = stage.transport();
+    const { url } = await harness.node(echo);
+    const transport = harness.transport();
     expect(transport.carriesBytes(url)).toBe(false);
     expect(await transport.post(url, "first", LONG_MS)).toEqual({ status: 200, body: "first" });
     expect(transport.carriesBytes(url)).toBe(true);
@@ -142,44 +142,44 @@ describe("a stream", () => {
     const reply = await transport.post(url, bytes, LONG_MS);
     expect(new Uint8Array(reply.body as Uint8Array)).toEqual(bytes);
     for (let i = 0; i < 5; i++) await transport.post(url, `${i}`, LONG_MS);
-    expect(new Set(stage.tagged.map(({ socket }) => socket)).size).toBe(1);
-    expect(stage.tagged[0]?.peer).toBe("B");
-    expect(new Set(stage.heard)).toEqual(new Set(["stream"]));
+    expect(new Set(harness.tagged.map(({ socket }) => socket)).size).toBe(1);
+    expect(harness.tagged[0]?.peer).toBe("B");
+    expect(new Set(harness.heard)).toEqual(new Set(["stream"]));
   });
 
   test("large bodies arrive, both ways", async () => {
-    const { url } = await stage.node(echo);
+    const { url } = await harness.node(echo);
     const body = "\u00e4".repeat(RAFT_BODY_LIMIT_BYTES / 2);
-    expect((await stage.transport().post(url, body, LONG_MS)).body === body).toBe(true);
+    expect((await harness.transport().post(url, body, LONG_MS)).body === body).toBe(true);
   });
 
   test("a body beyond the limit is refused with 413", async () => {
-    const { url } = await stage.node(echo);
-    const transport = stage.transport();
+    const { url } = await harness.node(echo);
+    const transport = harness.transport();
     await transport.post(url, "", LONG_MS);
     const reply = await transport.post(url, "x".repeat(RAFT_BODY_LIMIT_BYTES + 1), LONG_MS);
     expect(reply.status).toBe(413);
     expect(JSON.parse(reply.body as string)).toMatchObject({ code: "body-too-large" });
-    expect(stage.heard).toHaveLength(1);
+    expect(harness.heard).toHaveLength(1);
   });
 
   test("is not given to a caller without the secret, which gets 401 over plain HTTP", async () => {
-    const { url } = await stage.node(echo, "right");
-    expect((await stage.transport("wrong").post(url, "{}", LONG_MS)).status).toBe(401);
-    expect((await stage.transport().post(url, "{}", LONG_MS)).status).toBe(401);
-    expect(stage.heard).toEqual([]);
-    expect((await stage.transport("right").post(url, "{}", LONG_MS)).status).toBe(200);
-    expect(stage.heard).toEqual(["stream"]);
+    const { url } = await harness.node(echo, "right");
+    expect((await harness.transport("wrong").post(url, "{}", LONG_MS)).status).toBe(401);
+    expect((await harness.transport().post(url, "{}", LONG_MS)).status).toBe(401);
+    expect(harness.heard).toEqual([]);
+    expect((await harness.transport("right").post(url, "{}", LONG_MS)).status).toBe(200);
+    expect(harness.heard).toEqual(["stream"]);
   });
 
   test("ends when the secret that opened it is withdrawn", async () => {
     let secret = "old";
-    const { url } = await stage.node(echo, () => secret);
-    const transport = stage.transport("old");
+    const { url } = await harness.node(echo, () => secret);
+    const transport = harness.transport("old");
     expect((await transport.post(url, "{}", LONG_MS)).status).toBe(200);
     secret = "new";
     await expect(transport.post(url, "{}", LONG_MS)).rejects.toThrow();
-    expect(stage.heard).toEqual(["stream"]);
+    expect(harness.heard).toEqual(["stream"]);
   });
 
   test("is not asked for again and again where there is none", async () => {
@@ -190,7 +190,7 @@ describe("a stream", () => {
     }).listen(0, "127.0.0.1");
     await once(server, "listening");
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const transport = stage.transport();
+    const transport = harness.transport();
     for (let i = 0; i < 3; i++) await transport.post(url, "{}", LONG_MS);
     expect(methods).toEqual(["GET", "POST", "POST", "POST"]);
     expect(transport.carriesBytes(url)).toBe(false);
@@ -204,7 +204,7 @@ describe("a stream", () => {
       if (req.method === "POST") res.end("{}");
     }).listen(0, "127.0.0.1");
     await once(server, "listening");
-    const transport = stage.transport();
+    const transport = harness.transport();
     try {
       const address = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
       for (let call = 0; call < 3; call++) {
@@ -219,41 +219,41 @@ describe("a stream", () => {
 
   test("is not asked for at an address with a path prefix, which is never a node process itself", async () => {
     const methods: (string | undefined)[] = [];
-    const url = await stage.plain((req, res) => {
+    const url = await harness.plain((req, res) => {
       methods.push(`${req.method} ${req.url}`);
       req.resume().on("end", () => res.end("{}"));
     });
-    await stage.transport().post(`${url}/A`, "{}", LONG_MS);
+    await harness.transport().post(`${url}/A`, "{}", LONG_MS);
     expect(methods).toEqual(["POST /A/raft"]);
   });
 
   test("calls under way at once each have a stream of their own", async () => {
     const waiting: (() => void)[] = [];
-    const { url } = await stage.node(async (body) => {
+    const { url } = await harness.node(async (body) => {
       await new Promise<void>((resolve) => {
         waiting.push(resolve);
         if (waiting.length === 2) for (const next of waiting) next();
       });
       return { status: 200, body };
     });
-    const transport = stage.transport();
+    const transport = harness.transport();
     const replies = await Promise.all(["a", "b"].map((body) => transport.post(url, body, LONG_MS)));
     expect(replies.map(({ body }) => body)).toEqual(["a", "b"]);
-    expect(new Set(stage.tagged.map(({ socket }) => socket)).size).toBe(2);
+    expect(new Set(harness.tagged.map(({ socket }) => socket)).size).toBe(2);
   });
 
   test("ends with the process at either end", async () => {
-    const { url } = await stage.node(echo);
-    const transport = stage.transport();
+    const { url } = await harness.node(echo);
+    const transport = harness.transport();
     await transport.post(url, "", LONG_MS);
-    const socket = stage.tagged[0]!.socket;
+    const socket = harness.tagged[0]!.socket;
     transport.close();
     await once(socket, "close");
   });
 
   test("whose peer has gone is not used again", async () => {
-    const server = await stage.node(echo);
-    const transport = stage.transport();
+    const server = await harness.node(echo);
+    const transport = harness.transport();
     await transport.post(server.url, "", LONG_MS);
     await server.close(0);
     await expect.poll(() => transport.carriesBytes(server.url), { timeout: LONG_MS }).toBe(false);
@@ -274,30 +274,30 @@ describe("a stream", () => {
 
   test("of a peer that does not read its replies ends, before they fill the memory", async () => {
     const reply = "x".repeat(1 << 20);
-    const { port } = await stage.node(async () => ({ status: 200, body: reply }));
+    const { port } = await harness.node(async () => ({ status: 200, body: reply }));
     const socket = connect(port, "127.0.0.1").on("error", () => undefined);
     const ended = once(socket, "close");
     socket.write(`GET /raft HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: ${PEER_PROTOCOL}\r\n\r\n`);
     await once(socket, "data");
     socket.pause();
-    for (let calls = 0; calls < 100 && !stage.tagged[0]?.socket.destroyed; calls++) {
+    for (let calls = 0; calls < 100 && !harness.tagged[0]?.socket.destroyed; calls++) {
       socket.write(encodeFrame(0, "{}"));
       await expect
-        .poll(() => stage.heard.length > calls || stage.tagged[0]?.socket.destroyed, { timeout: LONG_MS })
+        .poll(() => harness.heard.length > calls || harness.tagged[0]?.socket.destroyed, { timeout: LONG_MS })
         .toBe(true);
     }
-    expect(stage.heard.length).toBeLessThan(100);
+    expect(harness.heard.length).toBeLessThan(100);
     socket.resume();
     await ended;
   });
 
   test("a reply that is late ends it, and belongs to no later call", async () => {
     const late = Promise.withResolvers<void>();
-    const { url } = await stage.node(async (body) => {
+    const { url } = await harness.node(async (body) => {
       if (body === "late") await late.promise;
       return { status: 200, body };
     });
-    const transport = stage.transport();
+    const transport = harness.transport();
     await transport.post(url, "opens the stream", LONG_MS);
     await expect(transport.post(url, "late", 50)).rejects.toMatchObject({ failure: "timeout" });
     late.resolve();
@@ -306,8 +306,8 @@ describe("a stream", () => {
 
   test("every call has its own timeout, independent of earlier calls", async () => {
     const never = new Promise<never>(() => undefined);
-    const { url } = await stage.node(async (body) => (body === "silence" ? never : { status: 200, body }));
-    const transport = stage.transport();
+    const { url } = await harness.node(async (body) => (body === "silence" ? never : { status: 200, body }));
+    const transport = harness.transport();
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
     const expectTimeoutAfter = async (ms: number) => {
       const failed = vi.fn();
@@ -340,14 +340,14 @@ describe("a stream", () => {
       ].join("\r\n");
 
     async function open(exchange: Exchange = echo): Promise<RawClient> {
-      const raw = new RawClient((await stage.node(exchange)).port);
+      const raw = new RawClient((await harness.node(exchange)).port);
       raw.send(ask());
       await raw.receive(/^HTTP\/1\.1 101 [\s\S]*\r\n\r\n$/);
       return raw;
     }
 
     test("a frame may come in pieces, and behind the request that asks for the stream", async () => {
-      const raw = new RawClient((await stage.node(echo)).port);
+      const raw = new RawClient((await harness.node(echo)).port);
       const frame = encodeFrame(0, "body");
       raw.send(ask(), frame.subarray(0, 3));
       await raw.receive(/101/);
@@ -359,7 +359,7 @@ describe("a stream", () => {
       const raw = await open(() => new Promise(() => undefined));
       raw.send(encodeFrame(0, "one"), encodeFrame(0, "two"));
       await raw.end();
-      expect(stage.heard).toHaveLength(1);
+      expect(harness.heard).toHaveLength(1);
     });
 
     test("text that is not UTF-8 is refused", async () => {
@@ -368,7 +368,7 @@ describe("a stream", () => {
       frame[frame.length - 1] = 0xff;
       raw.send(frame);
       expect(await raw.end()).toContain("bad-encoding");
-      expect(stage.heard).toEqual([]);
+      expect(harness.heard).toEqual([]);
     });
 
     test("the end of the caller is the end of the connection", async () => {
@@ -382,7 +382,7 @@ describe("a stream", () => {
       ["another method", ask().replace("GET", "POST")],
       ["another path", ask().replace("/raft", "/status")],
     ])("%s is answered as any request", async (_what, request) => {
-      const raw = new RawClient((await stage.node(echo)).port);
+      const raw = new RawClient((await harness.node(echo)).port);
       raw.send(request.replace("host: n", "host: n\r\ncontent-length: 0"));
       expect(await raw.receive(/\r\n\r\n/)).not.toContain("101");
     });
@@ -392,7 +392,7 @@ describe("a stream", () => {
     ["a reply without a call", () => Buffer.concat([encodeFrame(200, "a"), encodeFrame(200, "b")])],
     ["a reply without end", () => Buffer.from([255, 255, 255, 255, 0, 200, 0])],
   ])("%s: broken, or not used again", async (_what, reply) => {
-    const url = await stage.tcp((socket) => {
+    const url = await harness.tcp((socket) => {
       let asked = false;
       socket.on("data", () => {
         if (asked) socket.write(reply());
@@ -403,7 +403,7 @@ describe("a stream", () => {
         asked = true;
       });
     });
-    const transport = stage.transport();
+    const transport = harness.transport();
     await transport
       .post(url, "", LONG_MS)
       .catch((error: unknown) => expect(error).toMatchObject({ failure: "broken" }));
@@ -426,12 +426,12 @@ test("an upgrade without a handler leaves the connection as it is", async () => 
 });
 
 test("a call whose time is over when its stream opens sets no negative timer", async () => {
-  const stage = new Harness();
-  const { port } = await stage.node(async () => ({ status: 200, body: "{}" }));
+  const harness = new Harness();
+  const { port } = await harness.node(async () => ({ status: 200, body: "{}" }));
   const timers = vi.spyOn(globalThis, "setTimeout");
-  const call = stage.transport().post(`http://127.0.0.1:${port}`, "{}", LONG_MS);
+  const call = harness.transport().post(`http://127.0.0.1:${port}`, "{}", LONG_MS);
   vi.spyOn(performance, "now").mockReturnValue(performance.now() + 2 * LONG_MS);
   await call;
-  await stage.close();
+  await harness.close();
   expect(timers.mock.calls.filter(([, ms]) => ms! < 0)).toEqual([]);
 });

@@ -10,7 +10,7 @@ export interface TransportHarness {
   /** The address of a peer that takes every exchange in and hangs up instead of answering. */
   hangingUp(): Promise<string>;
   /** An address without a listener, on a machine that refuses the connection. */
-  nobody(): Promise<string>;
+  unusedAddress(): Promise<string>;
   close(): Promise<void>;
 }
 
@@ -64,8 +64,8 @@ export function testTransport(name: string, make: () => Promise<TransportHarness
     });
 
     test("no listener: refused", async () => {
-      const { transport, nobody } = await setUp();
-      expect(await failure(transport.post(await nobody(), "{}", LONG_MS))).toBe("refused");
+      const { transport, unusedAddress } = await setUp();
+      expect(await failure(transport.post(await unusedAddress(), "{}", LONG_MS))).toBe("refused");
     });
 
     test("no answer in time: timeout", async () => {

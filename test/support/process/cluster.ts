@@ -1,11 +1,11 @@
 import type { MemberStatus } from "../../../shared/node/api.ts";
 import { call } from "./http.ts";
-import type { LabNode } from "./node.ts";
+import type { ProcessNode } from "./node.ts";
 import type { Status, TestNode } from "./test-node.ts";
 import { until } from "./until.ts";
 
 /** Nodes that list each other. */
-export class Cluster<Node extends TestNode = LabNode> {
+export class Cluster<Node extends TestNode = ProcessNode> {
   readonly nodes: Node[];
   /** Nodes that are members no longer. */
   readonly former: Node[] = [];

@@ -54,7 +54,7 @@ async function expectElectionLines(
 }
 
 /** A cluster that has been started, and what a host can do to it. */
-export interface LabStage<Node extends TestNode> {
+export interface LabScriptHarness<Node extends TestNode> {
   readonly cluster: Cluster<Node>;
   /** Takes the leader out, and gives what brings it back. */
   stopLeader(leader: Node): Promise<() => Promise<void>>;
@@ -65,7 +65,7 @@ export interface LabStage<Node extends TestNode> {
 }
 
 /** The lab from its first scenario to its last, and then everything once more from what was kept. */
-export async function runLab<Node extends TestNode>(harness: LabStage<Node>): Promise<void> {
+export async function runLab<Node extends TestNode>(harness: LabScriptHarness<Node>): Promise<void> {
   const { cluster } = harness;
   const first = await cluster.leader();
   const { term } = await first.status();

@@ -31,7 +31,7 @@ export interface NodeSpec {
 }
 
 /** One node and the command line that runs it, over all its starts. */
-export class LabNode extends TestNode {
+export class ProcessNode extends TestNode {
   readonly port: number;
   /** Its present process, or its last. */
   #process: Running | null = null;

@@ -7,7 +7,7 @@ import { reservePorts } from "../../../cli/lab/harness/ports.ts";
 import { IS_WINDOWS, removeTemporary } from "../machine.ts";
 import { Cluster } from "./cluster.ts";
 import type { NodeSpec } from "./node.ts";
-import { LabNode } from "./node.ts";
+import { ProcessNode } from "./node.ts";
 import { TcpProxy } from "./proxy.ts";
 import type { RunOptions } from "./running.ts";
 import { Running } from "./running.ts";
@@ -82,8 +82,8 @@ export class Sandbox {
     return this.run(name, runtime, [BIN, ...args], options);
   }
 
-  node(spec: NodeSpec): LabNode {
-    return new LabNode(this, spec);
+  node(spec: NodeSpec): ProcessNode {
+    return new ProcessNode(this, spec);
   }
 
   /** Nodes that list each other by address; an id is one letter of `ids`. */

@@ -1,5 +1,5 @@
 import { Cluster } from "./cluster.ts";
-import type { LabNode } from "./node.ts";
+import type { ProcessNode } from "./node.ts";
 import type { TcpProxy } from "./proxy.ts";
 import type { Sandbox } from "./sandbox-test.ts";
 
@@ -7,7 +7,7 @@ import type { Sandbox } from "./sandbox-test.ts";
 export interface WiredCluster {
   readonly cluster: Cluster;
   /** Cuts both directions between two nodes: what is sent vanishes. */
-  cut(one: LabNode, other: LabNode): void;
+  cut(one: ProcessNode, other: ProcessNode): void;
   heal(): void;
 }
 

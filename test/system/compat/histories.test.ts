@@ -2,13 +2,13 @@ import { expect, test } from "vitest";
 import { SEED } from "../../support/seed.ts";
 import { describeVerdict, verdictOn } from "../../verification/histories/recorded-history.ts";
 import { runHistoryOn } from "../../verification/histories/run-history.ts";
-import { releasesStage } from "./support/history-harness.ts";
+import { releasesHarness } from "./support/history-harness.ts";
 import { firstReleaseMissing } from "./support/release.ts";
 
 test.skipIf(firstReleaseMissing !== null)(
   "clients of both releases' nodes see one store, while these are replaced",
   async () => {
-    const { history, failure, transcript } = await runHistoryOn(releasesStage, SEED, "releases");
+    const { history, failure, transcript } = await runHistoryOn(releasesHarness, SEED, "releases");
     const verdict = verdictOn(history);
     const passed = failure === null && verdict.refutation === null && verdict.counts;
     expect(passed, `${failure}\n${describeVerdict(history, verdict)}\n${transcript}`).toBe(true);

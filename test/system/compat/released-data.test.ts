@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -13,7 +13,7 @@ import { untilAllApplied } from "./support/long-log.ts";
 import { readContent, storedBackup, storedContent, unpackMember } from "./support/released-data.ts";
 
 /** Members B and C of a cluster of three, on directories that a release left; A is gone. */
-async function members(sandbox: Sandbox, format: Format): Promise<readonly [LabNode, LabNode]> {
+async function members(sandbox: Sandbox, format: Format): Promise<readonly [ProcessNode, ProcessNode]> {
   const [gone, ...ports] = await sandbox.ports(3);
   const [b, c] = (["B", "C"] as const).map((id, at) => {
     const peers = [gone, ports[1 - at]].map((port) => `http://127.0.0.1:${port}`).join(",");
@@ -41,7 +41,7 @@ describe.each(FORMATS)("data of format %i", (format) => {
 
     for (const node of cluster.nodes) await node.insist(`SET written=by ${node.id}`);
     await untilAllApplied(cluster);
-    const [stopped, killed] = cluster.nodes as [LabNode, LabNode];
+    const [stopped, killed] = cluster.nodes as [ProcessNode, ProcessNode];
     const content = await readContent(stopped, format);
     await stopped.stop();
     await killed.kill();

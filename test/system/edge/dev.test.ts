@@ -19,9 +19,9 @@ function dev(sandbox: Sandbox, port: number, state: string): Running {
 function pidsOf(sandbox: Sandbox): number[] {
   return readdirSync("/proc").flatMap((name) => {
     try {
-      const isOfLab =
+      const isOfSandbox =
         /^\d+$/.test(name) && readFileSync(`/proc/${name}/environ`, "utf8").includes(sandbox.directory);
-      return isOfLab && readFileSync(`/proc/${name}/cmdline`, "utf8") !== "" ? [Number(name)] : [];
+      return isOfSandbox && readFileSync(`/proc/${name}/cmdline`, "utf8") !== "" ? [Number(name)] : [];
     } catch {
       return [];
     }

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
@@ -16,7 +16,7 @@ import { MiniflareEdge } from "./support/miniflare-edge.ts";
 const SECRET = "swordfish";
 
 /** Objects A and B that know of a node C at `port`, and the command line of that node or of one in its place. */
-async function room(sandbox: Sandbox) {
+async function setUpNodes(sandbox: Sandbox) {
   const [port] = (await sandbox.ports(1)) as [number];
   const url = `http://127.0.0.1:${port}`;
   const edge = await MiniflareEdge.open(sandbox, {
@@ -24,7 +24,7 @@ async function room(sandbox: Sandbox) {
     knowsUrl: true,
   });
   const secretFile = join(sandbox.directory, "secret");
-  const process = (id: string, secret: string | null, at = port): LabNode => {
+  const process = (id: string, secret: string | null, at = port): ProcessNode => {
     if (secret !== null) writeFileSync(secretFile, secret);
     const peers = ["--peers", `A=${edge.url}/A,B=${edge.url}/B`];
     const words = secret === null ? peers : [...peers, "--secret-file", secretFile];
@@ -48,15 +48,15 @@ test.concurrent.for([
   ["none", null, /this route needs the cluster's secret/],
   ["another", "salmon", /this is not the cluster's secret of this node/],
 ] as const)("a process with a secret that is %s", async ([, secret, words], { sandbox }) => {
-  const { objects, process } = await room(sandbox);
+  const { objects, process } = await setUpNodes(sandbox);
   const wrong = process("C", secret);
   wrong.start();
   await (await objects.leader()).insist("SET x=1");
-  const mend = ": give every node the same one, by --secret-file or RAFT_SECRET";
+  const advice = ": give every node the same one, by --secret-file or RAFT_SECRET";
   for (const id of "AB") {
     const line = await wrong.process.line(new RegExp(`^\\[Node C\\] http://\\S+/${id} refuses this node: `));
     expect(line).toMatch(words);
-    expect(line).toContain(mend);
+    expect(line).toContain(advice);
     // It asks on, and says no more of it.
     expect(count(wrong.lines, new RegExp(`/${id} refuses`))).toBe(1);
   }
@@ -77,7 +77,7 @@ test.concurrent.for([
 ] as const)(
   "a member's URL at which another server answers %d %s",
   async ([status, type, body, words], { sandbox }) => {
-    const { objects, port, url, process } = await room(sandbox);
+    const { objects, port, url, process } = await setUpNodes(sandbox);
     const strangers = new Set<string>();
     const server = createServer((request, reply) => {
       strangers.add(request.url ?? "");
@@ -103,7 +103,7 @@ test.concurrent.for([
 );
 
 test.concurrent("a member's URL at which a node of another id answers", async ({ sandbox }) => {
-  const { objects, url, process } = await room(sandbox);
+  const { objects, url, process } = await setUpNodes(sandbox);
   const other = process("D", SECRET);
   other.start();
   await (await objects.leader()).insist("SET x=1");
@@ -120,7 +120,7 @@ test.concurrent("a member's URL at which a node of another id answers", async ({
 test.concurrent("RAFT_NODES without a member, and with one more: the members stay those in the log", async ({
   sandbox,
 }) => {
-  const { edge, objects, url, process } = await room(sandbox);
+  const { edge, objects, url, process } = await setUpNodes(sandbox);
   const c = process("C", SECRET);
   c.start();
   await expectWhole([...objects.nodes, c]);
@@ -151,7 +151,7 @@ test.concurrent("RAFT_NODES without a member, and with one more: the members sta
 });
 
 test.concurrent("RAFT_NODES with another URL of a member: it is dialled there", async ({ sandbox }) => {
-  const { edge, objects, process } = await room(sandbox);
+  const { edge, objects, process } = await setUpNodes(sandbox);
   const before = process("C", SECRET);
   before.start();
   await expectWhole([...objects.nodes, before]);

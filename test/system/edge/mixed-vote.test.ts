@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import { LabNode } from "../../support/process/node.ts";
+import { ProcessNode } from "../../support/process/node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { MixedCluster } from "./support/mixed-cluster.ts";
@@ -13,10 +13,10 @@ const EDGE_VOTE = {
 } as const;
 
 /** Waits until all running nodes follow a machine. An object may have led before. */
-function machineThatLeads({ cluster }: MixedCluster): Promise<LabNode> {
+function machineThatLeads({ cluster }: MixedCluster): Promise<ProcessNode> {
   return until("a machine leads", async () => {
     const leader = await cluster.leader();
-    return leader instanceof LabNode ? leader : null;
+    return leader instanceof ProcessNode ? leader : null;
   });
 }
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -19,7 +19,7 @@ interface Row {
   readonly Value: string;
 }
 
-async function rowsOf(node: LabNode): Promise<Row[]> {
+async function rowsOf(node: ProcessNode): Promise<Row[]> {
   const { text } = await call(`${node.url}/v1/kv/?recurse`);
   return JSON.parse(text) as Row[];
 }
@@ -40,7 +40,7 @@ async function backUp(sandbox: Sandbox, file: string, ...from: string[]): Promis
 }
 
 /** Restores a file and starts the node by the line that `restore` ends with. */
-async function restored(sandbox: Sandbox, file: string, id: string): Promise<LabNode> {
+async function restored(sandbox: Sandbox, file: string, id: string): Promise<ProcessNode> {
   const [port] = await sandbox.ports(1);
   const node = sandbox.node({ id, port: port!, words: [], cwd: sandbox.folder("new") });
   const to = ["--data-dir", node.dataDirectory, "--id", id, "--port", String(port)];

@@ -6,15 +6,15 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import type { Cluster } from "../../support/process/cluster.ts";
 import type { CallOptions, Reply } from "../../support/process/http.ts";
 import { call, post } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { Sandbox } from "../../support/process/sandbox-test.ts";
 import type { Status } from "../../support/process/test-node.ts";
 
 /** After any bad input to a node: nothing is appended, no term changes, and the node goes on serving. */
 const sandbox = new Sandbox();
 let cluster: Cluster;
-let leader: LabNode;
-let follower: LabNode;
+let leader: ProcessNode;
+let follower: ProcessNode;
 let clusterId: string;
 
 beforeAll(async () => {
@@ -73,7 +73,7 @@ function expectProblem(reply: Reply, status: number, code?: string): Problem {
 }
 
 /** Both kinds of nodes are asked. */
-const NODES: readonly (readonly [role: string, node: () => LabNode])[] = [
+const NODES: readonly (readonly [role: string, node: () => ProcessNode])[] = [
   ["the leader", () => leader],
   ["a follower", () => follower],
 ];

@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { expect } from "vitest";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
@@ -17,7 +17,7 @@ test.concurrent("a leader that was killed is named before the candidacy that fol
   const { term } = await leader.status();
   await leader.kill();
   // The first candidate need not win: votes may split.
-  const candidacyOf = ({ id, lines }: LabNode) =>
+  const candidacyOf = ({ id, lines }: ProcessNode) =>
     lines.indexOf(`[Node ${id}] Timeout → Candidate (term ${term + 1})`);
   const next = await until("a candidacy", () => cluster.running.find((node) => candidacyOf(node) >= 0));
   expect(next.lines[candidacyOf(next) - 1]).toBe(

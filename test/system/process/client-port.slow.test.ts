@@ -3,7 +3,7 @@ import { createServer } from "node:net";
 import { expect } from "vitest";
 import { PEER_PROTOCOL } from "../../../ec2-node/peers/peer-frames.ts";
 import { call, post } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
@@ -18,7 +18,7 @@ const NODES_ROUTES = [
 ];
 
 interface TwoPorts {
-  readonly node: LabNode;
+  readonly node: ProcessNode;
   readonly clients: string;
 }
 

@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { post } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { oldNode, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { Writers } from "../../support/process/writers.ts";
@@ -70,7 +70,7 @@ test.concurrent("two of three elect though the third was never started; it joins
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("ABC");
-  const [first, second, third] = cluster.nodes as [LabNode, LabNode, LabNode];
+  const [first, second, third] = cluster.nodes as [ProcessNode, ProcessNode, ProcessNode];
   first.start();
   second.start();
   const leader = await cluster.leader();
@@ -102,7 +102,7 @@ test.concurrent("two of three elect though the third was never started; it joins
 
 test.concurrent("nodes started in any order and one by one become one cluster", async ({ sandbox }) => {
   const cluster = await sandbox.cluster("ABC");
-  const [first, second, third] = cluster.nodes as [LabNode, LabNode, LabNode];
+  const [first, second, third] = cluster.nodes as [ProcessNode, ProcessNode, ProcessNode];
   for (const node of [third, first, second]) {
     node.start();
     await node.started();

@@ -2,7 +2,7 @@ import { closeSync, openSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
 import { call } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 /** More than SQLite keeps in memory: some of them are read from the file again. */
@@ -10,7 +10,7 @@ const VALUES = 16;
 const VALUE_BYTES = 1_000_000;
 
 /** Flips one bit of a value where it lies in the file. */
-function flipBitOf(node: LabNode, text: string): void {
+function flipBitOf(node: ProcessNode, text: string): void {
   const path = join(node.dataDirectory, "raft.sqlite");
   const at = readFileSync(path).indexOf(text.slice(0, 100));
   expect(at).toBeGreaterThan(0);
@@ -23,7 +23,7 @@ test("one flipped bit, whenever it came, ends the node with one line and is neve
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("A");
-  const [node] = cluster.nodes as [LabNode];
+  const [node] = cluster.nodes as [ProcessNode];
   node.start();
   const value = (at: number) => `${at}-`.padStart(8, "v").repeat(VALUE_BYTES / 8);
   await node.insist("SET x=1");

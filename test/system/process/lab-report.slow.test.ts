@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
-import { judgeRecordings } from "../../../cli/verify/check-recordings.ts";
+import { checkRecordings } from "../../../cli/verify/check-recordings.ts";
 import { labRun } from "../../support/process/lab-run.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -10,7 +10,7 @@ describe.concurrent("raft-lite lab", () => {
   test("writes a report that agrees with the flight recorders", async ({ sandbox }) => {
     const { code, leaders, scenarios, html, markdown } = await labRun(sandbox);
     expect(code).toBe(0);
-    const { accepted, clusters } = await judgeRecordings([join(sandbox.directory, "lab-report")]);
+    const { accepted, clusters } = await checkRecordings([join(sandbox.directory, "lab-report")]);
     expect(accepted).toBe(true);
     const told = [...markdown.matchAll(/(\w) won the election in term (\d+)\..*The vote of \w/g)];
     expect(told).toHaveLength(4);

@@ -3,7 +3,7 @@ import { IS_WINDOWS } from "../../support/machine.ts";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
 import { expectStatuses, runLab } from "../../support/process/lab-script.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -37,7 +37,7 @@ describe.concurrent.each(REPORTS)("%s", (_report, peers) => {
     const cluster = await labCluster(sandbox, "ABC", peers);
     cluster.start();
     for (const node of cluster.nodes) await node.started();
-    const stop = async (node: LabNode) => {
+    const stop = async (node: ProcessNode) => {
       // On Windows one process cannot press CTRL+C for another.
       if (IS_WINDOWS) await node.kill();
       else expect(await node.stop()).toEqual({ code: 0, signal: null });
@@ -63,8 +63,8 @@ test.concurrent("every route, field and way of writing a command, through any no
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
-  const [one, two] = cluster.others(leader) as [LabNode, LabNode];
-  const sent: readonly (readonly [node: LabNode, path: string, body: unknown, result: unknown])[] = [
+  const [one, two] = cluster.others(leader) as [ProcessNode, ProcessNode];
+  const sent: readonly (readonly [node: ProcessNode, path: string, body: unknown, result: unknown])[] = [
     [leader, "/command", { cmd: "SET x=5" }, "OK"],
     [one, "/command", { command: "SET x = 6" }, "OK"],
     [two, "/client", { cmd: "set x=1" }, "OK"],
@@ -135,7 +135,7 @@ test.concurrent("a single node, in the directory of the node next door and then 
   sandbox,
 }) => {
   const cluster = await sandbox.cluster("A");
-  const [node] = cluster.nodes as [LabNode];
+  const [node] = cluster.nodes as [ProcessNode];
   node.start();
   await cluster.leader();
   const { term } = await node.status();

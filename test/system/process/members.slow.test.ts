@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { KNOWN_LEVEL } from "../../../shared/raft/level.ts";
 import { call } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -15,14 +15,14 @@ import { until } from "../../support/process/until.ts";
 /** The timeout is given here because some of these nodes start alone and get peers later. */
 const LOCAL = ["--host", "127.0.0.1", "--election-timeout", LONG_ELECTION_TIMEOUT];
 
-async function start(sandbox: Sandbox, id: string, ...words: string[]): Promise<LabNode> {
+async function start(sandbox: Sandbox, id: string, ...words: string[]): Promise<ProcessNode> {
   const [port] = await sandbox.ports(1);
   const node = sandbox.node({ id, port: port!, words: [...LOCAL, ...words] });
   node.start();
   return node;
 }
 
-function joined(node: LabNode, role = "voter"): Promise<true> {
+function joined(node: ProcessNode, role = "voter"): Promise<true> {
   return node.line(`[Node ${node.id}] Has joined the cluster as a ${role}`);
 }
 
@@ -40,7 +40,7 @@ test("three become five, and the leader and a dead node are replaced", async ({ 
   const cluster = await sandbox.cluster("ABC", LOCAL);
   cluster.start();
   const leader = await cluster.leader();
-  const [kept, dead] = cluster.others(leader) as [LabNode, LabNode];
+  const [kept, dead] = cluster.others(leader) as [ProcessNode, ProcessNode];
   await leader.insist("SET x=1");
   const d = await start(sandbox, "D", "--join", kept.url);
   const e = await start(sandbox, "E", "--join", leader.url);
@@ -116,7 +116,7 @@ test("a wiped member prints the line that brings it back under its id", async ({
   const cluster = await sandbox.cluster("ABC", LOCAL);
   cluster.start();
   const leader = await cluster.leader();
-  const [node, other] = cluster.others(leader) as [LabNode, LabNode];
+  const [node, other] = cluster.others(leader) as [ProcessNode, ProcessNode];
   await node.insist("SET x=1");
   await cluster.untilVoters(cluster.nodes);
   await node.kill();
@@ -159,7 +159,7 @@ test("nodes with a client port and a host of their own are stored with their nod
   sandbox,
 }) => {
   const ports = await sandbox.ports(6);
-  const nodes: LabNode[] = [];
+  const nodes: ProcessNode[] = [];
   for (const [at, id] of ["A", "B", "C"].entries()) {
     const [port, clientPort] = ports.slice(2 * at) as [number, number];
     // Only Linux has further loopback addresses by default.
@@ -183,7 +183,7 @@ test("nodes with a client port and a host of their own are stored with their nod
     node.start();
     await (at === 0 ? node.process.line(/Started on port/) : joined(node));
   }
-  const [a, b, c] = nodes as [LabNode, LabNode, LabNode];
+  const [a, b, c] = nodes as [ProcessNode, ProcessNode, ProcessNode];
   await c.kill();
   c.start();
   await c.insist("SET x=1");

@@ -2,7 +2,7 @@ import { chmodSync, existsSync, readdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -15,9 +15,9 @@ async function expectOneLine(running: Running, line: RegExp): Promise<void> {
   expect(running.stdout).toBe("");
 }
 
-async function runningNode(sandbox: Sandbox): Promise<LabNode> {
+async function runningNode(sandbox: Sandbox): Promise<ProcessNode> {
   const cluster = await sandbox.cluster("A");
-  const [node] = cluster.nodes as [LabNode];
+  const [node] = cluster.nodes as [ProcessNode];
   node.start();
   await node.insist("SET x=5");
   return node;

@@ -1,6 +1,6 @@
 import { expect } from "vitest";
 import { post } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { wired } from "../../support/process/wires.ts";
@@ -8,7 +8,7 @@ import { wired } from "../../support/process/wires.ts";
 const ASKING = ["--verbose"];
 
 /** The node has asked for votes in vain so many more times. */
-async function asksInVain(node: LabNode, times: number): Promise<void> {
+async function failsToGetVotes(node: ProcessNode, times: number): Promise<void> {
   const asks = () => node.process.count(/Asks whether an election would succeed/);
   const wanted = asks() + times;
   await until(`${node.id} asks in vain ${times} times`, () => asks() >= wanted);
@@ -21,10 +21,10 @@ test.concurrent("a cut between the leader and one follower: no election, no new 
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
-  const [follower, other] = cluster.others(leader) as [LabNode, LabNode];
+  const [follower, other] = cluster.others(leader) as [ProcessNode, ProcessNode];
   await follower.insist("SET x=1");
   cut(leader, follower);
-  await asksInVain(follower, 3);
+  await failsToGetVotes(follower, 3);
   await other.insist("SET x=2");
   expect(await follower.status()).toMatchObject({ term, leader: null, state: "Follower" });
   expect(await leader.status()).toMatchObject({ term, state: "Leader" });
@@ -43,7 +43,7 @@ test.concurrent("a node that is cut off from all and comes back does not raise t
   const { term } = await leader.status();
   const away = cluster.others(leader)[0]!;
   for (const node of cluster.others(away)) cut(away, node);
-  await asksInVain(away, 3);
+  await failsToGetVotes(away, 3);
   const refused = await post(`${away.url}/command?timeout=300ms`, { cmd: "SET x=never" });
   expect([refused.status, JSON.parse(refused.text).outcome]).toEqual([503, "none"]);
   for (const node of cluster.others(away)) await node.insist(`SET ${node.id}=1`);
@@ -80,7 +80,7 @@ test.concurrent("a leader cut off from all steps down, the others elect once, an
   // A read there waits in vain: it does not get the value of before.
   const read = await post(`${old.url}/command?timeout=300ms`, { cmd: "GET x" });
   expect([read.status, JSON.parse(read.text).outcome]).toEqual([503, "none"]);
-  await asksInVain(old, 2);
+  await failsToGetVotes(old, 2);
   heal();
   const { log } = await cluster.converged();
   for (const node of cluster.nodes) {

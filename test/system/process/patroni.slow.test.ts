@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect } from "vitest";
 import { call } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { BARE_ENV, Database, missingPackages, PYTHON, TTL_SECONDS } from "../../support/process/patroni.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -11,7 +11,7 @@ import { until } from "../../support/process/until.ts";
 if (missingPackages.length > 0)
   writeSync(2, `skipped: the tests of Patroni need Debian's ${missingPackages.join(", ")}\n`);
 
-function leaderLock({ url }: LabNode): Promise<object> {
+function leaderLock({ url }: ProcessNode): Promise<object> {
   return until(
     "the leader lock",
     async () => JSON.parse((await call(`${url}/v1/kv/service/shop/leader`)).text)[0],
@@ -33,7 +33,7 @@ describe.skipIf(missingPackages.length > 0)("Debian's programs, unmodified", () 
   }, async ({ sandbox }) => {
     const cluster = await sandbox.cluster("ABC");
     cluster.start();
-    const [one, other] = cluster.others(await cluster.leader()) as [LabNode, LabNode];
+    const [one, other] = cluster.others(await cluster.leader()) as [ProcessNode, ProcessNode];
     const first = await Database.start(sandbox, "first", one.address);
     await first.patroni.line(/initialized a new cluster/);
     const second = await Database.start(sandbox, "second", other.address);

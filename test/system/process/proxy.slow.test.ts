@@ -4,7 +4,7 @@ import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { LimitingProxy } from "../../support/process/limiting-proxy.ts";
 import { openLimitingProxy } from "../../support/process/limiting-proxy.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -24,7 +24,7 @@ async function behindProxy(sandbox: Sandbox): Promise<[Cluster, LimitingProxy]> 
 
 async function status(
   sandbox: Sandbox,
-  nodes: readonly LabNode[],
+  nodes: readonly ProcessNode[],
 ): Promise<{ code: number | null; text: string }> {
   const run = sandbox.raftLite("status", ["status", ...nodes.map(({ url }) => url)]);
   return { code: (await run.ended()).code, text: run.stdout };

@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { allQuiet } from "../../support/process/quiet.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
@@ -11,7 +11,7 @@ const QUIET = ["--quiesce-after", "300"];
 
 /** Calls between nodes so far, as each of them counts what it took in. */
 async function messages(cluster: Cluster): Promise<number[]> {
-  const count = async (node: LabNode) => {
+  const count = async (node: ProcessNode) => {
     const { text } = await call(`${node.url}/metrics`);
     return Number(/^raft_lite_messages_total (\d+)$/m.exec(text)?.[1]);
   };

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { Sandbox, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
@@ -19,7 +19,7 @@ function ordersOf(odd: number): string[] {
   return [`${odd}${one}${two}`, `${one}${odd}${two}`, `${one}${two}${odd}`];
 }
 
-async function startInOrder(nodes: readonly LabNode[], order: string): Promise<void> {
+async function startInOrder(nodes: readonly ProcessNode[], order: string): Promise<void> {
   for (const position of order) {
     const node = nodes[Number(position)]!;
     node.start();
@@ -42,7 +42,7 @@ interface Untouched {
 }
 
 /** The refused one lives and says why it does not take part; its log and its term are as they were. */
-async function expectRefused(node: LabNode, { lastIndex, term }: Untouched): Promise<void> {
+async function expectRefused(node: ProcessNode, { lastIndex, term }: Untouched): Promise<void> {
   await until(`${node.id} names its problem`, async () => (await node.status()).raft.problem !== null);
   const status = await node.status();
   expect([status.raft.lastIndex, status.term, status.state]).toEqual([lastIndex, term, "Follower"]);
@@ -79,7 +79,7 @@ function takeDirectory(sandbox: Sandbox, from: keyof typeof STOCKED, id: string)
 describe.concurrent("a wiped directory under its old id", () => {
   test.for(ordersOf(1))("started in the order %s", async (order, { sandbox }) => {
     const cluster = await sandbox.cluster("ABC");
-    const [a, b, c] = cluster.nodes as [LabNode, LabNode, LabNode];
+    const [a, b, c] = cluster.nodes as [ProcessNode, ProcessNode, ProcessNode];
     takeDirectory(sandbox, "here", "A");
     takeDirectory(sandbox, "here", "C");
     await startInOrder([a, b, c], order);
@@ -97,7 +97,7 @@ describe.concurrent("a wiped directory under its old id", () => {
     cluster.start();
     const leader = await cluster.leader();
     await leader.insist("SET x=1");
-    const [wiped, other] = cluster.others(leader) as [LabNode, LabNode];
+    const [wiped, other] = cluster.others(leader) as [ProcessNode, ProcessNode];
     await cluster.converged();
     await wiped.kill();
     wiped.wipe();

@@ -65,13 +65,13 @@ test("restored at every node, none serves; the lines of one make a cluster, whic
     `node --id C --port ${ports[2]} --join http://127.0.0.1:${ports[1]} --host 127.0.0.1 --data-dir 'it'\\''s here/C-new' --election-timeout 2500-3500 --verbose\n`,
   );
   const [first] = follow(sandbox, printed[1]!);
-  await untilVoters(`http://127.0.0.1:${ports[1]!}`, ["A", "B", "C"]);
+  await untilVoters(`http://127.0.0.1:${ports[1]}`, ["A", "B", "C"]);
 
   const joining = await ends(sandbox, `${usual(0)} --join 127.0.0.1:${ports[1]}`, 1);
   expect(joining.stderr).toContain("A node joins with an empty directory");
   await first!.kill();
   await type(sandbox, `${usual(1)} --peers ${list}`).line(`[Node B] Started on port ${ports[1]}`);
-  await untilVoters(`http://127.0.0.1:${ports[1]!}`, ["A", "B", "C"]);
+  await untilVoters(`http://127.0.0.1:${ports[1]}`, ["A", "B", "C"]);
 });
 
 test("the lines that restore prints make three nodes", async ({ sandbox }) => {
@@ -81,7 +81,7 @@ test("the lines that restore prints make three nodes", async ({ sandbox }) => {
     sandbox,
     (await ends(sandbox, `raft-lite restore file --id B --data-dir data --port ${port}`)).stdout,
   );
-  await untilVoters(`http://127.0.0.1:${port!}`, ["A", "B", "C"]);
+  await untilVoters(`http://127.0.0.1:${port}`, ["A", "B", "C"]);
 });
 
 test("restore --advertise gives the member its address", async ({ sandbox }) => {
@@ -104,7 +104,7 @@ test("a list may name only the restored node", async ({ sandbox }) => {
     sandbox,
     `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${port} --peers 127.0.0.1:${port}`,
   );
-  await untilVoters(`http://127.0.0.1:${port!}`, ["A"]);
+  await untilVoters(`http://127.0.0.1:${port}`, ["A"]);
 });
 
 test.skipIf(firstReleaseMissing !== null)(
@@ -116,7 +116,7 @@ test.skipIf(firstReleaseMissing !== null)(
     const [own, other] = await sandbox.ports(2);
     const line = `raft-lite node --id A --data-dir A --host 127.0.0.1 --port ${own} --peers 127.0.0.1:${other}`;
     follow(sandbox, (await ends(sandbox, line, 1)).stderr);
-    await untilVoters(`http://127.0.0.1:${own!}`, ["A", "B"]);
+    await untilVoters(`http://127.0.0.1:${own}`, ["A", "B"]);
   },
 );
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect } from "vitest";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Running } from "../../support/process/running.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
@@ -31,7 +31,7 @@ async function place(sandbox: Sandbox): Promise<{ port: number; directory: strin
 }
 
 class SeenCluster extends Cluster {
-  override get running(): LabNode[] {
+  override get running(): ProcessNode[] {
     return [...this.nodes];
   }
 }
@@ -135,7 +135,7 @@ describe.concurrent("start", () => {
     for (const pid of pids.trim().split("\n")) process.kill(Number(pid), "SIGKILL");
     await running.line("[Node B] Ended unexpectedly (SIGKILL). Start it again with:");
     const printed = (await running.line(/^ {2}npx raft-lite node --id B /)).trim();
-    const [a, b, c] = cluster.nodes as [LabNode, LabNode, LabNode];
+    const [a, b, c] = cluster.nodes as [ProcessNode, ProcessNode, ProcessNode];
     await a.insist("SET y=10");
     const again = sandbox.run("B, by the printed command", "sh", ["-c", `exec ${printed}`], {
       cwd: CHECKOUT,
@@ -193,7 +193,7 @@ describe("status and command", () => {
     const cluster = await sandbox.cluster("ABC");
     cluster.start();
     const leader = await cluster.leader();
-    const [one, two] = cluster.others(leader) as [LabNode, LabNode];
+    const [one, two] = cluster.others(leader) as [ProcessNode, ProcessNode];
     const urls = cluster.nodes.map(({ url }) => url);
     const status = (...words: string[]) => sandbox.raftLite("status", ["status", ...words]);
     const command = (...words: string[]) => sandbox.raftLite("command", ["command", ...words]);

@@ -2,7 +2,7 @@ import { Agent } from "node:http";
 import { expect } from "vitest";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 
 /** A stop takes two seconds at most; the rest is for a machine that has other things to do. */
@@ -18,13 +18,13 @@ class Regulars {
   readonly cut: string[] = [];
   readonly #loops: Promise<void>[];
 
-  constructor(node: LabNode, count: number) {
+  constructor(node: ProcessNode, count: number) {
     this.#loops = Array.from({ length: 2 * count }, (_, client) =>
       this.#write(node, client, client % 2 === 0),
     );
   }
 
-  async #write(node: LabNode, client: number, keepAlive: boolean): Promise<void> {
+  async #write(node: ProcessNode, client: number, keepAlive: boolean): Promise<void> {
     const agent = new Agent({ keepAlive, maxSockets: 1 });
     for (let n = 0; ; n++) {
       const cmd = `SET c${client}n${n}=${n}`;
@@ -49,7 +49,7 @@ class Regulars {
   }
 }
 
-async function stopUnderLoad(cluster: Cluster, node: LabNode, signal: NodeJS.Signals): Promise<void> {
+async function stopUnderLoad(cluster: Cluster, node: ProcessNode, signal: NodeJS.Signals): Promise<void> {
   const regulars = new Regulars(node, 5);
   while (regulars.acknowledged.length < 100) await call(`${node.url}/health`);
   node.process.signal(signal);

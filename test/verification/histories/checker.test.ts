@@ -23,7 +23,7 @@ function histories(...args: string[]): Promise<{ code: number; stdout: string; s
   });
 }
 
-function judge(name: string, content: unknown): ReturnType<typeof histories> {
+function check(name: string, content: unknown): ReturnType<typeof histories> {
   const file = join(directory, `${name}.json`);
   writeFileSync(file, typeof content === "string" ? content : historyText(content as RecordedHistory));
   return histories("--judge", file);
@@ -47,7 +47,7 @@ function busy(...last: readonly Line[]): StoreCall[] {
 }
 
 test("a linearizable history with enough operations, overlap and leader changes passes", async () => {
-  const { code, stdout } = await judge(
+  const { code, stdout } = await check(
     "true",
     recorded(busy([1200, 1201, read("a/1"), found(301, "a/1=v299@301")])),
   );
@@ -58,7 +58,7 @@ test("a linearizable history with enough operations, overlap and leader changes 
 });
 
 test("a history with a lost write is refused, and the output names the read", async () => {
-  const { code, stdout } = await judge("lost", recorded(busy([1200, 1201, read("a/1"), found(301)])));
+  const { code, stdout } = await check("lost", recorded(busy([1200, 1201, read("a/1"), found(301)])));
   expect(code).toBe(1);
   expect(stdout).toMatch(/NOT LINEARIZABLE\nREAD a\/1 of client 600 at A was answered with \[\] at 301/);
 });
@@ -69,7 +69,7 @@ test("a stale read is refused, whichever index it bears", async () => {
     ["new", found(301, "a/1=v298@300")],
     ["untold", found(null, "a/1=v298")],
   ] as const) {
-    const { code, stdout } = await judge(name, recorded(busy([1200, 1201, read("a/1"), stale])));
+    const { code, stdout } = await check(name, recorded(busy([1200, 1201, read("a/1"), stale])));
     expect([name, code]).toEqual([name, 1]);
     expect(stdout).toContain("NOT LINEARIZABLE");
   }
@@ -82,7 +82,7 @@ test("a history without a change of leader, a short one, and one in which nothin
     ["short", recorded(busy().slice(0, 490))],
     ["lonely", recorded(lonely)],
   ] as const) {
-    const { code, stdout } = await judge(name, thin);
+    const { code, stdout } = await check(name, thin);
     expect([name, code, stdout]).toEqual([
       name,
       1,
@@ -101,7 +101,7 @@ test.each([
   const { code, stdout, stderr } =
     content === undefined
       ? await histories("--judge", join(directory, "none.json"))
-      : await judge(name, content);
+      : await check(name, content);
   expect([code, stdout]).toEqual([1, ""]);
   expect(stderr).toMatch(/^histories: [^\n]+\n$/);
   expect(stderr).toContain(says);

@@ -6,8 +6,8 @@ import { call } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import type { CallOutcome } from "./http-call.ts";
 import { readReply, toHttpCall } from "./http-call.ts";
+import type { Incarnations } from "./incarnations.ts";
 import type { Recorder } from "./recorder.ts";
-import type { Runs } from "./runs.ts";
 
 /** Milliseconds; longer after a failure. */
 const longestThinkMs = 40;
@@ -20,7 +20,7 @@ export interface ClientGround {
   readonly nodes: readonly TestNode[];
   readonly load: StoreLoad;
   readonly recorder: Recorder;
-  readonly runs: Runs;
+  readonly incarnations: Incarnations;
 }
 
 /**
@@ -61,11 +61,11 @@ export class HttpClient {
   }
 
   async ask(node: TestNode, operation: StoreOperation, timeoutMs: number): Promise<CallOutcome> {
-    const { recorder, load, runs } = this.#ground;
-    const run = runs.of(node);
+    const { recorder, load, incarnations } = this.#ground;
+    const run = incarnations.of(node);
     const invocation = recorder.invoke(this.#number, node.id, run, operation);
     const outcome = await this.#call(node, operation, timeoutMs);
-    recorder.end(runs.of(node) === run ? invocation : { ...invocation, run: runs.alone() }, outcome);
+    recorder.end(incarnations.of(node) === run ? invocation : { ...invocation, run: incarnations.alone() }, outcome);
     if (outcome.type === "ok") load.heard(this.#number, operation, outcome.answer);
     return outcome;
   }

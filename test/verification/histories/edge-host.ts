@@ -6,11 +6,11 @@ import { MiniflareEdge } from "../../system/edge/support/miniflare-edge.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
 import type { HistoryHarness } from "./harness.ts";
+import type { Incarnations } from "./incarnations.ts";
 import type { MemberHost } from "./member-changes.ts";
 import { memberChanges } from "./member-changes.ts";
 import { objectStrikes } from "./object-strikes.ts";
 import { PromiseWatch } from "./promise-watch.ts";
-import type { Runs } from "./runs.ts";
 import { SteadyWrites } from "./steady-writes.ts";
 
 /** The handout's timing, or one that costs less. */
@@ -20,34 +20,34 @@ const TIMINGS = [
 ];
 
 /** Three Durable Objects: each loses its memory at any moment, or is stopped, or the whole runtime is killed. */
-export async function edgeStage(
+export async function edgeHarness(
   sandbox: Sandbox,
   random: Random,
-  runs: Runs,
+  incarnations: Incarnations,
 ): Promise<HistoryHarness<EdgeNode>> {
   const edge = await MiniflareEdge.open(sandbox, { vars: random.pick(TIMINGS) });
   const watch = new PromiseWatch(edge);
-  const faults = new Faults(edge.cluster, kinds(edge, watch, runs), random.fork("faults"));
+  const faults = new Faults(edge.cluster, kinds(edge, watch, incarnations), random.fork("faults"));
   return { cluster: edge.cluster, faults, broken: () => watch.verdict() };
 }
 
 /** Objects that join, are replaced and are removed. A new name in RAFT_NODES starts all objects again, as a deployment does. */
-export async function edgeMembersStage(
+export async function edgeMembersHarness(
   sandbox: Sandbox,
   random: Random,
-  runs: Runs,
+  incarnations: Incarnations,
 ): Promise<HistoryHarness<EdgeNode>> {
   const edge = await MiniflareEdge.open(sandbox, { vars: random.pick(TIMINGS) });
   const { cluster } = edge;
   const host: MemberHost<EdgeNode> = {
     async join(id, replaces) {
       const node = new EdgeNode(edge, id);
-      for (const each of cluster.nodes) runs.ending(each);
+      for (const each of cluster.nodes) incarnations.ending(each);
       await edge.restart({
         RAFT_NODES: [...cluster.nodes, node].map((each) => `${each.id}=do`).join(),
         RAFT_REPLACE: replaces === null ? "" : `${id}=${replaces.id}`,
       });
-      for (const each of cluster.nodes) runs.begun(each);
+      for (const each of cluster.nodes) incarnations.begun(each);
       return node;
     },
     kill: (node) => node.kill(),
@@ -60,7 +60,7 @@ export async function edgeMembersStage(
   const watch = new PromiseWatch(edge);
   // All objects share one thread here.
   const writes = new SteadyWrites(cluster, 50);
-  const [stop] = kinds(edge, watch, runs);
+  const [stop] = kinds(edge, watch, incarnations);
   const faults = new Faults(cluster, [stop, ...memberChanges(cluster, host, writes)], random.fork("faults"));
   return { cluster, faults, writes, broken: () => watch.verdict() };
 }
@@ -68,9 +68,9 @@ export async function edgeMembersStage(
 function kinds(
   edge: MiniflareEdge,
   watch: PromiseWatch,
-  runs: Runs,
+  incarnations: Incarnations,
 ): readonly [Fault<EdgeNode>, ...Fault<EdgeNode>[]] {
-  const strikes = objectStrikes(edge, watch, runs);
+  const strikes = objectStrikes(edge, watch, incarnations);
   const crash: Fault<EdgeNode> = { name: "crash", lengthMs: [0, 400], strike: strikes.crash };
   return [
     { name: "stop", lengthMs: [400, 2600], strike: strikes.stop },

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../../../sim/random.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { EdgeNode } from "../../system/edge/support/edge-node.ts";
@@ -8,9 +8,9 @@ import { MixedCluster } from "../../system/edge/support/mixed-cluster.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
 import type { HistoryHarness } from "./harness.ts";
+import type { Incarnations } from "./incarnations.ts";
 import { objectStrikes } from "./object-strikes.ts";
 import { PromiseWatch } from "./promise-watch.ts";
-import type { Runs } from "./runs.ts";
 
 const MEMBERS = [
   { objects: "AB", processes: "C" },
@@ -31,7 +31,7 @@ const LONGEST_ELECTION_MS = 1800;
 const SLOW_MS = 200;
 
 /** Durable Objects and processes in one cluster: each dies in the way of its kind, and what is between them fails. */
-export async function mixedStage(sandbox: Sandbox, random: Random, runs: Runs): Promise<HistoryHarness> {
+export async function mixedHarness(sandbox: Sandbox, random: Random, incarnations: Incarnations): Promise<HistoryHarness> {
   const { delayMs, heartbeat, election } = random.pick(DISTANCES);
   const mixed = await MixedCluster.open(sandbox, {
     ...random.pick(MEMBERS),
@@ -48,27 +48,27 @@ export async function mixedStage(sandbox: Sandbox, random: Random, runs: Runs): 
     },
     promiseOf: (id) => edge.promiseOf(id),
   });
-  const faults = new Faults(cluster, kinds(mixed, delayMs, watch, runs), random.fork("faults"));
+  const faults = new Faults(cluster, kinds(mixed, delayMs, watch, incarnations), random.fork("faults"));
   return { cluster, faults, broken: () => watch.verdict() };
 }
 
 type Strike<Node extends TestNode> = Fault<Node>["strike"];
 
-function byKind(object: Strike<EdgeNode>, process: Strike<LabNode>): Strike<TestNode> {
-  return (node, forMs) => (node instanceof EdgeNode ? object(node, forMs) : process(node as LabNode, forMs));
+function byKind(object: Strike<EdgeNode>, process: Strike<ProcessNode>): Strike<TestNode> {
+  return (node, forMs) => (node instanceof EdgeNode ? object(node, forMs) : process(node as ProcessNode, forMs));
 }
 
 function kinds(
   mixed: MixedCluster,
   delayMs: number,
   watch: PromiseWatch,
-  runs: Runs,
+  incarnations: Incarnations,
 ): readonly [Fault<TestNode>, ...Fault<TestNode>[]] {
-  const objects = objectStrikes(mixed.edge, watch, runs);
-  const kill = async (node: LabNode, forMs: number) => {
+  const objects = objectStrikes(mixed.edge, watch, incarnations);
+  const kill = async (node: ProcessNode, forMs: number) => {
     await node.kill();
     await sleep(forMs);
-    runs.begun(node);
+    incarnations.begun(node);
     node.start();
   };
   return [

@@ -4,8 +4,8 @@ import type { EdgeNode } from "../../system/edge/support/edge-node.ts";
 import type { MiniflareEdge } from "../../system/edge/support/miniflare-edge.ts";
 import type { Fault } from "./faults.ts";
 import { oneByOne } from "./faults.ts";
+import type { Incarnations } from "./incarnations.ts";
 import type { PromiseWatch } from "./promise-watch.ts";
-import type { Runs } from "./runs.ts";
 
 type Strike = Fault<EdgeNode>["strike"];
 
@@ -20,7 +20,7 @@ export interface ObjectStrikes {
 }
 
 /** `watch` looks at what the node has stored before and after each of them. */
-export function objectStrikes(edge: MiniflareEdge, watch: PromiseWatch, runs: Runs): ObjectStrikes {
+export function objectStrikes(edge: MiniflareEdge, watch: PromiseWatch, incarnations: Incarnations): ObjectStrikes {
   // The whole runtime may be gone for a moment.
   const insist = (what: string, node: EdgeNode, act: () => Promise<void>) => {
     return until(`${what} of ${node.id}`, () => act().then(() => true as const));
@@ -29,33 +29,33 @@ export function objectStrikes(edge: MiniflareEdge, watch: PromiseWatch, runs: Ru
   const inTurn = oneByOne<EdgeNode>();
   return {
     async stop(node, forMs) {
-      runs.ending(node);
+      incarnations.ending(node);
       await watch.look(node);
       await insist("the stop", node, () => node.kill());
       await sleep(forMs);
       await insist("the start", node, () => node.start());
       await watch.look(node);
-      runs.begun(node);
+      incarnations.begun(node);
     },
     crash: inTurn(async (node, forMs) => {
-      runs.ending(node);
+      incarnations.ending(node);
       await watch.look(node);
       const boot = await until(`${node.id} runs`, () => node.boot());
       // The node dies a while after it has confirmed the request, in the middle of its work.
       await insist("the crash", node, () => node.crash());
       await node.bootAfter(boot);
       await watch.look(node);
-      runs.begun(node);
+      incarnations.begun(node);
       await sleep(forMs);
     }),
     killRuntime: inTurn(async (node, forMs) => {
-      for (const each of edge.cluster.nodes) runs.ending(each);
+      for (const each of edge.cluster.nodes) incarnations.ending(each);
       await watch.look(node);
       await edge.stop();
       await sleep(forMs);
       await edge.start();
       await watch.look(node);
-      for (const each of edge.cluster.nodes) runs.begun(each);
+      for (const each of edge.cluster.nodes) incarnations.begun(each);
     }),
   };
 }

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../../../sim/random.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import type { Sandbox } from "../../support/process/sandbox.ts";
 import { DEFAULT_TIMING } from "../../support/process/timings.ts";
 import type { WiredCluster } from "../../support/process/wires.ts";
@@ -8,32 +8,32 @@ import { wired } from "../../support/process/wires.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
 import type { HistoryHarness } from "./harness.ts";
+import type { Incarnations } from "./incarnations.ts";
 import type { MemberHost } from "./member-changes.ts";
 import { memberChanges } from "./member-changes.ts";
-import type { Runs } from "./runs.ts";
 import { SteadyWrites } from "./steady-writes.ts";
 
 /** Three processes, each reaching each other one through a wire of its own: killed, stopped, paused, cut off. */
-export async function processStage(
+export async function processHarness(
   sandbox: Sandbox,
   random: Random,
-  runs: Runs,
-): Promise<HistoryHarness<LabNode>> {
+  incarnations: Incarnations,
+): Promise<HistoryHarness<ProcessNode>> {
   const network = await wired(sandbox, "ABC", drawTiming(random));
-  const faults = new Faults(network.cluster, kinds(network, random, runs), random.fork("faults"));
+  const faults = new Faults(network.cluster, kinds(network, random, incarnations), random.fork("faults"));
   network.cluster.start();
   return { cluster: network.cluster, faults };
 }
 
 /** Processes that join, are replaced and are removed, and are killed meanwhile. */
-export async function processMembersStage(
+export async function processMembersHarness(
   sandbox: Sandbox,
   random: Random,
-  runs: Runs,
-): Promise<HistoryHarness<LabNode>> {
+  incarnations: Incarnations,
+): Promise<HistoryHarness<ProcessNode>> {
   const flags = ["--host", "127.0.0.1", ...drawTiming(random)];
   const cluster = await sandbox.cluster("ABC", flags);
-  const host: MemberHost<LabNode> = {
+  const host: MemberHost<ProcessNode> = {
     async join(id, replaces) {
       const [port] = await sandbox.ports(1);
       const words = [...flags, "--join", cluster.nodes.map(({ url }) => url).join()];
@@ -51,7 +51,7 @@ export async function processMembersStage(
   const writes = new SteadyWrites(cluster, 1000);
   const faults = new Faults(
     cluster,
-    [kill(runs), ...memberChanges(cluster, host, writes)],
+    [kill(incarnations), ...memberChanges(cluster, host, writes)],
     random.fork("faults"),
   );
   cluster.start();
@@ -62,14 +62,14 @@ function drawTiming(random: Random): readonly string[] {
   return random.chance(0.5) ? ["--lab-timing"] : DEFAULT_TIMING;
 }
 
-function kill(runs: Runs): Fault<LabNode> {
+function kill(incarnations: Incarnations): Fault<ProcessNode> {
   return {
     name: "kill",
     lengthMs: [50, 1200],
     async strike(node, forMs) {
       await node.kill();
       await sleep(forMs);
-      runs.begun(node);
+      incarnations.begun(node);
       node.start();
     },
   };
@@ -78,15 +78,15 @@ function kill(runs: Runs): Fault<LabNode> {
 function kinds(
   { cluster, cut, heal }: WiredCluster,
   random: Random,
-  runs: Runs,
-): readonly [Fault<LabNode>, ...Fault<LabNode>[]] {
-  const cutFrom = async (node: LabNode, others: readonly LabNode[], forMs: number) => {
+  incarnations: Incarnations,
+): readonly [Fault<ProcessNode>, ...Fault<ProcessNode>[]] {
+  const cutFrom = async (node: ProcessNode, others: readonly ProcessNode[], forMs: number) => {
     for (const other of others) cut(node, other);
     await sleep(forMs);
     heal();
   };
   return [
-    kill(runs),
+    kill(incarnations),
     {
       name: "clean stop",
       lengthMs: [50, 1200],
@@ -95,7 +95,7 @@ function kinds(
         if (code !== 0)
           throw new Error(`${node.id} got SIGTERM, and ended with ${signal ?? `exit code ${code}`}`);
         await sleep(forMs);
-        runs.begun(node);
+        incarnations.begun(node);
         node.start();
       },
     },
@@ -107,7 +107,7 @@ function kinds(
       async strike(_node, forMs) {
         await Promise.all(cluster.nodes.map((node) => node.kill()));
         await sleep(forMs);
-        for (const node of cluster.nodes) runs.begun(node);
+        for (const node of cluster.nodes) incarnations.begun(node);
         cluster.start();
       },
     },

@@ -6,14 +6,14 @@ import { Sandbox } from "../../support/process/sandbox.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 import { HttpClient } from "./client.ts";
-import { edgeMembersStage, edgeStage } from "./edge-host.ts";
+import { edgeMembersHarness, edgeHarness } from "./edge-host.ts";
 import type { HistoryHarness } from "./harness.ts";
-import { mixedStage } from "./mixed-host.ts";
-import { processMembersStage, processStage } from "./process-host.ts";
+import { Incarnations } from "./incarnations.ts";
+import { mixedHarness } from "./mixed-host.ts";
+import { processMembersHarness, processHarness } from "./process-host.ts";
 import type { RecordedHistory } from "./recorded-history.ts";
 import { format } from "./recorded-history.ts";
 import { Recorder } from "./recorder.ts";
-import { Runs } from "./runs.ts";
 
 const fewestAnswers = 500;
 const patientMs = 5000;
@@ -32,16 +32,16 @@ export interface HistoryRun {
 export type HistoryHost = "process" | "edge" | "mixed";
 
 /** Makes the nodes, and starts them. */
-export type OpenStage = (sandbox: Sandbox, random: Random, runs: Runs) => Promise<HistoryHarness>;
+export type OpenHistoryHarness = (sandbox: Sandbox, random: Random, incarnations: Incarnations) => Promise<HistoryHarness>;
 
-const STAGES: Readonly<Record<HistoryHost, OpenStage>> = {
-  process: processStage,
-  edge: edgeStage,
-  mixed: mixedStage,
+const HARNESSES: Readonly<Record<HistoryHost, OpenHistoryHarness>> = {
+  process: processHarness,
+  edge: edgeHarness,
+  mixed: mixedHarness,
 };
-const MEMBER_STAGES: Readonly<Partial<Record<HistoryHost, OpenStage>>> = {
-  process: processMembersStage,
-  edge: edgeMembersStage,
+const MEMBER_HARNESSES: Readonly<Partial<Record<HistoryHost, OpenHistoryHarness>>> = {
+  process: processMembersHarness,
+  edge: edgeMembersHarness,
 };
 /** Members change in the history of every seed that is a multiple of this. */
 const MEMBERS_EVERY = 4;
@@ -51,25 +51,25 @@ const MEMBERS_EVERY = 4;
  * order follows from `seed`; how it falls out does not. `members`: they change at any seed.
  */
 export function runHistory(seed: number, host: HistoryHost, members = false): Promise<HistoryRun> {
-  const changing = members || seed % MEMBERS_EVERY === 0 ? MEMBER_STAGES[host] : undefined;
-  return runHistoryOn(changing ?? STAGES[host], seed, host);
+  const changing = members || seed % MEMBERS_EVERY === 0 ? MEMBER_HARNESSES[host] : undefined;
+  return runHistoryOn(changing ?? HARNESSES[host], seed, host);
 }
 
 /** The same with nodes of the caller's; `name` is a part of the seed. */
-export async function runHistoryOn(open: OpenStage, seed: number, name: string): Promise<HistoryRun> {
+export async function runHistoryOn(open: OpenHistoryHarness, seed: number, name: string): Promise<HistoryRun> {
   const sandbox = new Sandbox();
   const random = new Random(seed, `${name} history`);
   const recorder = new Recorder();
-  const runs = new Runs();
+  const incarnations = new Incarnations();
   let leaderChanges = 0;
   let harness: HistoryHarness | null = null;
   let failure: string | null = null;
   try {
-    harness = await open(sandbox, random, runs);
+    harness = await open(sandbox, random, incarnations);
     const { cluster } = harness;
     await cluster.leader();
     const before = termsLed(cluster);
-    await use(harness, recorder, runs, random, () => termsLed(cluster) > before);
+    await use(harness, recorder, incarnations, random, () => termsLed(cluster) > before);
     leaderChanges = termsLed(cluster) - before;
     failure = (await harness.broken?.()) ?? (await harness.writes?.loss()) ?? null;
   } catch (error) {
@@ -91,13 +91,13 @@ export async function runHistoryOn(open: OpenStage, seed: number, name: string):
 async function use(
   { cluster, faults }: HistoryHarness,
   recorder: Recorder,
-  runs: Runs,
+  incarnations: Incarnations,
   random: Random,
   hasChangedLeader: () => boolean,
 ): Promise<void> {
   const shape = drawShape(random);
   const load = new StoreLoad(shape);
-  const ground = { nodes: cluster.nodes, load, recorder, runs };
+  const ground = { nodes: cluster.nodes, load, recorder, incarnations };
   const count = random.int(8, 12);
   const clients = Array.from({ length: count }, (_, number) => {
     return new HttpClient(number, ground, random.fork(`client ${number}`));

@@ -1,5 +1,5 @@
 import type { ServiceName } from "./cloud-errors.ts";
-import type { Context } from "./iam-judge.ts";
+import type { Context } from "./iam-evaluator.ts";
 import type { Call } from "./misbehaviour.ts";
 
 /** One thing that IAM is asked about before a call is carried out. */

@@ -59,7 +59,7 @@ export class Deployment {
   }
 
   up(options: Partial<UpOptions> = {}): Promise<Run> {
-    const own = { wishes: {}, clientCidr: undefined, dryRun: false, yes: true, wait: 300 };
+    const own = { requested: {}, clientCidr: undefined, dryRun: false, yes: true, wait: 300 };
     return this.#run((tools) => up({ ...COMMON, ...own, ...options }, tools));
   }
 

@@ -57,14 +57,14 @@ export class Interfaces {
       .get("network-interface")!;
     const subnet = this.#network.subnet(input.SubnetId!);
     const groups = this.#network.groupsFor(input.Groups, subnet.vpcId);
-    const wished = input.PrivateIpAddress;
-    if (wished !== undefined) this.#checkFree(wished, subnet.prefix);
+    const requestedAddress = input.PrivateIpAddress;
+    if (requestedAddress !== undefined) this.#checkFree(requestedAddress, subnet.prefix);
     const made: Interface = {
       ...this.#world.resource("eni", tags),
       subnetId: subnet.id,
       vpcId: subnet.vpcId,
       zone: subnet.zone,
-      privateAddress: wished ?? this.#nextFree(subnet),
+      privateAddress: requestedAddress ?? this.#nextFree(subnet),
       description: input.Description ?? "",
       groups,
       attachment: null,

@@ -38,7 +38,7 @@ type Members = Map<string, string | null>;
 
 interface Node {
   readonly instance: Instance;
-  readonly told: Told;
+  readonly launched: Told;
   readonly problem: string | null;
 }
 
@@ -92,13 +92,13 @@ export class FakeNodes {
     const nodes = this.nodes();
     const node = nodes.find(({ instance }) => this.#addressesOf(instance).includes(asked.hostname));
     const silent = (reason: string): Promise<NodeReport> => Promise.resolve({ url, status: null, reason });
-    if (node === undefined || node.told.clientPort !== asked.port) return silent("nobody listens there");
+    if (node === undefined || node.launched.clientPort !== asked.port) return silent("nobody listens there");
     const isOutside = !this.operator.startsWith("172.31.");
     if (isOutside && asked.hostname === this.#privateOf(node.instance)) return silent("does not answer");
-    if (!this.#lets(node.instance, this.operator, node.told.clientPort)) return silent("does not answer");
-    if (this.hidden.has(node.told.id)) return silent("does not answer");
+    if (!this.#lets(node.instance, this.operator, node.launched.clientPort)) return silent("does not answer");
+    if (this.hidden.has(node.launched.id)) return silent("does not answer");
     if (node.problem !== null) return silent(node.problem);
-    if (asked.protocol !== `${node.told.scheme}:`) return silent("speaks another protocol");
+    if (asked.protocol !== `${node.launched.scheme}:`) return silent("speaks another protocol");
     const fetched = this.#fetched.get(node.instance.id);
     if (fetched && (fetched.ca !== trustedCa || !fetched.own.checkIP(asked.hostname)))
       return silent("its certificate is refused");
@@ -110,16 +110,16 @@ export class FakeNodes {
   async members(url: string, trustedCa: string | null): Promise<readonly MemberStatus[]> {
     const report = await this.report(url, trustedCa);
     if (report.status === null) throw new RaftLiteError("unreachable", report.reason);
-    return this.#membersAt(this.nodes().find(({ told }) => told.id === report.status.node)!);
+    return this.#membersAt(this.nodes().find(({ launched }) => launched.id === report.status.node)!);
   }
 
   #membersAt(node: Node): MemberStatus[] {
     const nodes = this.nodes();
     const { leader, members } = this.#clusterOf(node, nodes);
-    if (leader === undefined || !members.has(node.told.id)) throw new RaftLiteError("no-leader", "No leader");
+    if (leader === undefined || !members.has(node.launched.id)) throw new RaftLiteError("no-leader", "No leader");
     return [...members].flatMap(([id, volume]): MemberStatus[] => {
-      const state = id === leader.told.id ? "Leader" : "Follower";
-      const contactMs = nodes.some(({ told, problem }) => told.volumeId === volume && problem === null)
+      const state = id === leader.launched.id ? "Leader" : "Follower";
+      const contactMs = nodes.some(({ launched, problem }) => launched.volumeId === volume && problem === null)
         ? 0
         : 60_000;
       return volume === null ? [] : [{ id, role: "voter", state, address: "", lag: 0, contactMs }];
@@ -128,17 +128,17 @@ export class FakeNodes {
 
   #statusOf(node: Node, nodes: readonly Node[]): { status: ReportedStatus; healthy: boolean } {
     const { leader, members } = this.#clusterOf(node, nodes);
-    const { id } = node.told;
-    const isMember = members.get(id) === node.told.volumeId;
+    const { id } = node.launched;
+    const isMember = members.get(id) === node.launched.volumeId;
     const isWiped = !isMember && members.get(id) != null && !this.#keepsId(node);
     const others = isMember
       ? [...members.keys()].filter((other) => other !== id)
-      : node.told.peers.map((address) => address.split("=")[0]!);
+      : node.launched.peers.map((address) => address.split("=")[0]!);
     const status: ReportedStatus = {
       node: id,
       state: leader === node ? "Leader" : "Follower",
       term: 1 + this.installs.length,
-      leader: (isMember && leader?.told.id) || null,
+      leader: (isMember && leader?.launched.id) || null,
       logLength: 1,
       commitIndex: 0,
       lastIndex: 3,
@@ -151,15 +151,15 @@ export class FakeNodes {
     return { status, healthy: isMember && leader !== undefined };
   }
 
-  #keepsId({ told, instance }: Node): boolean {
-    return told.keepsId && !this.#rejoined.has(instance.id);
+  #keepsId({ launched, instance }: Node): boolean {
+    return launched.keepsId && !this.#rejoined.has(instance.id);
   }
 
   /** What curl prints when it asks the node on the node's own instance. */
   #answers(instance: Instance, line: string): CommandOutcome {
     const nodes = this.nodes();
     const node = nodes.find((one) => one.instance === instance);
-    if (node === undefined || node.problem !== null || !line.includes(` ${node.told.scheme}://`))
+    if (node === undefined || node.problem !== null || !line.includes(` ${node.launched.scheme}://`))
       return { exitCode: 0, stdout: "\n000", stderr: "" };
     if (line.endsWith("/v1/members")) {
       return { exitCode: 0, stdout: JSON.stringify(this.#membersAt(node)), stderr: "" };
@@ -177,30 +177,30 @@ export class FakeNodes {
     return [...this.#cloud.ec2.instances.all.values()]
       .filter(({ state }) => state === "running")
       .map((instance) => {
-        const told = readUserData(instance.userData);
-        return { instance, told, problem: this.#problemOf(instance, told) };
+        const launched = readUserData(instance.userData);
+        return { instance, launched, problem: this.#problemOf(instance, launched) };
       });
   }
 
-  #problemOf(instance: Instance, told: Told): string | null {
+  #problemOf(instance: Instance, launched: Told): string | null {
     const { now } = this.#cloud.world;
-    if (this.broken.has(told.id) || now < instance.runningAt + BOOT_MS) return "nobody listens there";
-    const volume = this.#cloud.ec2.volumes.all.get(told.volumeId);
+    if (this.broken.has(launched.id) || now < instance.runningAt + BOOT_MS) return "nobody listens there";
+    const volume = this.#cloud.ec2.volumes.all.get(launched.volumeId);
     if (volume?.attachment?.instanceId !== instance.id || volume.attachment.state !== "attached") {
-      return `has no volume ${told.volumeId}`;
+      return `has no volume ${launched.volumeId}`;
     }
-    const owner = this.disks.get(volume.id) ?? told.id;
-    if (owner !== told.id) return `the volume is ${owner}'s`;
-    const secret = this.#cloud.ssm.parameters.get(told.secretParameter);
-    if (secret?.type !== "SecureString" || !this.#mayRead(instance, told.secretParameter))
+    const owner = this.disks.get(volume.id) ?? launched.id;
+    if (owner !== launched.id) return `the volume is ${owner}'s`;
+    const secret = this.#cloud.ssm.parameters.get(launched.secretParameter);
+    if (secret?.type !== "SecureString" || !this.#mayRead(instance, launched.secretParameter))
       return "has no secret";
-    if (told.scheme === "https" && !this.#fetched.has(instance.id) && !this.#fetchCertificate(instance, told))
+    if (launched.scheme === "https" && !this.#fetched.has(instance.id) && !this.#fetchCertificate(instance, launched))
       return "has no certificate";
-    const running = this.installed.get(instance.id) ?? this.#install(instance, told.bundle);
+    const running = this.installed.get(instance.id) ?? this.#install(instance, launched.bundle);
     if (running === null) return "has no bundle";
     if (running.sha256 === this.brokenBundle) return "crashes";
     if (now < running.since + RESTART_MS) return "starts again";
-    this.disks.set(volume.id, told.id);
+    this.disks.set(volume.id, launched.id);
     return null;
   }
 
@@ -243,25 +243,25 @@ export class FakeNodes {
   }
 
   /** The cluster that the node belongs to or looks for, after those that can have founded or joined it. */
-  #clusterOf({ told }: Node, nodes: readonly Node[]): { leader: Node | undefined; members: Members } {
+  #clusterOf({ launched }: Node, nodes: readonly Node[]): { leader: Node | undefined; members: Members } {
     const well = nodes.filter(
-      (one) => one.problem === null && one.told.secretParameter === told.secretParameter,
+      (one) => one.problem === null && one.launched.secretParameter === launched.secretParameter,
     );
-    let members: Members = this.#members.get(told.secretParameter) ?? new Map();
+    let members: Members = this.#members.get(launched.secretParameter) ?? new Map();
     const { all: volumes } = this.#cloud.ec2.volumes;
     if (![...members.values()].some((volume) => volume !== null && volumes.has(volume))) members = new Map();
     const leader = this.#leader(well, members);
     if (leader === undefined) return { leader, members };
     if (members.size === 0) {
-      for (const peer of [leader.told.id, ...leader.told.peers]) members.set(peer.split("=")[0]!, null);
-      this.#members.set(told.secretParameter, members);
+      for (const peer of [leader.launched.id, ...leader.launched.peers]) members.set(peer.split("=")[0]!, null);
+      this.#members.set(launched.secretParameter, members);
     }
     for (const node of well) {
-      const { id, joins, replaces, volumeId } = node.told;
+      const { id, joins, replaces, volumeId } = node.launched;
       if (!joins && members.get(id) === null) members.set(id, volumeId);
       const isComplete = ![...members.values()].includes(null);
       const isReached =
-        node.told.advertise === `${node.told.scheme}://${this.#privateOf(node.instance)}:${node.told.port}`;
+        node.launched.advertise === `${node.launched.scheme}://${this.#privateOf(node.instance)}:${node.launched.port}`;
       if (this.waiting.has(id)) continue;
       if (joins && this.#keepsId(node) && this.level >= LEVEL_WITH_REUSED_IDS) {
         members.set(id, volumeId);
@@ -277,28 +277,28 @@ export class FakeNodes {
 
   /** Without members yet: one that can found the cluster. */
   #leader(well: readonly Node[], members: Members): Node | undefined {
-    const isIn = ({ told }: Node): boolean =>
-      members.size === 0 ? !told.joins : (members.get(told.id) ?? told.volumeId) === told.volumeId;
+    const isIn = ({ launched }: Node): boolean =>
+      members.size === 0 ? !launched.joins : (members.get(launched.id) ?? launched.volumeId) === launched.volumeId;
     return well.filter(isIn).find((candidate) => {
-      const { id, peers } = candidate.told;
+      const { id, peers } = candidate.launched;
       if (this.followers.has(id) || (members.size > 0 && !members.has(id))) return false;
       const size = members.size || peers.length + 1;
       const reached = well.filter(
         (other) =>
           other !== candidate &&
           isIn(other) &&
-          (members.size === 0 || members.has(other.told.id)) &&
+          (members.size === 0 || members.has(other.launched.id)) &&
           this.#isKnownTo(candidate, other) &&
-          this.#letsNodes(other.instance, candidate.instance, other.told.port),
+          this.#letsNodes(other.instance, candidate.instance, other.launched.port),
       );
       return (reached.length + 1) * 2 > size;
     });
   }
 
   /** By its list, or because the other one has joined and said where it is. */
-  #isKnownTo({ told }: Node, other: Node): boolean {
-    const url = `${other.told.scheme}://${this.#privateOf(other.instance)}:${other.told.port}`;
-    return told.peers.includes(`${other.told.id}=${url}`) || other.told.advertise === url;
+  #isKnownTo({ launched }: Node, other: Node): boolean {
+    const url = `${other.launched.scheme}://${this.#privateOf(other.instance)}:${other.launched.port}`;
+    return launched.peers.includes(`${other.launched.id}=${url}`) || other.launched.advertise === url;
   }
 
   #privateOf(instance: Instance): string {

@@ -12,7 +12,7 @@ export function sharedIssuer(clock: VirtualClock): Issuer {
     clock.holdFor(getOrAdd(made, JSON.stringify(key), make));
   return {
     createCa: () => once(count++, createCa),
-    issueCertificate: (...wish) =>
-      once([wish, new Date(Date.now()).getFullYear()], () => issueCertificate(...wish)),
+    issueCertificate: (...request) =>
+      once([request, new Date(Date.now()).getFullYear()], () => issueCertificate(...request)),
   };
 }

@@ -21,7 +21,7 @@ export async function running(): Promise<Deployment> {
 type RunningNode = ReturnType<Deployment["nodes"]["nodes"]>[number];
 
 function nodeOf(deployment: Deployment, id: string): RunningNode {
-  return deployment.nodes.nodes().find(({ told }) => told.id === id)!;
+  return deployment.nodes.nodes().find(({ launched }) => launched.id === id)!;
 }
 
 /** The instance of node `id`. */
@@ -30,6 +30,6 @@ export function instanceOf(deployment: Deployment, id: string): RunningNode["ins
 }
 
 /** What the instance of node `id` was told at its launch. */
-export function toldOf(deployment: Deployment, id: string): RunningNode["told"] {
-  return nodeOf(deployment, id).told;
+export function launchOf(deployment: Deployment, id: string): RunningNode["launched"] {
+  return nodeOf(deployment, id).launched;
 }

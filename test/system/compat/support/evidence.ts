@@ -2,7 +2,7 @@ import { expect } from "vitest";
 import type { Verdict } from "../../../../shared/recording/verdict.ts";
 import type { Cluster } from "../../../support/process/cluster.ts";
 import { call } from "../../../support/process/http.ts";
-import type { LabNode } from "../../../support/process/node.ts";
+import type { ProcessNode } from "../../../support/process/node.ts";
 import type { Sandbox } from "../../../support/process/sandbox-test.ts";
 import type { Writers } from "../../../support/process/writers.ts";
 
@@ -12,7 +12,7 @@ import type { Writers } from "../../../support/process/writers.ts";
  */
 export async function expectSound(
   sandbox: Sandbox,
-  cluster: Cluster<LabNode>,
+  cluster: Cluster<ProcessNode>,
   writers: Writers,
 ): Promise<void> {
   await writers.stop();

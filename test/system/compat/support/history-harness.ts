@@ -4,7 +4,7 @@ import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { DEFAULT_TIMING } from "../../../support/process/timings.ts";
 import { Faults } from "../../../verification/histories/faults.ts";
 import type { HistoryHarness } from "../../../verification/histories/harness.ts";
-import type { Runs } from "../../../verification/histories/runs.ts";
+import type { Incarnations } from "../../../verification/histories/incarnations.ts";
 import type { ReleasedNode } from "./mixed-cluster.ts";
 import { mixedCluster } from "./mixed-cluster.ts";
 import { PRESENT, unpackRelease } from "./release.ts";
@@ -13,10 +13,10 @@ import { PRESENT, unpackRelease } from "./release.ts";
  * Three processes that are killed, stopped for a while, and upgraded or taken back to the first release. Node A stays
  * with the first release, so that the cluster's level does not rise and the others can go back.
  */
-export async function releasesStage(
+export async function releasesHarness(
   sandbox: Sandbox,
   random: Random,
-  runs: Runs,
+  incarnations: Incarnations,
 ): Promise<HistoryHarness<ReleasedNode>> {
   const first = unpackRelease(sandbox, "first");
   const cluster = await mixedCluster(
@@ -27,7 +27,7 @@ export async function releasesStage(
   const restart = async (node: ReleasedNode, forMs: number) => {
     await node.kill();
     await sleep(forMs);
-    runs.begun(node);
+    incarnations.begun(node);
     node.start();
   };
   const faults = new Faults(

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { Cluster } from "../../../support/process/cluster.ts";
 import type { Launcher, NodeSpec } from "../../../support/process/node.ts";
-import { LabNode } from "../../../support/process/node.ts";
+import { ProcessNode } from "../../../support/process/node.ts";
 import type { Running, RunOptions } from "../../../support/process/running.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { PINNED_NODE } from "../../../support/process/sandbox.ts";
@@ -41,7 +41,7 @@ class Installation implements Launcher {
 }
 
 /** A node whose program can be replaced between two starts; its directory stays. */
-export class ReleasedNode extends LabNode {
+export class ReleasedNode extends ProcessNode {
   readonly #installation: Installation;
 
   constructor(sandbox: Sandbox, release: Release, spec: NodeSpec) {

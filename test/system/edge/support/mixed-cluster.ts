@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../../../support/process/cluster.ts";
-import type { LabNode } from "../../../support/process/node.ts";
+import type { ProcessNode } from "../../../support/process/node.ts";
 import type { TcpProxy } from "../../../support/process/proxy.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import type { TestNode } from "../../../support/process/test-node.ts";
@@ -33,13 +33,13 @@ interface Wired {
 /** Durable Objects of one Worker and processes, as members of one cluster. */
 export class MixedCluster {
   readonly edge: MiniflareEdge;
-  readonly processes: readonly LabNode[];
+  readonly processes: readonly ProcessNode[];
   readonly cluster: Cluster<TestNode>;
   /** All of them; none where the cluster is not wired. */
   readonly wires: readonly TcpProxy[];
   readonly #wires: readonly Wired[];
 
-  private constructor(edge: MiniflareEdge, processes: readonly LabNode[], wires: readonly Wired[]) {
+  private constructor(edge: MiniflareEdge, processes: readonly ProcessNode[], wires: readonly Wired[]) {
     this.edge = edge;
     this.processes = processes;
     this.cluster = new Cluster<TestNode>([...edge.cluster.nodes, ...processes]);
@@ -69,7 +69,7 @@ export class MixedCluster {
     });
     const secretFile = join(sandbox.directory, "secret");
     writeFileSync(secretFile, SECRET);
-    const nodes: LabNode[] = [];
+    const nodes: ProcessNode[] = [];
     for (const id of processes) {
       const worker = await wire(Number(new URL(edge.url).port), id + objects);
       const peers = [...objects].map((object) => `${object}=${worker}/${object}`);

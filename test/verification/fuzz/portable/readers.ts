@@ -1,5 +1,5 @@
 import { demand } from "./checks/finding.ts";
-import { judgeRead } from "./checks/rows.ts";
+import { checkRead } from "./checks/rows.ts";
 import { isTimeout } from "./checks/timeout.ts";
 import type { Read } from "./expect/expectation.ts";
 import type { Ledger } from "./ledger.ts";
@@ -58,7 +58,7 @@ export class Readers {
           () => `${describe(reader)} is not answered: ${pending.failure ?? "no reply"}`,
         );
       }
-      if (pending.reply !== null) this.#judge(reader, stepEndedAt);
+      if (pending.reply !== null) this.#check(reader, stepEndedAt);
       demand(pending.failure === undefined, () => `${describe(reader)}: ${pending.failure}`);
     }
     this.#readers = this.#readers.filter(({ pending }) => pending.reply === null);
@@ -80,7 +80,7 @@ export class Readers {
     return this.#ledger.hasChanged(key, form === "rows" || form === "keys", blocking.index);
   }
 
-  #judge(reader: Reader, stepEndedAt: number): void {
+  #check(reader: Reader, stepEndedAt: number): void {
     const { read, pending, isHead } = reader;
     if (isTimeout(read, pending.reply!, isHead)) return;
     // A node that lags answers what is stale at once: the index is above its own.
@@ -88,7 +88,7 @@ export class Readers {
       this.#isDue(reader) || read.isStale || reader.released === "may",
       () => `${describe(reader)} was answered for no reason`,
     );
-    const index = judgeRead(read, pending.reply!, isHead, this.#ledger);
+    const index = checkRead(read, pending.reply!, isHead, this.#ledger);
     // A wait that ran out during the step may have ended before the step's write.
     const hasRunOut = stepEndedAt >= reader.startedAt + read.blocking.waitMs;
     const tells = this.#isTouched(reader) && !hasRunOut && !read.isStale && reader.released === "no";

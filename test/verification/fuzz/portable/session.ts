@@ -1,18 +1,18 @@
 import { toBase64 } from "./bytes.ts";
 import { demand, demandEqual, Finding } from "./checks/finding.ts";
 import { jsonOf, problemOf } from "./checks/form.ts";
-import { judgeLine, judgeLook } from "./checks/look.ts";
-import { judgeRefused } from "./checks/refused.ts";
-import { indexOf, judgeRead, shown } from "./checks/rows.ts";
+import { checkLine, checkObservation } from "./checks/observation.ts";
+import { checkRefused } from "./checks/refused.ts";
+import { indexOf, checkRead, shown } from "./checks/rows.ts";
 import { isTimeout } from "./checks/timeout.ts";
-import { enter, judgeWritten } from "./checks/written.ts";
+import { enter, checkWritten } from "./checks/written.ts";
+import type { NodeSample } from "./cluster-sample.ts";
+import { ask, ClusterSample } from "./cluster-sample.ts";
 import type { Circumstances, Expectation, Read } from "./expect/expectation.ts";
 import type { Framing } from "./expect/framing.ts";
 import { framingOf } from "./expect/framing.ts";
 import { expectationOf } from "./expect/route.ts";
 import { Ledger } from "./ledger.ts";
-import type { NodePicture } from "./picture.ts";
-import { ask, Picture } from "./picture.ts";
 import { Readers } from "./readers.ts";
 import type { FuzzRequest, Reply, SentRequest, Step } from "./request.ts";
 import { describeReply } from "./request.ts";
@@ -32,18 +32,18 @@ export class Session {
   readonly #readers: Readers;
   /** Per node: the newest index that a read there has shown. */
   readonly #seen: number[];
-  #picture: Picture;
+  #sample: ClusterSample;
 
-  private constructor(target: Target, picture: Picture) {
+  private constructor(target: Target, sample: ClusterSample) {
     this.#target = target;
-    this.#picture = picture;
+    this.#sample = sample;
     this.#readers = new Readers(target, this.#ledger);
     this.#seen = target.ids.map(() => 0);
   }
 
   /** The target's cluster is new: it has a leader and nothing in its store. */
   static async open(target: Target): Promise<Session> {
-    return new Session(target, await levelled(target));
+    return new Session(target, await converged(target));
   }
 
   /** Resolves with the status of the reply; null where there was none to wait for. */
@@ -67,8 +67,8 @@ export class Session {
     const request = framing.type === "whole" ? framing.request : sent;
     const expectation = this.#expectationOf(request, framing, node);
     // A follower is not healthy while it still applies the last write.
-    if (expectation.type === "health") this.#picture = await levelled(this.#target);
-    const before = this.#picture;
+    if (expectation.type === "health") this.#sample = await converged(this.#target);
+    const before = this.#sample;
     const sentAt = this.#target.now();
     const pending = this.#target.send(node, sent);
     if (expectation.type === "read" && this.#mayWait(expectation)) {
@@ -79,11 +79,11 @@ export class Session {
     const limitMs = ("timeoutMs" in expectation ? expectation.timeoutMs : 0) + PATIENCE_MS;
     await this.#target.until(() => pending.reply !== null || pending.failure !== undefined, limitMs);
     const reply = replyOf(pending, limitMs);
-    this.#picture = await Picture.take(this.#target);
+    this.#sample = await ClusterSample.take(this.#target);
     try {
       const isHead = request.method === "HEAD";
       if (isTimeout(expectation, reply, isHead)) await this.#reconcile(expectation, reply, node, before);
-      else this.#judge(expectation, reply, request, node, before);
+      else this.#check(expectation, reply, request, node, before);
     } catch (error) {
       throw error instanceof Finding
         ? new Finding(`${error.message}\nreply: ${describeReply(reply)}`)
@@ -103,43 +103,43 @@ export class Session {
     pending: Pending,
     { method }: SentRequest,
   ): Promise<number | null> {
-    const before = this.#picture;
+    const before = this.#sample;
     await this.#target.until(() => pending.reply !== null || pending.failure !== undefined, BREAK_OFF_MS);
     const { reply } = pending;
     pending.abandon();
     await this.#target.pass(BREAK_OFF_MS);
-    this.#picture = await Picture.take(this.#target);
+    this.#sample = await ClusterSample.take(this.#target);
     if (reply !== null) {
       demand(expectation.type === "refused", () => `half a request is answered: ${describeReply(reply)}`);
-      judgeRefused(expectation.faults, reply, method === "HEAD", leaderOf(before));
+      checkRefused(expectation.faults, reply, method === "HEAD", leaderOf(before));
     }
-    demandEqual(this.#picture.still, before.still, "nothing has changed");
+    demandEqual(this.#sample.still, before.still, "nothing has changed");
     return reply?.status ?? null;
   }
 
-  #judge(expectation: Expectation, reply: Reply, request: SentRequest, node: number, before: Picture): void {
+  #check(expectation: Expectation, reply: Reply, request: SentRequest, node: number, before: ClusterSample): void {
     const { type } = expectation;
     const leader = leaderOf(before);
     const isHead = request.method === "HEAD";
     if (type === "write") {
       const written = enter(expectation, before.lastIndex + 1, this.#ledger);
-      judgeWritten(expectation, written, reply, leader, this.#ledger);
-      demandEqual(this.#picture.lastIndex, before.lastIndex + 1, "one entry more; last index");
-      demandEqual(this.#picture.commands, this.#ledger.lines.length, "commands in the log");
+      checkWritten(expectation, written, reply, leader, this.#ledger);
+      demandEqual(this.#sample.lastIndex, before.lastIndex + 1, "one entry more; last index");
+      demandEqual(this.#sample.commands, this.#ledger.lines.length, "commands in the log");
       return;
     }
     switch (type) {
       case "refused":
-        judgeRefused(expectation.faults, reply, isHead, leader);
+        checkRefused(expectation.faults, reply, isHead, leader);
         break;
       case "read":
-        this.#judgeRead(expectation, reply, isHead, node);
+        this.#checkRead(expectation, reply, isHead, node);
         break;
       case "command-read":
-        this.#judgeCommandRead(expectation.key, reply, leader);
+        this.#checkCommandRead(expectation.key, reply, leader);
         break;
       case "nodes":
-        this.#judgeIntroduction(reply, node);
+        this.#checkIntroduction(reply, node);
         break;
       case "options":
         demandEqual(
@@ -151,17 +151,17 @@ export class Session {
       default:
         if (isHead) demandEqual(reply.status, 200, "status");
         else
-          judgeLook(expectation, reply, {
+          checkObservation(expectation, reply, {
             self: before.nodes[node]!,
-            picture: before,
+            sample: before,
             ledger: this.#ledger,
           });
     }
-    demandEqual(this.#picture.still, before.still, "nothing has changed");
+    demandEqual(this.#sample.still, before.still, "nothing has changed");
   }
 
-  #judgeRead(read: Read, reply: Reply, isHead: boolean, node: number): void {
-    const index = judgeRead(read, reply, isHead, this.#ledger);
+  #checkRead(read: Read, reply: Reply, isHead: boolean, node: number): void {
+    const index = checkRead(read, reply, isHead, this.#ledger);
     // It may be the index of what was read, so it may be lower than one before. But no change may lie between them.
     const least = read.isStale ? this.#seen[node]! : this.#ledger.index;
     const isOld = this.#ledger.hasChanged(
@@ -174,7 +174,7 @@ export class Session {
     this.#seen[node] = Math.max(least, index);
   }
 
-  #judgeCommandRead(key: string, reply: Reply, { id, term }: NodePicture): void {
+  #checkCommandRead(key: string, reply: Reply, { id, term }: NodeSample): void {
     demandEqual(reply.status, 200, "status");
     const found = this.#ledger.get(key);
     const index = this.#ledger.lines.length - 1;
@@ -182,10 +182,10 @@ export class Session {
     demandEqual(jsonOf(reply), { ok: true, index, term, leader: id, result }, "reply");
   }
 
-  #judgeIntroduction(reply: Reply, node: number): void {
+  #checkIntroduction(reply: Reply, node: number): void {
     demandEqual(reply.status, 200, "status");
     const { clusterId, id, storeId } = jsonOf(reply) as Record<string, unknown>;
-    const self = this.#picture.nodes[node]!;
+    const self = this.#sample.nodes[node]!;
     demandEqual(
       { clusterId, id, storeId },
       { clusterId: self.clusterId, id: self.id, storeId: self.storeId },
@@ -194,12 +194,12 @@ export class Session {
   }
 
   /** A write that gave up may have been carried out, or may yet be, unless it says otherwise. */
-  async #reconcile(expectation: Expectation, reply: Reply, node: number, before: Picture): Promise<void> {
+  async #reconcile(expectation: Expectation, reply: Reply, node: number, before: ClusterSample): Promise<void> {
     // What is on its way arrives. The read waits for a node or a leader that stands still.
     await ask(this.#target, node, "GET", "/v1/kv/?keys");
     await this.#target.pass(Math.min(3000, this.#target.longestPassMs));
-    this.#picture = await levelled(this.#target);
-    const isDone = this.#picture.lastIndex > before.lastIndex;
+    this.#sample = await converged(this.#target);
+    const isDone = this.#sample.lastIndex > before.lastIndex;
     if (expectation.type !== "write") {
       demand(!isDone, () => "a read that gave up has left an entry");
       return;
@@ -208,7 +208,7 @@ export class Session {
     demand(outcome === "none" || outcome === "unknown", () => `outcome ${outcome}`);
     demand(!isDone || outcome === "unknown", () => "carried out, though the outcome was none");
     if (isDone) enter(expectation, before.lastIndex + 1, this.#ledger);
-    demandEqual(this.#picture.commands, this.#ledger.lines.length, "commands in the log");
+    demandEqual(this.#sample.commands, this.#ledger.lines.length, "commands in the log");
   }
 
   /** Whether it is right for this read to wait; what is stale may be so far behind that it is not. */
@@ -224,15 +224,15 @@ export class Session {
     if (ids.length === 1) return;
     const startedAt = this.#target.now();
     // A follower that lacks the last write would lose the election.
-    const before = leaderOf(await levelled(this.#target));
+    const before = leaderOf(await converged(this.#target));
     const follower = ids.findIndex((id) => id !== before.id);
     const { clusterId, term, id: leaderId } = before;
     const body = new TextEncoder().encode(JSON.stringify({ clusterId, term, leaderId }));
     await ask(this.#target, follower, "POST", "/timeoutNow", body);
     await this.#target.until(() => false, 1);
-    this.#picture = await levelled(this.#target, term + 1);
-    demandEqual(leaderOf(this.#picture).id, ids[follower], "who leads now");
-    demandEqual(this.#picture.commands, this.#ledger.lines.length, "commands in the log");
+    this.#sample = await converged(this.#target, term + 1);
+    demandEqual(leaderOf(this.#sample).id, ids[follower], "who leads now");
+    demandEqual(this.#sample.commands, this.#ledger.lines.length, "commands in the log");
     this.#readers.release(startedAt);
   }
 
@@ -241,7 +241,7 @@ export class Session {
   /** Every node holds what was acknowledged and nothing else, and the log shows it. */
   async end(): Promise<void> {
     this.#readers.abandon();
-    this.#picture = await levelled(this.#target);
+    this.#sample = await converged(this.#target);
     const wanted = this.#ledger.list();
     for (const [node, id] of this.#target.ids.entries()) {
       const rows = jsonOf(await ask(this.#target, node, "GET", "/v1/kv/?keys"));
@@ -258,7 +258,7 @@ export class Session {
       if (this.#target.inside) demandEqual(this.#target.inside.dump(node), wanted, `the store of ${id}`);
       const status = jsonOf(await ask(this.#target, node, "GET", "/status?log=all")) as { log: never[] };
       demandEqual(status.log.length, this.#ledger.lines.length, `lines of ${id}'s log`);
-      for (const [position, line] of this.#ledger.lines.entries()) judgeLine(status.log[position]!, line);
+      for (const [position, line] of this.#ledger.lines.entries()) checkLine(status.log[position]!, line);
     }
   }
 
@@ -266,8 +266,8 @@ export class Session {
 
   #knownAt(node: number): Known {
     const { ids } = this.#target;
-    const { nodes, lastIndex } = this.#picture;
-    const { id: leader, term, clusterId } = leaderOf(this.#picture);
+    const { nodes, lastIndex } = this.#sample;
+    const { id: leader, term, clusterId } = leaderOf(this.#sample);
     return {
       ...{ index: this.#ledger.index, term, leader, lastIndex, clusterId: clusterId ?? "" },
       self: ids[node]!,
@@ -279,8 +279,8 @@ export class Session {
 
   #circumstancesAt(node: number): Circumstances {
     const { ids, secret, token, keepsPaths } = this.#target;
-    const { nodes } = this.#picture;
-    const { id: leader, clusterId } = leaderOf(this.#picture);
+    const { nodes } = this.#sample;
+    const { id: leader, clusterId } = leaderOf(this.#sample);
     const self = ids[node]!;
     return {
       ...{ secret, token, keepsPaths, self, clusterSize: ids.length, clusterId: clusterId ?? "" },
@@ -291,20 +291,20 @@ export class Session {
 }
 
 /** Waits until one leads that all follow, in that term at least, and all have applied all there is. */
-async function levelled(target: Target, term = 0): Promise<Picture> {
+async function converged(target: Target, term = 0): Promise<ClusterSample> {
   const end = target.now() + 30 * PATIENCE_MS;
   for (;;) {
-    const picture = await Picture.take(target);
-    const { leader } = picture;
-    if (leader !== null && leader.term >= term && leader.commitIndex === leader.lastIndex) return picture;
-    demand(target.now() < end, () => `no leader that all follow: ${picture.still}`);
+    const sample = await ClusterSample.take(target);
+    const { leader } = sample;
+    if (leader !== null && leader.term >= term && leader.commitIndex === leader.lastIndex) return sample;
+    demand(target.now() < end, () => `no leader that all follow: ${sample.still}`);
     await target.pass(20);
   }
 }
 
-function leaderOf(picture: Picture): NodePicture {
-  const leader = picture.nodes.find(({ state }) => state === "Leader");
-  demand(leader !== undefined, () => `nobody leads: ${picture.still}`);
+function leaderOf(sample: ClusterSample): NodeSample {
+  const leader = sample.nodes.find(({ state }) => state === "Leader");
+  demand(leader !== undefined, () => `nobody leads: ${sample.still}`);
   return leader;
 }
 

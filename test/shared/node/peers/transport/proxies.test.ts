@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { clusterTable, judgeCluster } from "../../../../../cli/support/cluster-view.ts";
+import { clusterTable, assessCluster } from "../../../../../cli/support/cluster-view.ts";
 import type { NodeReport } from "../../../../../cli/support/node-report.ts";
 import { readStatus } from "../../../../../cli/support/node-report.ts";
 import { toBase64 } from "../../../../../shared/base64.ts";
@@ -135,12 +135,12 @@ describe.each<[string, Fate]>([
     const named = expect.stringContaining(`${followers[0]!.id} at ${cause(followers[0]!)}`);
     expect(leader.node.health()).toEqual({ healthy: false, reason: named });
     for (const asked of [machines, [leader], [followers[1]!]])
-      expect(judgeCluster(asked.map(reportOf))).toMatchObject({ quorum: false, summary: named });
+      expect(assessCluster(asked.map(reportOf))).toMatchObject({ quorum: false, summary: named });
 
     world.heal();
     await world.run(3000);
     for (const { node } of machines) expect(node.health()).toEqual({ healthy: true });
-    expect(judgeCluster(machines.map(reportOf)).quorum).toBe(true);
+    expect(assessCluster(machines.map(reportOf)).quorum).toBe(true);
     expect(said(leader).slice(2)).toEqual(followers.map(() => expect.stringContaining("Reached")));
   });
 
@@ -153,7 +153,7 @@ describe.each<[string, Fate]>([
     await world.run(10_000);
     expect(leader.node.health()).toEqual({ healthy: true, warning: expect.stringContaining(cause(node)) });
     expect(node.node.health()).toEqual({ healthy: false, reason: expect.stringContaining(words) });
-    expect(judgeCluster(machines.map(reportOf)).quorum).toBe(true);
+    expect(assessCluster(machines.map(reportOf)).quorum).toBe(true);
     expect(clusterTable(machines.map(reportOf)).join("\n")).toContain(
       `${leader.id}: ${node.id} at ${cause(node)}`,
     );

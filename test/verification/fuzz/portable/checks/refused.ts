@@ -1,19 +1,19 @@
+import type { NodeSample } from "../cluster-sample.ts";
 import type { Fault } from "../expect/expectation.ts";
-import type { NodePicture } from "../picture.ts";
 import type { Reply } from "../request.ts";
 import { demand, demandEqual } from "./finding.ts";
 import { problemOf } from "./form.ts";
 
 /** A refusal must be for something that is wrong with the request, and say it as the contract has it. */
-export function judgeRefused(
+export function checkRefused(
   faults: readonly Fault[],
   reply: Reply,
   isHead: boolean,
-  leader: NodePicture,
+  leader: NodeSample,
 ): void {
   const statuses = faults.map(({ status }) => status);
   demand(statuses.includes(reply.status), () => `status ${reply.status}, wanted ${describe(faults)}`);
-  judgeHeaders(reply);
+  checkHeaders(reply);
   if (isHead) return;
   const problem = problemOf(reply);
   const fits = faults.filter(({ status, code }) => status === problem.status && code === problem.code);
@@ -30,7 +30,7 @@ export function judgeRefused(
   }
 }
 
-function judgeHeaders({ status, headers }: Reply): void {
+function checkHeaders({ status, headers }: Reply): void {
   const needed = { 401: "www-authenticate", 405: "allow", 429: "retry-after" }[status];
   demand(needed === undefined || headers.has(needed), () => `status ${status} without ${needed}`);
 }

@@ -6,7 +6,7 @@ import { demand, demandEqual } from "./finding.ts";
 import { jsonOf, problemOf } from "./form.ts";
 
 /** A read's reply against what the store held at the index that it names. Returns that index. */
-export function judgeRead(read: Read, reply: Reply, isHead: boolean, ledger: Ledger): number {
+export function checkRead(read: Read, reply: Reply, isHead: boolean, ledger: Ledger): number {
   const index = indexOf(reply);
   const rows = ledger.listAt(index, read.key);
   demand(rows !== null, () => `x-consul-index ${index}: the store is not that far`);
@@ -17,7 +17,7 @@ export function judgeRead(read: Read, reply: Reply, isHead: boolean, ledger: Led
   demand(reply.status === (isAbsent ? 404 : 200), () => `status ${reply.status} for ${found.length} rows`);
   if (isHead) return index;
   if (isAbsent) demandEqual(problemOf(reply).code, "key-not-found", "code");
-  else if (read.form === "raw") judgeRaw(reply, found[0]!);
+  else if (read.form === "raw") checkRaw(reply, found[0]!);
   else if (read.form === "keys") demandEqual(jsonOf(reply), keysOf(found, read), "keys");
   else demandEqual(jsonOf(reply), found.map(shown), "rows");
   return index;
@@ -30,7 +30,7 @@ export function indexOf(reply: Reply): number {
   return Number(text);
 }
 
-function judgeRaw(reply: Reply, { value }: Row): void {
+function checkRaw(reply: Reply, { value }: Row): void {
   demandEqual(reply.bytes, value, "raw value");
   demandEqual(reply.headers.get("x-content-type-options"), "nosniff", "x-content-type-options");
 }

@@ -1,9 +1,9 @@
 import type { Operation } from "../../../../../shared/store/commands/operations.ts";
 import type { BatchResult } from "../../../../../shared/store/commands/results.ts";
 import { toBase64 } from "../bytes.ts";
+import type { NodeSample } from "../cluster-sample.ts";
 import type { Write } from "../expect/expectation.ts";
 import type { Ledger, Row } from "../ledger.ts";
-import type { NodePicture } from "../picture.ts";
 import type { Reply } from "../request.ts";
 import { demand, demandEqual } from "./finding.ts";
 import { jsonOf, problemOf } from "./form.ts";
@@ -47,11 +47,11 @@ function operationsOf({ answer, operations }: Write, before: Row | null): readon
   return holds ? operations : [];
 }
 
-export function judgeWritten(
+export function checkWritten(
   { answer, atomic }: Write,
   { batch, result }: Written,
   reply: Reply,
-  leader: NodePicture,
+  leader: NodeSample,
   ledger: Ledger,
 ): void {
   if (typeof answer === "object") {

@@ -87,8 +87,8 @@ function introductionFaults(
   if (size !== undefined && !isCount(size)) faults.push(BAD_MESSAGE);
   const known = typeof id === "string" ? at.storeOf(id) : null;
   // The cluster is complete: of a node that looks for one, the list does not matter. Nor does that of a member.
-  const isJudgedByList = known === null ? clusterId !== null : known !== storeId;
-  if (isCount(size) && size !== at.clusterSize && isJudgedByList)
+  const isCheckedByList = known === null ? clusterId !== null : known !== storeId;
+  if (isCount(size) && size !== at.clusterSize && isCheckedByList)
     faults.push(fault(403, "peer-lists-differ"));
   if (known !== null && known !== storeId) faults.push(fault(403, "wrong-store"));
   return faults;

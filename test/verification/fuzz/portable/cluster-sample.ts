@@ -4,7 +4,7 @@ import type { Reply, SentRequest } from "./request.ts";
 import type { Target } from "./target.ts";
 
 /** As much of GET /status as tells whether anything has changed. */
-export interface NodePicture {
+export interface NodeSample {
   readonly id: string;
   readonly state: string;
   readonly term: number;
@@ -24,29 +24,29 @@ interface Status {
   readonly term: number;
   readonly leader: string | null;
   readonly logStart: number;
-  readonly raft: Pick<NodePicture, "clusterId" | "storeId" | "lastIndex" | "commitIndex" | "appliedIndex">;
+  readonly raft: Pick<NodeSample, "clusterId" | "storeId" | "lastIndex" | "commitIndex" | "appliedIndex">;
 }
 
 /** Generous: no request made here has to wait for anything. */
 const LIMIT_MS = 10_000;
 
-export class Picture {
-  readonly nodes: readonly NodePicture[];
+export class ClusterSample {
+  readonly nodes: readonly NodeSample[];
   readonly #votes: readonly string[];
 
-  private constructor(nodes: readonly NodePicture[], votes: readonly string[]) {
+  private constructor(nodes: readonly NodeSample[], votes: readonly string[]) {
     this.nodes = nodes;
     this.#votes = votes;
   }
 
-  static async take(target: Target): Promise<Picture> {
-    const nodes: NodePicture[] = [];
+  static async take(target: Target): Promise<ClusterSample> {
+    const nodes: NodeSample[] = [];
     for (const [position] of target.ids.entries()) nodes.push(await nodePicture(target, position));
-    return new Picture(nodes, target.inside?.votes() ?? []);
+    return new ClusterSample(nodes, target.inside?.votes() ?? []);
   }
 
   /** The one that leads and that all follow, with nothing on its way any more; null while there is none. */
-  get leader(): NodePicture | null {
+  get leader(): NodeSample | null {
     const leader = this.nodes.find(({ state }) => state === "Leader");
     if (leader === undefined) return null;
     const isLevel = this.nodes.every(
@@ -75,7 +75,7 @@ export class Picture {
   }
 }
 
-async function nodePicture(target: Target, position: number): Promise<NodePicture> {
+async function nodePicture(target: Target, position: number): Promise<NodeSample> {
   const reply = await ask(target, position, "GET", "/status?log=0");
   const status = jsonOf(reply) as Status;
   const { node: id, state, term, leader, logStart: commands } = status;

@@ -1,6 +1,6 @@
-import type { Look } from "../expect/expectation.ts";
+import type { NodeSample, ClusterSample } from "../cluster-sample.ts";
+import type { Observation } from "../expect/expectation.ts";
 import type { Ledger, Line } from "../ledger.ts";
-import type { NodePicture, Picture } from "../picture.ts";
 import type { Reply } from "../request.ts";
 import { demand, demandEqual } from "./finding.ts";
 import { jsonOf } from "./form.ts";
@@ -10,23 +10,23 @@ import { jsonOf } from "./form.ts";
 const EXPOSITION =
   /^(# (HELP raft_lite_[a-z_]+ .+|TYPE raft_lite_[a-z_]+ (counter|gauge|histogram))|raft_lite_[a-z_]+(\{([a-z]+="[\w.+-]+",?)+\})? -?[0-9.]+(e[+-]?[0-9]+)?)$/;
 
-export function judgeLook(
-  look: Look,
+export function checkObservation(
+  observation: Observation,
   reply: Reply,
   {
     self,
-    picture,
+    sample,
     ledger,
-  }: { readonly self: NodePicture; readonly picture: Picture; readonly ledger: Ledger },
+  }: { readonly self: NodeSample; readonly sample: ClusterSample; readonly ledger: Ledger },
 ): void {
   demandEqual(reply.status, 200, "status");
-  switch (look.type) {
+  switch (observation.type) {
     case "leader":
       demand(/^[^"/]+(\/[^"/]+)?$/.test(jsonOf(reply) as string), () => "no address of the leader");
       return;
     case "peers": {
       const peers = jsonOf(reply) as string[];
-      demandEqual(new Set(peers).size, picture.nodes.length, "different peers");
+      demandEqual(new Set(peers).size, sample.nodes.length, "different peers");
       return;
     }
     case "health":
@@ -38,7 +38,7 @@ export function judgeLook(
       }
       return;
     case "status":
-      judgeStatus(reply, look.limit, self, ledger.lines);
+      checkStatus(reply, observation.limit, self, ledger.lines);
   }
 }
 
@@ -52,7 +52,7 @@ interface Status {
   readonly logStart: number;
 }
 
-function judgeStatus(reply: Reply, limit: number, self: NodePicture, lines: readonly Line[]): void {
+function checkStatus(reply: Reply, limit: number, self: NodeSample, lines: readonly Line[]): void {
   const status = jsonOf(reply) as Status;
   const { node, state, term, leader, log, logStart, commitIndex } = status;
   const { id } = self;
@@ -64,11 +64,11 @@ function judgeStatus(reply: Reply, limit: number, self: NodePicture, lines: read
   demandEqual(log.length, Math.min(limit, logStart + log.length), "lines shown");
   demand(logStart + log.length <= lines.length, () => `${logStart + log.length} lines of ${lines.length}`);
   demand(commitIndex < lines.length, () => `commitIndex ${commitIndex} of ${lines.length} lines`);
-  for (const [position, line] of log.entries()) judgeLine(line, lines[logStart + position]!);
+  for (const [position, line] of log.entries()) checkLine(line, lines[logStart + position]!);
 }
 
 /** A line of the log, exactly as it is to be shown. */
-export function judgeLine(
+export function checkLine(
   found: { readonly term: number; readonly cmd: string },
   { text, isWhole }: Line,
 ): void {

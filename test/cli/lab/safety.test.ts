@@ -6,9 +6,9 @@ import type { Sample } from "../../../cli/lab/status.ts";
 import { indexOf, readLabStatus } from "../../../cli/lab/status.ts";
 
 /** Each answer is "id role term commitIndex entries…", an entry its term and a letter. Returns the rule that they break. */
-function judge(answers: readonly string[]): string | null {
+function brokenRule(answers: readonly string[]): string | null {
   const safety = new SafetyChecker();
-  safety.judgeCommits();
+  safety.checkCommits();
   const last = new Map<string, Sample>();
   try {
     for (const answer of answers) {
@@ -41,7 +41,7 @@ test.each([
   // commitIndex counts from 1.
   [null, ["A leader 1 1 1a", "A leader 1 1 1a 1b", "B leader 2 2 1a 2c"]],
 ])("the verdict is %s for %j", (rule, answers) => {
-  expect(judge(answers)).toBe(rule);
+  expect(brokenRule(answers)).toBe(rule);
 });
 
 test.each([
