@@ -220,7 +220,7 @@ function stopWithNpm() {
     if (isNpm(npm)) return;
     clearInterval(timer);
     const goneAt = performance.now();
-    // Signals are taken in after timers.
+    // Node handles signals after timers.
     setImmediate(() => hungUpAt < goneAt - SAME_SIGNAL_MS && process.kill(process.pid, "SIGTERM"));
   }, 100).unref();
   // The shell sends SIGHUP to the whole job. npm dies of it, because Node undoes what nohup has set.

@@ -1,9 +1,9 @@
-/** What the command line assumes where it is told nothing. The timings are in shared/node/defaults.ts. */
+/** Defaults of the Node host and the command line. The timings are in shared/node/defaults.ts. */
 
-/** The lab's first node has it, and `status` and `command` look there. */
+/** The port of the lab's first node. `status` and `command` call it by default. */
 export const DEFAULT_PORT = 8000;
 
-/** The lab's nodes are on different machines: a node that listened on loopback alone would never be heard. */
+/** The lab's nodes are on different machines, so they must listen on more than loopback. */
 export const DEFAULT_HOST = "0.0.0.0";
 
 /** The cluster of `start` is on one machine and has no secret: it must not be reachable from the network. */
@@ -21,7 +21,7 @@ export const DEFAULT_NODES = 3;
 /** See `NodeOptions.busyCommands`. Smaller groups come from few clients, and these should not wait for each other. */
 export const BUSY_COMMANDS = 8;
 
-/** A clean stop, hand-over included, is over by then; the process ends even if it is not. */
+/** The timeout of a graceful shutdown, leadership transfer included. The process then ends in any case. */
 export const STOP_WITHIN_MS = 1800;
 
 /** How much output waits for a slow reader before lines are dropped. */

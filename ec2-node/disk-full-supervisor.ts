@@ -11,29 +11,29 @@ import type { NodeParts, NodeSettings, RunningNode } from "./run-node.ts";
 import { runNode } from "./run-node.ts";
 import { TlsListener } from "./tls/tls-listener.ts";
 
-/** Time between two looks at a full disk. */
+/** How often a full disk is checked for free space. */
 const POLL_EVERY_MS = 1_000;
 
 export interface DiskFullHooks {
-  /** What a start of the node is made of. A state machine must be a new one each time. */
+  /** Called for each incarnation of the node. Must return a new state machine each time. */
   readonly parts: () => Omit<NodeParts, "onFatal">;
-  /** The disk is full, and the node waits for room. */
+  /** The disk is full, and the node waits for free space. */
   readonly onFull: (error: RaftLiteError) => void;
   /** See `NodeParts`. */
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * A node that outlives a full disk. A write that finds no room ends the node, because its memory is then ahead of its disk.
- * The process stays. It answers on the node's ports that the disk is full, and starts the node anew when there is room: from
- * its disk, as after a crash.
+ * Keeps the process alive while the disk is full. A write that fails for lack of space stops the node, because its memory
+ * is then ahead of its disk. The supervisor then answers `storage-full` on the node's ports. When there is free space again,
+ * it restarts the node from its disk, as after a crash.
  */
 export class DiskFullSupervisor {
   #settings: NodeSettings;
   readonly #hooks: DiskFullHooks;
   #running: RunningNode | null = null;
   readonly #stopped = new AbortController();
-  /** The present start, or the wait for room and the start after it. */
+  /** The current start, including any wait for free space before it. */
   #starting: Promise<void> | null = null;
 
   constructor(settings: NodeSettings, hooks: DiskFullHooks) {
@@ -41,13 +41,13 @@ export class DiskFullSupervisor {
     this.#hooks = hooks;
   }
 
-  /** Resolves once the node serves, or `stop` was called. Throws what `runNode` throws, but for a full disk. */
+  /** Resolves once the node serves, or `stop` was called. Throws what `runNode` throws, except for a full disk. */
   start(): Promise<void> {
     this.#starting = this.#start();
     return this.#starting;
   }
 
-  /** Stops the node, or the wait for room. One that is starting is stopped as soon as it has started. */
+  /** Stops the node, or the wait for free space. A node that is starting is stopped as soon as it has started. */
   async stop(): Promise<void> {
     this.#stopped.abort();
     await this.#starting?.catch(() => undefined);
@@ -61,7 +61,7 @@ export class DiskFullSupervisor {
         const running = await runNode(this.#settings, {
           ...parts,
           onMember: () => {
-            // The directory may be wiped to make room. The start after that must not replace this member.
+            // The directory may be wiped to free space. The start after that must not replace this member.
             const { replaces: _, ...joins } = this.#settings.joins ?? {};
             this.#settings = { ...this.#settings, joins };
             parts.onMember?.();
@@ -71,7 +71,7 @@ export class DiskFullSupervisor {
           },
         });
         this.#running = running;
-        // Where any free port was asked for, it stays the same.
+        // A node that was given port 0 keeps its port across restarts.
         this.#settings = { ...this.#settings, port: running.port, clientPort: running.clientPort };
         return;
       } catch (error) {

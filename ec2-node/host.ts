@@ -17,7 +17,7 @@ export const systemClock: Clock = {
  */
 export class SystemTimer extends TimeoutTimer {
   constructor(clock: Clock) {
-    // An immediate comes after the poll phase: what has already arrived is taken in before the deadline is served.
+    // An immediate comes after the poll phase: messages that have already arrived are handled before the timeout.
     super(clock, (task) => {
       const immediate = setImmediate(task);
       return () => clearImmediate(immediate);

@@ -4,15 +4,15 @@ import type { RaftNode } from "../shared/node/node.ts";
 import type { NodeTrace } from "../shared/node/observe/events.ts";
 
 const POLL_EVERY_MS = 250;
-/** How often it is said how much the node lacks. */
+/** How often the node's lag is reported. */
 const REPORT_EVERY_MS = 1000;
 const JOIN_TIMEOUT_MS = 30_000;
 
 export type JoiningNode = Pick<RaftNode, "id" | "status" | "members" | "health">;
 
 /**
- * Follows a node that comes into a cluster, until it is a member in its final role. Throws `join-refused` when the cluster does
- * not take it in, and `no-cluster` when no leader has answered for 30 s. Its data directory stays usable.
+ * Watches a node that joins a cluster, until it is a member in its final role. Throws `join-refused` when the cluster does
+ * not admit it, and `no-cluster` when no leader has answered for 30 s. Its data directory stays usable.
  */
 export async function followJoining(
   node: JoiningNode,
@@ -20,7 +20,7 @@ export async function followJoining(
   report: (trace: NodeTrace) => void,
   pause: Pause,
 ): Promise<void> {
-  // A member is started by the same line as ever, and says nothing about joining.
+  // A member may be restarted with `--join`. It then reports nothing about joining.
   let isJoining = !isAdmitted(node);
   if (!(await untilAdmitted(node, pause))) return;
   let reported: { readonly at: number; readonly lag: number | null } | null = null;
@@ -52,7 +52,7 @@ async function untilAdmitted(node: JoiningNode, pause: Pause): Promise<boolean> 
   let heardAt = performance.now();
   while (!isAdmitted(node)) {
     const { leader, raft } = node.status(0);
-    // A leader calls only nodes that it has taken in. Its snapshot may take any time.
+    // A leader calls only nodes that it has admitted. Its snapshot may take any time.
     const isCut = raft.peers.some(({ id, problem }) => id === leader && problem !== undefined);
     if (leader !== null && !isCut) heardAt = performance.now();
     if (leader === null && raft.problem !== null) throw new RaftLiteError("join-refused", raft.problem);

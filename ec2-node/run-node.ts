@@ -49,7 +49,7 @@ export interface NodeSettings {
   readonly host: string;
   /** The others; empty for a single node. */
   readonly peers: readonly ListedPeer[];
-  /** How the node comes into the cluster of `peers`; null: it founds one with them, unless it is a member already. */
+  /** How the node joins the cluster of `peers`; null: it founds one with them, unless it is a member already. */
   readonly joins: JoinWish | null;
   readonly dataDirectory: string;
   /** The most that the node's data may take, in bytes; null: as much as its file system has. */
@@ -74,20 +74,20 @@ export interface NodeSettings {
   readonly hostNames: readonly string[];
 }
 
-/** What the log is applied to, and who hears of what happens. */
+/** The state machine, and the callbacks for the node's events. */
 export interface NodeParts {
   readonly stateMachine: StateMachine;
   /** Routes beside the node's own. */
   readonly fetch?: ((node: RaftNode) => OwnRoutes) | undefined;
-  /** What the page is told of the process. */
+  /** Facts about the process that the page shows. */
   readonly facts?: HostFacts;
   readonly onEvent: NodeEventSink;
   readonly countEntries?: EntryCounter | undefined;
-  /** The node cannot go on: what it holds in memory is not to be trusted any more, end the process. */
+  /** The node cannot continue, and its state in memory is unreliable. The callback should end the process. */
   readonly onFatal: (error: unknown) => void;
   /** A node with `joins` is a member in its final role, since now or since an earlier start. */
   readonly onMember?: (() => void) | undefined;
-  /** An error that no route foresaw; its client was told that there was one. */
+  /** An unexpected error in a route. The client has received a generic error response. */
   readonly onRequestError?: ((error: unknown) => void) | undefined;
 }
 
@@ -98,7 +98,7 @@ export interface RunningNode {
   readonly clientPort: number | null;
   /** Base URL by which this machine reaches the node. */
   readonly url: string;
-  /** Hands over what it leads, answers what it can and closes everything. To be called once. */
+  /** Transfers leadership, answers the requests that it can, and closes everything. Call it once. */
   stop(): Promise<void>;
 }
 
@@ -233,7 +233,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
       async stop() {
         stopped.abort();
         connections.close();
-        // While it hands over it still has to hear and answer the others.
+        // The server closes after the node: the leadership transfer still needs it.
         await node.stop();
         await recorder?.close();
         await Promise.all([server.close(), clients?.close()]);
@@ -251,7 +251,7 @@ function checkPeer(listener: TlsListener, request: HttpRequest): void {
   const exchange = nodeExchange(request);
   const refusal = listener.peerRefusal(exchange?.req.socket);
   if (refusal === null) return;
-  // A certificate is judged once for each connection, and its CA may be trusted by the next one.
+  // A certificate is checked once per connection. This one is closed, because the CA may be trusted by the next.
   if (exchange !== undefined) exchange.res.shouldKeepAlive = false;
   throw refusal;
 }

@@ -41,11 +41,11 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
    */
   readonly host?: string | undefined;
   /**
-   * The other nodes: `http://host:port`, `host:port` or `ID=host:port`. An entry that names this node is passed over.
+   * The other nodes: `http://host:port`, `host:port` or `ID=host:port`. An entry that names this node is ignored.
    * Left out: a cluster of one. They form the cluster when it begins, and supply addresses afterwards.
    */
   readonly peers?: readonly string[] | undefined;
-  /** Any nodes of a living cluster that this node is to come into. It never founds one then. In the place of `peers`. */
+  /** Any nodes of a running cluster that this node is to join. It then never founds one. Use it instead of `peers`. */
   readonly join?: readonly string[] | undefined;
   /** With `join`: the member whose place it takes. Its own id: it has lost its data, and comes back with an empty directory. */
   readonly replace?: string | undefined;
@@ -101,18 +101,18 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
     | undefined;
   /** Takes the lines that `raft-lite node` prints. */
   readonly log?: ((line: string) => void) | undefined;
-  /** Takes what happens, as typed events. Called on the node's own path: quick, and never throws. */
+  /** Receives the node's events. It is called synchronously by the node, so it must be quick and must not throw. */
   readonly onEvent?: NodeEventSink | undefined;
   /**
-   * The node has stopped for good: its disk failed, or its state cannot be trusted. End the process and start it again.
+   * The node has stopped permanently: its disk failed, or its state cannot be trusted. End the process and start it again.
    * Left out: the error is thrown as an uncaught one, which ends the process unless the program prevents it.
    */
   readonly onFatal?: ((error: unknown) => void) | undefined;
-  /** An error within `fetch` or in a route of the node; its client was told that there was one, and not which. */
+  /** An error in `fetch` or in a route of the node. The client has received a generic error response. */
   readonly onRequestError?: ((error: unknown) => void) | undefined;
 }
 
-/** Checks what is said of the node itself. Throws `wrong-usage` and `bad-credential`, each in one line. */
+/** Validates the options and fills in their defaults. Throws `wrong-usage` and `bad-credential`, each in one line. */
 export function readStartNodeOptions(
   options: Omit<StartNodeOptions, "stateMachine" | "fetch">,
 ): NodeSettings {

@@ -95,7 +95,7 @@ const grandparent = isRunByNpm ? parentOf(parent) : null;
 setInterval(() => {
   if (process.ppid !== parent || (isRunByNpm && parentOf(parent) !== grandparent)) stop();
 }, 500).unref();
-// When it was told to stop, its exit code depends on how far it had come, and says nothing.
+// After a requested stop its exit code means nothing: it depends on how far it had come.
 child.on("exit", async (code) => {
   if (guard !== null) {
     endGroup();
@@ -167,7 +167,7 @@ Afresh:  CTRL+C, then ${removalLine(state)}
 }
 
 /**
- * The nodes' ids; none where the route does not tell them (behind a token, for example); null when the configuration is
+ * The nodes' ids; none where the route does not list them (behind a token, for example); null when the configuration is
  * bad, which the log has said. This call also creates the first object, which calls the others.
  */
 async function nodesAt(url: string): Promise<string[] | null> {

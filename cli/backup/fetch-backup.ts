@@ -5,7 +5,7 @@ import { members, parseJson } from "../../shared/json.ts";
 import { unreachable } from "../support/http-json.ts";
 import { trustedCa } from "../support/trusted-ca.ts";
 
-/** A node that sends nothing for so long is given up. It may first have to find its leader. */
+/** The idle timeout of the download. It is long, because the node may first have to find its leader. */
 const SILENCE_MS = 60_000;
 
 /** The backup of the node at `url`, part by part. Throws errors of one line. */

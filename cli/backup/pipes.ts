@@ -65,7 +65,7 @@ function openNamedPipe(file: string, flags: "r" | "w"): number | null {
   try {
     if (!statSync(file).isFIFO()) return null;
   } catch {
-    // The caller takes it for a file, and reports what is wrong.
+    // The caller treats it as a file, and reports what is wrong.
     return null;
   }
   try {

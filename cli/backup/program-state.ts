@@ -3,7 +3,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import type { SqlStorage } from "../../shared/storage/port.ts";
 
 /**
- * Stands for the state machine of a program, which is not here (define-state-machine.ts). Its stored state is verified, and
+ * A stand-in for the state machine of a program, whose code is not available (define-state-machine.ts). Its stored state is verified, and
  * stays as it is.
  */
 export const programState: StateMachine = {
@@ -19,7 +19,7 @@ export const programState: StateMachine = {
   describe: () => "",
 };
 
-/** Stands for a state machine with tables of its own. It must not be given entries to apply. */
+/** A stand-in for a state machine with tables of its own. It must not be given entries to apply. */
 export function programTables(sql: SqlStorage): StateMachine {
   const local = new Set(localTables(sql));
   return {

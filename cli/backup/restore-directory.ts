@@ -57,7 +57,7 @@ export async function restoreDirectory(
   }
 }
 
-/** Only the end of a backup tells what it is a backup of, so a pipe is read into a file first. */
+/** A pipe is read into a file first, because a backup is described only at its end. */
 async function saveInput({ name, stream }: InputPipe, file: string): Promise<BackupContent> {
   makeDataDirectory(dirname(file));
   const fail = (error: unknown): never => {

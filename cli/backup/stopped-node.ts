@@ -20,7 +20,7 @@ import { writeBackup } from "./write-backup.ts";
 
 /**
  * Verifies the directory of a stopped node and backs all of it up, with the entries at the end that may not have been committed.
- * Of several survivors the one with the later term, then the higher index, has the most. The node can go on from its directory
+ * Of several survivors the one with the later term, then the higher index, has the most data. The node can go on from its directory
  * afterwards. Throws errors of one line.
  */
 export async function backUpDirectory(

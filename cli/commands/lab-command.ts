@@ -13,7 +13,7 @@ interface LabFlags extends Omit<LabOptions, "patienceMs"> {
   readonly json?: boolean;
 }
 
-/** `raft-lite lab`: runs the course's scenarios, and judges the program that they run on. */
+/** `raft-lite lab`: runs the course's scenarios, and checks the program that they run on. */
 export function labCommand(): Command {
   return new Command("lab")
     .description(

@@ -56,7 +56,7 @@ function removeCommand(): Command {
     });
 }
 
-/** The members as the node at `url` tells them. Throws RaftLiteErrors. */
+/** The members as the node at `url` reports them. Throws RaftLiteErrors. */
 export function membersAt(url: string, token: string | null): Promise<readonly MemberStatus[]> {
   return ask(url, "/v1/members", { token, timeoutMs: 2 * LIST_TIMEOUT_MS });
 }

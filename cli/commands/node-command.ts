@@ -3,12 +3,7 @@ import { DEFAULT_HOST, DEFAULT_PORT } from "../../ec2-node/defaults.ts";
 import type { ManagedMachine } from "../node/node-process.ts";
 import { CommandWithVariables, namingVariables } from "../node/node-variables.ts";
 import type { NodeFlags } from "../node/process-settings.ts";
-import {
-  ALLOW_ORIGIN_HELP,
-  append,
-  HOST_NAME_HELP,
-  readProcessSettings,
-} from "../node/process-settings.ts";
+import { ALLOW_ORIGIN_HELP, append, HOST_NAME_HELP, readProcessSettings } from "../node/process-settings.ts";
 
 /** `raft-lite node`: runs one node in this process. */
 export function nodeCommand(machine?: ManagedMachine): Command {

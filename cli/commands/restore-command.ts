@@ -55,7 +55,7 @@ function linesForProgram({ id, dataDir }: RestoreFlags, address: string): string
   ];
 }
 
-/** The way to three nodes: on other machines if this one has told its address, and otherwise beside it. */
+/** How to grow to three nodes: on other machines if this node advertises an address, otherwise on this machine. */
 function linesForStore(keys: number, flags: RestoreFlags, port: number, address: string): string[] {
   const { id, dataDir, advertise } = flags;
   const node = nodeCommand();

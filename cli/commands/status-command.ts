@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
 import { listItems } from "../../shared/config/lists.ts";
-import { clusterTable, assessCluster, assessDisks, statusVerdict } from "../support/cluster-view.ts";
+import { assessCluster, assessDisks, clusterTable, statusVerdict } from "../support/cluster-view.ts";
 import type { NodeReport } from "../support/node-report.ts";
 import { reportOf } from "../support/node-report.ts";
 import { print } from "../support/output.ts";

@@ -5,7 +5,7 @@ import { print } from "../support/output.ts";
 import { checkRecordings } from "../verify/check-recordings.ts";
 import { verdictText } from "../verify/verdict-text.ts";
 
-/** `raft-lite verify`: judges the recordings of nodes. Exit code 1 when they are refused, 2 when none can be judged. */
+/** `raft-lite verify`: checks the recordings of nodes. Exit code 1 when they are refused, 2 when none can be checked. */
 export function verifyCommand(): Command {
   return new Command("verify")
     .description("judge the recordings of nodes; exit code 1 when they break a rule of Raft, or were changed")

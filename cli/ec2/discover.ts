@@ -15,11 +15,11 @@ import type { Account } from "./account.ts";
 import { awsCode, httpStatus } from "./explain.ts";
 import type {
   ClusterRecord,
-  FoundResources,
   FoundAddress,
   FoundGroup,
   FoundInstance,
   FoundInterface,
+  FoundResources,
   FoundTls,
   FoundVolume,
   IngressRule,
@@ -183,7 +183,7 @@ interface NamedGroup extends Named<FoundGroup> {
   readonly isUntagged: boolean;
 }
 
-/** Looks again until every group of the name has tags. Resolves with the last look when that takes too long. */
+/** Polls until every group of the name has tags. After the timeout it resolves with the last result. */
 function awaitTags(account: Account): Promise<NamedGroup> {
   const until = ({ isUntagged }: NamedGroup): boolean => !isUntagged;
   return poll(account.pace, () => findGroup(account), { withinMs: TAGS_WITHIN_MS, until });

@@ -29,7 +29,7 @@ interface CheckOutcome<T> extends Omit<DoctorCheck, "name"> {
 }
 
 /**
- * Checks whether a cluster of these wishes could be made, or what is missing of an existing one. Changes nothing.
+ * Checks whether the requested cluster could be made, or what is missing of an existing one. Changes nothing.
  * Passes each check to `report` when it is done. A check that fails does not stop the others.
  */
 export async function examine(

@@ -98,8 +98,8 @@ export function isRefusedForItsData({ nodes }: ClusterHealth, id: NodeName): boo
 }
 
 /**
- * The lines that mend a node with a bad volume; null where nothing points to one. A node with a damaged volume ends at
- * each start, and so does a wiped one that has `--join`. Only its log tells that from other causes.
+ * The commands that repair a node with a bad volume; null where nothing points to one. A node with a damaged volume ends at
+ * each start, and so does a wiped one that has `--join`. Only its log shows the cause.
  */
 export function badVolumeText(
   context: DeployContext,

@@ -4,14 +4,14 @@ import type { MemberStatus } from "../../shared/node/api.ts";
 import type { DeployContext } from "./deploy-context.ts";
 import type { ClusterHealth } from "./health.ts";
 import { urlOf } from "./health.ts";
-import type { DeployedCluster, ClusterRecord, PlacedNode } from "./model.ts";
+import type { ClusterRecord, DeployedCluster, PlacedNode } from "./model.ts";
 import type { NodeName } from "./names.ts";
 import { isNodeId, nextNodeId } from "./names.ts";
 import { askOnInstance } from "./remote.ts";
 
 type Members = readonly MemberStatus[];
 
-/** The members as a node other than `except` tells them; null where none does. */
+/** The members as a node other than `except` reports them; null where none does. */
 function askMembers(
   context: DeployContext,
   cluster: DeployedCluster,
@@ -94,7 +94,7 @@ export async function withNewNode(
   return { record: { ...record, nodes, isFounded: true }, node: id };
 }
 
-/** A cluster takes in new nodes only when all its founders are members. */
+/** A cluster admits new nodes only when all its founders are members. */
 export async function requireMembers(
   context: DeployContext,
   cluster: DeployedCluster,

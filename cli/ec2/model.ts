@@ -70,7 +70,7 @@ export interface ClusterRecord {
 export type IngressRule =
   | { readonly kind: "peers" }
   | { readonly kind: "clients"; readonly cidr: string }
-  /** Any rule that this program did not make: it stays, and the user is told of it. */
+  /** Any rule that this program did not make: it stays, and is reported to the user. */
   | { readonly kind: "other"; readonly text: string };
 
 export interface FoundGroup {

@@ -101,14 +101,14 @@ export function operatorStatements(place: PolicyScope): PolicyStatement[] {
     },
     allow("ChangeOwn", CHANGING, owned, isOwn),
     allow("OpenPorts", ["ec2:AuthorizeSecurityGroupIngress"], [ec2("security-group-rule")], becomesOwn),
-    // The network belongs to the account and has no tag of the cluster's. Nor is a launch judged by the tags of the
+    // The network belongs to the account and has no tag of the cluster's. Nor is a launch authorized by the tags of the
     // resources that the instance is started on.
     allow(
       "IntoNetwork",
       ["ec2:CreateNetworkInterface", "ec2:CreateSecurityGroup"],
       [ec2("subnet"), ec2("vpc")],
     ),
-    // A security group, because a launch tried out before the cluster has one is judged with the network's default
+    // A security group, because a launch tried out before the cluster has one is evaluated with the network's default
     // group.
     allow("LaunchOn", ["ec2:RunInstances"], ["network-interface", "security-group", "subnet"].map(ec2)),
     allow("Image", ["ec2:RunInstances"], [ofAws("ec2", "image/*")], { "ec2:Owner": "amazon" }),

@@ -19,7 +19,7 @@ export async function preflight(account: Account, cluster: DeployedCluster): Pro
   try {
     await checkAddresses(account, needed);
   } catch (error) {
-    // Where the quota cannot be read, the allocation itself will show whether there is room.
+    // Where the quota cannot be read, the allocation itself will show whether the quota is reached.
     if (!(error instanceof RaftLiteError) || error.code === "quota-reached") throw error;
   }
 }

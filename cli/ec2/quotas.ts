@@ -12,7 +12,7 @@ export function isStandardFamily(instanceType: string): boolean {
   return /^(?!dl\d|hpc\d|inf\d|mac\d|mac-|trn\d)[acdhimrtz]/.test(instanceType);
 }
 
-/** How many vCPUs of the standard families may run on demand at once, or why AWS does not tell. */
+/** How many vCPUs of the standard families may run on demand at once, or why AWS does not report it. */
 export async function vcpuQuota(account: Account): Promise<number | string> {
   try {
     const { Quota } = await account.quotas.getServiceQuota({ ServiceCode: "ec2", QuotaCode: VCPU_QUOTA });

@@ -55,7 +55,7 @@ async function deniedOf(account: Account, source: string, statement: PolicyState
     .map(({ EvalActionName = "" }) => EvalActionName);
 }
 
-/** The user, or the role behind a session, whose policies IAM is to judge by. Null for any other caller. */
+/** The user, or the role behind a session, whose policies IAM is to evaluate. Null for any other caller. */
 function policySource({ caller, id, partition }: Account): string | null {
   if (/:iam::\d+:user\//.test(caller)) return caller;
   const role = /:assumed-role\/([^/]+)\//.exec(caller)?.[1];

@@ -39,7 +39,7 @@ export type StepOf<Kind extends DeployStep["kind"]> = DeployStep & { readonly ki
 
 export interface DeployPlan {
   readonly steps: readonly DeployStep[];
-  /** What differs from the wishes and is left as it is; a line each. */
+  /** What differs from the requested cluster and is left as it is; a line each. */
   readonly notes: readonly string[];
   /** Nodes whose data is gone. They cannot come back, so no step is for them. */
   readonly lost: readonly NodeName[];

@@ -5,7 +5,7 @@ import type { VpcChoice } from "./network.ts";
 import type { SubnetChoice } from "./placement.ts";
 
 /**
- * A request that AWS can judge without carrying it out (`DryRun`). None ends or deletes anything, because an endpoint
+ * A request that AWS can validate without carrying it out (`DryRun`). None ends or deletes anything, because an endpoint
  * that is not AWS's may ignore `DryRun`. It resolves only in that case, with a function that undoes it.
  */
 type Trial = () => Promise<() => Promise<unknown>>;
@@ -16,7 +16,7 @@ export interface LaunchPlace extends SubnetChoice {
 }
 
 /**
- * Has AWS judge a request. Throws an error of one line where AWS would refuse it. An emulator of AWS may ignore
+ * Has AWS validate a request. Throws an error of one line where AWS would refuse it. An emulator of AWS may ignore
  * `DryRun`: then what it made is deleted again, and the answer is false. `subject` is for an error's message.
  */
 async function tryOut(account: Account, send: Trial, subject?: string): Promise<boolean> {

@@ -17,7 +17,7 @@ export interface BundleSource {
   readonly sha256: string;
 }
 
-/** What an instance is told of its node. Not a secret: every user who may describe the instance can read it. */
+/** The node's settings in an instance's user data. Not a secret: every user who may describe the instance can read it. */
 export interface NodeLaunch {
   readonly cluster: string;
   readonly region: string;

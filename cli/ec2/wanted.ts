@@ -22,7 +22,7 @@ export const DEFAULT_INSTANCE_TYPE = "t3.small";
 const DEFAULT_DATA_GB = 10;
 
 /**
- * Checks that the wishes agree with an existing cluster. Throws an error of one line for the first that does not: what
+ * Checks that the requested settings fit an existing cluster. Throws an error of one line for the first that does not: what
  * the first `up` has decided is changed by other commands, or not at all.
  */
 export function checkRequested(record: ClusterRecord, requested: RequestedCluster, cluster: string): void {

@@ -4,7 +4,7 @@ import { CommandSender } from "./command-sender.ts";
 import type { LabHarness } from "./harness/harness.ts";
 import { IDS } from "./harness/harness.ts";
 import type { Observer } from "./observer.ts";
-import { LeftOut, LabViolation } from "./rules.ts";
+import { LabViolation, LeftOut } from "./rules.ts";
 import type { Sample } from "./status.ts";
 import { entriesOf, indexOf, lacks, logEnd } from "./status.ts";
 import { entryText, inTerm, logText, rolesText, seconds } from "./words.ts";
@@ -23,7 +23,7 @@ const PATIENCE_IN_ELECTIONS = 6;
 export class LabCluster {
   readonly harness: LabHarness;
   readonly observer: Observer;
-  /** What the reader of the report should know, above all what could not be judged. */
+  /** What the reader of the report should know, above all what could not be checked. */
   readonly notes = new Set<string>();
   /** How long the program has taken to elect a leader. Scenarios that wait for a time-out go by it. */
   electionMs = 0;
@@ -34,7 +34,7 @@ export class LabCluster {
   readonly #sender = new CommandSender();
   readonly #written: LabWrite[] = [];
   #isolated: readonly string[] = [];
-  /** Tells this run's keys from those of an earlier one that the program has kept. */
+  /** Distinguishes this run's keys from those of an earlier one that the program has kept. */
   #keySuffix = "";
 
   constructor(harness: LabHarness, observer: Observer) {
@@ -208,7 +208,7 @@ export class LabCluster {
     return end === "committed";
   }
 
-  /** null: its status does not tell. */
+  /** null: its status does not report it. */
   callsCommitted(sample: Sample, command: string): boolean | null {
     const end = this.observer.safety.committedEnd(sample);
     return end === null ? null : (indexOf(sample, command) ?? end) < end;

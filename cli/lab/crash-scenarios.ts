@@ -1,7 +1,7 @@
 import type { LabCluster } from "./cluster.ts";
 import { electedAt, electionStory } from "./election-story.ts";
 import { IDS } from "./harness/harness.ts";
-import { LeftOut, LabViolation } from "./rules.ts";
+import { LabViolation, LeftOut } from "./rules.ts";
 import type { Program, Scenario } from "./scenario.ts";
 import { othersThan } from "./scenario.ts";
 import type { Sample } from "./status.ts";

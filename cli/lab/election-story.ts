@@ -6,7 +6,7 @@ import { inTerm } from "./words.ts";
 /** A node's lines may arrive a moment after its status. */
 const LINES_WITHIN_MS = 200;
 
-/** When the lab first saw this leader in its office. */
+/** When the lab first saw this node as the leader. */
 export function electedAt({ observer }: LabCluster, { id, term }: Sample): number {
   return (observer.safety.leaders.get(term ?? -1) ?? observer.journal.phaseOf(id)).atMs;
 }

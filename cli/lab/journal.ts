@@ -13,7 +13,7 @@ export interface RolePhase {
 }
 
 export interface Line {
-  /** null: the lab tells what it did. */
+  /** null: the entry describes an action of the lab. */
   readonly id: string | null;
   readonly atMs: number;
   readonly text: string;

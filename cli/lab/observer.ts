@@ -22,7 +22,7 @@ interface NodeWatch {
   problem: string;
 }
 
-/** Asks the running nodes for their status again and again, and has each answer judged. */
+/** Polls the status of the running nodes, and has each response checked. */
 export class Observer implements HarnessEvents {
   readonly journal = new Journal();
   readonly safety = new SafetyChecker();
@@ -111,7 +111,7 @@ export class Observer implements HarnessEvents {
     }
   }
 
-  /** Goes on judging for a while. */
+  /** Keeps checking for a while. */
   async watchFor(ms: number): Promise<void> {
     await this.until(() => false, ms);
   }

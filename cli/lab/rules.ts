@@ -69,5 +69,5 @@ export class LabViolation extends Error {
   }
 }
 
-/** A scenario cannot be judged with this program. The message says why. */
+/** A scenario cannot be checked with this program. The message says why. */
 export class LeftOut extends Error {}

@@ -23,7 +23,7 @@ export class SafetyChecker {
     this.#checksCommits = true;
   }
 
-  /** The index after the last entry that a node calls committed; null: that cannot be told. */
+  /** The index after the last entry that a node calls committed; null: unknown. */
   committedEnd(status: Status): number | null {
     if (status.commitIndex === null || status.log === null || this.#firstIndex > 1) return null;
     return Math.min(logEnd(status), status.commitIndex + 1 - this.#firstIndex);
@@ -31,7 +31,7 @@ export class SafetyChecker {
 
   /** Throws a Violation. `before`: the node's last sample, unless it was restarted since. */
   check(sample: Sample, before: Sample | null): void {
-    // A /status that takes no lock can show a leader that steps down with its new term and its old role. The next answer tells.
+    // A /status that takes no lock can show a leader that steps down with its new term and its old role. The next response decides.
     if (sample.role === "Leader" && before?.role === "Leader" && before.term !== sample.term) return;
     if (
       sample.commitIndex !== null &&

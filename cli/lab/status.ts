@@ -6,7 +6,7 @@ export interface LabEntry {
   readonly cmd: string;
 }
 
-/** What a node has said in /status. null: the program does not tell it. */
+/** What a node has said in /status. null: the program does not report it. */
 export interface Status {
   readonly role: RoleName;
   readonly term: number | null;
@@ -24,7 +24,7 @@ export interface Sample extends Status {
 
 const ROLES: readonly RoleName[] = ["Leader", "Candidate", "Follower"];
 
-/** Reads /status under the names that students give its fields. null: it tells no role. */
+/** Reads /status under the names that students give its fields. null: it reports no role. */
 export function readLabStatus(body: unknown): Status | null {
   const field = fieldsOf(body);
   const said = [field("state"), field("role")]

@@ -5,7 +5,7 @@ import { LeftOut } from "./rules.ts";
 import type { Scenario } from "./scenario.ts";
 import { othersThan, passesTerm, timeoutMs } from "./scenario.ts";
 
-/** Elections that chance would seldom bring about. What goes wrong in them is found by the checks of all answers (safety.ts). */
+/** Elections that random timing seldom produces. What goes wrong in them is found by the checks of all answers (safety.ts). */
 
 /** A round proves nothing where a slow moment lets a term go by. It is repeated, within these limits. */
 const MOST_ROUNDS = 10;

@@ -14,7 +14,7 @@ export function shortened(text: string, length: number): string {
   return text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text;
 }
 
-/** Keeps a judged program's output from being read as HTML or SVG. */
+/** Keeps the output of the program under test from being read as HTML or SVG. */
 export function escapeHtml(text: string): string {
   return printable(text).replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }

@@ -5,7 +5,7 @@ import { readCredentialFile } from "../support/secrets.ts";
 /** The file is read, not watched: a watch misses files that are replaced through a link, as Kubernetes does it. */
 const READ_EVERY_MS = 1000;
 
-/** Each says in one line what a text holds, without any secret. Throws `bad-credential`. */
+/** For each flag: describes the file's content in one line, without any secret. Throws `bad-credential`. */
 const DESCRIBE = {
   "--secret-file": (what: string, text: string) =>
     parseSecrets(what, text).length === 1 ? "one secret" : "two secrets, of which the first is sent",
@@ -25,13 +25,13 @@ export function readCredentials(flag: CredentialFlag, file: string): string {
 }
 
 export interface FollowedFile {
-  /** The newest good text. */
+  /** The newest valid content. */
   readonly text: () => string;
   /** Reads the file now, as it is done every second. */
   readonly reread: () => void;
 }
 
-/** Follows the file from the text `first` on. `notify` gets a line for each change, and for each mistake. */
+/** Follows the file from the text `first` on. `notify` gets a line for each change, and for each error. */
 export function followCredentials(
   flag: CredentialFlag,
   file: string,
@@ -53,7 +53,8 @@ export function followCredentials(
       }
       readLast = text;
     } catch (error) {
-      if (complaint !== errorLine(error)) notify(`Goes on with what ${file} held before: ${errorLine(error)}`);
+      if (complaint !== errorLine(error))
+        notify(`Goes on with what ${file} held before: ${errorLine(error)}`);
       complaint = errorLine(error);
     }
   };

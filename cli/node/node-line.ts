@@ -4,7 +4,7 @@ import { commandLine } from "../support/shell-text.ts";
 /** Values of flags, by their long names. null: the flag is left out. */
 export type Changes = Readonly<Record<string, string | number | null>>;
 
-/** They say where a node is, and in which cluster. */
+/** The flags that say where a node is, and in which cluster. */
 const PLACE_FLAGS = "--port --client-port --advertise --trace --peers --join --replace --learner".split(" ");
 
 /** The line with which this `node` command was started, with these changes, to be pasted into a shell. */

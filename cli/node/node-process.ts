@@ -69,7 +69,7 @@ export async function runNodeProcess(
   };
   const fail = (error: unknown) => {
     if (isRemoval(error)) {
-      // Its removal was asked for, which is no failure.
+      // The node was removed on request, which is no failure.
       writeText(`[Node ${options.id}] ${error.message}`);
       end(0);
       return;
@@ -78,7 +78,7 @@ export async function runNodeProcess(
     adviseAfter(error);
     end(1);
   };
-  // After an error that no code caught, the state in memory may be wrong; the state on disk is right.
+  // After an uncaught error the state in memory may be wrong. The state on disk is right.
   process.on("uncaughtException", fail);
   // A closed stderr is no reason to end.
   process.stderr.on("error", () => {});

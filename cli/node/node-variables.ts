@@ -5,7 +5,7 @@ import { isUsageError, usageError } from "../../shared/config/usage-error.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
 import type { NodeFlags } from "./process-settings.ts";
 
-/** Flags that keep strangers out. */
+/** Flags that keep unauthorized callers out. */
 const PROTECTIONS = ["--secret-file", "--token-file", "--tls-cert", "--tls-key", "--tls-ca"];
 /**
  * An empty variable has most likely lost its value. For these flags the default would do harm: an open node, a second cluster,
@@ -41,7 +41,7 @@ export class CommandWithVariables extends Command {
   }
 }
 
-/** Corrects what commander has read from variables: it takes empty ones for values, and any text for true. */
+/** Corrects what commander has read from variables: it treats an empty one as a value, and any text as true. */
 function readVariables(command: Command): void {
   const unset = (option: Option) =>
     command.setOptionValueWithSource(option.attributeName(), option.defaultValue, "default");
@@ -105,8 +105,8 @@ export function namingVariables<Result>(command: Command, read: () => Result): R
 }
 
 /**
- * For a command that starts nodes with flags of its own: they do not inherit the variables of `node`. Throws a usage error for
- * a protection, which would be missing without a word.
+ * For a command that starts nodes with its own flags. These nodes do not inherit the variables of `node`. Throws a usage
+ * error for a security variable, which would otherwise be ignored silently.
  */
 export function dropVariables(node: Command, starter: string): void {
   for (const { long, envVar } of node.options) {

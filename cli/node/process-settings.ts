@@ -1,7 +1,14 @@
 import { join } from "node:path";
 import { DEFAULT_DATA_DIRECTORY, TRACE_DIRECTORY } from "../../ec2-node/defaults.ts";
 import type { FoundOrJoinOptions } from "../../ec2-node/options/checks.ts";
-import { checkId, checkPorts, readHost, readJoinWish, readPeers, readUrl } from "../../ec2-node/options/checks.ts";
+import {
+  checkId,
+  checkPorts,
+  readHost,
+  readJoinWish,
+  readPeers,
+  readUrl,
+} from "../../ec2-node/options/checks.ts";
 import { ownAddresses } from "../../ec2-node/options/self.ts";
 import type { NodeSettings } from "../../ec2-node/run-node.ts";
 import type { TlsSettings } from "../../ec2-node/tls/settings.ts";

@@ -43,7 +43,7 @@ function restoredLines(command: Command, node: ProcessSettings, joiners: readonl
 }
 
 function changesFor(joiner: Joiner, command: Command, node: ProcessSettings): Changes {
-  // A file or directory that is named after this node stands for one that is named after the other.
+  // In a path that is named after this node, the other node's name is substituted.
   const ownName = new RegExp(`(?<![A-Za-z0-9])${node.id}(?![A-Za-z0-9])`, "g");
   const renamed = (path: string | undefined) => path?.replace(ownName, joiner.id) ?? null;
   const { trace, tlsCert, tlsKey } = command.opts<Record<string, string | undefined>>();

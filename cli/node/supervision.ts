@@ -1,7 +1,7 @@
 /** `start` sets this variable of its nodes to its own process id. */
 const SUPERVISOR = "RAFT_LITE_SUPERVISOR";
 
-/** Of a node of `start` whose data directory was wiped. It has printed the line that brings it back. */
+/** The exit code of a node of `start` whose data directory was wiped. The node has printed the command that brings it back. */
 export const WIPED_EXIT_CODE = 78;
 
 /** The environment for a child that must end with this process. The child also needs an IPC channel. */
@@ -9,7 +9,7 @@ export function supervisedEnvironment(): NodeJS.ProcessEnv {
   return { ...process.env, [SUPERVISOR]: String(process.pid) };
 }
 
-/** Whether `start` runs this process. To be asked before `onSupervisorGone`. */
+/** Whether `start` runs this process. Call it before `onSupervisorGone`. */
 export function isSupervised(): boolean {
   return process.env[SUPERVISOR] !== undefined;
 }

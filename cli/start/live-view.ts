@@ -8,7 +8,7 @@ const CLEAR_BELOW = "\u001b[J";
 /** Makes the terminal cut long lines while a frame is drawn. A wrapped line would shift the next frame. */
 const WRAP_OFF = "\u001b[?7l";
 const WRAP_ON = "\u001b[?7h";
-/** For a terminal that does not tell its size. */
+/** For a terminal that does not report its size. */
 const USUAL_ROWS = 24;
 /** More lines than any terminal shows. */
 const MOST_LINES = 500;

@@ -9,7 +9,7 @@ import { NodeChild } from "./node-child.ts";
 import type { LocalNode, StartOptions } from "./start-options.ts";
 import type { StartScreen } from "./start-screen.ts";
 
-/** Time for the answer to leave a process or a port that the request is about to end. */
+/** The time to send the response before the request ends its process or port. */
 const ANSWER_MS = 50;
 
 interface LocalMember {

@@ -24,7 +24,7 @@ export class NodeChild {
       stderr && onLines(stderr, (line) => onLine(`[Node ${node.id}] ${line}`)),
     ]);
     this.#process.on("message", (request) => onRequest(request as ChaosRequest));
-    // The last lines may not have arrived yet. The event `close` would tell, but it does not come after `disconnect`.
+    // The last lines may not have arrived yet. `close` would signal their end, but is not emitted after `disconnect`.
     this.ended = endOf(this.#process).finally(() => read);
   }
 

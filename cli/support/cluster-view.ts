@@ -13,7 +13,7 @@ export interface ClusterView {
   readonly summary: string;
 }
 
-/** Judges the nodes' answers. */
+/** Derives the cluster's state from the nodes' responses. */
 export function assessCluster(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.flatMap(({ status }) => status ?? []);
   const clusters = Map.groupBy(
@@ -32,7 +32,7 @@ export function assessCluster(reports: readonly NodeReport[]): ClusterView {
     : { ...view, quorum: false, summary: printable(`writes cannot commit: ${problem}`) };
 }
 
-/** The leader knows, and tells its followers. For a leader of an earlier release, what the followers lack must do. */
+/** The leader reports this, also to its followers. Under an earlier release it is inferred from the followers' lag. */
 function writeProblem(answers: readonly ReportedStatus[], leader: ReportedStatus | null): string | null {
   if (leader?.writeProblem !== undefined) return leader.writeProblem;
   const term = Math.max(...answers.map((status) => status.term));
@@ -87,7 +87,7 @@ function assessMajority(reports: readonly NodeReport[]): ClusterView {
   return { leader, quorum: false, summary: `no quorum: ${found}, ${needed} are needed` };
 }
 
-/** null while all nodes that answer have room. */
+/** null while all nodes that answer have disk space. */
 export function assessDisks(reports: readonly NodeReport[]): DiskNotice | null {
   const { leader } = assessCluster(reports);
   const answers = reports.flatMap(({ status }) => status ?? []);

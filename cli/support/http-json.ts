@@ -21,7 +21,7 @@ export interface JsonReply {
 }
 
 /**
- * Sends one request for a command. Throws `unreachable` in one line, with `reason` and `refused` as details. Not by
+ * Sends one request for a command. Throws `unreachable` in one line, with `reason` and `refused` as details. It does not use
  * fetch, which refuses to call some ports.
  */
 export async function requestJson(
@@ -73,7 +73,7 @@ export function unreachable(url: string, error: unknown, timeoutMs: number): Raf
   });
 }
 
-/** Asks one node after the other while `goesOn` says so of the error. Throws the first error when none is left. */
+/** Tries one node after the other, as long as `goesOn` returns true for the error. Throws the first error when none is left. */
 export async function firstReached<Result>(
   urls: readonly string[],
   ask: (url: string) => Promise<Result>,

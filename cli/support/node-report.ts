@@ -26,16 +26,16 @@ export interface ReportedStatus {
   readonly quiet: boolean;
   /** Why it does not take part; null when all is well. */
   readonly problem: string | null;
-  /** The first release does not tell. */
+  /** The first release does not report it. */
   readonly disk?: DiskStatus | undefined;
   /** Absent while it is in no cluster. */
   readonly clusterId?: string;
-  /** The cluster's level. The first release does not tell. */
+  /** The cluster's level. The first release does not report it. */
   readonly level?: number;
   readonly isLearner?: true;
   /** It lacks entries that were committed an election timeout ago. */
   readonly lacksEntries?: true;
-  /** Why writes cannot commit; null when they can. Absent: its release does not tell. */
+  /** Why writes cannot commit; null when they can. Absent: its release does not report it. */
   readonly writeProblem?: string | null;
 }
 

@@ -86,7 +86,7 @@ function listed(name: string): ListedProcess[] {
   }
 }
 
-/** POSIX `ps` tells no sessions, so groups stand for them. */
+/** POSIX `ps` does not list sessions, so process groups are used instead. */
 function listedByPs(): ListedProcess[] {
   const { stdout } = spawnSync("ps", ["-A", "-o", "pid=", "-o", "ppid=", "-o", "pgid="]);
   return String(stdout)

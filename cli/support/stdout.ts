@@ -6,7 +6,7 @@ export interface Stdout extends Writable {
   readonly rows?: number;
 }
 
-/** Names of the terminal: on Linux that of this very stdout, which another user may not open, and else the controlling one. */
+/** Paths of the terminal. First stdout itself (Linux), which another user may not open; then the controlling terminal. */
 const TERMINAL_PATHS = ["/proc/self/fd/1", "/dev/tty"];
 const RETRY_MS = 20;
 
@@ -23,7 +23,7 @@ export function openStdout(): Stdout {
         openSync(path, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY),
       );
     } catch {
-      // The next name may do.
+      // Try the next path.
     }
   }
   return process.stdout;

@@ -10,8 +10,8 @@ const SAME_KEY_PRESS_MS = 200;
 const IS_ON_TERMINAL = process.platform === "win32" || isatty(1) || isatty(2);
 
 /**
- * Calls `stop` at the first signal to stop, and `stopAtOnce` at each further one. SIGHUP is one only on a terminal: Node
- * undoes what nohup has set.
+ * Calls `stop` at the first signal to stop, and `stopAtOnce` at each further one. SIGHUP stops only a process on a
+ * terminal, because Node undoes what nohup has set.
  */
 export function onStopSignals(stop: () => void, stopAtOnce: () => void = () => process.exit(1)): void {
   let stoppedAt: number | null = null;

@@ -7,8 +7,8 @@ import { findRecordings } from "./find-recordings.ts";
 const MOST_ATTEMPTS = 10;
 
 /**
- * Finds the recordings in `paths` and judges them. Nodes may be running: when one of them removes its oldest file in the
- * meantime, this begins anew. Throws what `findRecordings`, reading and `verifyRecordings` throw.
+ * Finds the recordings in `paths` and checks them. Nodes may be running: when one of them removes its oldest file in the
+ * meantime, the check starts again. Throws what `findRecordings`, reading and `verifyRecordings` throw.
  */
 export async function checkRecordings(
   paths: readonly string[],

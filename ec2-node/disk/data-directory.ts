@@ -137,8 +137,8 @@ export function explainSqliteError(error: unknown, directory: string): RaftLiteE
 }
 
 /**
- * Whether SQLite found no room for a write. Then it has undone the transaction, and all that was written before stands. After
- * a sync that found no room that is not certain: what it left out is lost.
+ * Whether a write of SQLite failed for lack of disk space. SQLite has then rolled the transaction back, and earlier writes
+ * are intact. A sync that failed for lack of space does not count: the data that it did not write is lost.
  */
 export function isDiskFull(error: unknown): error is RaftLiteError {
   return error instanceof RaftLiteError && primaryCodeOf(error.cause) === SQLITE_FULL;

@@ -17,7 +17,7 @@ export function diskSpace(storage: NodeStorage, quota: number | null): DiskSpace
   };
 }
 
-/** Whether a node whose disk was full can start: its first writes must find room, and those that follow. */
+/** Whether a node whose disk was full can start. There must be space for its first writes and for some more. */
 export function hasSpaceToStart(directory: string): boolean {
   const { size, available } = fileSystemOf(directory);
   return available > Math.min(size / 40, LEAST_FREE_BYTES);
@@ -33,10 +33,10 @@ function fileSystemOf(directory: string): { readonly size: number; readonly avai
     const { blocks, bavail } = stats;
     // Blocks are counted in frsize, which older Nodes do not give. On Docker Desktop's mounts bsize is 256 times as much.
     const unit = stats.frsize || stats.bsize;
-    // Some network file systems do not tell.
+    // Some network file systems report no size.
     return blocks === 0 ? UNKNOWN_SIZE : { size: blocks * unit, available: bavail * unit };
   } catch {
-    // The directory was moved or cannot be looked at any more. The node goes on with the files that it has open.
+    // The directory was moved or is no longer accessible. The node goes on with the files that it has open.
     return UNKNOWN_SIZE;
   }
 }

@@ -3,7 +3,7 @@ import { closeSync, openSync, readSync } from "node:fs";
 /**
  * SQLite reads its write-ahead log up to the first frame with a wrong checksum, and drops the rest without an error. That is
  * right after a power failure, which leaves such a frame at the end. After a flipped bit it would lose all later writes.
- * The number of transactions behind the frame tells the two cases apart: few can follow a frame that was never synced.
+ * The number of transactions behind the frame distinguishes the two cases: few can follow a frame that was never synced.
  *
  * The format: sqlite.org/fileformat2.html#the_write_ahead_log.
  */

@@ -125,7 +125,7 @@ function prepare(database: DatabaseSync, directory: string): void {
  * event loop (write-ahead-log.ts). A statement outside `transactionSync` is a transaction of its own.
  *
  * After a failed write or sync every later call throws or rejects with that error, and the process should end. Only after a
- * write that found no room (`isDiskFull`) the storage can be closed, and the directory be opened again.
+ * write that failed for lack of space (`isDiskFull`) can the storage be closed and the directory be opened again.
  *
  * No other code in this process may open and close the database file, not even to read it: closing any descriptor of a file
  * drops the process's lock on it (fcntl(2)).
@@ -180,7 +180,7 @@ export class NodeStorage extends SqliteStorage {
   }
 
   /**
-   * Makes everything durable and gives up the lock. After a failure other than a lack of room it rejects with that error, and
+   * Makes everything durable and gives up the lock. After a failure other than a full disk it rejects with that error, and
    * the directory stays locked until the process ends.
    */
   async close(): Promise<void> {
@@ -226,7 +226,7 @@ export class NodeStorage extends SqliteStorage {
   }
 
   #fail(error: RaftLiteError): RaftLiteError {
-    // A sync that was under way when a write found no room may fail after it, which is worse.
+    // A sync that was under way when a write hit a full disk may fail after it, which is worse.
     if (this.#failure !== null && !isDiskFull(this.#failure)) return this.#failure;
     this.#failure = error;
     if (!isDiskFull(error)) neverClose(this.#database);

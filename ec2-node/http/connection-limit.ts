@@ -15,7 +15,7 @@ export function defaultMostConnections(): number {
   try {
     files = Number(/^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "latin1"))?.[1]);
   } catch {
-    // Only Linux tells the number.
+    // Only Linux reports the number.
   }
   return files > 0
     ? Math.min(MOST_CONNECTIONS, Math.max(OTHER_FILES, files - OTHER_FILES))
@@ -23,7 +23,7 @@ export function defaultMostConnections(): number {
 }
 
 /**
- * How many connections are served at a time. A client beyond the limit is told so when it asks for something. Peers are
+ * How many connections are served at a time. A client beyond the limit gets an error at its first request. Peers are
  * always served: without them the node would be cut off from its cluster.
  */
 export class ConnectionLimit {
@@ -35,7 +35,7 @@ export class ConnectionLimit {
     this.#most = most;
   }
 
-  /** Whether a connection that has come is within the limit. */
+  /** Whether a new connection is within the limit. */
   admit(socket: Socket): boolean {
     this.#open++;
     if (this.#open <= this.#most) return true;

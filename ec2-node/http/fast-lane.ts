@@ -7,18 +7,18 @@ import { PlainResponse } from "./plain-response.ts";
 import type { UnreadAnswers } from "./unread-answers.ts";
 
 /**
- * The short way for the requests that come by the thousand: reads and writes of keys over kept-open connections, read
- * from the socket and answered to it. node:http takes two and a half times the processor for the same
+ * The fast path for the most frequent requests: reads and writes of keys over keep-alive connections. It parses them
+ * from the socket and writes the responses to it, which takes much less processor time than node:http
  * (docs/performance.md).
  *
- * Every connection begins here. With the first request that is not of the plainest form (lane-request.ts) it goes over
- * to node:http for good, with all of that request still unread. So long, odd, malformed and slow requests meet
+ * Every connection begins here. With the first request that is not of the plainest form (lane-request.ts) it moves
+ * to node:http permanently, with all of that request still unread. So long, odd, malformed and slow requests meet
  * node:http's own limits and timeouts.
  */
 export interface FastLaneOptions {
   /** Answers one request. Never rejects. */
   readonly handler: (request: HttpRequest) => Promise<Response>;
-  /** Takes the connection over; what has come and is not answered yet is unread in it. */
+  /** Takes the connection over. The bytes of unanswered requests are still unread in the socket. */
   readonly leave: (socket: Socket) => void;
   /** The first request of a connection is here. */
   readonly onUsed: (socket: Socket) => void;
@@ -29,8 +29,7 @@ export interface FastLaneOptions {
   /** A request's body must be whole within this time. */
   readonly bodyWithinMs: number;
   /**
-   * So long after its last answer a connection still takes in what the client sends: closing at once would destroy the
-   * answer.
+   * How long a connection keeps reading after its last response. Closing at once would destroy that response.
    */
   readonly lingerMs: number;
   readonly unread: UnreadAnswers;
@@ -86,11 +85,11 @@ export class FastLane {
   }
 }
 
-/** From one look at all connections to the next. An idle connection is closed up to two looks late. */
+/** The longest interval between two idle checks. An idle connection is closed up to two intervals late. */
 const MOST_IDLE_CHECK_MS = 1_000;
 const ENDS_PER_TURN = 100;
 
-/** So much may come before the answer to an earlier request; then the client has to wait. */
+/** How many bytes are buffered while an earlier request is unanswered. Then the client has to wait. */
 const MOST_AHEAD_BYTES = 1 << 20;
 
 class LaneConnection {
@@ -98,7 +97,7 @@ class LaneConnection {
   readonly #options: FastLaneOptions;
   readonly #lane: FastLane;
   readonly #known = new KnownHeaders();
-  /** What has come and is not used yet; `#readKept` joins the pieces. */
+  /** Received bytes that are not used yet; `#readKept` joins the pieces. */
   #pieces: Buffer[] = [];
   #keptBytes = 0;
   /** The request that waits for its body, and where that lies in what is kept. */
@@ -108,7 +107,7 @@ class LaneConnection {
   #hasEnded = false;
   /** The last answer has been sent: nothing that still comes is read. */
   #isOver = false;
-  /** For how long nothing has come, counted by looks; not while a request is under way. */
+  /** The idle time, summed up by the idle checks. It does not grow while a request is under way. */
   #idleMs = 0;
   isBusy = false;
 
@@ -121,11 +120,11 @@ class LaneConnection {
     accepted.on("error", this.#onError).on("close", this.#onClose);
   }
 
-  /** A look, `sinceMs` after the last: ends the connection if it has been idle for too long, and never sooner. */
+  /** Ends the connection if it has been idle for too long, and never sooner. `sinceMs`: the time since the last check. */
   checkIdle(sinceMs: number): void {
     const { keepAliveMs, firstWithinMs } = this.#options;
     if (this.isBusy) return;
-    // Counted from the first look after the last bytes came, so that a connection is never closed too soon.
+    // Counted from the first check after the last bytes came, so that a connection is never closed too soon.
     if (this.#idleMs > (this.#isUsed ? keepAliveMs : firstWithinMs)) this.destroy();
     this.#idleMs += sinceMs;
   }
@@ -290,7 +289,7 @@ const NOTHING = Buffer.alloc(0);
 
 const METHOD_WORDS = METHODS.map((method) => `${method} `);
 
-/** Whether what has come may be the beginning of a request. */
+/** Whether the received bytes may be the beginning of a request. */
 function mayBeRequest(pieces: readonly Buffer[]): boolean {
   if (pieces.length === 0) return true;
   let start = "";

@@ -5,7 +5,7 @@ import { isUnmarkedBrowser } from "../../shared/http/browser/browser-request.ts"
  * send. Any other request is left to node:http, unread.
  */
 
-/** A request line and its headers, read from the beginning of what a connection has brought. */
+/** A request line and its headers, parsed from the first bytes that a connection has received. */
 export type LaneHead =
   | {
       readonly type: "request";
@@ -13,7 +13,7 @@ export type LaneHead =
       readonly bodyAt: number;
       readonly bodyBytes: number;
     }
-  /** A request that the lane does not take, right or wrong. */
+  /** A request that the lane does not take, valid or not. */
   | { readonly type: "other" };
 
 /** Headers that have been read before on the same connection: most clients send the same ones with every request. */
@@ -176,9 +176,9 @@ function parseHeaders(text: string): LaneHeaders | null {
     const [, name, value] = HEADER.exec(line) ?? [];
     if (name === undefined || value === undefined) return null;
     const lower = name.toLowerCase();
-    // What is given twice could be read in two ways.
+    // A repeated header would be ambiguous.
     if (UNUSUAL.has(lower) || values.has(lower)) return null;
-    // Of what HEADER lets through that is exactly the blanks of RFC 9110, 5.5; the pattern itself would try them all.
+    // On text that HEADER accepts, this removes exactly the whitespace of RFC 9110, 5.5. A pattern would backtrack.
     values.set(lower, value.trim());
   }
   const connection = values.get("connection")?.toLowerCase() ?? "keep-alive";

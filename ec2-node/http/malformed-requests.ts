@@ -5,8 +5,8 @@ import type { NodeExchange } from "./http-host.ts";
 
 /**
  * Answers requests that are not HTTP, or too slow or too long in their headers, in the same form as every other error.
- * Only where the client is sure to take it for the answer to that request: extra bytes behind a write are met while the
- * write is under way, and the client would read "certainly not executed" as the write's own answer.
+ * The error is sent only if the client is sure to match it to the malformed request. Extra bytes after a write arrive while
+ * the write is under way, and the client would read "certainly not executed" as the response to the write.
  */
 export class MalformedRequests {
   /** By connection: the requests that were read and are not answered yet, in their order. */
@@ -21,7 +21,7 @@ export class MalformedRequests {
     res.once("close", () => exchanges.splice(exchanges.indexOf(exchange), 1));
   }
 
-  /** This connection has brought something unreadable: nothing more will be read from it. */
+  /** This connection has sent something unreadable: nothing more will be read from it. */
   refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
     const whole = this.#unanswered.get(socket)?.findLast(({ req }) => req.complete);
     if (whole !== undefined) whole.res.once("close", () => socket.destroy());
@@ -48,7 +48,7 @@ function malformed(code: string | undefined): readonly [status: number, code: st
     return [431, "headers-too-large", "the request's headers are too large"];
   if (code === "ERR_HTTP_REQUEST_TIMEOUT")
     return [408, "request-timeout", "the request took too long to arrive"];
-  // curl sends what it is given, spaces aside.
+  // curl sends its URL unescaped, except for spaces.
   if (code === "HPE_INVALID_URL")
     return [400, "bad-url", "the URL must be percent-encoded, e.g. /v1/kv/%C3%A4 for the key \u00e4"];
   return [400, "bad-http", "this is not an HTTP/1.1 request"];

@@ -23,7 +23,7 @@ export class PeerConnections {
     if (socket !== undefined) this.tagSocket(socket, peer);
   }
 
-  /** The same for a connection of its own kind. */
+  /** Like `tag`, for a peer's stream. */
   tagSocket(socket: Socket, peer: string): void {
     if (socket.destroyed) return;
     const known = this.#peerOf.get(socket);

@@ -3,7 +3,6 @@ import { createServer } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { sendNodeResponse } from "srvx/node";
-import type { RaftLiteError } from "../../shared/errors.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { errorReply } from "../../shared/http/reply.ts";
@@ -30,7 +29,7 @@ export interface ListenOptions {
   readonly streams?: PeerStreamsIn;
   /** The handler serves the key-value store, with `nodeHttpHost`: its plainest requests take the fast lane. */
   readonly hasFastLane?: boolean;
-  /** So many connections are served at a time. */
+  /** The most connections that are served at a time. */
   readonly mostConnections?: number;
   readonly unread?: UnreadAnswers;
   /** Serves HTTPS. It is closed with the server. */
@@ -49,7 +48,7 @@ export interface HttpServer {
   close(graceMs?: number): Promise<void>;
 }
 
-/** A clean stop has two seconds, handing leadership over included. */
+/** A clean stop has two seconds, leadership transfer included. */
 const CLOSE_GRACE_MS = 1_000;
 
 /**
@@ -68,7 +67,7 @@ const LINGER_MS = 2_000;
 
 /**
  * Starts to listen. Throws `port-in-use`, `port-not-allowed`, `bad-host`, `bad-port` or `listen-failed`, each with
- * one line that says how to mend it.
+ * one line that says how to fix it.
  */
 export async function listen(options: ListenOptions): Promise<HttpServer> {
   const { tls } = options;
@@ -83,13 +82,13 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
     headersTimeout: HEADERS_WITHIN_MS,
     requestTimeout: REQUEST_WITHIN_MS,
     connectionsCheckingInterval: 2_000,
-    // The client is told (`keep-alive: timeout=`) and closes first.
+    // The header `keep-alive: timeout=` announces this, so the client closes first.
     keepAliveTimeout: KEEP_ALIVE_MS,
     // So that peers whose machine vanished are noticed.
     keepAlive: true,
     keepAliveInitialDelay: 5_000,
   });
-  // Browsers open connections ahead of need. Node takes one that never carried a request for a busy one.
+  // Browsers open connections ahead of need. Node counts a connection that never carried a request as busy.
   const unused = new Set<Socket>();
   const malformed = new MalformedRequests();
   const limit = new ConnectionLimit(options.mostConnections ?? defaultMostConnections());
@@ -107,8 +106,8 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
     malformed.note(req, res);
     answer(req, res)
       .then((response) => {
-        // It came behind the connection's last answer. The client does not read an answer to it. Node would take that
-        // answer's end for the end of one to an earlier request, and end the process.
+        // This request arrived after the connection's last response, so the client reads no response to it. If one were
+        // sent, Node would mistake its end for that of an earlier response, and crash.
         if (req.socket.writableEnded) {
           res.destroy();
           return undefined;

@@ -10,15 +10,15 @@ const LARGE_BYTES = 64 * 1024;
 /** Milliseconds for which a count of the waiting bytes is used again. */
 const COUNTED_MS = 50;
 const POLL_MS = 1_000;
-/** Lists may take this part of the limit: they can wait, and so leave room for short answers. */
+/** Lists may take this part of the limit: they can wait, and so leave memory for short responses. */
 const STREAMS_PART = 1 / 4;
 
 export interface UnreadLimits {
-  /** So much may wait in memory for clients to read it. Beyond that large answers are refused. */
+  /** The most bytes that may wait in memory for clients to read them. Beyond that, large responses are refused. */
   readonly mostBytes: number;
-  /** A client that takes nothing of its answer for so long is given up… */
+  /** A client that reads nothing of its response for this long is disconnected. */
   readonly patienceMs: number;
-  /** …and after this time while a quarter of what may wait does. */
+  /** The same timeout, while a quarter of the memory limit is in use. */
   readonly shortPatienceMs: number;
 }
 

@@ -3,7 +3,7 @@ import { listItems, wrongItem } from "../../shared/config/lists.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { nodeIdProblem } from "../../shared/ids.ts";
 
-/** One entry of a peer list. The id is null where the list gives none: the peer tells it when it is connected. */
+/** One entry of a peer list. The id is null where the list gives none: the peer sends it once it is connected. */
 export interface PeerAddress {
   readonly id: string | null;
   /** Normalised base URL: scheme, host, port where it is not the scheme's own, path prefix; no slash at the end. */

@@ -4,9 +4,9 @@ import type { LookupFunction } from "node:net";
 import { getOrAdd } from "../../shared/get-or-add.ts";
 
 /**
- * The system looks names up on the threads that also sync the disk, two names at a time, and a lookup cannot be
- * cancelled: one for a machine that is gone may hold its thread for ten seconds. So every name is looked up once at a
- * time however many calls ask for it, what was found last is used meanwhile, and names that fail share one thread.
+ * DNS lookups run in the thread pool that also syncs the disk, two at a time, and cannot be cancelled. A lookup for a
+ * machine that is gone may hold its thread for ten seconds. So each name has at most one lookup under way, calls use the
+ * last result meanwhile, and names that fail share one thread.
  */
 
 /** Resolves a name to its addresses, at least one. */
@@ -15,14 +15,14 @@ export type Resolve = (name: string) => Promise<readonly LookupAddress[]>;
 /** As many as libuv works on at the same time. */
 const MOST_LOOKUPS = 2;
 const MOST_FAILING_LOOKUPS = 1;
-/** An answer serves for this time; after a failure it is at least as long as the lookup took. */
+/** How long a result is cached. A failure is cached at least as long as its lookup took. */
 const FRESH_MS = 1_000;
 
 type LookupCallback = (error: Error | null, addresses: readonly LookupAddress[]) => void;
 
 interface CachedName {
   readonly text: string;
-  /** The last that were found. They are kept after a failure: the resolver may be down while the peer is up. */
+  /** The addresses that were found last. They are kept after a failure: the resolver may be down while the peer is up. */
   addresses: readonly LookupAddress[];
   /** Of the last lookup. */
   error: Error | null;
@@ -106,7 +106,7 @@ export class NameLookup {
 export const peerNames = new NameLookup(
   (name) =>
     new Promise((resolve, reject) => {
-      // Looked up at each call: programs that bring their own resolver put it there.
+      // Read at each call, because a program may replace it with its own resolver.
       dns.lookup(name, { all: true }, (error, addresses) => (error ? reject(error) : resolve(addresses)));
     }),
 );

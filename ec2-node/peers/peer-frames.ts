@@ -3,7 +3,7 @@ import { bodyText } from "../../shared/http/json.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
 
 /**
- * What travels on a connection that two nodes keep for their exchanges: frames, one for a request and one for its
+ * The wire format of a stream between two nodes: one frame for a request and one for its
  * reply. A frame is its body's length (4 bytes), a status as in HTTP (2 bytes, 0 in a request), the body's form (1
  * byte: text or bytes), and the body; numbers are big-endian.
  */
@@ -35,7 +35,7 @@ export interface FrameSink {
   tooLarge(): void;
 }
 
-/** Puts frames together from what a socket brings. */
+/** Assembles frames from the chunks of a socket. */
 export class PeerFrameReader {
   readonly #sink: FrameSink;
   readonly #limitBytes: number;

@@ -5,7 +5,7 @@ import type { SecureContext } from "node:tls";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
 import { peerNames } from "./name-lookup.ts";
-import { encodeFrame, PeerFrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
+import { encodeFrame, PEER_PROTOCOL, PeerFrameReader } from "./peer-frames.ts";
 import type { PeerEndpoint } from "./transport.ts";
 import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS, verifiedBy } from "./transport.ts";
 
@@ -25,9 +25,9 @@ interface StreamCall {
 }
 
 /**
- * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. It carries one call at a time, as a
- * connection of HTTP does, so that what waits for a slow disk never stands in the way of a heartbeat; next to HTTP it
- * saves the heads of requests and replies and the objects that are made of them.
+ * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. It carries one call at a time, as an
+ * HTTP connection does, so a call that waits for a slow disk never blocks a heartbeat. Compared with HTTP it saves the
+ * headers of requests and replies, and the objects that are built from them.
  */
 export class PeerStream {
   readonly #socket: Socket;

@@ -7,15 +7,15 @@ import { bodyTooLarge, RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts
 import type { ExchangeReply } from "../../shared/node/api.ts";
 import { problemReply } from "../../shared/node/peers/transport/problem-reply.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
-import { encodeFrame, PeerFrameReader, PEER_PROTOCOL } from "./peer-frames.ts";
+import { encodeFrame, PEER_PROTOCOL, PeerFrameReader } from "./peer-frames.ts";
 import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
 
 export interface PeerStreamsInOptions {
   /** A caller that asks for a stream must show it, where set. */
   readonly secret: CredentialText | undefined;
-  /** Takes in the body of one exchange, which came from that IP address; never rejects. */
+  /** Handles the body of one exchange, which came from that IP address; never rejects. */
   readonly exchange: (body: ExchangeBody, from: string | undefined) => Promise<ExchangeReply>;
-  /** A member of the cluster speaks on this connection; told with every exchange. */
+  /** Called for every exchange that a member of the cluster sends on this connection. */
   readonly onPeer: (socket: Socket, peer: string) => void;
 }
 
@@ -38,7 +38,7 @@ export class PeerStreamsIn {
     this.#guard = guards(options).raft;
   }
 
-  /** Whether this request asks for a stream and may have one. Any other goes the way of all requests. */
+  /** Whether this request asks for a stream and may have one. Any other is handled as a normal request. */
   accepts(request: IncomingMessage): boolean {
     if (request.headers.upgrade?.toLowerCase() !== PEER_PROTOCOL) return false;
     if (request.method !== "GET" || request.url !== "/raft") return false;

@@ -11,7 +11,7 @@ export interface KnownLeader {
 }
 
 /**
- * Tells a leader that crashed from a connection that merely closed (docs/architecture.md, "Peer lost"): its process
+ * Distinguishes a crashed leader from a connection that merely closed (docs/architecture.md, "Peer lost"): its process
  * is gone when the connection of the *current* leader closed and one immediate redial is refused. A silent host, a
  * reset or an idle close prove nothing, nor does a refusal by a proxy.
  */
@@ -44,7 +44,7 @@ export class PeerWatch {
     try {
       let outcome = await this.#probe(before.address);
       // The kernel closes a dying process's files one by one, its connections often before the port it listens at
-      // (seen on Linux at every second kill -9): what it still takes in between it drops at once.
+      // (seen on Linux at every second kill -9): a connection that it accepts in between is dropped at once.
       for (let again = 0; outcome === "dropped" && again < MOST_REDIALS; again++) {
         outcome = await this.#probe(before.address);
       }

@@ -17,7 +17,7 @@ const PROBE_DEADLINE_MS = 250;
 const STAYS_MS = 1_000;
 
 /**
- * One TCP connect to the host and port of a base URL, and a look whether the connection stays. Sends nothing; never
+ * Connects once to the host and port of a base URL, and checks whether the connection stays open. Sends nothing; never
  * rejects.
  */
 export function probe(address: string, deadlineMs: number = PROBE_DEADLINE_MS): Promise<ProbeOutcome> {

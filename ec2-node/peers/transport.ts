@@ -125,7 +125,7 @@ export class HttpTransport implements Transport {
   }
 }
 
-/** Options of node:tls for a node with TLS. NODE_TLS_REJECT_UNAUTHORIZED=0 must not make it talk to strangers. */
+/** Options of node:tls for a node with TLS. NODE_TLS_REJECT_UNAUTHORIZED=0 must not make it call unverified peers. */
 export function verifiedBy(secureContext: SecureContext | undefined): {
   secureContext?: SecureContext;
   rejectUnauthorized?: true;

@@ -11,9 +11,9 @@ export interface FlightRecorderOptions {
   readonly directory: string;
   readonly clock: Clock;
   readonly release: string;
-  /** One line, when it stops recording and when it goes on. */
+  /** Called with one line when recording stops, and when it resumes. */
   readonly onNotice: (message: string) => void;
-  /** All files of the node take so much at most. */
+  /** The limit on the total size of the node's files. */
   readonly limitBytes?: number;
   /** A file of this length is full. */
   readonly segmentBytes?: number;
@@ -29,9 +29,9 @@ export interface FlightRecorder extends NodeRecorder {
 const LIMIT_BYTES = 64_000_000;
 const SEGMENT_BYTES = 4_000_000;
 const RETRY_MS = 5000;
-/** Progress is gathered for so long: at most ten records a second, at any load. */
+/** Progress is batched for this long: at most ten records a second, at any load. */
 const GATHER_MS = 100;
-/** `close` waits so long for the disk at most. */
+/** How long `close` waits for the disk at most. */
 const CLOSE_WITHIN_MS = 300;
 
 /**

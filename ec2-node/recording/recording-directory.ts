@@ -4,7 +4,7 @@ import type { Position } from "../../shared/recording/record-line.ts";
 import { placeOf } from "../../shared/recording/record-line.ts";
 import { parseSegmentFileName, segmentFileName, shortStore } from "../../shared/recording/segment-name.ts";
 
-/** So much of a file's end is searched for its last line. More than a whole file: a power failure may leave a long rest. */
+/** This many bytes at a file's end are searched for its last line. More than a whole file: a power failure may leave a long rest. */
 const TAIL_BYTES = 1 << 23;
 /** Each start leaves a file, however small. */
 const MOST_FILES = 256;

@@ -5,7 +5,7 @@ const LONGEST_PAUSE_MS = 15_000;
 
 /**
  * Handshakes that their callers ended without an alert. A node does that when it refuses the certificate, and also when a
- * busy machine answers too late. Only the first goes on.
+ * busy machine answers too late. Only a refusal keeps recurring.
  */
 export class HangUps {
   /** By the caller's address, the oldest last hang-up first. */

@@ -9,5 +9,5 @@ export interface TlsSettings {
   readonly optional?: boolean | undefined;
 }
 
-/** macOS and iOS refuse a server's certificate that is valid for longer, whoever has signed it. */
+/** macOS and iOS refuse a server's certificate that is valid for longer, regardless of its issuer. */
 export const APPLE_MAX_DAYS = 825;

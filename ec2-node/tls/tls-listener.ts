@@ -82,7 +82,7 @@ export class TlsListener {
     return socket instanceof TLSSocket || this.#tls.isOptional;
   }
 
-  /** Refuses plain HTTP, and a stranger's request for a peer's stream; null for other requests. */
+  /** Refuses plain HTTP, and an untrusted caller's request for a peer's stream; null for other requests. */
   refusalOf({ socket, headers }: IncomingMessage): RaftLiteError | null {
     const asksForStream = this.#asksForCertificates && headers.upgrade?.toLowerCase() === PEER_PROTOCOL;
     if (this.serves(socket)) return asksForStream ? this.peerRefusal(socket) : null;

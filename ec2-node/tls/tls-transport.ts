@@ -35,7 +35,7 @@ export class TlsTransport implements Transport {
     return this.#current.carriesBytes(this.#plain.has(address) ? address : httpsAddress(address));
   }
 
-  /** A call is repeated the other way only where the peer has certainly not taken it in. */
+  /** A call is retried with the other scheme only if the peer has certainly not received it. */
   async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
     const deadline = performance.now() + timeoutMs;
     const postTo = (url: string) =>
@@ -78,7 +78,11 @@ export class TlsTransport implements Transport {
       return false;
     this.#plain.add(address);
     setTimeout(() => this.#plain.delete(address), PLAIN_FOR_MS).unref();
-    this.#tls.reportRefusal("peer-without-tls", address, `Calls ${address} over plain HTTP: it has no TLS yet`);
+    this.#tls.reportRefusal(
+      "peer-without-tls",
+      address,
+      `Calls ${address} over plain HTTP: it has no TLS yet`,
+    );
     return true;
   }
 

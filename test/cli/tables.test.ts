@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { failure, resultText } from "../../cli/commands/command-command.ts";
 import { frameLines, LiveView } from "../../cli/start/live-view.ts";
-import { clusterTable, assessCluster } from "../../cli/support/cluster-view.ts";
+import { assessCluster, clusterTable } from "../../cli/support/cluster-view.ts";
 import type { NodeReport } from "../../cli/support/node-report.ts";
 import { readStatus } from "../../cli/support/node-report.ts";
 import { textTable } from "../../cli/support/text-table.ts";
@@ -130,7 +130,7 @@ describe("a quorum", () => {
     expect(assessCluster([leaderA(), said("D", { raft: { learner: true } }), away("B")]).quorum).toBe(false);
   });
 
-  test("is judged by the followers under a leader that does not tell whether it can commit", () => {
+  test("is inferred from the followers under a leader that does not report whether it can commit", () => {
     const behind = { raft: { lacksEntries: true } };
     expect(assessCluster([leaderA(), said("B", behind), said("C")]).quorum).toBe(true);
     expect(assessCluster([leaderA(), said("B", behind), said("C", behind)])).toMatchObject({

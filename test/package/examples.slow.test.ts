@@ -43,7 +43,7 @@ describe("the simulated tally", () => {
   );
 });
 
-describe("the judge finds a tally that", () => {
+describe("the checker finds a tally that", () => {
   test("loses an item now and then, on all nodes alike", async () => {
     const forgetful = withApply(() => (machine, entry) => {
       const result = machine.apply(entry);

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { clusterTable, assessCluster, statusVerdict } from "../../cli/support/cluster-view.ts";
+import { assessCluster, clusterTable, statusVerdict } from "../../cli/support/cluster-view.ts";
 import type { NodeReport } from "../../cli/support/node-report.ts";
 import { readStatus } from "../../cli/support/node-report.ts";
 import { diskNotice } from "../../shared/disk-notice.ts";

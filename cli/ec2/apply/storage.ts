@@ -80,7 +80,7 @@ export async function attachVolume(work: ApplyContext, { node }: StepOf<"attach-
       // The instance may have ended meanwhile, and is named as the cause then.
       if (++attempts > 1) await untilReady();
       await account.ask(
-        // Another run was faster, or the volume or the instance is not ready after all. The next look shows it.
+        // Another run was faster, or the volume or the instance is not ready after all. The next poll shows which.
         /^(VolumeInUse|IncorrectState|IncorrectInstanceState)$/,
         () => account.ec2.attachVolume(attachment),
         { notYet: /^Invalid(Volume|InstanceID)\.NotFound$/ },

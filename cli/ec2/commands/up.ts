@@ -5,7 +5,7 @@ import type { CommonOptions } from "../deploy-context.ts";
 import { DeployContext } from "../deploy-context.ts";
 import { discover } from "../discover.ts";
 import { markFounded, withMoreNodes } from "../members.ts";
-import type { BundleName, DeployedCluster, ClusterRecord, FoundResources } from "../model.ts";
+import type { BundleName, ClusterRecord, DeployedCluster, FoundResources } from "../model.ts";
 import { isNewcomer, planUp, refuseLostData } from "../plan.ts";
 import { instancePolicy } from "../policies.ts";
 import { preflight } from "../preflight.ts";

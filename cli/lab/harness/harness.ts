@@ -27,7 +27,7 @@ export interface LabHarness {
 export interface Steering {
   /** Until the next `isolate`, calls pass on these ways alone. */
   openOnly(ways: readonly CallDirection[]): void;
-  /** Lets no further call pass on a way once a reply has come back on it, and tells that moment. */
+  /** Blocks further calls in a direction once a reply has come back in it, and reports that moment. */
   closeAfterReply(way: CallDirection, onReply: () => void): void;
   /** Stops a node's processes, or lets them go on. */
   pause(id: string, isPaused: boolean): void;

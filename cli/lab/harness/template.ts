@@ -1,7 +1,7 @@
 import { usageError } from "../../../shared/config/usage-error.ts";
 import { quoted } from "../../support/shell-text.ts";
 
-/** What a node is told on its command line. */
+/** The values for a node's command line. */
 export interface NodePlace {
   readonly id: string;
   readonly port: number;

@@ -3,7 +3,7 @@ import type { RolePhase } from "../journal.ts";
 import { escapeHtml, shortened } from "../words.ts";
 import type { NodeResult } from "./result.ts";
 
-/** As on the page of a node, colour tells the term, and leaders and committed entries are solid. */
+/** As on the page of a node, colour shows the term, and leaders and committed entries are solid. */
 const TERM_COLOURS = ["#66761a", "#2e6fb3", "#b0550f", "#54307c"];
 const GREY = "#4b5d67";
 const WIDTH = 880;

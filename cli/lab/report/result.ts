@@ -9,7 +9,7 @@ export interface LabResult {
   readonly program: string;
   readonly date: string;
   readonly summary: string;
-  /** What could not be judged, and what else the reader should know. */
+  /** What could not be checked, and what else the reader should know. */
   readonly notes: readonly string[];
   readonly leaders: readonly { readonly term: number; readonly node: string; readonly atMs: number }[];
   readonly scenarios: readonly ScenarioResult[];

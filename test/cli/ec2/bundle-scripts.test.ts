@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { CHECKOUT } from "../../support/process/sandbox-test.ts";
 import { has, runTool } from "./support/tool.ts";
 
-/** What runs on an instance, as the tools made for it judge it. */
+/** Checks the scripts and the unit of an instance with their own linters. */
 
 const SOURCES = join(CHECKOUT, "cli/ec2/bundle");
 const directory = mkdtempSync(join(tmpdir(), "raft-lite-unit-"));

@@ -290,7 +290,7 @@ describe("the doctor", () => {
     expect((await examine()).lines.get("vCPUs")?.text).toBe("6 of 32 are used, 6 more are needed");
   });
 
-  test("goes by the wishes: five nodes, no public addresses", async () => {
+  test("checks the requested cluster: five nodes, no public addresses", async () => {
     const { lines } = await examine({ requested: { nodes: 5, private: true, instanceType: "m7i.large" } });
     expect(lines.get("vCPUs")?.text).toBe("0 of 32 are used, 10 more are needed");
     expect(lines.get("instance type")?.text).toMatch(/^m7i.large/);

@@ -3,7 +3,7 @@ import { ec2Command } from "../../../cli/commands/ec2-command.ts";
 import { REPLACED_TAG } from "../../../cli/ec2/names.ts";
 import type { Deployment } from "./support/deployment.ts";
 import { bundleOf } from "./support/deployment.ts";
-import { instanceOf, onCloud, running, launchOf } from "./support/on-cloud.ts";
+import { instanceOf, launchOf, onCloud, running } from "./support/on-cloud.ts";
 
 const KEEP = { keepId: true };
 const LINE = "`npx raft-lite ec2 replace B --keep-id --region ";

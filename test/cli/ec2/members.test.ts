@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { RaftLiteError } from "../../../shared/errors.ts";
 import type { Deployment } from "./support/deployment.ts";
-import { instanceOf, onCloud, running, launchOf } from "./support/on-cloud.ts";
+import { instanceOf, launchOf, onCloud, running } from "./support/on-cloud.ts";
 
 describe("a node whose data is lost", () => {
   const dropVolume = (d: Deployment, id: string) => d.cloud.ec2.volumes.all.delete(launchOf(d, id).volumeId);

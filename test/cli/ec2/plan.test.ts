@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { ClusterRecord, FoundResources, FoundInstance } from "../../../cli/ec2/model.ts";
+import type { ClusterRecord, FoundInstance, FoundResources } from "../../../cli/ec2/model.ts";
 import { resourceNames } from "../../../cli/ec2/names.ts";
 import { planAuthorize, planDestroy, planReplace, planUp } from "../../../cli/ec2/plan.ts";
 import type { DeployStep } from "../../../cli/ec2/steps.ts";
@@ -207,7 +207,7 @@ describe("up", () => {
       ["end-replacement A"],
     ],
   ];
-  test.each(lacking)("mends a cluster that lacks %s", (_, found, steps) => {
+  test.each(lacking)("repairs a cluster that lacks %s", (_, found, steps) => {
     expect(up({ ...WHOLE, ...found })).toEqual(steps);
   });
 

@@ -37,7 +37,7 @@ describe("the operator's policy", () => {
     ["ec2:RunInstances", ec2("instance"), asOurs],
     ["ec2:RunInstances", ec2("volume"), asOurs],
     ["ec2:RunInstances", ec2("network-interface"), {}],
-    // A launch that is tried out before there is a group of the cluster's is judged with the network's own.
+    // A launch that is tried out before there is a group of the cluster's is evaluated with the network's own.
     ["ec2:RunInstances", ec2("security-group"), {}],
     ["ec2:RunInstances", ec2("subnet"), {}],
     ["ec2:RunInstances", `arn:aws:ec2:${REGION}::image/ami-1`, { "ec2:Owner": "amazon" }],

@@ -120,7 +120,7 @@ const REFUSALS: readonly Refusal[] = [
     leaves: [/^instance/],
   },
   {
-    name: "no room for instances in one zone",
+    name: "no capacity for instances in one zone",
     arrange: (d) => d.cloud.misbehaviour.withoutCapacity({ when: ({ input }) => input.DryRun !== true }),
     code: "no-capacity",
     says: [

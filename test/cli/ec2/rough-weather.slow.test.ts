@@ -19,7 +19,7 @@ const PATIENCE = 12;
 let mocked: ReturnType<typeof mockClients> | undefined;
 afterEach(() => mocked?.restore());
 
-/** What only time or the user can mend, by the codes of errors. */
+/** What only time or the user can fix, by the codes of errors. */
 const WEATHER = [
   "no-capacity",
   "launch-failed",
@@ -82,7 +82,7 @@ async function insist(
     const run = await command();
     said.push(`${run.stdout}${run.error === null ? "" : `${run.error.name}: ${run.error.message}`}`);
     if (run.code === 0 && isThrough(run)) return;
-    // What patience mends is not for the user to hear of.
+    // An error that a retry fixes is not shown to the user.
     expect(run.code, said.at(-1)).not.toBe(1);
     if (run.error !== null && !d.cloud.hasDied) {
       expect(WEATHER, said.at(-1)).toContain((run.error as RaftLiteError).code);

@@ -3,7 +3,7 @@ import type { RaftLiteError } from "../../../shared/errors.ts";
 import type { Deployment } from "./support/deployment.ts";
 import { bundleOf } from "./support/deployment.ts";
 import { ingress } from "./support/inventory.ts";
-import { instanceOf, onCloud, running, launchOf } from "./support/on-cloud.ts";
+import { instanceOf, launchOf, onCloud, running } from "./support/on-cloud.ts";
 
 /** What a node keeps: its addresses and its data. */
 function places(d: Deployment): Record<string, object> {
@@ -125,7 +125,7 @@ describe("update", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("stops at the first node that does not come back, and --rollback mends it", async () => {
+  test("stops at the first node that does not come back, and --rollback repairs it", async () => {
     const d = await running();
     const first = d.bundle.sha256;
     d.bundle = bundleOf("second");
@@ -145,7 +145,7 @@ describe("update", () => {
     d.nodes.brokenBundle = d.bundle.sha256;
     expect((await d.update({ wait: 60 })).error).not.toBeNull();
     d.bundle = bundleOf("third");
-    // The one that is down is the first to be mended.
+    // The one that is down is the first to be repaired.
     expect(await d.update()).toMatchObject({ code: 0, error: null });
     expect(await d.update({ rollback: true })).toMatchObject({ code: 0, error: null });
     expect(installed(d)).toEqual(new Set([first]));
@@ -158,7 +158,7 @@ describe("update", () => {
     expect(d.nodes.installs).toEqual(["B", "C", "A"]);
   });
 
-  test("begins with a node that is away, which the new version may mend", async () => {
+  test("begins with a node that is away, which the new version may fix", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     d.nodes.broken.add("C");

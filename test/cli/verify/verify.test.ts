@@ -35,7 +35,7 @@ function store(name: string, tapes: readonly Tape[]): string {
   return directory;
 }
 
-test("what is as it should be: exit 0, with what was judged and what was not there", async () => {
+test("what is as it should be: exit 0, with what was checked and what was not there", async () => {
   const [a, b] = healthy();
   b.add({ event: "stopped" });
   const directory = store("healthy", [a, b]);
@@ -113,7 +113,7 @@ describe("files that go while they are read", () => {
   const file = (directory: string, segment: number) =>
     join(directory, `A/trace/A-storeA-00000${segment}.ndjson`);
 
-  test("because a running node makes room: what is left is judged", async () => {
+  test("because a running node frees space: what is left is checked", async () => {
     const directory = store("room", [rotated()]);
     let segment = 0;
     const verdict = await checkRecordings([directory], async (paths) => {

@@ -191,7 +191,7 @@ async function mounted(path: string, options: string, work: () => Promise<void>)
   return true;
 }
 
-/** Appends until there is no room. Resolves with the last index that was acknowledged. */
+/** Appends until the disk is full. Resolves with the last index that was acknowledged. */
 async function fill(storage: NodeStorage): Promise<number> {
   const log = LogStore.open(storage, A);
   storage.transactionSync(() => log.saveHardState({ term: 1, votedFor: null }));
@@ -213,7 +213,7 @@ describe("disks that are full or read-only", () => {
     ["in the write-ahead log", {}],
     ["in the database", SHORT_WAL],
   ] as const)(
-    "that have no room %s: nothing acknowledged is lost, and the process can go on",
+    "that have no disk space %s: nothing acknowledged is lost, and the process can go on",
     ([, options], { skip }) =>
       withDirectory(async (root) => {
         const directory = join(root, "small");

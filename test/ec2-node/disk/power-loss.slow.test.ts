@@ -63,7 +63,7 @@ const IN_MEMORY = existsSync("/dev/shm") ? "/dev/shm" : tmpdir();
 
 const DISK_FAILED = /^The disk of data directory \S+ failed/;
 const isDatabase = (file: SyncedFile): boolean => file.path.endsWith("sqlite");
-/** The image is judged, not made durable. */
+/** The image is checked, not made durable. */
 const noSyncs: FileSyncs = { fdatasync: async () => {}, fdatasyncNow: () => {}, rewrite: () => {} };
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

@@ -64,7 +64,7 @@ describe("listening", () => {
     expect((await fetch(`${server.url}/status`)).status).toBe(200);
   });
 
-  test("one connection too many is told so, peers are served, and there is room again when one closes", async () => {
+  test("one connection too many is refused, peers are served, and a closed one frees its slot", async () => {
     const { url } = await serve(fakeNode(), "127.0.0.1", 0, 2);
     const agents = [1, 2].map(() => new Agent({ keepAlive: true }));
     for (const agent of agents) expect((await get(agent, `${url}/status`)).status).toBe(200);
@@ -84,7 +84,7 @@ describe("listening", () => {
     await expect.poll(async () => (await fetch(`${url}/status`)).status, { timeout: 20_000 }).toBe(200);
   });
 
-  test("a port in use is one line that says how to mend it", async () => {
+  test("a port in use is one line that says how to fix it", async () => {
     const { port } = await serve();
     const error = await serve(fakeNode(), "127.0.0.1", port).catch((cause: unknown) => cause);
     expect(error).toBeInstanceOf(RaftLiteError);

@@ -127,7 +127,7 @@ test("any typed text is a list of peers or wrong usage", () => {
         return;
       }
       for (const { address } of peers) {
-        // Normalised for good: read again, it stays as it is.
+        // Normalising is idempotent: read again, it stays as it is.
         expect(parsePeers([address])).toEqual([{ id: null, address }]);
         expect(address).toMatch(/^https?:\/\/\S+[^/]$/);
       }

@@ -99,9 +99,9 @@ describe("HttpTransport", () => {
 
   test("without a secret sends none", async () => {
     const address = await harness.http((req, res) => res.end(JSON.stringify(req.headers)));
-    expect(JSON.parse(String((await harness.transport().post(address, "", LONG_MS)).body))).not.toHaveProperty(
-      "authorization",
-    );
+    expect(
+      JSON.parse(String((await harness.transport().post(address, "", LONG_MS)).body)),
+    ).not.toHaveProperty("authorization");
   });
 
   test("a secret that no header carries is refused at the start", () => {
@@ -186,7 +186,9 @@ describe("HttpTransport", () => {
 
   test("TLS where none is spoken: broken", async () => {
     const address = (await harness.http((_req, res) => res.end())).replace("http:", "https:");
-    await expect(harness.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({ failure: "broken" });
+    await expect(harness.transport().post(address, "{}", LONG_MS)).rejects.toMatchObject({
+      failure: "broken",
+    });
   });
 
   test("close breaks off what is under way and refuses what comes later", async () => {

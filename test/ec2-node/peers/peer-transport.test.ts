@@ -97,7 +97,7 @@ class Harness {
   }
 }
 
-function harness(harness: Harness, peer: TransportHarness["peer"]): TransportHarness {
+function conformanceHarness(harness: Harness, peer: TransportHarness["peer"]): TransportHarness {
   return {
     transport: harness.transport(),
     peer,
@@ -109,12 +109,15 @@ function harness(harness: Harness, peer: TransportHarness["peer"]): TransportHar
 
 testTransport("PeerTransport, between nodes,", async () => {
   const harness = new Harness();
-  return harness(harness, async (answer) => (await harness.node((body) => answer(body as string))).url);
+  return conformanceHarness(
+    harness,
+    async (answer) => (await harness.node((body) => answer(body as string))).url,
+  );
 });
 
 testTransport("PeerTransport, where there are no streams,", async () => {
   const harness = new Harness();
-  return harness(harness, (answer) =>
+  return conformanceHarness(harness, (answer) =>
     harness.plain(async (req, res) => {
       const { status, body } = await answer(await text(req));
       res.writeHead(status).end(body);

@@ -290,7 +290,7 @@ describe("bundled for wherever JavaScript runs", () => {
     ["createHandler", "raft-lite/http", 25_000],
     ["RaftNode", "raft-lite/node", 81_000],
     ["createRaftObject", "raft-lite/worker", 134_000],
-  ])("%s of %s needs nothing, and little room", async (name, entry, limit) => {
+  ])("%s of %s needs nothing, and is small", async (name, entry, limit) => {
     const { bytes, packed } = await bundle(`export { ${name} } from "${entry}";`);
     console.log(`${entry}: ${name} takes ${bytes} bytes minified, ${packed} packed`);
     expect(packed).toBeLessThan(limit);
@@ -395,7 +395,7 @@ describe.each(RUNTIME_NAMES)("under %s", (name) => {
     await exerciseTally(sandbox, { command: runtime().node, words: compiled("tally-node.js") });
   });
 
-  test("a Node without SQLite says so, and how to mend it", () => {
+  test("a Node without SQLite says so, and how to fix it", () => {
     const program = project.write(
       "no-sqlite.js",
       `import { startNode } from "raft-lite/node-host";

@@ -57,7 +57,7 @@ export function mountSmallDisk(sandbox: Sandbox, directory: string, size: string
   return { resize: (larger) => mount(`remount,size=${larger}`) };
 }
 
-/** Makes a file longer until its file system has no room left. */
+/** Makes a file longer until its file system is full. */
 export function fillUp(path: string): void {
   const file = openSync(path, "a");
   try {

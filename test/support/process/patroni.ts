@@ -28,7 +28,7 @@ export const TTL_SECONDS = 20;
 /** PostgreSQL does not run as root. */
 const NOBODY = 65_534;
 
-/** Patroni and its PostgreSQL on loopback. All of one lab form the cluster `shop`. */
+/** Patroni and its PostgreSQL on loopback. All in one sandbox form the cluster `shop`. */
 export class Database {
   readonly patroni: Running;
   readonly #folder: string;

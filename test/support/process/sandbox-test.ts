@@ -4,7 +4,7 @@ import { Sandbox } from "./sandbox.ts";
 // What programs that are no tests use as well stands apart: vitest can be imported only where it runs.
 export { CHECKOUT, Sandbox, oldNode, PINNED_NODE } from "./sandbox.ts";
 
-/** `test` with a lab of its own; what its processes said is printed when it fails. */
+/** `test` with a sandbox of its own; what its processes said is printed when it fails. */
 export const test = base.extend<{ sandbox: Sandbox }>({
   sandbox: async ({ onTestFailed }, use) => {
     const sandbox = new Sandbox();

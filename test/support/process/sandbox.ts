@@ -28,7 +28,7 @@ export function oldNode(): string | null {
   return null;
 }
 
-/** Set in everything that a lab runs, to its directory, and passed on to all that is run by that in turn. */
+/** Set in everything that a sandbox runs, to its directory, and passed on to all that is run by that in turn. */
 const MARK = "RAFT_LITE_TEST_LAB";
 
 /** Ends what was left behind by processes that have ended; their own ids say nothing any more. */
@@ -58,7 +58,7 @@ export class Sandbox {
     return reserved.ports;
   }
 
-  /** A directory below the lab's. */
+  /** A directory below the sandbox's. */
   folder(name: string): string {
     const path = join(this.directory, name);
     mkdirSync(path, { recursive: true });

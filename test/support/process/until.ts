@@ -25,7 +25,10 @@ export async function until<T>(
       reason = error;
     }
     if (performance.now() > end) {
-      throw new Error(`timed out after ${limitMs} ms: ${what}`, reason === undefined ? {} : { cause: reason });
+      throw new Error(
+        `timed out after ${limitMs} ms: ${what}`,
+        reason === undefined ? {} : { cause: reason },
+      );
     }
     await sleep(pauseMs);
   }

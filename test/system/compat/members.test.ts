@@ -72,7 +72,7 @@ async function succeed(sandbox: Sandbox, release: Release, ...words: string[]): 
 
 describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeout: 240_000 }, () => {
   test.for(["second", "present"])(
-    "a leader of the %s release takes in, replaces and finds nodes of the other",
+    "a leader of the %s release admits, replaces and finds nodes of the other",
     async (name, { sandbox }) => {
       const [leading, other] = releases(sandbox, name);
       const [cluster, writers] = await underLoad(sandbox, [leading, leading, other]);

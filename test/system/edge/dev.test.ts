@@ -15,7 +15,7 @@ function dev(sandbox: Sandbox, port: number, state: string): Running {
   return sandbox.run(`dev ${port}`, PINNED_NODE, ["scripts/dev.ts", ...words], { cwd: CHECKOUT });
 }
 
-/** Processes that a lab has started, or that these have started in turn: all of them carry its name. */
+/** Processes that a sandbox has started, or that these have started in turn: all of them carry its name. */
 function pidsOf(sandbox: Sandbox): number[] {
   return readdirSync("/proc").flatMap((name) => {
     try {

@@ -14,7 +14,7 @@ import { countsOf, difference } from "./support/object-counts.ts";
 const IDLE_MS = 5_000;
 const entry = "test/worker/support/counting-worker.ts";
 
-/** Objects that would never go quiet by themselves, and leave the office to a process that asks them to. */
+/** Objects that would never go quiet by themselves, and leave leadership to a process that asks them to. */
 const LED_BY_PROCESS = {
   vars: { RAFT_QUIESCE_AFTER: "off", RAFT_ELECTION_PRIORITY: "low" },
   words: ["--quiesce-after", "500"],

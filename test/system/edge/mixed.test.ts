@@ -15,7 +15,7 @@ const MEMBERS = [
 
 /** Each way: a call takes twice as long. */
 const DELAY_MS = 100;
-/** A heartbeat must take longer than the way there and back. */
+/** A heartbeat must take longer than a round trip. */
 const FAR = {
   vars: { RAFT_HEARTBEAT: "300", RAFT_ELECTION_TIMEOUT: LONG_ELECTION_TIMEOUT },
   words: ["--heartbeat", "300", "--election-timeout", LONG_ELECTION_TIMEOUT],

@@ -127,7 +127,7 @@ plain.each<[string, Partial<EdgeOptions>, RegExp]>([
   ["a compatibility date too early", { date: "2026-09-30" }, /compatibility_date = "2026-10-01" or later/],
   ["a class without SQL", { useSQLite: false }, /new_sqlite_classes/],
   ["a binding of another name", { binding: "NODES" }, /RAFT is bound to no class .* name = "RAFT"/],
-])("%s is answered, and logged, with how to mend it", async (_what, options, wanted) => {
+])("%s is answered, and logged, with how to fix it", async (_what, options, wanted) => {
   const sandbox = new Sandbox();
   try {
     const edge = await MiniflareEdge.open(sandbox, options);

@@ -6,7 +6,7 @@ import { Cluster } from "../../support/process/cluster.ts";
 import { runLab } from "../../support/process/lab-script.ts";
 import { until } from "../../support/process/until.ts";
 import { whyNoHosts } from "./support/allowed.ts";
-import { SECRET, HostsHarness } from "./support/harness.ts";
+import { HostsHarness, SECRET } from "./support/harness.ts";
 import type { HostNode } from "./support/host-node.ts";
 import type { Volume } from "./support/volume.ts";
 
@@ -258,7 +258,7 @@ describe.skipIf(reason !== null)("three hosts", () => {
     expect(await node.get("kept")).toBe("3");
   });
 
-  test("a new one joins in the place of one that is gone for good", async () => {
+  test("a new one joins in the place of one that is permanently gone", async () => {
     explain();
     const { newcomer } = harness;
     const gone = cluster.node("B");

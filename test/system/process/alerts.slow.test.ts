@@ -83,7 +83,7 @@ const CASES: Record<string, Case> = {
     fires: ["Restarting"],
     run: (cluster) => cluster.scrape(5, () => restartLeader(cluster)),
   },
-  "a disk with little room": {
+  "a disk with little free space": {
     ids: "A",
     options: { quota: 2e6 },
     fires: ["DiskFilling"],

@@ -63,7 +63,7 @@ describe.runIf(await canInject())("a disk that fails (injected by strace)", () =
 });
 
 describe.runIf(canMount())("a full disk", () => {
-  test("the node waits and says so, the others go on, it comes back by itself when there is room", async ({
+  test("the node waits and says so, the others go on, it comes back by itself when there is space", async ({
     sandbox,
   }) => {
     const cluster = await sandbox.cluster("ABC");
@@ -95,7 +95,7 @@ describe.runIf(canMount())("a full disk", () => {
     await full.stop();
   });
 
-  test("a node that has replaced its own id, and is wiped to make room, does not do so again", async ({
+  test("a node that has replaced its own id, and is wiped to free space, does not do so again", async ({
     sandbox,
   }) => {
     const cluster = await sandbox.cluster("ABC");
@@ -109,7 +109,7 @@ describe.runIf(canMount())("a full disk", () => {
     const words = ["--join", a.url, "--replace", "C", "--data-dir", directory];
     const running = sandbox.node({ id: "C", port: old.port, words }).start();
     await running.line(/voter/);
-    await until("it waits for room", async () => {
+    await until("it waits for disk space", async () => {
       fillUp(join(disk, "filler"));
       await a.insist(`SET big=${"x".repeat(100_000)}`);
       return /is full\./.test(running.stderr);
@@ -138,8 +138,8 @@ describe.runIf(canMount())("a full disk", () => {
     // The vote for another one is a write.
     await leader.kill();
     leader.start();
-    await until("all nodes wait for room", () => {
-      // A node that stops gives some room back.
+    await until("all nodes wait for disk space", () => {
+      // A node that stops frees some disk space.
       fillUp(filler);
       return cluster.nodes.every((node) => /is full\./.test(node.process.stderr));
     });

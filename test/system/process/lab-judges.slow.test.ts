@@ -18,7 +18,7 @@ const BUGS = [
 
 const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
 
-describe.concurrent.for(Object.entries(PROGRAMS))("the lab judges a program in %s", ([, program]) => {
+describe.concurrent.for(Object.entries(PROGRAMS))("the lab checks a program in %s", ([, program]) => {
   test("that is correct", rounds, async ({ sandbox }) => {
     const { code, summary, notes } = await labRun(sandbox, "--cmd", program);
     expect({ code, summary, notes }).toEqual({ code: 0, summary: "10 of 10 scenarios held.", notes: [] });
@@ -38,7 +38,7 @@ describe.concurrent("the lab", () => {
     expect(failure?.evidence).toMatch(/^committed entry lost/);
   });
 
-  test("judges a program that only elects on that, and says what it left out", async ({ sandbox }) => {
+  test("checks a program that only elects on that, and says what it left out", async ({ sandbox }) => {
     const program = `${PROGRAMS.JavaScript} --without /client,commit_index,log`;
     const { code, scenarios, markdown } = await labRun(sandbox, "--in-memory", "--cmd", program);
     expect(code).toBe(0);

@@ -7,11 +7,11 @@ import { wired } from "../../support/process/wires.ts";
 
 const ASKING = ["--verbose"];
 
-/** The node has asked for votes in vain so many more times. */
+/** Waits until the node has asked for votes without success this many more times. */
 async function failsToGetVotes(node: ProcessNode, times: number): Promise<void> {
   const asks = () => node.process.count(/Asks whether an election would succeed/);
   const wanted = asks() + times;
-  await until(`${node.id} asks in vain ${times} times`, () => asks() >= wanted);
+  await until(`${node.id} fails to get votes ${times} times`, () => asks() >= wanted);
 }
 
 test.concurrent("a cut between the leader and one follower: no election, no new term; it catches up on healing", async ({
@@ -77,7 +77,7 @@ test.concurrent("a leader cut off from all steps down, the others elect once, an
   await leader.insist("SET x=2");
   const { term: newTerm } = await leader.status();
   expect(newTerm).toBeGreaterThan(term);
-  // A read there waits in vain: it does not get the value of before.
+  // A read there times out: it does not get the old value.
   const read = await post(`${old.url}/command?timeout=300ms`, { cmd: "GET x" });
   expect([read.status, JSON.parse(read.text).outcome]).toEqual([503, "none"]);
   await failsToGetVotes(old, 2);

@@ -73,7 +73,7 @@ test("both ports serve clients without a certificate, and refuse plain HTTP", as
   );
 });
 
-test("the nodes' routes refuse strangers, also in a resumed session", async ({ sandbox }) => {
+test("the nodes' routes refuse untrusted callers, also in a resumed session", async ({ sandbox }) => {
   const { files, pem } = await writeSet(sandbox.directory, own);
   const { url } = await start(sandbox, "A", { tls: files });
   for (const shown of [
@@ -149,7 +149,7 @@ test("a misspelt or incomplete setting starts no node", async ({ sandbox }) => {
   expect(() => readProcessSettings(flags, {})).toThrow("both --tls-cert and --tls-key");
 });
 
-test("a node that waits for room says so over TLS", async ({ sandbox }) => {
+test("a node that waits for disk space says so over TLS", async ({ sandbox }) => {
   const tls = new NodeTls((await writeSet(sandbox.directory, own)).files, () => {});
   const [port, clientPort] = await sandbox.ports(2);
   const full = new RaftLiteError("storage-full", "no room", { cause: { errcode: SQLITE_FULL } });

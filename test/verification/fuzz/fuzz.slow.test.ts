@@ -4,7 +4,7 @@ import { fuzz } from "./portable/fuzz.ts";
 import { clusters, simulatedTarget } from "./simulated-target.ts";
 
 /**
- * Random requests on every route, good and bad, against whole clusters in virtual time, judged one by one. Longer, or
+ * Random requests on every route, good and bad, against whole clusters in virtual time, checked one by one. Longer, or
  * elsewhere: `FUZZ_RUNS=2000 TEST_SEED=7 npx vitest run test/verification/fuzz/fuzz.slow`.
  */
 const runs = Number(process.env.FUZZ_RUNS ?? 106);

@@ -35,7 +35,7 @@ export async function simulatedTarget({ ids, seed, secret, token }: ClusterPlan)
     longestPassMs: 5_000,
     settledMs: 500,
     send: (node, request) => send(handlers[node]!, request),
-    stepUntil: (isTrue, limitMs) => stepUntil(world, isTrue, limitMs),
+    until: (isTrue, limitMs) => stepUntil(world, isTrue, limitMs),
     pass: (ms) => world.run(ms),
     now: () => world.now,
     inside: {

@@ -65,7 +65,10 @@ export class HttpClient {
     const run = incarnations.of(node);
     const invocation = recorder.invoke(this.#number, node.id, run, operation);
     const outcome = await this.#call(node, operation, timeoutMs);
-    recorder.end(incarnations.of(node) === run ? invocation : { ...invocation, run: incarnations.alone() }, outcome);
+    recorder.end(
+      incarnations.of(node) === run ? invocation : { ...invocation, run: incarnations.alone() },
+      outcome,
+    );
     if (outcome.type === "ok") load.heard(this.#number, operation, outcome.answer);
     return outcome;
   }

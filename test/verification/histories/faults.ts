@@ -40,7 +40,7 @@ export class Faults<Node extends TestNode> {
   readonly #struck = new Set<Node>();
   #isOver = false;
 
-  /** Of `kinds` the first is one that costs a leader its office. */
+  /** Of `kinds` the first is one that makes a leader lose leadership. */
   constructor(cluster: Cluster<Node>, kinds: readonly [Fault<Node>, ...Fault<Node>[]], random: Random) {
     this.#cluster = cluster;
     this.#kinds = kinds;

@@ -32,7 +32,7 @@ async function main(args: readonly string[]): Promise<number> {
 
 /** Returns whether it passed. */
 async function run(seed: number, host: HistoryHost, members: boolean): Promise<boolean> {
-  // Only here: it brings workerd along, which takes longer to load than a history to judge.
+  // Only here: it brings workerd along, which takes longer to load than a history to check.
   const { runHistory } = await import("./run-history.ts");
   const { history, failure, transcript, writes } = await runHistory(seed, host, members);
   const verdict = verdictOn(history);

@@ -8,9 +8,9 @@ import type { SteadyWrites } from "./steady-writes.ts";
 
 /** How nodes come and go on one host. */
 export interface MemberHost<Node extends TestNode> {
-  /** Starts a new node that asks to be taken in. */
+  /** Starts a new node that asks to join. */
   join(id: string, replaces: Node | null): Promise<Node>;
-  /** Ends a node for good. */
+  /** Ends a node permanently. */
   kill(node: Node): Promise<void>;
   /** Resolves when a running node has acted on its removal. */
   left(node: Node): Promise<void>;
@@ -53,7 +53,7 @@ export function memberChanges<Node extends TestNode>(
       await host.left(node);
     },
   };
-  // Two nodes of three that are dead for good would end the cluster.
+  // Two nodes of three that are permanently dead would end the cluster.
   const inTurn = oneByOne<Node>();
   return Object.entries(changes).map(([name, change]) => ({
     name,

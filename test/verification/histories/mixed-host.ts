@@ -17,7 +17,7 @@ const MEMBERS = [
   { objects: "A", processes: "BC" },
 ] as const;
 
-/** By how far the processes are away, each way, a heartbeat that takes longer than there and back. */
+/** By the one-way delay to the processes: a heartbeat interval that is longer than a round trip. */
 const DISTANCES = [
   { delayMs: 0, heartbeat: "50", election: "250-500" },
   { delayMs: 5, heartbeat: "100", election: "500-1000" },
@@ -31,7 +31,11 @@ const LONGEST_ELECTION_MS = 1800;
 const SLOW_MS = 200;
 
 /** Durable Objects and processes in one cluster: each dies in the way of its kind, and what is between them fails. */
-export async function mixedHarness(sandbox: Sandbox, random: Random, incarnations: Incarnations): Promise<HistoryHarness> {
+export async function mixedHarness(
+  sandbox: Sandbox,
+  random: Random,
+  incarnations: Incarnations,
+): Promise<HistoryHarness> {
   const { delayMs, heartbeat, election } = random.pick(DISTANCES);
   const mixed = await MixedCluster.open(sandbox, {
     ...random.pick(MEMBERS),
@@ -55,7 +59,8 @@ export async function mixedHarness(sandbox: Sandbox, random: Random, incarnation
 type Strike<Node extends TestNode> = Fault<Node>["strike"];
 
 function byKind(object: Strike<EdgeNode>, process: Strike<ProcessNode>): Strike<TestNode> {
-  return (node, forMs) => (node instanceof EdgeNode ? object(node, forMs) : process(node as ProcessNode, forMs));
+  return (node, forMs) =>
+    node instanceof EdgeNode ? object(node, forMs) : process(node as ProcessNode, forMs);
 }
 
 function kinds(

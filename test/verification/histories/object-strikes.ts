@@ -20,7 +20,11 @@ export interface ObjectStrikes {
 }
 
 /** `watch` looks at what the node has stored before and after each of them. */
-export function objectStrikes(edge: MiniflareEdge, watch: PromiseWatch, incarnations: Incarnations): ObjectStrikes {
+export function objectStrikes(
+  edge: MiniflareEdge,
+  watch: PromiseWatch,
+  incarnations: Incarnations,
+): ObjectStrikes {
   // The whole runtime may be gone for a moment.
   const insist = (what: string, node: EdgeNode, act: () => Promise<void>) => {
     return until(`${what} of ${node.id}`, () => act().then(() => true as const));

@@ -40,7 +40,8 @@ export class OneKeyClients {
   }
 
   async moreReads({ id }: TestNode, count: number): Promise<void> {
-    const done = () => this.#recorder.calls.filter(({ node, answer }) => node === id && answer?.type === "read").length;
+    const done = () =>
+      this.#recorder.calls.filter(({ node, answer }) => node === id && answer?.type === "read").length;
     const wanted = done() + count;
     await until(`${count} more reads at ${id}`, () => done() >= wanted);
   }
@@ -61,7 +62,12 @@ export class OneKeyClients {
     }
   }
 
-  async #ask(client: number, node: TestNode, operation: StoreOperation, timeoutMs: number): Promise<CallOutcome> {
+  async #ask(
+    client: number,
+    node: TestNode,
+    operation: StoreOperation,
+    timeoutMs: number,
+  ): Promise<CallOutcome> {
     const invocation = this.#recorder.invoke(client, node.id, 1, operation);
     const request = toHttpCall(operation, timeoutMs, false);
     const reply = await call(`${node.url}${request.path}`, request).catch(() => null);

@@ -5,7 +5,7 @@ import { describeFigures, figuresOf, isEvidence } from "../../../sim/workloads/s
 import type { FaultCounts } from "./faults.ts";
 import type { RecordedCall } from "./recorder.ts";
 
-/** A history as it is kept, to be judged again. */
+/** A history as it is kept, to be checked again. */
 export interface RecordedHistory {
   readonly format: typeof format;
   readonly seed: number;
@@ -69,7 +69,7 @@ function isRecorded(value: unknown): value is RecordedHistory {
   return is === format && hasNumbers && typeof faults === "object" && faults !== null && Array.isArray(calls);
 }
 
-/** As far as the judge could stumble over it. */
+/** Validates only the fields that the checker relies on. */
 function isCall(value: unknown): boolean {
   const { node, operation, answer, invokedAt, endedAt } = (value ?? {}) as Partial<RecordedCall>;
   if (typeof node !== "string" || typeof invokedAt !== "number" || typeof endedAt !== "number") return false;

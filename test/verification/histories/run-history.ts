@@ -6,11 +6,11 @@ import { Sandbox } from "../../support/process/sandbox.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { until } from "../../support/process/until.ts";
 import { HttpClient } from "./client.ts";
-import { edgeMembersHarness, edgeHarness } from "./edge-host.ts";
+import { edgeHarness, edgeMembersHarness } from "./edge-host.ts";
 import type { HistoryHarness } from "./harness.ts";
 import { Incarnations } from "./incarnations.ts";
 import { mixedHarness } from "./mixed-host.ts";
-import { processMembersHarness, processHarness } from "./process-host.ts";
+import { processHarness, processMembersHarness } from "./process-host.ts";
 import type { RecordedHistory } from "./recorded-history.ts";
 import { format } from "./recorded-history.ts";
 import { Recorder } from "./recorder.ts";
@@ -21,7 +21,7 @@ const patientMs = 5000;
 /** What came of a history; `transcript` is all that the nodes said. */
 export interface HistoryRun {
   readonly history: RecordedHistory;
-  /** What went wrong on the way, beside what the judge may find; null when nothing did. */
+  /** What went wrong on the way, beside what the checker may find; null when nothing did. */
   readonly failure: string | null;
   readonly transcript: string;
   /** One line about the writes beside the history; null where there were none. */
@@ -32,7 +32,11 @@ export interface HistoryRun {
 export type HistoryHost = "process" | "edge" | "mixed";
 
 /** Makes the nodes, and starts them. */
-export type OpenHistoryHarness = (sandbox: Sandbox, random: Random, incarnations: Incarnations) => Promise<HistoryHarness>;
+export type OpenHistoryHarness = (
+  sandbox: Sandbox,
+  random: Random,
+  incarnations: Incarnations,
+) => Promise<HistoryHarness>;
 
 const HARNESSES: Readonly<Record<HistoryHost, OpenHistoryHarness>> = {
   process: processHarness,
@@ -56,7 +60,11 @@ export function runHistory(seed: number, host: HistoryHost, members = false): Pr
 }
 
 /** The same with nodes of the caller's; `name` is a part of the seed. */
-export async function runHistoryOn(open: OpenHistoryHarness, seed: number, name: string): Promise<HistoryRun> {
+export async function runHistoryOn(
+  open: OpenHistoryHarness,
+  seed: number,
+  name: string,
+): Promise<HistoryRun> {
   const sandbox = new Sandbox();
   const random = new Random(seed, `${name} history`);
   const recorder = new Recorder();

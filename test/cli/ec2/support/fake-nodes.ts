@@ -116,10 +116,13 @@ export class FakeNodes {
   #membersAt(node: Node): MemberStatus[] {
     const nodes = this.nodes();
     const { leader, members } = this.#clusterOf(node, nodes);
-    if (leader === undefined || !members.has(node.launched.id)) throw new RaftLiteError("no-leader", "No leader");
+    if (leader === undefined || !members.has(node.launched.id))
+      throw new RaftLiteError("no-leader", "No leader");
     return [...members].flatMap(([id, volume]): MemberStatus[] => {
       const state = id === leader.launched.id ? "Leader" : "Follower";
-      const contactMs = nodes.some(({ launched, problem }) => launched.volumeId === volume && problem === null)
+      const contactMs = nodes.some(
+        ({ launched, problem }) => launched.volumeId === volume && problem === null,
+      )
         ? 0
         : 60_000;
       return volume === null ? [] : [{ id, role: "voter", state, address: "", lag: 0, contactMs }];
@@ -194,7 +197,11 @@ export class FakeNodes {
     const secret = this.#cloud.ssm.parameters.get(launched.secretParameter);
     if (secret?.type !== "SecureString" || !this.#mayRead(instance, launched.secretParameter))
       return "has no secret";
-    if (launched.scheme === "https" && !this.#fetched.has(instance.id) && !this.#fetchCertificate(instance, launched))
+    if (
+      launched.scheme === "https" &&
+      !this.#fetched.has(instance.id) &&
+      !this.#fetchCertificate(instance, launched)
+    )
       return "has no certificate";
     const running = this.installed.get(instance.id) ?? this.#install(instance, launched.bundle);
     if (running === null) return "has no bundle";
@@ -253,7 +260,8 @@ export class FakeNodes {
     const leader = this.#leader(well, members);
     if (leader === undefined) return { leader, members };
     if (members.size === 0) {
-      for (const peer of [leader.launched.id, ...leader.launched.peers]) members.set(peer.split("=")[0]!, null);
+      for (const peer of [leader.launched.id, ...leader.launched.peers])
+        members.set(peer.split("=")[0]!, null);
       this.#members.set(launched.secretParameter, members);
     }
     for (const node of well) {
@@ -261,7 +269,8 @@ export class FakeNodes {
       if (!joins && members.get(id) === null) members.set(id, volumeId);
       const isComplete = ![...members.values()].includes(null);
       const isReached =
-        node.launched.advertise === `${node.launched.scheme}://${this.#privateOf(node.instance)}:${node.launched.port}`;
+        node.launched.advertise ===
+        `${node.launched.scheme}://${this.#privateOf(node.instance)}:${node.launched.port}`;
       if (this.waiting.has(id)) continue;
       if (joins && this.#keepsId(node) && this.level >= LEVEL_WITH_REUSED_IDS) {
         members.set(id, volumeId);
@@ -278,7 +287,9 @@ export class FakeNodes {
   /** Without members yet: one that can found the cluster. */
   #leader(well: readonly Node[], members: Members): Node | undefined {
     const isIn = ({ launched }: Node): boolean =>
-      members.size === 0 ? !launched.joins : (members.get(launched.id) ?? launched.volumeId) === launched.volumeId;
+      members.size === 0
+        ? !launched.joins
+        : (members.get(launched.id) ?? launched.volumeId) === launched.volumeId;
     return well.filter(isIn).find((candidate) => {
       const { id, peers } = candidate.launched;
       if (this.followers.has(id) || (members.size > 0 && !members.has(id))) return false;

@@ -32,7 +32,7 @@ function holds(operator: string, wanted: readonly string[], given: Context[strin
     case "ForAllValues:StringEquals":
       return many(given ?? []).every((one) => wanted.includes(one));
     default:
-      throw new Error(`an operator that this judge does not know: ${operator}`);
+      throw new Error(`an operator that this evaluator does not know: ${operator}`);
   }
 }
 

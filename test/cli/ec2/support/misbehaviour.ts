@@ -18,7 +18,7 @@ interface Refused {
   times: number;
 }
 
-/** What goes wrong, on demand or by chance. */
+/** What goes wrong, on demand or at random. */
 export class Misbehaviour {
   /** How likely a call is throttled instead of carried out. */
   throttled = 0;
@@ -53,7 +53,7 @@ export class Misbehaviour {
     });
   }
 
-  /** There is no room for instances, in one zone's subnet or anywhere. */
+  /** There is no capacity for instances, in one zone's subnet or anywhere. */
   withoutCapacity(options: { times?: number; when?: (call: Call) => boolean } = {}): void {
     const message =
       "We currently do not have sufficient t3.small capacity in the Availability Zone you requested (us-east-1a). Our system will be working on provisioning additional capacity.";

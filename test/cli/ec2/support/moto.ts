@@ -7,7 +7,7 @@ import { openTap } from "./tap.ts";
 
 /**
  * moto (https://docs.getmoto.org), an emulator of AWS in Python; a program of the machine, used where it is there. Two
- * things are mended:
+ * things are fixed:
  * - It gives out addresses of 127.0.0.0/8, and `ec2 replace` asks for nodes there. Their port is held here and hangs up,
  *   so that nothing else on this machine is asked.
  * - It fails to take a role out of an instance profile that does not have it. AWS answers NoSuchEntity.

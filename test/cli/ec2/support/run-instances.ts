@@ -94,7 +94,7 @@ function readInterface(input: RunInstancesCommandInput): LaunchNetwork {
       "A network interface may not specify a network interface ID and public address, groups or subnet",
     );
   }
-  // One that is given, not made, stays; and EC2 takes no other wish for it.
+  // One that is given, not made, stays; and EC2 takes no other setting for it.
   if (DeleteOnTermination === true) {
     throw refusal(
       "ec2",

@@ -31,7 +31,7 @@ function findProblem(): string | null {
   return status === 0 ? null : `the history here lacks commit ${FIRST_RELEASE}`;
 }
 
-/** Puts a release's sources into the lab's directory, with the dependencies of this checkout. */
+/** Puts a release's sources into the sandbox's directory, with the dependencies of this checkout. */
 export function unpackRelease(
   sandbox: Sandbox,
   name: keyof typeof COMMITS,

@@ -46,7 +46,7 @@ export class Readers {
     }
   }
 
-  /** Judges those that have answered, and demands an answer of those that must. */
+  /** Checks those that have answered, and demands an answer of those that must. */
   async settle(): Promise<void> {
     const stepEndedAt = this.#target.now();
     for (const reader of this.#readers) {

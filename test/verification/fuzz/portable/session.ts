@@ -3,9 +3,9 @@ import { demand, demandEqual, Finding } from "./checks/finding.ts";
 import { jsonOf, problemOf } from "./checks/form.ts";
 import { checkLine, checkObservation } from "./checks/observation.ts";
 import { checkRefused } from "./checks/refused.ts";
-import { indexOf, checkRead, shown } from "./checks/rows.ts";
+import { checkRead, indexOf, shown } from "./checks/rows.ts";
 import { isTimeout } from "./checks/timeout.ts";
-import { enter, checkWritten } from "./checks/written.ts";
+import { checkWritten, enter } from "./checks/written.ts";
 import type { NodeSample } from "./cluster-sample.ts";
 import { ask, ClusterSample } from "./cluster-sample.ts";
 import type { Circumstances, Expectation, Read } from "./expect/expectation.ts";
@@ -117,7 +117,13 @@ export class Session {
     return reply?.status ?? null;
   }
 
-  #check(expectation: Expectation, reply: Reply, request: SentRequest, node: number, before: ClusterSample): void {
+  #check(
+    expectation: Expectation,
+    reply: Reply,
+    request: SentRequest,
+    node: number,
+    before: ClusterSample,
+  ): void {
     const { type } = expectation;
     const leader = leaderOf(before);
     const isHead = request.method === "HEAD";
@@ -194,7 +200,12 @@ export class Session {
   }
 
   /** A write that gave up may have been carried out, or may yet be, unless it says otherwise. */
-  async #reconcile(expectation: Expectation, reply: Reply, node: number, before: ClusterSample): Promise<void> {
+  async #reconcile(
+    expectation: Expectation,
+    reply: Reply,
+    node: number,
+    before: ClusterSample,
+  ): Promise<void> {
     // What is on its way arrives. The read waits for a node or a leader that stands still.
     await ask(this.#target, node, "GET", "/v1/kv/?keys");
     await this.#target.pass(Math.min(3000, this.#target.longestPassMs));
@@ -304,7 +315,7 @@ async function converged(target: Target, term = 0): Promise<ClusterSample> {
 
 function leaderOf(sample: ClusterSample): NodeSample {
   const leader = sample.nodes.find(({ state }) => state === "Leader");
-  demand(leader !== undefined, () => `nobody leads: ${sample.still}`);
+  demand(leader !== undefined, () => `no leader: ${sample.still}`);
   return leader;
 }
 

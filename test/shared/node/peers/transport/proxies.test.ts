@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { clusterTable, assessCluster } from "../../../../../cli/support/cluster-view.ts";
+import { assessCluster, clusterTable } from "../../../../../cli/support/cluster-view.ts";
 import type { NodeReport } from "../../../../../cli/support/node-report.ts";
 import { readStatus } from "../../../../../cli/support/node-report.ts";
 import { toBase64 } from "../../../../../shared/base64.ts";

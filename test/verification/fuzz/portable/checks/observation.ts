@@ -1,17 +1,17 @@
-import type { NodeSample, ClusterSample } from "../cluster-sample.ts";
-import type { Observation } from "../expect/expectation.ts";
+import type { ClusterSample, NodeSample } from "../cluster-sample.ts";
+import type { ObserveExpectation } from "../expect/expectation.ts";
 import type { Ledger, Line } from "../ledger.ts";
 import type { Reply } from "../request.ts";
 import { demand, demandEqual } from "./finding.ts";
 import { jsonOf } from "./form.ts";
 
-/** The routes that only look. */
+/** The routes that only observe. */
 
 const EXPOSITION =
   /^(# (HELP raft_lite_[a-z_]+ .+|TYPE raft_lite_[a-z_]+ (counter|gauge|histogram))|raft_lite_[a-z_]+(\{([a-z]+="[\w.+-]+",?)+\})? -?[0-9.]+(e[+-]?[0-9]+)?)$/;
 
 export function checkObservation(
-  observation: Observation,
+  expected: ObserveExpectation,
   reply: Reply,
   {
     self,
@@ -20,7 +20,7 @@ export function checkObservation(
   }: { readonly self: NodeSample; readonly sample: ClusterSample; readonly ledger: Ledger },
 ): void {
   demandEqual(reply.status, 200, "status");
-  switch (observation.type) {
+  switch (expected.type) {
     case "leader":
       demand(/^[^"/]+(\/[^"/]+)?$/.test(jsonOf(reply) as string), () => "no address of the leader");
       return;
@@ -38,7 +38,7 @@ export function checkObservation(
       }
       return;
     case "status":
-      checkStatus(reply, observation.limit, self, ledger.lines);
+      checkStatus(reply, expected.limit, self, ledger.lines);
   }
 }
 

@@ -8,14 +8,14 @@ import type { Line } from "../ledger.ts";
 export type Expectation =
   | { readonly type: "refused"; readonly faults: readonly Fault[] }
   | { readonly type: "options" }
-  | Observation
+  | ObserveExpectation
   | Read
   | Write
   | CommandRead
   | { readonly type: "nodes" };
 
-/** The routes that only look; of /status so many lines of the log at most. */
-export type Observation =
+/** The routes that only observe; of /status so many lines of the log at most. */
+export type ObserveExpectation =
   | { readonly type: "leader" | "peers" | "health" | "metrics" }
   | { readonly type: "status"; readonly limit: number };
 
