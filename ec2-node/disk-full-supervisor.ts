@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../shared/errors.ts";
 import { errorReply } from "../shared/http/reply.ts";
 import type { HttpRequest } from "../shared/http/request.ts";
-import { foundNoRoom } from "./disk/data-directory.ts";
-import { hasRoomToStart } from "./disk/disk-space.ts";
+import { isDiskFull } from "./disk/data-directory.ts";
+import { hasSpaceToStart } from "./disk/disk-space.ts";
 import { nodeHttpHost } from "./http/http-host.ts";
 import type { HttpServer } from "./http/server.ts";
 import { listen } from "./http/server.ts";
@@ -11,43 +11,43 @@ import type { NodeParts, NodeSettings, RunningNode } from "./run-node.ts";
 import { runNode } from "./run-node.ts";
 import { TlsListener } from "./tls/tls-listener.ts";
 
-/** Time between two looks at a full disk. */
-const LOOK_EVERY_MS = 1_000;
+/** How often a full disk is checked for free space. */
+const POLL_EVERY_MS = 1_000;
 
-export interface LastingNodeHooks {
-  /** What a start of the node is made of. A state machine must be a new one each time. */
+export interface DiskFullHooks {
+  /** Called for each incarnation of the node. Must return a new state machine each time. */
   readonly parts: () => Omit<NodeParts, "onFatal">;
-  /** The disk is full, and the node waits for room. */
+  /** The disk is full, and the node waits for free space. */
   readonly onFull: (error: RaftLiteError) => void;
   /** See `NodeParts`. */
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * A node that outlives a full disk. A write that finds no room ends the node, because its memory is then ahead of its disk.
- * The process stays. It answers on the node's ports that the disk is full, and starts the node anew when there is room: from
- * its disk, as after a crash.
+ * Keeps the process alive while the disk is full. A write that fails for lack of space stops the node, because its memory
+ * is then ahead of its disk. The supervisor then answers `storage-full` on the node's ports. When there is free space again,
+ * it restarts the node from its disk, as after a crash.
  */
 export class DiskFullSupervisor {
   #settings: NodeSettings;
-  readonly #hooks: LastingNodeHooks;
+  readonly #hooks: DiskFullHooks;
   #running: RunningNode | null = null;
   readonly #stopped = new AbortController();
-  /** The present start, or the wait for room and the start after it. */
+  /** The current start, including any wait for free space before it. */
   #starting: Promise<void> | null = null;
 
-  constructor(settings: NodeSettings, hooks: LastingNodeHooks) {
+  constructor(settings: NodeSettings, hooks: DiskFullHooks) {
     this.#settings = settings;
     this.#hooks = hooks;
   }
 
-  /** Resolves once the node serves, or `stop` was called. Throws what `runNode` throws, but for a full disk. */
+  /** Resolves once the node serves, or `stop` was called. Throws what `runNode` throws, except for a full disk. */
   start(): Promise<void> {
     this.#starting = this.#start();
     return this.#starting;
   }
 
-  /** Stops the node, or the wait for room. One that is starting is stopped as soon as it has started. */
+  /** Stops the node, or the wait for free space. A node that is starting is stopped as soon as it has started. */
   async stop(): Promise<void> {
     this.#stopped.abort();
     await this.#starting?.catch(() => undefined);
@@ -61,7 +61,7 @@ export class DiskFullSupervisor {
         const running = await runNode(this.#settings, {
           ...parts,
           onMember: () => {
-            // The directory may be wiped to make room. The start after that must not replace this member.
+            // The directory may be wiped to free space. The start after that must not replace this member.
             const { replaces: _, ...joins } = this.#settings.joins ?? {};
             this.#settings = { ...this.#settings, joins };
             parts.onMember?.();
@@ -71,12 +71,12 @@ export class DiskFullSupervisor {
           },
         });
         this.#running = running;
-        // Where any free port was asked for, it stays the same.
+        // A node that was given port 0 keeps its port across restarts.
         this.#settings = { ...this.#settings, port: running.port, clientPort: running.clientPort };
         return;
       } catch (error) {
-        if (!foundNoRoom(error)) throw error;
-        await this.#waitForRoom(error);
+        if (!isDiskFull(error)) throw error;
+        await this.#waitForSpace(error);
       }
     }
   }
@@ -84,23 +84,23 @@ export class DiskFullSupervisor {
   /** The node has failed. */
   async #startAgain(error: unknown): Promise<void> {
     try {
-      if (!foundNoRoom(error) || this.#stopped.signal.aborted) throw error;
+      if (!isDiskFull(error) || this.#stopped.signal.aborted) throw error;
       const running = this.#running;
       this.#running = null;
       await running?.stop();
-      await this.#waitForRoom(error);
+      await this.#waitForSpace(error);
       await this.#start();
     } catch (cause) {
       this.#hooks.onFatal(cause);
     }
   }
 
-  async #waitForRoom(error: RaftLiteError): Promise<void> {
+  async #waitForSpace(error: RaftLiteError): Promise<void> {
     this.#hooks.onFull(error);
     const servers = await this.#answerMeanwhile();
     const { signal } = this.#stopped;
-    do await sleep(LOOK_EVERY_MS, undefined, { signal }).catch(() => undefined);
-    while (!signal.aborted && !hasRoomToStart(this.#settings.dataDirectory));
+    do await sleep(POLL_EVERY_MS, undefined, { signal }).catch(() => undefined);
+    while (!signal.aborted && !hasSpaceToStart(this.#settings.dataDirectory));
     await Promise.all(servers.map((server) => server.close(0)));
   }
 

@@ -1,11 +1,11 @@
 import { join } from "node:path";
 import { Command, Option } from "commander";
-import { print } from "../../ec2-node/options/output.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { EXAMPLE_TEMPLATE } from "../lab/harness/template.ts";
 import type { LabOptions } from "../lab/run-lab.ts";
 import { dropVariables } from "../node/node-variables.ts";
+import { print } from "../support/output.ts";
 import { nodeCommand } from "./node-command.ts";
 
 interface LabFlags extends Omit<LabOptions, "patienceMs"> {
@@ -13,7 +13,7 @@ interface LabFlags extends Omit<LabOptions, "patienceMs"> {
   readonly json?: boolean;
 }
 
-/** `raft-lite lab`: runs the course's scenarios, and judges the program that they run on. */
+/** `raft-lite lab`: runs the course's scenarios, and checks the program that they run on. */
 export function labCommand(): Command {
   return new Command("lab")
     .description(

@@ -1,12 +1,12 @@
 import { Command } from "commander";
 import { DEFAULT_PORT, LOCAL_HOST } from "../../ec2-node/defaults.ts";
-import { print } from "../../ec2-node/options/output.ts";
-import { checkId, readUrl } from "../../ec2-node/options/process-settings.ts";
+import { checkId, readUrl } from "../../ec2-node/options/checks.ts";
 import { emptyDirectoryFor, hostOf, isLoopback, newId } from "../../ec2-node/restored/joiners.ts";
 import { wholeNumber } from "../../shared/config/numbers.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { openInputPipe } from "../backup/pipes.ts";
 import { exactLine } from "../node/node-line.ts";
+import { print } from "../support/output.ts";
 import { quoted } from "../support/shell-text.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { nodeCommand } from "./node-command.ts";
@@ -55,7 +55,7 @@ function linesForProgram({ id, dataDir }: RestoreFlags, address: string): string
   ];
 }
 
-/** The way to three nodes: on other machines if this one has told its address, and otherwise beside it. */
+/** How to grow to three nodes: on other machines if this node advertises an address, otherwise on this machine. */
 function linesForStore(keys: number, flags: RestoreFlags, port: number, address: string): string[] {
   const { id, dataDir, advertise } = flags;
   const node = nodeCommand();

@@ -16,14 +16,14 @@ export class SafetyChecker {
   readonly #committed = new Map<number, { readonly entry: LabEntry; readonly by: Sample }>();
   /** What the program's commitIndex calls the first entry: 0 or 1. More: it also counts entries that the log does not show. */
   #firstIndex = 0;
-  #judgesCommits = false;
+  #checksCommits = false;
 
   /** To be called after a first commit, which shows how the program counts. */
-  judgeCommits(): void {
-    this.#judgesCommits = true;
+  checkCommits(): void {
+    this.#checksCommits = true;
   }
 
-  /** The index after the last entry that a node calls committed; null: that cannot be told. */
+  /** The index after the last entry that a node calls committed; null: unknown. */
   committedEnd(status: Status): number | null {
     if (status.commitIndex === null || status.log === null || this.#firstIndex > 1) return null;
     return Math.min(logEnd(status), status.commitIndex + 1 - this.#firstIndex);
@@ -31,17 +31,17 @@ export class SafetyChecker {
 
   /** Throws a Violation. `before`: the node's last sample, unless it was restarted since. */
   check(sample: Sample, before: Sample | null): void {
-    // A /status that takes no lock can show a leader that steps down with its new term and its old role. The next answer tells.
+    // A /status that takes no lock can show a leader that steps down with its new term and its old role. The next response decides.
     if (sample.role === "Leader" && before?.role === "Leader" && before.term !== sample.term) return;
     if (
       sample.commitIndex !== null &&
-      (sample.role === "Leader" || (before === null && !this.#judgesCommits))
+      (sample.role === "Leader" || (before === null && !this.#checksCommits))
     ) {
       this.#firstIndex = Math.max(this.#firstIndex, sample.commitIndex + 1 - logEnd(sample));
     }
     this.#checkLeader(sample);
     this.#checkMatch(sample);
-    if (this.#judgesCommits) this.#checkCommitted(sample, before);
+    if (this.#checksCommits) this.#checkCommitted(sample, before);
   }
 
   #checkLeader(sample: Sample): void {

@@ -2,8 +2,6 @@ import type { Command } from "commander";
 import { OUTPUT_BUFFER_BYTES, STOP_WITHIN_MS } from "../../ec2-node/defaults.ts";
 import { DiskFullSupervisor } from "../../ec2-node/disk-full-supervisor.ts";
 import { systemClock } from "../../ec2-node/host.ts";
-import { printError } from "../../ec2-node/options/output.ts";
-import type { ProcessSettings } from "../../ec2-node/options/process-settings.ts";
 import { packageVersion } from "../../ec2-node/options/version.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { NodeEvent, NodeTrace } from "../../shared/node/observe/events.ts";
@@ -13,10 +11,12 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { terminalLine } from "../../shared/terminal-line.ts";
 import { allowsChaos, NodeChaos } from "../chaos/node-chaos.ts";
 import { LineOutput } from "../support/line-output.ts";
+import { printError } from "../support/output.ts";
 import { openStdout } from "../support/stdout.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import { followFiles } from "./followed-files.ts";
 import { nodeLine } from "./node-line.ts";
+import type { ProcessSettings } from "./process-settings.ts";
 import { isSupervised, onSupervisorGone, WIPED_EXIT_CODE } from "./supervision.ts";
 
 /** How often the log is asked for its summary of entries that were too many to log one by one. */
@@ -69,7 +69,7 @@ export async function runNodeProcess(
   };
   const fail = (error: unknown) => {
     if (isRemoval(error)) {
-      // Its removal was asked for, which is no failure.
+      // The node was removed on request, which is no failure.
       writeText(`[Node ${options.id}] ${error.message}`);
       end(0);
       return;
@@ -78,7 +78,7 @@ export async function runNodeProcess(
     adviseAfter(error);
     end(1);
   };
-  // After an error that no code caught, the state in memory may be wrong; the state on disk is right.
+  // After an uncaught error the state in memory may be wrong. The state on disk is right.
   process.on("uncaughtException", fail);
   // A closed stderr is no reason to end.
   process.stderr.on("error", () => {});
@@ -89,7 +89,7 @@ export async function runNodeProcess(
     process.stderr.write(`${TOKEN_ALONE}\n`);
 
   const report = (trace: NodeTrace) => log.report({ now: systemClock.now(), trace });
-  const tell = (message: string) => report({ type: "notice", message });
+  const notify = (message: string) => report({ type: "notice", message });
   const settings = { ...options, ...followFiles(options, report) };
 
   let hasAdvised = options.joins?.replaces === options.id;
@@ -97,7 +97,7 @@ export async function runNodeProcess(
   const adviseOnMachine = (problem: string, isDamaged = false) => {
     if (!machine || hasAdvised || !(isDamaged || problem.endsWith(`--replace ${options.id}`))) return;
     hasAdvised = true;
-    tell(
+    notify(
       `If the data of ${options.id} is lost, bring it back from your own machine with: ${machine.keepIdLine}`,
     );
   };
@@ -113,7 +113,7 @@ export async function runNodeProcess(
     const others = options.peers.map(({ address }) => address).join(",");
     const line = nodeLine(command, { "--peers": null, "--join": others || "URL", "--replace": options.id });
     const stays = !supervised && options.joins === null;
-    tell(
+    notify(
       `If the data of ${options.id} is lost, ${stays ? "stop this process and " : ""}bring it back with: ${line}`,
     );
     // No user can stop one process of `start`, and the line needs its port.

@@ -8,7 +8,7 @@ const CLEAR_BELOW = "\u001b[J";
 /** Makes the terminal cut long lines while a frame is drawn. A wrapped line would shift the next frame. */
 const WRAP_OFF = "\u001b[?7l";
 const WRAP_ON = "\u001b[?7h";
-/** For a terminal that does not tell its size. */
+/** For a terminal that does not report its size. */
 const USUAL_ROWS = 24;
 /** More lines than any terminal shows. */
 const MOST_LINES = 500;
@@ -63,8 +63,8 @@ function text(lines: readonly string[]): string {
  * @internal for tests
  */
 export function frameLines(table: readonly string[], log: readonly string[], rows: number): string[] {
-  const room = Math.max(1, (rows || USUAL_ROWS) - 1);
-  const head = table.slice(0, room);
-  const space = room - head.length - 1;
+  const usableRows = Math.max(1, (rows || USUAL_ROWS) - 1);
+  const head = table.slice(0, usableRows);
+  const space = usableRows - head.length - 1;
   return space < 1 || log.length === 0 ? [...head] : [...head, "", ...log.slice(-space)];
 }

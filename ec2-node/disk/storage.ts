@@ -7,7 +7,7 @@ import {
   damagedDatabase,
   explainError,
   explainSqliteError,
-  foundNoRoom,
+  isDiskFull,
   makeDataDirectory,
   removeHolder,
   unusable,
@@ -17,7 +17,6 @@ import { neverClose } from "./failed-databases.ts";
 import { syncDirectory } from "./file-names.ts";
 import { DEFAULT_KEPT_FREE_BYTES, pageShrinker } from "./free-pages.ts";
 import { findLogDamage } from "./log-damage.ts";
-import { loadSqlite } from "./sqlite.ts";
 import type { FileSyncs, SyncedFile } from "./write-ahead-log.ts";
 import { DEFAULT_WAL_LIMIT_BYTES, realSyncs, WriteAheadLog } from "./write-ahead-log.ts";
 
@@ -93,7 +92,7 @@ export function openNodeStorage(directory: string, options: NodeStorageOptions =
 
 /** Whether the directory stays locked until the process ends. */
 function isFinal(failure: RaftLiteError): boolean {
-  return FINAL_FAILURES.includes(failure.code) && !foundNoRoom(failure);
+  return FINAL_FAILURES.includes(failure.code) && !isDiskFull(failure);
 }
 
 function lock(database: DatabaseSync): void {
@@ -126,7 +125,7 @@ function prepare(database: DatabaseSync, directory: string): void {
  * event loop (write-ahead-log.ts). A statement outside `transactionSync` is a transaction of its own.
  *
  * After a failed write or sync every later call throws or rejects with that error, and the process should end. Only after a
- * write that found no room (`foundNoRoom`) the storage can be closed, and the directory be opened again.
+ * write that failed for lack of space (`isDiskFull`) can the storage be closed and the directory be opened again.
  *
  * No other code in this process may open and close the database file, not even to read it: closing any descriptor of a file
  * drops the process's lock on it (fcntl(2)).
@@ -181,14 +180,14 @@ export class NodeStorage extends SqliteStorage {
   }
 
   /**
-   * Makes everything durable and gives up the lock. After a failure other than a lack of room it rejects with that error, and
+   * Makes everything durable and gives up the lock. After a failure other than a full disk it rejects with that error, and
    * the directory stays locked until the process ends.
    */
   async close(): Promise<void> {
-    if (!foundNoRoom(this.#failure)) await this.sync();
+    if (!isDiskFull(this.#failure)) await this.sync();
     // `sync` has recorded a failure of what is still under way.
     await this.#log.idle().catch(() => undefined);
-    if (!foundNoRoom(this.#failure)) this.beforeUse();
+    if (!isDiskFull(this.#failure)) this.beforeUse();
     this.#failure = new RaftLiteError("storage-closed", `Data directory ${this.directory} has been closed.`);
     // With this setting SQLite syncs while it copies the log into the database and deletes the log.
     this.#database.exec("PRAGMA synchronous = FULL");
@@ -227,10 +226,24 @@ export class NodeStorage extends SqliteStorage {
   }
 
   #fail(error: RaftLiteError): RaftLiteError {
-    // A sync that was under way when a write found no room may fail after it, which is worse.
-    if (this.#failure !== null && !foundNoRoom(this.#failure)) return this.#failure;
+    // A sync that was under way when a write hit a full disk may fail after it, which is worse.
+    if (this.#failure !== null && !isDiskFull(this.#failure)) return this.#failure;
     this.#failure = error;
-    if (!foundNoRoom(error)) neverClose(this.#database);
+    if (!isDiskFull(error)) neverClose(this.#database);
     return error;
   }
+}
+
+/**
+ * Node's own SQLite. Throws `sqlite-missing`. It is not imported, because Node 22.12 has it only with a flag: an import would
+ * fail without this explanation, and also in a program that never starts a node.
+ */
+function loadSqlite(): typeof import("node:sqlite") {
+  const sqlite = process.getBuiltinModule("node:sqlite");
+  // The type says that it always exists.
+  if ((sqlite as unknown) !== undefined) return sqlite;
+  throw new RaftLiteError(
+    "sqlite-missing",
+    `this Node (${process.version}) has no SQLite: use 22.13 or newer, or start 22.12 with --experimental-sqlite`,
+  );
 }

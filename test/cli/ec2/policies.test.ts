@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { S3_ACTIONS } from "../../../cli/ec2/account.ts";
 import { instancePolicy, operatorPolicy, trustPolicy } from "../../../cli/ec2/policies.ts";
-import type { Context, Policy } from "./support/iam-judge.ts";
-import { isAllowed, many } from "./support/iam-judge.ts";
+import type { Context, Policy } from "./support/iam-evaluator.ts";
+import { isAllowed, many } from "./support/iam-evaluator.ts";
 
 const ACCOUNT = "123456789012";
 const REGION = "eu-west-1";
@@ -37,7 +37,7 @@ describe("the operator's policy", () => {
     ["ec2:RunInstances", ec2("instance"), asOurs],
     ["ec2:RunInstances", ec2("volume"), asOurs],
     ["ec2:RunInstances", ec2("network-interface"), {}],
-    // A launch that is tried out before there is a group of the cluster's is judged with the network's own.
+    // A launch that is tried out before there is a group of the cluster's is evaluated with the network's own.
     ["ec2:RunInstances", ec2("security-group"), {}],
     ["ec2:RunInstances", ec2("subnet"), {}],
     ["ec2:RunInstances", `arn:aws:ec2:${REGION}::image/ami-1`, { "ec2:Owner": "amazon" }],

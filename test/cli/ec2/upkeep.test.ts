@@ -3,17 +3,17 @@ import type { RaftLiteError } from "../../../shared/errors.ts";
 import type { Deployment } from "./support/deployment.ts";
 import { bundleOf } from "./support/deployment.ts";
 import { ingress } from "./support/inventory.ts";
-import { instanceOf, onCloud, running, toldOf } from "./support/on-cloud.ts";
+import { instanceOf, launchOf, onCloud, running } from "./support/on-cloud.ts";
 
 /** What a node keeps: its addresses and its data. */
 function places(d: Deployment): Record<string, object> {
   return Object.fromEntries(
-    d.nodes.nodes().map(({ instance, told, problem }) => [
-      told.id,
+    d.nodes.nodes().map(({ instance, launched, problem }) => [
+      launched.id,
       {
         interfaceId: instance.interfaceId,
         address: d.cloud.ec2.interfaces.publicOf(instance.interfaceId)?.address,
-        volumeId: told.volumeId,
+        volumeId: launched.volumeId,
         problem,
       },
     ]),
@@ -104,9 +104,9 @@ describe("replace", () => {
 
   test("tells the new instance to join the cluster that is there", async () => {
     const d = await running();
-    expect(d.nodes.nodes().map(({ told }) => told.joins)).toEqual([false, false, false]);
+    expect(d.nodes.nodes().map(({ launched }) => launched.joins)).toEqual([false, false, false]);
     await d.replace("B");
-    expect(toldOf(d, "B")).toMatchObject({
+    expect(launchOf(d, "B")).toMatchObject({
       joins: true,
       replaces: null,
       advertise: expect.stringMatching(/:8000$/),
@@ -125,7 +125,7 @@ describe("update", () => {
     expect((await d.up()).stdout).toContain("nothing to do");
   });
 
-  test("stops at the first node that does not come back, and --rollback mends it", async () => {
+  test("stops at the first node that does not come back, and --rollback repairs it", async () => {
     const d = await running();
     const first = d.bundle.sha256;
     d.bundle = bundleOf("second");
@@ -145,7 +145,7 @@ describe("update", () => {
     d.nodes.brokenBundle = d.bundle.sha256;
     expect((await d.update({ wait: 60 })).error).not.toBeNull();
     d.bundle = bundleOf("third");
-    // The one that is down is the first to be mended.
+    // The one that is down is the first to be repaired.
     expect(await d.update()).toMatchObject({ code: 0, error: null });
     expect(await d.update({ rollback: true })).toMatchObject({ code: 0, error: null });
     expect(installed(d)).toEqual(new Set([first]));
@@ -158,7 +158,7 @@ describe("update", () => {
     expect(d.nodes.installs).toEqual(["B", "C", "A"]);
   });
 
-  test("begins with a node that is away, which the new version may mend", async () => {
+  test("begins with a node that is away, which the new version may fix", async () => {
     const d = await running();
     d.bundle = bundleOf("second");
     d.nodes.broken.add("C");

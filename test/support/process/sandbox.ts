@@ -7,7 +7,7 @@ import { reservePorts } from "../../../cli/lab/harness/ports.ts";
 import { IS_WINDOWS, removeTemporary } from "../machine.ts";
 import { Cluster } from "./cluster.ts";
 import type { NodeSpec } from "./node.ts";
-import { LabNode } from "./node.ts";
+import { ProcessNode } from "./node.ts";
 import { TcpProxy } from "./proxy.ts";
 import type { RunOptions } from "./running.ts";
 import { Running } from "./running.ts";
@@ -28,7 +28,7 @@ export function oldNode(): string | null {
   return null;
 }
 
-/** Set in everything that a lab runs, to its directory, and passed on to all that is run by that in turn. */
+/** Set in everything that a sandbox runs, to its directory, and passed on to all that is run by that in turn. */
 const MARK = "RAFT_LITE_TEST_LAB";
 
 /** Ends what was left behind by processes that have ended; their own ids say nothing any more. */
@@ -58,7 +58,7 @@ export class Sandbox {
     return reserved.ports;
   }
 
-  /** A directory below the lab's. */
+  /** A directory below the sandbox's. */
   folder(name: string): string {
     const path = join(this.directory, name);
     mkdirSync(path, { recursive: true });
@@ -82,8 +82,8 @@ export class Sandbox {
     return this.run(name, runtime, [BIN, ...args], options);
   }
 
-  node(spec: NodeSpec): LabNode {
-    return new LabNode(this, spec);
+  node(spec: NodeSpec): ProcessNode {
+    return new ProcessNode(this, spec);
   }
 
   /** Nodes that list each other by address; an id is one letter of `ids`. */

@@ -15,13 +15,13 @@ function dev(sandbox: Sandbox, port: number, state: string): Running {
   return sandbox.run(`dev ${port}`, PINNED_NODE, ["scripts/dev.ts", ...words], { cwd: CHECKOUT });
 }
 
-/** Processes that a lab has started, or that these have started in turn: all of them carry its name. */
+/** Processes that a sandbox has started, or that these have started in turn: all of them carry its name. */
 function pidsOf(sandbox: Sandbox): number[] {
   return readdirSync("/proc").flatMap((name) => {
     try {
-      const isOfLab =
+      const isOfSandbox =
         /^\d+$/.test(name) && readFileSync(`/proc/${name}/environ`, "utf8").includes(sandbox.directory);
-      return isOfLab && readFileSync(`/proc/${name}/cmdline`, "utf8") !== "" ? [Number(name)] : [];
+      return isOfSandbox && readFileSync(`/proc/${name}/cmdline`, "utf8") !== "" ? [Number(name)] : [];
     } catch {
       return [];
     }

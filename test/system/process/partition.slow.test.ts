@@ -1,17 +1,17 @@
 import { expect } from "vitest";
 import { post } from "../../support/process/http.ts";
-import type { LabNode } from "../../support/process/node.ts";
+import type { ProcessNode } from "../../support/process/node.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { wired } from "../../support/process/wires.ts";
 
 const ASKING = ["--verbose"];
 
-/** The node has asked for votes in vain so many more times. */
-async function asksInVain(node: LabNode, times: number): Promise<void> {
+/** Waits until the node has asked for votes without success this many more times. */
+async function failsToGetVotes(node: ProcessNode, times: number): Promise<void> {
   const asks = () => node.process.count(/Asks whether an election would succeed/);
   const wanted = asks() + times;
-  await until(`${node.id} asks in vain ${times} times`, () => asks() >= wanted);
+  await until(`${node.id} fails to get votes ${times} times`, () => asks() >= wanted);
 }
 
 test.concurrent("a cut between the leader and one follower: no election, no new term; it catches up on healing", async ({
@@ -21,10 +21,10 @@ test.concurrent("a cut between the leader and one follower: no election, no new 
   cluster.start();
   const leader = await cluster.leader();
   const { term } = await leader.status();
-  const [follower, other] = cluster.others(leader) as [LabNode, LabNode];
+  const [follower, other] = cluster.others(leader) as [ProcessNode, ProcessNode];
   await follower.insist("SET x=1");
   cut(leader, follower);
-  await asksInVain(follower, 3);
+  await failsToGetVotes(follower, 3);
   await other.insist("SET x=2");
   expect(await follower.status()).toMatchObject({ term, leader: null, state: "Follower" });
   expect(await leader.status()).toMatchObject({ term, state: "Leader" });
@@ -43,7 +43,7 @@ test.concurrent("a node that is cut off from all and comes back does not raise t
   const { term } = await leader.status();
   const away = cluster.others(leader)[0]!;
   for (const node of cluster.others(away)) cut(away, node);
-  await asksInVain(away, 3);
+  await failsToGetVotes(away, 3);
   const refused = await post(`${away.url}/command?timeout=300ms`, { cmd: "SET x=never" });
   expect([refused.status, JSON.parse(refused.text).outcome]).toEqual([503, "none"]);
   for (const node of cluster.others(away)) await node.insist(`SET ${node.id}=1`);
@@ -77,10 +77,10 @@ test.concurrent("a leader cut off from all steps down, the others elect once, an
   await leader.insist("SET x=2");
   const { term: newTerm } = await leader.status();
   expect(newTerm).toBeGreaterThan(term);
-  // A read there waits in vain: it does not get the value of before.
+  // A read there times out: it does not get the old value.
   const read = await post(`${old.url}/command?timeout=300ms`, { cmd: "GET x" });
   expect([read.status, JSON.parse(read.text).outcome]).toEqual([503, "none"]);
-  await asksInVain(old, 2);
+  await failsToGetVotes(old, 2);
   heal();
   const { log } = await cluster.converged();
   for (const node of cluster.nodes) {

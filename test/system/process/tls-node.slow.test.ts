@@ -2,8 +2,8 @@ import { writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { expect, vi } from "vitest";
 import { createCa, issueCertificate } from "../../../cli/certs/issue.ts";
+import { readProcessSettings } from "../../../cli/node/process-settings.ts";
 import { DiskFullSupervisor } from "../../../ec2-node/disk-full-supervisor.ts";
-import { readProcessSettings } from "../../../ec2-node/options/process-settings.ts";
 import { PEER_PROTOCOL } from "../../../ec2-node/peers/peer-frames.ts";
 import { startNode } from "../../../ec2-node/start-node.ts";
 import type { StartNodeOptions } from "../../../ec2-node/start-node-options.ts";
@@ -73,7 +73,7 @@ test("both ports serve clients without a certificate, and refuse plain HTTP", as
   );
 });
 
-test("the nodes' routes refuse strangers, also in a resumed session", async ({ sandbox }) => {
+test("the nodes' routes refuse untrusted callers, also in a resumed session", async ({ sandbox }) => {
   const { files, pem } = await writeSet(sandbox.directory, own);
   const { url } = await start(sandbox, "A", { tls: files });
   for (const shown of [
@@ -149,7 +149,7 @@ test("a misspelt or incomplete setting starts no node", async ({ sandbox }) => {
   expect(() => readProcessSettings(flags, {})).toThrow("both --tls-cert and --tls-key");
 });
 
-test("a node that waits for room says so over TLS", async ({ sandbox }) => {
+test("a node that waits for disk space says so over TLS", async ({ sandbox }) => {
   const tls = new NodeTls((await writeSet(sandbox.directory, own)).files, () => {});
   const [port, clientPort] = await sandbox.ports(2);
   const full = new RaftLiteError("storage-full", "no room", { cause: { errcode: SQLITE_FULL } });
