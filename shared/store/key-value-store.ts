@@ -5,17 +5,10 @@ import type { Refusal } from "../refusal.ts";
 import { refusal } from "../refusal.ts";
 import { runSteps } from "../run-steps.ts";
 import type { LogEntry } from "../storage/entry.ts";
-import { TEXT_SCHEMA, SESSION_SCHEMA } from "../storage/entry.ts";
 import type { NeededEntries } from "../storage/log-sweep.ts";
 import type { DurableStorage } from "../storage/port.ts";
-import type { CommandResult } from "./commands/apply-command.ts";
-import { applyCommand } from "./commands/apply-command.ts";
-import { applyOperations, prepareOperations } from "./commands/apply-operations.ts";
-import { describeCommand } from "./commands/describe.ts";
-import { onlyDeletes } from "./commands/only-deletes.ts";
-import { WIDE_FLAGS } from "./commands/operation-rules.ts";
-import { OPERATIONS_SCHEMA } from "./commands/operations.ts";
-import type { BatchResult } from "./commands/results.ts";
+import type { FormatResult, StoreState } from "./commands/command-format.ts";
+import { describeCommand, formatOf, onlyDeletes } from "./commands/formats.ts";
 import { acceptCommand } from "./commands/text-commands.ts";
 import { KeySpace } from "./key-space.ts";
 import type { KeyState, KeyValue } from "./key-state.ts";
@@ -24,7 +17,6 @@ import type { Session } from "./locks/lock-sessions.ts";
 import type { TakenKey } from "./locks/locks.ts";
 import { Locks } from "./locks/locks.ts";
 import type { TransactionStep, TransactionResult } from "./locks/transaction.ts";
-import { TRANSACTION_SCHEMA } from "./locks/transaction.ts";
 import type { KeySpaceLimits } from "./memory/key-cache.ts";
 import type { Wake } from "./memory/subscriptions.ts";
 import { Subscriptions } from "./memory/subscriptions.ts";
@@ -35,7 +27,7 @@ import { toStored, toStoredKey } from "./stored-key.ts";
 const LOCK_ROWS_PER_FLUSH = 512;
 
 /** The result of a command, or the reason why the entry is none. */
-export type ApplyResult = CommandResult | BatchResult | TransactionResult | Refusal;
+export type ApplyResult = FormatResult | Refusal;
 
 /**
  * The replicated key-value store. The revision of a change is the index of its entry. Applied changes are in memory until
@@ -47,8 +39,7 @@ export class KeyValueStore implements StateMachine {
   readonly #limits: Partial<KeySpaceLimits> | undefined;
   readonly #subscriptions = new Subscriptions();
   /** null: the store is not open. */
-  #opened: KeySpace | null = null;
-  #openedLocks: Locks | null = null;
+  #opened: StoreState | null = null;
   /** By the ids of sessions. */
   readonly #sessionSubscriptions = new Subscriptions();
   #level = FIRST_LEVEL;
@@ -72,7 +63,7 @@ export class KeyValueStore implements StateMachine {
     fail: (error: unknown) => void = () => undefined,
   ): Generator<void, void> {
     const space = yield* KeySpace.opening(storage, this.#subscriptions, this.#limits);
-    this.#openedLocks = yield* Locks.opening(storage, space);
+    const locks = yield* Locks.opening(storage, space);
     this.#fail = fail;
     this.#applied = applied;
     invariant(
@@ -80,7 +71,7 @@ export class KeyValueStore implements StateMachine {
       "the applied index is stored with what was applied",
       () => `the tables reach ${space.lastChange}, the applied index is ${applied}`,
     );
-    this.#opened = space;
+    this.#opened = { space, locks, sessionSubscriptions: this.#sessionSubscriptions };
     // After a snapshot any key may be another one.
     this.#subscriptions.notifyAll();
     this.#sessionSubscriptions.notifyAll();
@@ -88,21 +79,23 @@ export class KeyValueStore implements StateMachine {
 
   close(): void {
     this.#opened = null;
-    this.#openedLocks = null;
   }
 
-  get #space(): KeySpace {
+  get #state(): StoreState {
     if (this.#opened !== null) return this.#opened;
     throw startingError();
   }
 
+  get #space(): KeySpace {
+    return this.#state.space;
+  }
+
   get #locks(): Locks {
-    if (this.#openedLocks !== null) return this.#openedLocks;
-    throw startingError();
+    return this.#state.locks;
   }
 
   get leaderTimers(): Timers | undefined {
-    return this.#openedLocks?.timers;
+    return this.#opened?.locks.timers;
   }
 
   followLevel(level: number): void {
@@ -115,10 +108,7 @@ export class KeyValueStore implements StateMachine {
   }
 
   levelOf(schema: number, bytes: Uint8Array): number {
-    const isWide = schema === OPERATIONS_SCHEMA && ((bytes[0] ?? 0) & WIDE_FLAGS) !== 0;
-    return isWide || schema === TRANSACTION_SCHEMA || schema === SESSION_SCHEMA
-      ? LEVEL_WITH_LOCKS
-      : FIRST_LEVEL;
+    return formatOf(schema)?.levelOf(bytes) ?? FIRST_LEVEL;
   }
 
   prepare({ index, data }: LogEntry): boolean {
@@ -126,8 +116,7 @@ export class KeyValueStore implements StateMachine {
     const isFirstCall = this.#preparing !== index;
     this.#preparing = index;
     if (this.hasLocks && isFirstCall && this.#space.values.needsPause()) return false;
-    if (data.schema === TRANSACTION_SCHEMA) return this.#locks.prepareTransaction(index, data.bytes);
-    return data.schema !== OPERATIONS_SCHEMA || prepareOperations(this.#space, index, data.bytes);
+    return formatOf(data.schema)?.prepare?.(this.#state, index, data.bytes) ?? true;
   }
 
   apply(entry: LogEntry): ApplyResult {
@@ -139,25 +128,16 @@ export class KeyValueStore implements StateMachine {
     this.#applied = entry.index;
     const { schema, bytes } = entry.data;
     try {
-      if (this.levelOf(schema, bytes) <= this.#level) {
-        if (schema === TEXT_SCHEMA) return applyCommand(this.#space, entry.index, bytes, this.hasLocks);
-        if (schema === OPERATIONS_SCHEMA)
-          return applyOperations(this.#space, entry.index, bytes, this.hasLocks);
-        if (schema === TRANSACTION_SCHEMA) return this.#locks.applyTransaction(entry.index, bytes);
-        if (schema === SESSION_SCHEMA) return this.#applySessionCommand(entry.index, bytes);
-      }
+      const format = formatOf(schema);
+      // Below its level a command is refused in the same words as by a release that does not know it.
+      if (format !== null && format.levelOf(bytes) <= this.#level)
+        return format.apply(this.#state, entry.index, bytes, this.#level);
       throw new RaftLiteError("unknown-schema", `no command has schema ${schema}`, { status: 400 });
     } catch (error) {
       // An error of the disk must stop this node. It is no refusal, because the other nodes carry the command out.
       if (error instanceof RaftLiteError && error.status < 500) return refusal(error);
       throw error;
     }
-  }
-
-  #applySessionCommand(index: number, bytes: Uint8Array): true {
-    const ids = this.#locks.applySessionCommand(index, bytes);
-    if (this.lastSessionChange === index) for (const id of ids) this.#sessionSubscriptions.notify(id);
-    return true;
   }
 
   /** The sessions of the old cluster end, so that no holder can renew one, or write under it, in the new cluster. */
@@ -181,7 +161,7 @@ export class KeyValueStore implements StateMachine {
   }
 
   get reclaimer(): Reclaimer | undefined {
-    return this.#opened ?? undefined;
+    return this.#opened?.space;
   }
 
   forgetSome(upTo: number): boolean {
@@ -254,7 +234,7 @@ export class KeyValueStore implements StateMachine {
     try {
       for (;;) {
         // After a snapshot the tables are those of another node.
-        if (this.#opened !== space) throw startingError();
+        if (this.#opened?.space !== space) throw startingError();
         const { done, value } = this.#read(() => items.next());
         if (done) return;
         yield value as Item;

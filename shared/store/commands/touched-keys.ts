@@ -1,9 +1,6 @@
 import type { LogEntry } from "../../storage/entry.ts";
-import { TEXT_SCHEMA } from "../../storage/entry.ts";
-import { decodeTransaction, isOfPrefix, isRead, TRANSACTION_SCHEMA } from "../locks/transaction.ts";
-import { OPERATIONS_SCHEMA } from "./operations.ts";
-import { decodeOperations } from "./placed-operations.ts";
-import { parseCommand } from "./text-commands.ts";
+import { ALL_KEYS } from "./command-format.ts";
+import { formatOf } from "./formats.ts";
 
 /** The keys that some commands may change, found without applying them. An index is that of the last such command; 0: none. */
 export class TouchedKeys {
@@ -18,21 +15,9 @@ export class TouchedKeys {
 
   #add(index: number, schema: number, bytes: Uint8Array): void {
     try {
-      if (schema === TEXT_SCHEMA) {
-        const { verb, key } = parseCommand(new TextDecoder().decode(bytes));
-        if (verb !== "GET") this.#keys.set(key, index);
-      } else if (schema === OPERATIONS_SCHEMA) {
-        for (const operation of decodeOperations(bytes).operations) {
-          const isPrefix = operation.type === "delete" && operation.recurse;
-          (isPrefix ? this.#prefixes : this.#keys).set(operation.key, index);
-        }
-      } else if (schema === TRANSACTION_SCHEMA) {
-        for (const step of decodeTransaction(bytes))
-          if (!isRead(step)) (isOfPrefix(step) ? this.#prefixes : this.#keys).set(step.key, index);
-      } else {
-        // The end of a session, for example, does not name its keys.
-        this.#prefixes.set("", index);
-      }
+      // A command of an unknown schema may change any key.
+      for (const { key, isPrefix } of formatOf(schema)?.touchedKeys(bytes) ?? ALL_KEYS)
+        (isPrefix ? this.#prefixes : this.#keys).set(key, index);
     } catch {
       // A command that cannot be read changes nothing: it is refused when it is applied.
     }

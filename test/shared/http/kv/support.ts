@@ -1,7 +1,7 @@
 import type { HandlerOptions } from "../../../../shared/http/handler-options.ts";
 import type { NodeApi } from "../../../../shared/node/api.ts";
 import { BlockingQueries } from "../../../../shared/node/requests/blocking-queries.ts";
-import { describeCommand } from "../../../../shared/store/commands/describe.ts";
+import { describeCommand } from "../../../../shared/store/commands/formats.ts";
 import { Bench } from "../../store/support.ts";
 import type { Asked, Face, OpenFace, Reply } from "../support.ts";
 import { fakeNode } from "../support.ts";
