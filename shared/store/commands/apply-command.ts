@@ -42,17 +42,26 @@ export function applyCommand(
     case "CAS": {
       const found = space.read(key);
       if (found === null || compareBytes(found.value, slice(body, command.expected)) !== 0) return false;
-      break;
+      put(space, revision, body, command, keepsSame);
+      return true;
     }
     case "SET":
-      break;
+      put(space, revision, body, command, keepsSame);
+      return "OK";
   }
-  const { offset, length } = command.value;
+}
+
+function put(
+  space: KeySpace,
+  revision: number,
+  body: Uint8Array,
+  { key, value: { offset, length } }: Extract<Command, { value: ByteRange }>,
+  keepsSame: boolean,
+): void {
   const record = space.find(key);
   if (keepsSame) putIfOther(space, revision, record, body, offset, length, 0, extraAfterPut(record));
   else space.staged.put(revision, record, body, offset, length, 0, null);
   space.commit(revision);
-  return command.verb === "SET" ? "OK" : true;
 }
 
 /** Refuses a body with space around the command, because the ranges of the command count bytes of the trimmed text. */

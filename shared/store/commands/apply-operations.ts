@@ -4,6 +4,8 @@ import { modifyIndex } from "../key-space.ts";
 import { isAbsent } from "../key-state.ts";
 import type { KeyRecord } from "../memory/key-record.ts";
 import { extraAfterPut } from "../tables/key-extra.ts";
+import type { PUT } from "./operation-rules.ts";
+import { DELETE, DELETE_PREFIX } from "./operation-rules.ts";
 import { operationCount, PlacedOperations } from "./placed-operations.ts";
 import { putIfOther } from "./put-if-other.ts";
 import type { BatchResult, OperationResult } from "./results.ts";
@@ -103,22 +105,23 @@ function stage(
   done: OperationResult,
   keepsSame: boolean,
 ): OperationResult {
-  if (operations.isRecursive(position)) {
+  const kind = operations.kind(position);
+  if (kind === DELETE_PREFIX) {
     const wasAny = space.staged.deleteUnder(revision, typeof key === "string" ? key : key.key);
     return wasAny ? done : NOTHING_THERE;
   }
   const record = recordOf(space, key);
-  const isPut = operations.isPut(position);
   // As in Consul, to delete an absent key is a success, with any `cas`.
-  if (!isPut && isAbsent(record)) return NOTHING_THERE;
+  if (kind === DELETE && isAbsent(record)) return NOTHING_THERE;
   const cas = operations.cas(position);
   if (cas !== null && cas !== modifyIndex(record)) {
     return { ok: false, ModifyIndex: modifyIndex(record), code: "cas-failed" };
   }
-  if (!isPut) {
+  if (kind === DELETE) {
     space.staged.delete(revision, record);
     return done;
   }
+  kind satisfies typeof PUT;
   const offset = operations.valueOffsets[position]!;
   const length = operations.valueLengths[position]!;
   const flags = operations.flags[position]!;

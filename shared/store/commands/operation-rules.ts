@@ -9,11 +9,13 @@ export const MAX_OPERATIONS = 4096;
 /** Flags of the list. */
 export const ATOMIC = 1;
 export const WIDE_FLAGS = 0x40;
-/** Kinds of operations, and the bits that may be added to them. */
+/** The kinds of operations. */
 export const PUT = 1;
 export const DELETE = 2;
+export const DELETE_PREFIX = 0x22;
+export type OperationKind = typeof PUT | typeof DELETE | typeof DELETE_PREFIX;
+/** A bit that may be added to the kind. */
 export const HAS_CAS = 0x10;
-export const RECURSE = 0x20;
 
 export function checkCount(count: number): void {
   if (count < 1) throw badOperation("there are no operations");

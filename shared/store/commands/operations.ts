@@ -1,15 +1,16 @@
 import { ByteWriter } from "../bytes.ts";
 import { flagsText } from "../flags.ts";
 import { checkKey } from "../keys.ts";
+import type { OperationKind } from "./operation-rules.ts";
 import {
   ATOMIC,
   checkCount,
   checkNumbers,
   DELETE,
+  DELETE_PREFIX,
   HAS_CAS,
   PUT,
   placed,
-  RECURSE,
   WIDE_FLAGS,
 } from "./operation-rules.ts";
 
@@ -81,14 +82,14 @@ export function encodeOperations(batch: Batch<Operation | TextPut>): Uint8Array 
 
 function writeOperation(operation: Operation | TextPut, position: number, isWide: boolean): void {
   const { type, key, cas } = operation;
-  const recurse = type === "delete" && operation.recurse;
+  const kind = kindOf(operation);
+  const recurse = kind === DELETE_PREFIX;
   checkNumbers(cas, type === "put" ? operation.flags : 0, recurse, position);
   try {
     checkKey(key, recurse);
   } catch (error) {
     throw placed(error, position);
   }
-  const kind = type === "put" ? PUT : recurse ? DELETE | RECURSE : DELETE;
   writer.byte(cas === null ? kind : kind | HAS_CAS);
   writer.sizedText(key);
   if (cas !== null) writer.varint(cas);
@@ -97,4 +98,17 @@ function writeOperation(operation: Operation | TextPut, position: number, isWide
   else writer.varint(operation.flags);
   if (typeof operation.value === "string") writer.sizedText(operation.value);
   else writer.sized(operation.value);
+}
+
+function kindOf(operation: Operation | TextPut): OperationKind {
+  switch (operation.type) {
+    case "put":
+      return PUT;
+    case "delete":
+      return operation.recurse ? DELETE_PREFIX : DELETE;
+    default:
+      // Only a caller without types gets here.
+      operation satisfies never;
+      return DELETE;
+  }
 }

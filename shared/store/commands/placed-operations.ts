@@ -1,5 +1,6 @@
 import { ByteReader, decodeKey } from "../bytes.ts";
 import { FLAGS_RANGE, parseFlags } from "../flags.ts";
+import type { OperationKind } from "./operation-rules.ts";
 import {
   ATOMIC,
   badOperation,
@@ -7,10 +8,10 @@ import {
   checkEncodedKeyOf,
   checkNumbers,
   DELETE,
+  DELETE_PREFIX,
   HAS_CAS,
   MAX_OPERATIONS,
   PUT,
-  RECURSE,
   WIDE_FLAGS,
 } from "./operation-rules.ts";
 import type { Batch, Operation } from "./operations.ts";
@@ -35,7 +36,6 @@ export class PlacedOperations {
   length = 0;
   readonly keyOffsets = new Int32Array(MAX_OPERATIONS);
   readonly keyLengths = new Int32Array(MAX_OPERATIONS);
-  /** PUT, DELETE, or DELETE | RECURSE. */
   readonly #kinds = new Uint8Array(MAX_OPERATIONS);
   readonly #cas = new Float64Array(MAX_OPERATIONS);
   readonly flags = new Float64Array(MAX_OPERATIONS);
@@ -44,12 +44,12 @@ export class PlacedOperations {
   readonly valueOffsets = new Int32Array(MAX_OPERATIONS);
   readonly valueLengths = new Int32Array(MAX_OPERATIONS);
 
-  isPut(position: number): boolean {
-    return this.#kinds[position] === PUT;
+  kind(position: number): OperationKind {
+    return this.#kinds[position] as OperationKind;
   }
 
   isRecursive(position: number): boolean {
-    return this.#kinds[position] === (DELETE | RECURSE);
+    return this.#kinds[position] === DELETE_PREFIX;
   }
 
   /** null: the operation has no condition. */
@@ -84,13 +84,13 @@ export class PlacedOperations {
     this.atomic = (flags & ATOMIC) !== 0;
   }
 
-  #readRest(reader: ByteReader, kind: number, position: number, keyLength: number): void {
-    const cas = kind & HAS_CAS ? reader.varint() : null;
-    const type = kind & ~HAS_CAS;
+  #readRest(reader: ByteReader, kindByte: number, position: number, keyLength: number): void {
+    const cas = kindByte & HAS_CAS ? reader.varint() : null;
+    const kind = (kindByte & ~HAS_CAS) as OperationKind;
     let flags = 0;
     let valueOffset = 0;
     let valueLength = 0;
-    if (type === PUT) {
+    if (kind === PUT) {
       if (this.exactFlags === null) flags = reader.varint();
       else {
         const wide = parseFlags(reader.text());
@@ -99,14 +99,15 @@ export class PlacedOperations {
       }
       valueLength = reader.varint();
       valueOffset = reader.skip(valueLength);
-    } else if (type !== DELETE && type !== (DELETE | RECURSE)) {
-      throw badOperation(`operation of unknown kind ${kind}`);
+    } else if (kind !== DELETE && kind !== DELETE_PREFIX) {
+      kind satisfies never;
+      throw badOperation(`operation of unknown kind ${kindByte}`);
     }
-    const recurse = type === (DELETE | RECURSE);
+    const recurse = kind === DELETE_PREFIX;
     checkNumbers(cas, flags, recurse, position);
     checkEncodedKeyOf(position, keyLength, recurse);
     if (cas !== null) this.hasCas = true;
-    this.#kinds[position] = type;
+    this.#kinds[position] = kind;
     this.#cas[position] = cas ?? NO_CAS;
     this.flags[position] = flags;
     this.valueOffsets[position] = valueOffset;
@@ -127,11 +128,18 @@ export function decodeOperations(bytes: Uint8Array): Batch {
   const operations = Array.from({ length }, (_, position): Operation => {
     const key = decodeKey(bytes, keyOffsets[position]!, keyLengths[position]!);
     const cas = decoded.cas(position);
-    if (!decoded.isPut(position)) return { type: "delete", key, recurse: decoded.isRecursive(position), cas };
-    const offset = valueOffsets[position]!;
-    const value = bytes.subarray(offset, offset + valueLengths[position]!);
-    const exactFlags = decoded.exactFlags?.[position];
-    return { type: "put", key, value, flags: flags[position]!, ...(exactFlags && { exactFlags }), cas };
+    const kind = decoded.kind(position);
+    switch (kind) {
+      case DELETE:
+      case DELETE_PREFIX:
+        return { type: "delete", key, recurse: kind === DELETE_PREFIX, cas };
+      case PUT: {
+        const offset = valueOffsets[position]!;
+        const value = bytes.subarray(offset, offset + valueLengths[position]!);
+        const exactFlags = decoded.exactFlags?.[position];
+        return { type: "put", key, value, flags: flags[position]!, ...(exactFlags && { exactFlags }), cas };
+      }
+    }
   });
   return { atomic, operations };
 }

@@ -39,7 +39,9 @@ export function parseCommand(input: string): Command {
   if (!text.isWellFormed()) throw badCommand("the command is not well-formed Unicode");
   const verbEnd = endOfWord(text, 0);
   const verb = text.slice(0, verbEnd);
-  switch (verb.length === 3 && isAscii(verb) ? verb.toUpperCase() : verb) {
+  // The cast lets the compiler check that each verb has a case. Other words reach `default`.
+  const name = (verb.length === 3 && isAscii(verb) ? verb.toUpperCase() : verb) as Command["verb"];
+  switch (name) {
     case "SET":
       return parseSet(text, verbEnd);
     case "GET":
@@ -49,6 +51,7 @@ export function parseCommand(input: string): Command {
     case "CAS":
       return parseCas(text, verbEnd);
     default: {
+      name satisfies never;
       const message = `unknown verb ${quote(verb)}: ${VERBS}; for example: SET x=5`;
       throw new RaftLiteError("unknown-verb", message, { status: 400 });
     }

@@ -77,18 +77,21 @@ export class Locks {
   /** Returns the ids of the sessions that it is about. Throws like `decodeSessionCommand` and `LockSessions.create`. */
   applySessionCommand(revision: number, body: Uint8Array): readonly string[] {
     const command = decodeSessionCommand(body);
-    if (command.type === "create") {
-      this.sessions.create(revision, command.session);
-      this.timers.follow(command.session.id);
-      return [command.session.id];
+    switch (command.type) {
+      case "create":
+        this.sessions.create(revision, command.session);
+        this.timers.follow(command.session.id);
+        return [command.session.id];
+      case "destroy":
+        this.sessions.end(revision, command.id);
+        this.timers.follow(command.id);
+        this.#space.commit(revision);
+        return [command.id];
+      case "expire":
+        for (const timer of command.timers) this.timers.expire(revision, timer);
+        this.#space.commit(revision);
+        return command.timers;
     }
-    if (command.type === "expire") for (const timer of command.timers) this.timers.expire(revision, timer);
-    else {
-      this.sessions.end(revision, command.id);
-      this.timers.follow(command.id);
-    }
-    this.#space.commit(revision);
-    return command.type === "expire" ? command.timers : [command.id];
   }
 
   /**

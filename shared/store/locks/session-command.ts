@@ -42,6 +42,7 @@ export function encodeSessionCommand(command: SessionCommand): Uint8Array {
   if (command.type === "destroy") writer.sizedText(command.id);
   else if (command.type === "expire") for (const timer of command.timers) writer.sizedText(timer);
   else {
+    command.type satisfies "create";
     const { id, name, node, owner, ttl, ttlMs, lockDelayMs, behavior } = command.session;
     for (const text of [id, name, node, owner, ttl]) writer.sizedText(text);
     for (const number of [ttlMs, lockDelayMs, BEHAVIORS.indexOf(behavior)]) writer.varint(number);
@@ -60,11 +61,17 @@ export function decodeSessionCommand(bytes: Uint8Array): SessionCommand {
 function readCommand(reader: ByteReader): SessionCommand {
   const type = TYPES[reader.byte()];
   if (type === undefined) throw badOperation("not a command for sessions");
-  if (type === "destroy") return { type, id: reader.text() };
-  if (type === "create") return { type, session: readTerms(reader) };
-  const timers: string[] = [];
-  while (!reader.atEnd) timers.push(reader.text());
-  return { type, timers };
+  switch (type) {
+    case "create":
+      return { type, session: readTerms(reader) };
+    case "destroy":
+      return { type, id: reader.text() };
+    case "expire": {
+      const timers: string[] = [];
+      while (!reader.atEnd) timers.push(reader.text());
+      return { type, timers };
+    }
+  }
 }
 
 function readTerms(reader: ByteReader): SessionTerms {

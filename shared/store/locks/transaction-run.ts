@@ -78,7 +78,7 @@ export class TransactionRun {
       return;
     }
     const state = this.#reads.present(key);
-    const problem = readProblem(step, state);
+    const problem = problemOf(step, state, false);
     if (problem !== null) this.#refuse(problem);
     else if (state !== null) this.#show(state, verb.startsWith("get"));
     else if (verb === "get-or-empty") this.#rows.push({ key, ...ABSENT });
@@ -93,7 +93,7 @@ export class TransactionRun {
       return;
     }
     const state = staged.present(key);
-    const problem = writeProblem(step, state, this.#sessions.isDelayed(key));
+    const problem = problemOf(step, state, this.#sessions.isDelayed(key));
     if (verb === "lock" && !this.#sessions.live.has(session))
       this.#refuse(
         session === "" ? "missing session" : `invalid session ${quote(session)}`,
@@ -132,21 +132,8 @@ export class TransactionRun {
   }
 }
 
-function readProblem({ verb, key, index, session }: TransactionStep, state: KeyState | null): string | null {
-  const name = `key ${JSON.stringify(key)}`;
-  if (verb === "get-or-empty") return null;
-  if (verb === "check-not-exists") return state === null ? null : `${name} exists`;
-  if (state === null)
-    return `${verb === "get" ? "" : `failed to ${verb.replace("-", " ")}, `}${name} doesn't exist`;
-  if (verb === "check-index" && state.revision !== index)
-    return `failed index check for ${name}, current modify index ${state.revision} != ${index}`;
-  const holder = extraOf(state).session ?? "";
-  if (verb === "check-session" && holder !== session)
-    return `failed session check for ${name}, current session "${holder}" != ${quote(session)}`;
-  return null;
-}
-
-function writeProblem(
+/** Why the step's condition does not hold for a key in `state`; null: it holds. `isDelayed`: the key is in a lock-delay. */
+function problemOf(
   { verb, key, index, session }: TransactionStep,
   state: KeyState | null,
   isDelayed: boolean,
@@ -154,6 +141,12 @@ function writeProblem(
   const name = `key ${JSON.stringify(key)}`;
   const holder = state === null ? undefined : extraOf(state).session;
   switch (verb) {
+    case "set":
+    case "delete":
+    case "delete-tree":
+    case "get-or-empty":
+    case "get-tree":
+      return null;
     case "cas":
       return index === (state?.revision ?? 0) ? null : `failed to set ${name}, index is stale`;
     case "delete-cas":
@@ -167,8 +160,20 @@ function writeProblem(
       return holder === session
         ? null
         : `failed to unlock ${name}, lock isn't held, or is held by another session`;
-    default:
-      return null;
+    case "get":
+      return state === null ? `${name} doesn't exist` : null;
+    case "check-not-exists":
+      return state === null ? null : `${name} exists`;
+    case "check-index":
+      if (state === null) return `failed to check index, ${name} doesn't exist`;
+      return state.revision === index
+        ? null
+        : `failed index check for ${name}, current modify index ${state.revision} != ${index}`;
+    case "check-session":
+      if (state === null) return `failed to check session, ${name} doesn't exist`;
+      return (holder ?? "") === session
+        ? null
+        : `failed session check for ${name}, current session "${holder ?? ""}" != ${quote(session)}`;
   }
 }
 

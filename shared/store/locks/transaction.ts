@@ -9,9 +9,15 @@ import type { StoredKey } from "../stored-key.ts";
 export const TRANSACTION_SCHEMA = 3;
 export const MAX_STEPS = 128;
 
-const PUTS = ["set", "cas", "lock", "unlock"] as const;
-const DELETIONS = ["delete", "delete-cas", "delete-tree"] as const;
-const READS = [
+/** A verb is stored as its position in this list. */
+export const VERBS = [
+  "set",
+  "cas",
+  "lock",
+  "unlock",
+  "delete",
+  "delete-cas",
+  "delete-tree",
   "get",
   "get-or-empty",
   "get-tree",
@@ -19,9 +25,23 @@ const READS = [
   "check-session",
   "check-not-exists",
 ] as const;
-/** A verb is stored as its position, so a new one goes behind all others. */
-export const VERBS = [...PUTS, ...DELETIONS, ...READS] as const;
 export type Verb = (typeof VERBS)[number];
+
+const VERB_TRAITS: Readonly<Record<Verb, { effect: "put" | "delete" | "read"; target: "key" | "prefix" }>> = {
+  set: { effect: "put", target: "key" },
+  cas: { effect: "put", target: "key" },
+  lock: { effect: "put", target: "key" },
+  unlock: { effect: "put", target: "key" },
+  delete: { effect: "delete", target: "key" },
+  "delete-cas": { effect: "delete", target: "key" },
+  "delete-tree": { effect: "delete", target: "prefix" },
+  get: { effect: "read", target: "key" },
+  "get-or-empty": { effect: "read", target: "key" },
+  "get-tree": { effect: "read", target: "prefix" },
+  "check-index": { effect: "read", target: "key" },
+  "check-session": { effect: "read", target: "key" },
+  "check-not-exists": { effect: "read", target: "key" },
+};
 
 /** One operation of a transaction. A verb ignores the fields that it has no use for. */
 export interface TransactionStep extends Flags {
@@ -51,15 +71,15 @@ export interface TransactionResult {
 }
 
 export function isPut({ verb }: TransactionStep): boolean {
-  return (PUTS as readonly Verb[]).includes(verb);
+  return VERB_TRAITS[verb].effect === "put";
 }
 
 export function isRead({ verb }: Pick<TransactionStep, "verb">): boolean {
-  return (READS as readonly Verb[]).includes(verb);
+  return VERB_TRAITS[verb].effect === "read";
 }
 
 export function isOfPrefix({ verb }: Pick<TransactionStep, "verb">): boolean {
-  return verb === "get-tree" || verb === "delete-tree";
+  return VERB_TRAITS[verb].target === "prefix";
 }
 
 /**

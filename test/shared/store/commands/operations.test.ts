@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
-import { WIDE_FLAGS } from "../../../../shared/store/commands/operation-rules.ts";
+import { PUT, WIDE_FLAGS } from "../../../../shared/store/commands/operation-rules.ts";
 import type {
   Batch,
   Operation,
@@ -83,7 +83,7 @@ describe("the encoding", () => {
         expect(placed).toMatchObject({ atomic: original.atomic, length: original.operations.length });
         expect(placed.hasCas).toBe(original.operations.some(({ cas }) => cas !== null));
         original.operations.forEach((item, position) => {
-          expect(placed.isPut(position)).toBe(item.type === "put");
+          expect(placed.kind(position) === PUT).toBe(item.type === "put");
           expect(placed.isRecursive(position)).toBe(item.type === "delete" && item.recurse);
           expect(placed.cas(position)).toBe(item.cas);
           const keyAt = placed.keyOffsets[position]!;
