@@ -11,7 +11,7 @@ import { bodyOf } from "../storage/entry-row.ts";
 
 export const BLOCK_ENTRIES = 64;
 
-/** Hashes are kept for so many of the newest entries: a log is hardly ever truncated before them. */
+/** Hashes are kept for this many of the newest entries: a log is hardly ever truncated before them. */
 const kept = 4096;
 
 const kindNumbers: Readonly<Record<EntryKind, number>> = { noop: 1, configuration: 2, command: 3 };

@@ -4,11 +4,11 @@ import { RecordedClusters } from "./recorded-clusters.ts";
 import { RecordedVotes } from "./recorded-elections.ts";
 
 /**
- * What recordings do not tell:
+ * The kinds of gaps in recordings:
  *
  * - `head`: what was before the first record;
  * - `tail`: what came after the last one;
- * - `away`: what came between the end of a run that was not stopped and the next run;
+ * - `away`: what came between an incarnation that ended without a clean stop and the next incarnation;
  * - `dropped`: records that could not be written;
  * - `missing`: a node of which there is no recording;
  * - `untold`: what follows a line that is not as it was written.
@@ -22,7 +22,7 @@ interface RawGap {
   readonly record: Where | null;
 }
 
-/** What all recordings tell together: here they are held against each other. */
+/** The facts from all recordings, collected so that they can be checked against each other. */
 export class Evidence {
   readonly findings = new Findings();
   readonly votes = new RecordedVotes(this.findings);

@@ -5,7 +5,7 @@ import { isBlockEnd } from "./content-hash.ts";
 import type { ProgressRecord, RecordedConfiguration, RecordedRun } from "./records.ts";
 import { recordedConfiguration } from "./records.ts";
 
-/** A record names so many blocks at most: readers keep a whole record in memory. */
+/** A record names at most this many blocks: readers keep a whole record in memory. */
 const mostBlocks = 1024;
 
 /** Added entries, in the words of `ProgressRecord`. */
@@ -17,7 +17,7 @@ interface AddedEntries {
   readonly configurations: RecordedConfiguration[];
 }
 
-/** Gathers the progress of many turns into one record. */
+/** Batches the progress of many turns into one record. */
 export class PendingProgress {
   readonly #hash: ContentHash;
   #entries: AddedEntries | null = null;
@@ -54,7 +54,7 @@ export class PendingProgress {
     this.#indexes.readIndex = Math.max(this.#indexes.readIndex ?? 0, readIndex);
   }
 
-  /** Returns what was gathered as a record, and begins anew. null when there is nothing. */
+  /** Returns the batch as a record, and starts a new one. null when there is nothing. */
   take(): ProgressRecord | null {
     const [added, indexes] = [this.#entries, this.#indexes];
     if (added === null && Object.keys(indexes).length === 0) return null;

@@ -18,7 +18,7 @@ export interface RecordingFile extends SegmentName {
   read(): AsyncIterable<Uint8Array>;
 }
 
-/** A file, and its number among all that are judged. */
+/** A file, and its number among all that are checked. */
 export type NumberedFile = readonly [number: number, file: RecordingFile];
 
 /**

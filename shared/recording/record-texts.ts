@@ -6,7 +6,7 @@ import { segmentLines } from "./segment-lines.ts";
 /** Longer than any record that a node writes. The rest of a longer line is not shown. */
 const mostBytes = 1 << 16;
 
-/** The texts of these lines, to be shown with findings. Read again, because the judge keeps no texts. */
+/** The texts of these lines, to be shown with findings. Read again, because the checker keeps no texts. */
 export async function readTexts(
   files: readonly RecordingFile[],
   places: readonly Where[],

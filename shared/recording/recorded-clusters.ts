@@ -53,11 +53,11 @@ export class RecordedClusters {
       elections.conclude(votes, electorates);
       log.conclude(elections.all);
     }
-    for (const [one, other] of neighbours(this.all)) this.#judgeRivals(one, other);
+    for (const [one, other] of neighbours(this.all)) this.#checkRivals(one, other);
   }
 
   /** Two clusters with a data directory in common: at most one of them may have committed anything. */
-  #judgeRivals(one: RecordedCluster, other: RecordedCluster): void {
+  #checkRivals(one: RecordedCluster, other: RecordedCluster): void {
     const mine = one.log.lastClaim;
     const theirs = other.log.lastClaim;
     if (mine !== null && theirs !== null) {

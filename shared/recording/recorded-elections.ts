@@ -18,7 +18,7 @@ interface Following {
   readonly where: Where;
 }
 
-/** What one recording tells of votes. */
+/** The votes in one recording. */
 export interface RecordedElectorate {
   readonly store: string;
   /** Whether it has every vote that its node gave in `term`. */
@@ -71,12 +71,12 @@ export class RecordedElections {
   }
 
   conclude(votes: RecordedVotes, electorates: readonly RecordedElectorate[]): void {
-    this.#judgeFollowers();
-    for (const leadership of this.leaders.values()) this.#judgeMajority(leadership, votes, electorates);
+    this.#checkFollowers();
+    for (const leadership of this.leaders.values()) this.#checkMajority(leadership, votes, electorates);
   }
 
   /** A follower has heard from its leader, so it proves who led, also where the leader's own recording is missing. */
-  #judgeFollowers(): void {
+  #checkFollowers(): void {
     const heard = new Map<Term, Following>();
     for (const following of this.followings) {
       const { term, leader, node, where } = following;
@@ -92,8 +92,8 @@ export class RecordedElections {
     }
   }
 
-  /** A finding only where enough recordings have the whole term, and no vote for the leader. */
-  #judgeMajority(
+  /** Reports a finding only if enough recordings cover the whole term and have no vote for the leader. */
+  #checkMajority(
     leadership: Leadership,
     votes: RecordedVotes,
     electorates: readonly RecordedElectorate[],

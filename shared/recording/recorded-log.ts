@@ -42,12 +42,12 @@ export interface LogRange {
   readonly last: LogIndex;
 }
 
-/** Everything that one node ever had on its disk, as far as its recording tells. */
+/** Everything that one node ever had on its disk, as far as its recording shows. */
 interface Holdings {
   readonly store: string;
   /** By term: in every log, entries of one term follow each other. */
   readonly held: ReadonlyMap<Term, LogRange>;
-  /** Entries that the recording does not tell of. */
+  /** Entries that the recording does not cover. */
   readonly unknown: readonly LogRange[];
   /** The recording has all that the node acknowledged in terms before this one. */
   readonly reachesTerm: Term;
@@ -180,12 +180,12 @@ export class RecordedLog {
 
   /** Applies the rules that need all recordings. */
   conclude(leaders: readonly LeaderLog[]): void {
-    for (const removal of this.removals) this.#judgeRemoval(removal);
-    this.#judgeLeaders(leaders);
-    for (const part of this.#committed) this.#judgeMajority(part);
+    for (const removal of this.removals) this.#checkRemoval(removal);
+    this.#checkLeaders(leaders);
+    for (const part of this.#committed) this.#checkMajority(part);
   }
 
-  #judgeRemoval({ node, inTerm, stretches, where }: Removal): void {
+  #checkRemoval({ node, inTerm, stretches, where }: Removal): void {
     for (const { term, first, last } of stretches) {
       for (let at = this.#firstAtOrAfter(first); at < this.#committed.length; at++) {
         const part = this.#committed[at]!;
@@ -206,7 +206,7 @@ export class RecordedLog {
   }
 
   /** A leader has all entries that were committed in earlier terms. */
-  #judgeLeaders(leaders: readonly LeaderLog[]): void {
+  #checkLeaders(leaders: readonly LeaderLog[]): void {
     const commits = [...this.#commits.values()].sort((a, b) => a.term - b.term);
     let due: CommitClaim | null = null;
     let next = 0;
@@ -214,12 +214,12 @@ export class RecordedLog {
       for (; next < commits.length && commits[next]!.term < leader.term; next++) {
         if (commits[next]!.index > (due?.index ?? 0)) due = commits[next]!;
       }
-      if (due !== null) this.#judgeLeader(leader, due);
+      if (due !== null) this.#checkLeader(leader, due);
     }
   }
 
-  /** Looks at one entry, `due`: by log matching, the entries before it are equal when it is. */
-  #judgeLeader({ term, node, runs, where }: LeaderLog, due: CommitClaim): void {
+  /** Checks only one entry, `due`: by log matching, the entries before it are equal when it is. */
+  #checkLeader({ term, node, runs, where }: LeaderLog, due: CommitClaim): void {
     if (due.index < runs.first) return;
     const committed = this.#committed[this.#firstAtOrAfter(due.index)];
     const own = runs.termAt(due.index);
@@ -229,8 +229,8 @@ export class RecordedLog {
     this.#findings.add("leader-completeness", message, due.where, where);
   }
 
-  /** A finding only where enough recordings show that their nodes cannot have had the entry when it was committed. */
-  #judgeMajority(part: Committed): void {
+  /** Reports a finding only if enough recordings show that their nodes cannot have had the entry when it was committed. */
+  #checkMajority(part: Committed): void {
     const { voters, term, first, last } = part;
     // A leader counts by its newest configuration: the one in force at the entry, or one that it appended later.
     const possible = [...this.#electorates.values()].filter(({ index }) => index >= part.since);

@@ -22,15 +22,15 @@ import { TermRuns } from "./term-runs.ts";
 interface RecorderOptions {
   readonly clock: Clock;
   readonly release: string;
-  /** Records wait to be taken. `urgent`: not only progress, which may be gathered for a while. */
+  /** Called when records are queued. `urgent`: they include more than progress, which may be batched for a while. */
   readonly onRecord: (urgent: boolean) => void;
 }
 
-/** A start reads so much of the stored log at most, to compute the hash of its last block. */
+/** A start reads at most this much of the stored log, to compute the hash of its last block. */
 const openingBytes = 4 << 20;
-/** So many of the newest runs are in the state at the front of a file. */
+/** The state at the front of a file lists this many of the newest term runs. */
 const recordedRuns = 64;
-/** So many records wait at most: when the writer of the files is that far behind, the recorder pauses. */
+/** The most records in the queue. When the file writer is that far behind, the recorder pauses. */
 const mostWaiting = 8192;
 
 /**
@@ -166,7 +166,7 @@ export class Recorder implements NodeRecorder {
 
   opened(opening: Opening): void {
     const { id, storeId, boot, hardState, lastIndex, runs, applied, configurations } = opening;
-    // What the start before has left: its writes that are still pending are never made.
+    // Left over from the previous incarnation, whose pending writes never happen.
     this.#flush();
     this.#writes = new PendingWrites();
     this.#acknowledged = 0;
@@ -215,14 +215,14 @@ export class Recorder implements NodeRecorder {
       else if (event.type === "truncated") truncated = Math.min(truncated, event.from);
       else this.#happened(event, entries);
     }
-    for (const message of send) this.#tell(promiseOf(message));
+    for (const message of send) this.#recordPromise(promiseOf(message));
     // Entries that were added and removed within the turn were never handed out.
     if (truncated <= this.#runs.last) this.#truncate(truncated);
     if (entries.length > 0) this.#append(entries);
     if (persist !== null) this.#writes.add(persist.number, persist.hardState, entries);
     for (const message of sendAfter) {
       const promised = promiseOf(message);
-      if (promised !== null && !this.#writes.promise(promised)) this.#tell(promised);
+      if (promised !== null && !this.#writes.promise(promised)) this.#recordPromise(promised);
     }
     if (commit > 0) this.#moved("commit", commit);
     this.#notify();
@@ -287,7 +287,7 @@ export class Recorder implements NodeRecorder {
     this.#progressed();
   }
 
-  #tell(promised: Promised | null): void {
+  #recordPromise(promised: Promised | null): void {
     if (promised === null) return;
     if (typeof promised !== "number") {
       this.#record({ event: "vote-granted", ...promised, preVote: false });
@@ -315,8 +315,8 @@ export class Recorder implements NodeRecorder {
     durable = Math.min(durable, this.#writes.untouched);
     if (durable !== this.#state.durable) this.#moved("durable", durable);
     for (const { votes, acknowledged } of done) {
-      for (const vote of votes) this.#tell(vote);
-      this.#tell(acknowledged);
+      for (const vote of votes) this.#recordPromise(vote);
+      this.#recordPromise(acknowledged);
     }
     this.#notify();
   }

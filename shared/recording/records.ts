@@ -47,7 +47,7 @@ const voters = listOf(orNull(pairOf(text, text)), (all) => all.length <= mostVot
 const configuration = { index, clusterId: text, voters };
 export type RecordedConfiguration = Shaped<typeof configuration>;
 
-/** The node's state at the front of a file, so that the file can be judged without those before it. */
+/** The node's state at the front of a file, so that the file can be checked without those before it. */
 const state = {
   /** In force, perhaps not durable yet. */
   term: count,
@@ -87,7 +87,7 @@ const opener = {
   state: object(state),
 };
 export interface Opener extends Shaped<typeof opener> {
-  /** `started`: a new run of the node. `rotated`: the file before was full. `resumed`: records were lost in between. */
+  /** `started`: a new incarnation of the node. `rotated`: the file before was full. `resumed`: records were lost in between. */
   readonly event: "started" | "rotated" | "resumed";
 }
 
@@ -111,7 +111,7 @@ const progress = {
   /** The configurations among them. */
   configurations: optional(listOf(object(configuration))),
   durable: optional(count),
-  /** What a leader was told: durable, and equal to the leader's log. */
+  /** What the node acknowledged to a leader: durable, and equal to the leader's log. */
   acknowledged: optional(count),
   commit: optional(index),
   applied: optional(index),

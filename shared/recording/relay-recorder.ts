@@ -1,6 +1,6 @@
 import type { NodeRecorder } from "../node/observe/recorder.ts";
 
-/** A recorder that hands every call on to `recorder`, by way of `relay`, which may drop it or catch what it throws. */
+/** A recorder that forwards every call to `recorder` through `relay`. `relay` may drop the call or catch its errors. */
 export function relayRecorder(recorder: NodeRecorder, relay: (call: () => void) => void): NodeRecorder {
   return {
     opened: (opening) => relay(() => recorder.opened(opening)),

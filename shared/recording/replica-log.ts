@@ -7,7 +7,7 @@ import type { LogRange, RecordedLog } from "./recorded-log.ts";
 import type { ProgressRecord, RecordedConfiguration, RecordedState } from "./records.ts";
 import { TermRuns } from "./term-runs.ts";
 
-/** The node whose recording is judged, as of the present record. */
+/** The node whose recording is checked, as of the present record. */
 export class RecordedNode {
   readonly id: NodeId;
   readonly store: string;
@@ -109,7 +109,7 @@ export class ReplicaLog {
     return firstDifference(this.runs, new TermRuns(runs, last), due);
   }
 
-  /** Takes over the state at the front of a file. */
+  /** Adopts the state at the front of a file. */
   adopt(state: RecordedState): void {
     const { where } = this.#node;
     const runs = new TermRuns(state.runs, state.last);

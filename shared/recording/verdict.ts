@@ -19,7 +19,7 @@ export interface Finding {
   readonly records: readonly RecordText[];
 }
 
-/** Something that the recordings do not tell. They are accepted all the same. */
+/** Something that the recordings do not cover. They are still accepted. */
 export interface Gap {
   readonly kind: GapKind;
   readonly message: string;
@@ -43,7 +43,7 @@ export interface RecordingSummary {
   readonly commit: LogIndex;
   /** How often the node was a candidate. */
   readonly elections: number;
-  /** How the last run ended; null: the recording does not say it. */
+  /** How the last incarnation ended; null: the recording does not say it. */
   readonly ended: "stopped" | "removed" | "failed" | null;
 }
 

@@ -11,8 +11,8 @@ import type { FlightRecord, Opener } from "./records.ts";
 import type { ClusterSummary, RecordingSummary, Verdict } from "./verdict.ts";
 
 /**
- * Judges the recordings of a cluster's nodes: whether each is as it was written, and whether together they keep the
- * promises of Raft. Missing parts are accepted, and named. The order of events on different nodes is concluded from terms
+ * Checks the recordings of a cluster's nodes: whether each is as it was written, and whether together they satisfy Raft's
+ * safety properties. Missing parts are accepted, and named. The order of events on different nodes is concluded from terms
  * and indexes alone, not from clocks.
  *
  * Throws `recording-given-twice`, `recording-too-new`, and what reading a file throws.

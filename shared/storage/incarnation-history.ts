@@ -2,8 +2,9 @@ import { damaged, readable, rowChecksum } from "./entry-row.ts";
 import type { DurableStorage, SqlStorage } from "./port.ts";
 
 /**
- * The starts of one data directory, each with a random id. An older copy of the directory lacks the ids of later starts, so
- * a peer that saw one of those can tell the copy from the original. Numbers of starts would not do: a copy counts on.
+ * The incarnations (starts) of one data directory, each with a random id. An older copy of the directory lacks the later
+ * ids, so a peer that saw one of those detects the copy. A counter would not do, because the copy would reach the same
+ * numbers. The stored name of an incarnation's id is `run`.
  *
  * Rows are kept for ever, because a peer may have been away for thousands of starts. An older release that does not know
  * this table adds no rows, which does no harm.
@@ -11,13 +12,13 @@ import type { DurableStorage, SqlStorage } from "./port.ts";
 const TABLE = `CREATE TABLE IF NOT EXISTS raft_runs (
   boot INTEGER PRIMARY KEY, run TEXT NOT NULL, checksum INTEGER NOT NULL)`;
 
-/** Peers nearly always ask for a recent start, so the newest row is looked for first. */
+/** Peers nearly always ask for a recent incarnation, so the search begins with the newest row. */
 const NEWEST_OF = "WHERE run = ? ORDER BY boot DESC LIMIT 1";
 
-type RunRow = { boot: number; run: string; checksum: number };
+type IncarnationRow = { boot: number; run: string; checksum: number };
 
 export class IncarnationHistory {
-  /** Random id of this start. */
+  /** The random id of this incarnation. */
   readonly run: string;
   readonly #sql: SqlStorage;
 
@@ -26,7 +27,7 @@ export class IncarnationHistory {
     this.run = run;
   }
 
-  /** Records a start. The node may send `run` to others only after a `sync` has resolved. */
+  /** Records a new incarnation. The node may send `run` to peers only after a `sync` has resolved. */
   static begin(storage: DurableStorage, boot: number, run: string): IncarnationHistory {
     const { sql } = storage;
     return storage.transactionSync(() => {
@@ -41,19 +42,19 @@ export class IncarnationHistory {
     });
   }
 
-  /** Whether one of this directory's starts had that id. Throws `storage-damaged` if a damaged row hides the answer. */
+  /** Whether one of this directory's incarnations had that id. Throws `storage-damaged` if a damaged row hides the answer. */
   has(run: string): boolean {
-    if (run === this.run || readRuns(this.#sql, NEWEST_OF, run).length > 0) return true;
+    if (run === this.run || readIncarnations(this.#sql, NEWEST_OF, run).length > 0) return true;
     // A damaged row may have had this id, so all rows are verified before the answer is no.
-    readRuns(this.#sql, "");
+    readIncarnations(this.#sql, "");
     return false;
   }
 }
 
 /** Throws `storage-damaged` for a row that is not as it was written. */
-function readRuns(sql: SqlStorage, which: string, ...bindings: string[]): RunRow[] {
+function readIncarnations(sql: SqlStorage, which: string, ...bindings: string[]): IncarnationRow[] {
   const rows = readable("raft_runs", "all rows", () =>
-    sql.exec<RunRow>(`SELECT boot, run, checksum FROM raft_runs ${which}`, ...bindings).toArray(),
+    sql.exec<IncarnationRow>(`SELECT boot, run, checksum FROM raft_runs ${which}`, ...bindings).toArray(),
   );
   for (const { boot, run, checksum } of rows) {
     if (rowChecksum(boot, run) !== checksum) {

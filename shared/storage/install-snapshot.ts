@@ -5,7 +5,7 @@ import { readHardState, readMeta, writeHardState, writeMeta } from "./meta.ts";
 import type { SqlStorage } from "./port.ts";
 import { schemaVersionOf } from "./schema.ts";
 
-/** What is known of the tables of another node that have taken the place of this node's. */
+/** Describes the snapshot whose tables have replaced this node's. */
 export interface InstalledSnapshot {
   readonly start: Pick<LogStart, "index" | "time" | "commands">;
   /** The last entry of the log, which is applied, and its term. */
@@ -14,11 +14,11 @@ export interface InstalledSnapshot {
   readonly clusterId: string;
 }
 
-/** The level at which logs are shortened, and other nodes given snapshots. */
+/** The first level with log compaction and snapshots. */
 const LEVEL = 2;
 
 /**
- * Makes the rows of `meta` and `hard_state` fit tables that were taken over from another node, in the caller's transaction.
+ * Makes the rows of `meta` and `hard_state` fit the tables of an installed snapshot, in the caller's transaction.
  * The next `LogStore.open` counts and verifies them.
  */
 export function recordInstalledSnapshot(

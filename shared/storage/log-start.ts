@@ -20,7 +20,7 @@ export interface LogStart {
 
 export const WHOLE_LOG: LogStart = { index: 0, time: 0, commands: 0, rows: 0, bytes: 0, sum: 0 };
 
-/** In the place of the counts, after the entries came from another node. The next start counts them. */
+/** Replaces the counts after a snapshot was installed. The next start counts the entries. */
 export const NOT_COUNTED = { rows: -1, bytes: 0, sum: 0 } as const;
 
 /** `LogStart` as it is stored in `meta`, whose rows have checksums. null: the log has not been shortened. */

@@ -100,7 +100,7 @@ export class LogStore {
       writeMeta(sql, "boot", meta.boot + 1);
       // A snapshot may have brought a higher level.
       log.#raiseVersion(summary.configurations.at(-1)?.configuration.level ?? FIRST_LEVEL);
-      // Only a start that has taken over another node's entries finds other counts than the stored ones.
+      // The counts differ from the stored ones only at the first start after a snapshot was installed.
       if (summary.start.index > 0) writeMeta(sql, "logStart", JSON.stringify(summary.start));
       if (meta.checkedBoot === meta.boot) writeMeta(sql, "checkedBoot", meta.boot + 1);
     });
@@ -289,7 +289,7 @@ export class LogStore {
       storage.transactionSync(() => writeMeta(this.#sql, "checkedBoot", this.boot));
   }
 
-  /** Binds this storage to a cluster for ever, in the caller's transaction. */
+  /** Binds this storage to a cluster permanently, in the caller's transaction. */
   bindCluster(clusterId: string): void {
     invariant(
       this.#clusterId === null || this.#clusterId === clusterId,

@@ -8,11 +8,11 @@ import type { BodyParts } from "./trimmed-entry.ts";
 import { trim } from "./trimmed-entry.ts";
 
 /**
- * Removes the commands that nothing refers to any more. Entries of other kinds stay: there are few, and they tell the term of
- * every index and the cluster's members.
+ * Removes the commands that nothing refers to any more. Entries of other kinds stay: there are few, and they record the
+ * term of every index and the cluster's members.
  */
 
-/** The most entries that one step looks at: about a millisecond. */
+/** The most entries that one step scans: about a millisecond. */
 const STEP_ROWS = 1000;
 /** The most bytes of bodies in one step. A large body takes long to remove, because it has many pages. */
 const STEP_BYTES = 4 << 20;
@@ -29,7 +29,7 @@ const DELETE = "DELETE FROM entries WHERE idx BETWEEN ? AND ?";
 
 const INSERT = `INSERT INTO entries (${ENTRY_COLUMNS}) VALUES (${Array(ENTRY_COLUMN_COUNT).fill("?")})`;
 const CHECKSUM_COLUMN = ENTRY_COLUMNS.split(", ").indexOf("checksum");
-/** To trim an entry takes as long as to remove so many bytes more. */
+/** The cost of trimming an entry, in bytes that could be removed in the same time. */
 const TRIM_COST_BYTES = 32 << 10;
 
 /** Whether the body of an entry may still be read. */

@@ -7,7 +7,7 @@ export interface KnownStore {
   readonly storeId: string;
   /** The peer's last start that this node has seen. */
   readonly run: string;
-  /** The last committed entry that the peer has shown to hold. 0 and 0: none yet. */
+  /** The last committed entry that the peer is known to hold. 0 and 0: none yet. */
   readonly index: LogIndex;
   readonly term: Term;
 }

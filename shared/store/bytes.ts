@@ -26,8 +26,8 @@ function copyOf(bytes: Uint8Array<ArrayBuffer>, length: number): Uint8Array<Arra
 }
 
 /**
- * Writes a whole number from 0 to 2^53-1 with seven bits in each byte, the lowest first. There must be room for eight bytes.
- * Returns the position after the number.
+ * Writes a whole number from 0 to 2^53-1 with seven bits in each byte, the lowest first. `bytes` must have eight free bytes
+ * from `at`. Returns the position after the number.
  */
 export function putVarint(bytes: Uint8Array, at: number, value: number): number {
   let end = at;
@@ -43,7 +43,7 @@ export class ByteWriter {
   #bytes = new Uint8Array(FIRST_CAPACITY);
   #length = 0;
 
-  /** Makes room for `more` bytes. */
+  /** Grows the buffer so that `more` bytes fit. */
   #reserve(more: number): void {
     if (this.#length + more <= this.#bytes.length) return;
     const grown = new Uint8Array(Math.max(2 * this.#bytes.length, this.#length + more));

@@ -25,10 +25,13 @@ import { DeletionSweep } from "./tombstones/deletion-sweep.ts";
 import { RangeTombstones } from "./tombstones/range-tombstones.ts";
 import { TombstoneGc } from "./tombstones/tombstone-gc.ts";
 
-/** After a deletion of a prefix, so many subscriptions are checked for whether their keys changed. The rest is always woken. */
+/**
+ * After a prefix is deleted, at most this many subscriptions are checked for a change. All others are woken without a
+ * check.
+ */
 const MOST_CHECKED_SUBSCRIPTIONS = 256;
 
-/** The part of the rows that are due which a flush writes, so that one large entry does not hold the event loop for long. */
+/** The share of the due rows that one flush writes. It keeps a large entry from blocking the event loop for long. */
 const PART_PER_FLUSH = 1 / 4;
 
 /** Trimming a smaller entry would free less than its row takes. */
@@ -65,7 +68,7 @@ export class KeySpace {
   readonly #scans: OpenScans;
   readonly #deletions: RangeTombstones;
   readonly #sweep: DeletionSweep;
-  readonly #forgotten: TombstoneGc;
+  readonly #tombstoneGc: TombstoneGc;
   readonly #freed = new FreedBytes();
   readonly values: EntryValues;
   /** Copies for other nodes. */
@@ -105,8 +108,8 @@ export class KeySpace {
     const scans = new OpenScans();
     this.#scans = scans;
     this.#sweep = new DeletionSweep(deletions, tables, cache, scans, this.#freed, limits.deletionsWaiting);
-    this.#forgotten = new TombstoneGc(tables, log, cache, scans, forgotten);
-    this.copies = new StateCopies(sql, log, cache, deletions, this.#forgotten);
+    this.#tombstoneGc = new TombstoneGc(tables, log, cache, scans, forgotten);
+    this.copies = new StateCopies(sql, log, cache, deletions, this.#tombstoneGc);
     this.staged = new StagedChanges({ tables, cache, scans, deletions, limits, freed: this.#freed });
   }
 
@@ -148,8 +151,8 @@ export class KeySpace {
   }
 
   /**
-   * The same for the keys that begin with `prefix`. If that was up to a forgotten deletion, it is the last one of these. The last
-   * answer is kept, because many clients may ask for one prefix.
+   * The same for the keys that begin with `prefix`. The result is never below `TombstoneGc.upTo`, because older tombstones
+   * may be gone. The last result is cached, because many clients may ask for one prefix.
    */
   lastChangeUnder(prefix: string): number {
     const asked = this.#askedLast;
@@ -164,7 +167,7 @@ export class KeySpace {
     const changed = Math.max(
       this.#tables.lastChangeUnder(first),
       this.#cache.lastChangeUnder(prefix),
-      this.#forgotten.upTo,
+      this.#tombstoneGc.upTo,
     );
     for (const deletedAt of this.#deletions.prefixes.covering(prefix)) {
       if (deletedAt <= changed) break;
@@ -187,15 +190,15 @@ export class KeySpace {
   }
 
   /**
-   * Revision of the key's last change, its deletion included; 0: there was none. An absent key may have been deleted by any
-   * forgotten deletion, so it counts as deleted by the last one. A key that is there does not: its watchers would be answered
-   * again and again, without a change.
+   * Revision of the key's last change, its deletion included; 0: there was none. An absent key may have lost its tombstone,
+   * so it counts as deleted at `TombstoneGc.upTo` or later. That rule must not apply to a present key: its watchers would
+   * be woken again and again without a change.
    */
   lastChangeOf(key: string): number {
     const record = this.#cache.find(key);
     const deletedAt = isAbsent(record) ? record.revision : this.#deletions.prefixes.of(record);
     if (deletedAt === 0 && !isAbsent(record)) return record.revision;
-    return Math.max(deletedAt, this.#forgotten.upTo);
+    return Math.max(deletedAt, this.#tombstoneGc.upTo);
   }
 
   /** Whether the keys under so many deleted prefixes are looked up before their entry is applied. */
@@ -248,11 +251,11 @@ export class KeySpace {
   hasChangedUnder(prefix: string, revision: number): boolean {
     checkKey(prefix, true);
     if (this.#lastChange <= revision) return false;
-    if (revision < this.#forgotten.upTo) return true;
+    if (revision < this.#tombstoneGc.upTo) return true;
     if (this.#deletions.prefixes.covering(prefix).some((deletedAt) => deletedAt > revision)) {
       return this.lastChangeUnder(prefix) > revision;
     }
-    // Most callers ask about a recent revision, so the newest changes are looked through first.
+    // Most callers ask about a recent revision, so the newest changes are searched first.
     for (let at = this.#unflushed.length - 1; at >= 0; at--) {
       if (this.#unflushedRevisions[at]! <= revision) return false;
       if (this.#unflushed[at]!.key.startsWith(prefix)) return true;
@@ -310,14 +313,14 @@ export class KeySpace {
   }
 
   /**
-   * Removes a part of the rows that only tell of deletions up to entry `upTo`, in the caller's transaction. Returns whether
+   * Removes some of the tombstones of deletions up to entry `upTo`, in the caller's transaction. Returns whether
    * nothing more can be removed now.
    */
   forgetSome(upTo: number): boolean {
     if (this.copies.areOpen || !this.#deletions.areUnderstood) return true;
     // The first release kept all segments of changes, and a cluster without writes has no flushes that would remove them.
     if (this.#log.removeSome(this.#cache.writtenSegment)) return false;
-    const isAll = this.#forgotten.removeSome(upTo, this.#justFlushed);
+    const isAll = this.#tombstoneGc.removeSome(upTo, this.#justFlushed);
     this.#justFlushed = 0;
     this.#saveSums();
     return isAll;
@@ -341,7 +344,7 @@ export class KeySpace {
     let left = MOST_CHECKED_SUBSCRIPTIONS;
     const prefixes = deleted.map(([prefix]) => prefix);
     this.subscriptions.notifyUnder(prefixes, (name, isPrefix) => {
-      // To wake a subscriber without a change does no harm: it asks again.
+      // A spurious wake-up is harmless: the subscriber reads again.
       if (left === 0) return true;
       left--;
       return (isPrefix ? this.lastChangeUnder(name) : this.lastChangeOf(name)) === revision;
@@ -359,8 +362,8 @@ export class KeySpace {
     for (const record of this.#unflushed) record.body = null;
     this.#deletions.write(this.#log.lastId);
     const changes = this.#unflushed.length;
-    // In the long run as many rows as there were changes. Otherwise the keys that are newer in memory, and the deletions that
-    // wait, would grow without limit.
+    // On average a flush must write one row for each change. Otherwise the keys that are newer in memory, and the deletions
+    // that wait, would grow without limit.
     this.#due += changes;
     this.#justFlushed = changes;
     const rows = Math.max(this.#limits.keysPerFlush, Math.ceil(PART_PER_FLUSH * this.#due));
@@ -378,7 +381,7 @@ export class KeySpace {
   #saveSums(): void {
     const { rows: keyRows, sum: keySum } = this.#tables.blocks;
     const sums = { lastSegment: this.#log.lastId, keyRows, keySum, deletionRows: this.#deletions.rows };
-    this.#written.save({ segment: this.#cache.writtenSegment, forgotten: this.#forgotten.upTo }, sums);
+    this.#written.save({ segment: this.#cache.writtenSegment, forgotten: this.#tombstoneGc.upTo }, sums);
   }
 }
 

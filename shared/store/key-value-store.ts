@@ -23,10 +23,10 @@ import { Subscriptions } from "./memory/subscriptions.ts";
 import type { StoredKey, StoredValue } from "./stored-key.ts";
 import { toStored, toStoredKey } from "./stored-key.ts";
 
-/** A flush is asked for while so many rows of sessions and locks wait. */
+/** A flush is due when this many rows of sessions and locks are unwritten. */
 const LOCK_ROWS_PER_FLUSH = 512;
 
-/** The result of a command, or the reason why the entry is none. */
+/** The result of a command, or the reason why it was refused. */
 export type ApplyResult = FormatResult | Refusal;
 
 /**
@@ -40,7 +40,7 @@ export class KeyValueStore implements StateMachine {
   readonly #subscriptions = new Subscriptions();
   /** null: the store is not open. */
   #opened: StoreState | null = null;
-  /** By the ids of sessions. */
+  /** By session id. */
   readonly #sessionSubscriptions = new Subscriptions();
   #level = FIRST_LEVEL;
   #applied = 0;
@@ -72,7 +72,7 @@ export class KeyValueStore implements StateMachine {
       () => `the tables reach ${space.lastChange}, the applied index is ${applied}`,
     );
     this.#opened = { space, locks, sessionSubscriptions: this.#sessionSubscriptions };
-    // After a snapshot any key may be another one.
+    // A snapshot may have changed any key.
     this.#subscriptions.notifyAll();
     this.#sessionSubscriptions.notifyAll();
   }
@@ -112,7 +112,8 @@ export class KeyValueStore implements StateMachine {
   }
 
   prepare({ index, data }: LogEntry): boolean {
-    // Each of thousands of short entries may have much to read: a value to compare with, a tree, the keys of a session.
+    // Even a short entry may read much: a value to compare with, a tree, the keys of a session. Thousands of them must not
+    // block the event loop.
     const isFirstCall = this.#preparing !== index;
     this.#preparing = index;
     if (this.hasLocks && isFirstCall && this.#space.values.needsPause()) return false;
@@ -134,7 +135,7 @@ export class KeyValueStore implements StateMachine {
         return format.apply(this.#state, entry.index, bytes, this.#level);
       throw new RaftLiteError("unknown-schema", `no command has schema ${schema}`, { status: 400 });
     } catch (error) {
-      // An error of the disk must stop this node. It is no refusal, because the other nodes carry the command out.
+      // A disk error must stop this node. It must not become a refusal, because the other nodes do apply the command.
       if (error instanceof RaftLiteError && error.status < 500) return refusal(error);
       throw error;
     }
@@ -196,8 +197,8 @@ export class KeyValueStore implements StateMachine {
   }
 
   /**
-   * The same, read while the caller iterates. The caller gets the keys as they are now, even if it is slow and keys change
-   * meanwhile. A hundred thousand keys take a second to read.
+   * Like `list`, but read while the caller iterates. The caller gets the keys as they are now, even if it is slow and keys
+   * change meanwhile. A hundred thousand keys take a second to read.
    */
   scan(prefix: string): Generator<StoredKey, void> {
     const space = this.#space;
@@ -219,7 +220,7 @@ export class KeyValueStore implements StateMachine {
   *#withValues(space: KeySpace, pages: Iterator<readonly KeyState[], void>): Generator<StoredKey, void> {
     for (const page of this.#reading(space, pages)) {
       for (const some of this.#reading(space, space.values.readEach(page))) {
-        // The next key may be asked for much later, so those that were taken are not kept in memory.
+        // Yielded keys are dropped at once, because the caller may ask for the next key much later.
         while (some.length > 0) yield withOwnValue(some.shift()!);
       }
     }
@@ -229,7 +230,7 @@ export class KeyValueStore implements StateMachine {
     for (const page of this.#reading(space, pages)) for (const { key } of page) yield key;
   }
 
-  /** `space`: from which the items come. */
+  /** Yields `items` as long as `space`, which they come from, is the open one. */
   *#reading<Item>(space: KeySpace, items: Iterator<Item, void>): Generator<Item, void> {
     try {
       for (;;) {
@@ -283,7 +284,7 @@ export class KeyValueStore implements StateMachine {
   }
 
   /**
-   * Calls `wake` at every change of this key, deletions included. The returned function ends that. `wake` is called while
+   * Calls `wake` at every change of this key, deletions included. The returned function unsubscribes. `wake` is called while
    * entries are applied, so it should do nothing but read, and leave all other work for later. Throws like `encodeKey`.
    */
   onChange(key: string, wake: Wake): () => void {
@@ -312,12 +313,12 @@ export class KeyValueStore implements StateMachine {
     return this.#sessionSubscriptions.toPrefix(id ?? "", wake);
   }
 
-  /** The keys that are locked, or wait for a lock-delay to pass. Gives null for each key that it looked at in vain. */
+  /** The keys that are locked, or wait for a lock-delay to pass. Yields null for each listed key that was deleted. */
   takenKeys(isWanted?: (key: string) => boolean): Generator<TakenKey | null, void> {
     return this.#reading(this.#space, this.#locks.takenKeys(isWanted));
   }
 
-  /** Carries out steps that only read. Gives null while it reads ahead, and then the result as of one moment in between. */
+  /** Executes read-only steps. Yields null while it reads ahead, then the result as of one moment during the call. */
   readTransaction(steps: readonly TransactionStep[]): Generator<TransactionResult | null, void> {
     return this.#reading(this.#space, this.#locks.readTransaction(steps));
   }

@@ -8,7 +8,7 @@ import { callMachine } from "./client-call.ts";
 /** Milliseconds. Longer after a failure, or most operations in the history would be refused ones. */
 const longestThinkMs = 40;
 const longestPauseMs = 400;
-/** A client waits so much longer than the timeout that it gave the node. */
+/** A client waits this much longer than the timeout that it gave the node. */
 const patienceMs = 300;
 
 /** What all clients of a simulation share. */

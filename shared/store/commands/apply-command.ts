@@ -15,14 +15,14 @@ export type CommandResult = "OK" | 0 | 1 | boolean | ShownValue | null;
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /**
- * Applies the text command in the body of entry `revision`. `keepsSame`: to set what is there changes nothing. Throws like
- * `parseCommand`, before it changes anything.
+ * Applies the text command in the body of entry `revision`. `skipsUnchanged`: setting a key to its current value changes
+ * nothing. Throws like `parseCommand`, before it changes anything.
  */
 export function applyCommand(
   space: KeySpace,
   revision: number,
   body: Uint8Array,
-  keepsSame: boolean,
+  skipsUnchanged: boolean,
 ): CommandResult {
   const command = parseBody(body);
   const { key } = command;
@@ -42,11 +42,11 @@ export function applyCommand(
     case "CAS": {
       const found = space.read(key);
       if (found === null || compareBytes(found.value, slice(body, command.expected)) !== 0) return false;
-      put(space, revision, body, command, keepsSame);
+      put(space, revision, body, command, skipsUnchanged);
       return true;
     }
     case "SET":
-      put(space, revision, body, command, keepsSame);
+      put(space, revision, body, command, skipsUnchanged);
       return "OK";
   }
 }
@@ -56,10 +56,10 @@ function put(
   revision: number,
   body: Uint8Array,
   { key, value: { offset, length } }: Extract<Command, { value: ByteRange }>,
-  keepsSame: boolean,
+  skipsUnchanged: boolean,
 ): void {
   const record = space.find(key);
-  if (keepsSame) putIfOther(space, revision, record, body, offset, length, 0, extraAfterPut(record));
+  if (skipsUnchanged) putIfOther(space, revision, record, body, offset, length, 0, extraAfterPut(record));
   else space.staged.put(revision, record, body, offset, length, 0, null);
   space.commit(revision);
 }

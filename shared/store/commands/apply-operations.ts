@@ -17,14 +17,14 @@ const operations = new PlacedOperations();
  * Applies the operations in the body of entry `revision`, one after the other. Throws like `decodeOperations`, before it
  * changes anything.
  *
- * `keepsSame`: a lone put of what is there changes nothing. Puts with a `cas` and in batches always count as changes, because
- * clients send them again in the trust that the first copy has used the index up.
+ * `skipsUnchanged`: a single put of the key's current value changes nothing. Puts with a `cas` and in batches always count
+ * as changes, because clients retry them and rely on the first attempt having changed the index.
  */
 export function applyOperations(
   space: KeySpace,
   revision: number,
   body: Uint8Array,
-  keepsSame: boolean,
+  skipsUnchanged: boolean,
 ): BatchResult {
   read(body);
   const { atomic, hasCas, length } = operations;
@@ -42,7 +42,7 @@ export function applyOperations(
       position,
       keys[position]!,
       done,
-      keepsSame && length === 1 && !hasCas,
+      skipsUnchanged && length === 1 && !hasCas,
     );
     if (!result.ok) refused++;
     results.push(result);
@@ -51,7 +51,7 @@ export function applyOperations(
     space.commit(revision);
     return { ok: true, results };
   }
-  space.staged.takeBack();
+  space.staged.rollBack();
   return {
     ok: false,
     results: results.map(({ code = "rolled-back" }, position) => {
@@ -95,7 +95,7 @@ function read(body: Uint8Array): void {
   }
 }
 
-/** Carries out one operation. Returns `done` if it has changed something. */
+/** Stages one operation. Returns `done` if it has changed something. */
 function stage(
   space: KeySpace,
   revision: number,
@@ -103,7 +103,7 @@ function stage(
   position: number,
   key: KeyRecord | string,
   done: OperationResult,
-  keepsSame: boolean,
+  skipsUnchanged: boolean,
 ): OperationResult {
   const kind = operations.kind(position);
   if (kind === DELETE_PREFIX) {
@@ -126,7 +126,7 @@ function stage(
   const length = operations.valueLengths[position]!;
   const flags = operations.flags[position]!;
   const extra = extraAfterPut(record, operations.exactFlags?.[position]);
-  if (keepsSame) putIfOther(space, revision, record, body, offset, length, flags, extra);
+  if (skipsUnchanged) putIfOther(space, revision, record, body, offset, length, flags, extra);
   else space.staged.put(revision, record, body, offset, length, flags, extra);
   return record.revision === revision ? done : { ok: true, ModifyIndex: record.revision };
 }

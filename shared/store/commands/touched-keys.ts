@@ -19,7 +19,7 @@ export class TouchedKeys {
       for (const { key, isPrefix } of formatOf(schema)?.touchedKeys(bytes) ?? ALL_KEYS)
         (isPrefix ? this.#prefixes : this.#keys).set(key, index);
     } catch {
-      // A command that cannot be read changes nothing: it is refused when it is applied.
+      // A malformed command changes nothing: it is refused when it is applied.
     }
   }
 

@@ -26,7 +26,7 @@ const NO_KEYS: ReadonlySet<string> = new Set();
  *     index         the last entry that made or ended a session
  *
  * Who holds a lock is in the key's own state (key-extra.ts). A key may be listed here although it was deleted since, because a
- * deletion of a prefix does not look at each key.
+ * deletion of a prefix does not visit each key.
  */
 export class LockSessions {
   readonly table: LockTable;
@@ -77,12 +77,12 @@ export class LockSessions {
   }
 
   /** Throws `too-many-locks` unless the sessions may lock these keys too. */
-  checkRoom(locks: readonly { readonly key: string; readonly session: string }[]): void {
+  checkLockLimits(locks: readonly { readonly key: string; readonly session: string }[]): void {
     const ids = [...new Set(locks.map(({ session }) => session))].filter((id) => this.live.has(id));
     const added = (id: string) =>
       locks.filter(({ key, session }) => session === id && this.listed.get(key) !== id).length;
     const isFull = (id: string) => this.keysOf(id).size + added(id) > MOST_KEYS;
-    // Some of its keys may be deleted. An entry has time to look at those of one session.
+    // Some of the session's keys may be deleted. Checking the keys of one session is fast enough for one entry.
     for (const key of this.keysOf(ids.find(isFull) ?? "")) this.follow(key);
     if (ids.some(isFull))
       throw tooMany(`a session may hold ${MOST_KEYS} keys: release some, or use several sessions`);

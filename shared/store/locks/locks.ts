@@ -67,14 +67,14 @@ export class Locks {
     return new TransactionRun(this.#space, this.sessions, decodeTransaction(body)).apply({ revision, body });
   }
 
-  /** Gives null until it has read all that it needs, and then the result as of one moment in between. */
+  /** Yields null while it reads ahead, then the result as of one moment during the call. */
   *readTransaction(steps: readonly TransactionStep[]): Generator<TransactionResult | null, void> {
     const run = new TransactionRun(this.#space, this.sessions, steps);
     for (const _ of run.ahead) yield null;
     yield run.read();
   }
 
-  /** Returns the ids of the sessions that it is about. Throws like `decodeSessionCommand` and `LockSessions.create`. */
+  /** Returns the ids of the affected sessions. Throws like `decodeSessionCommand` and `LockSessions.create`. */
   applySessionCommand(revision: number, body: Uint8Array): readonly string[] {
     const command = decodeSessionCommand(body);
     switch (command.type) {
@@ -95,8 +95,8 @@ export class Locks {
   }
 
   /**
-   * Ends all sessions without the knowledge of their holders. Each may just have been renewed, so its keys stay taken for as long
-   * as if its holder had died now: two TTLs and the lock-delay. Lock-delays that are running stay as they are.
+   * Ends all sessions, although their holders may not notice. A session may just have been renewed, so its keys stay
+   * blocked for two TTLs plus the lock-delay, as if its holder had died now. Lock-delays that are running stay as they are.
    */
   endAll(revision: number): void {
     for (const [id, { ttlMs }] of this.sessions.live) {
@@ -106,7 +106,7 @@ export class Locks {
     this.#space.commit(revision);
   }
 
-  /** Gives null for a key that was deleted while it was held. */
+  /** Yields null for a key that was deleted while it was held. */
   *takenKeys(isWanted?: (key: string) => boolean): Generator<TakenKey | null, void> {
     const { listed, live, ended } = this.sessions;
     for (const [key, id] of listed) {

@@ -3,17 +3,17 @@ import type { LockSessions } from "./lock-sessions.ts";
 import { encodeSessionCommand } from "./session-command.ts";
 
 const DELAY = "delay ";
-/** One entry ends sessions until they are so many, together with their keys. */
+/** One entry ends sessions until their number plus the number of their keys reaches this limit. */
 const CHANGES_PER_EXPIRY = 512;
-/** For the entry that ends a session to be committed within two TTLs. */
+/** A margin, so that the entry that ends a session is committed within two TTLs. */
 const COMMIT_MS = 1000;
 
-/** The timer of a session's TTL has the session's id. This is the name of the one for its lock-delay. */
+/** The name of a session's lock-delay timer. Its TTL timer is named by the session's id alone. */
 export function delayTimer(id: string): string {
   return DELAY + id;
 }
 
-/** The times that the leader keeps for sessions: TTLs and lock-delays. */
+/** The leader's timers for sessions: TTLs and lock-delays. */
 export class SessionTimers implements Timers {
   readonly running = new Map<string, number>();
   onChange: ((name: string) => void) | null = null;
@@ -50,7 +50,7 @@ export class SessionTimers implements Timers {
     return encodeSessionCommand({ type: "expire", timers });
   }
 
-  /** Entry `revision` says that this timer has run out. */
+  /** Entry `revision` says that this timer has expired. */
   expire(revision: number, name: string): void {
     const id = sessionOf(name);
     if (name === id) this.#sessions.end(revision, id);

@@ -7,15 +7,16 @@ import { valueEntry } from "../tables/key-extra.ts";
 import type { TransactionStep } from "./transaction.ts";
 import { isOfPrefix, isPut, isRead } from "./transaction.ts";
 
-/** What one transaction may read. It is carried out in one turn of the event loop, so it must be short. */
+/** What one transaction may read. It is executed in one turn of the event loop, so it must be short. */
 const MOST_ROWS = 4096;
 const MOST_BYTES = 4 << 20;
 /** About so many rows are read for a page of a list, even if all of their keys are deleted. */
 const ROWS_PER_PAGE = 256;
 
 /**
- * Reads what a transaction needs before it is carried out, in steps: each value may lie in another large entry, and a few keys
- * among thousands of deleted ones. Keys may change meanwhile only if the transaction writes nothing.
+ * Reads what a transaction needs before it is executed. That takes steps, because each value may lie in another large
+ * entry, and a few keys may lie among thousands of deleted ones. Keys may change meanwhile only if the transaction writes
+ * nothing.
  */
 export class TransactionReads {
   readonly #space: KeySpace;
@@ -41,7 +42,7 @@ export class TransactionReads {
     if (this.#steps.every(isRead)) this.#keepSingle();
     const { values } = this.#space;
     for (const page of this.#space.scanEach(treesOf(this.#steps))) {
-      if (!page.every((state) => this.#makeRoom(state))) return;
+      if (!page.every((state) => this.#reserve(state))) return;
       for (const state of page) {
         this.#trees.push({ ...state, value: values.of(state) });
         if (values.needsPause()) yield;
@@ -69,12 +70,12 @@ export class TransactionReads {
       const state = this.present(step.key);
       this.#single.set(step.key, state);
       // If the key changes, the entry with this value may be gone by the time the trees are read.
-      if (state !== null && isGet(step) && this.#makeRoom(state))
+      if (state !== null && isGet(step) && this.#reserve(state))
         this.#values.set(placeOf(state), this.value(state));
     }
   }
 
-  #makeRoom({ valueLength }: KeyState): boolean {
+  #reserve({ valueLength }: KeyState): boolean {
     this.#bytes += valueLength;
     return ++this.#rows <= MOST_ROWS && this.#bytes <= MOST_BYTES;
   }
@@ -84,7 +85,7 @@ export class TransactionReads {
     checkSize(this.#rows, this.#bytes);
   }
 
-  /** The transaction comes to a step that writes. */
+  /** Called when the transaction reaches a step that writes. */
   noteWrite(step: TransactionStep): void {
     if (isOfPrefix(step)) this.#trees = this.#trees.filter(({ key }) => !key.startsWith(step.key));
     else this.#written.add(step.key);

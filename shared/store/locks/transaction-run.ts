@@ -20,9 +20,9 @@ export interface TransactionEntry {
   readonly body: Uint8Array;
 }
 
-/** Carries out one transaction by Consul's rules. Each step sees the changes of those before it. */
+/** Executes one transaction by Consul's rules. Each step sees the changes of those before it. */
 export class TransactionRun {
-  /** Reads ahead, in steps. `read` and `apply` take those that are left. */
+  /** Reads ahead, in steps. `read` and `apply` run the remaining steps. */
   readonly ahead: Generator<void, void>;
   readonly #space: KeySpace;
   readonly #sessions: LockSessions;
@@ -48,25 +48,25 @@ export class TransactionRun {
   }
 
   /** All steps or none. Throws `transaction-too-large` 413 and `too-many-locks` 409, and has changed no key then. */
-  apply(place: TransactionEntry): TransactionResult {
-    this.#sessions.checkRoom(this.#steps.filter(({ verb }) => verb === "lock"));
+  apply(entry: TransactionEntry): TransactionResult {
+    this.#sessions.checkLockLimits(this.#steps.filter(({ verb }) => verb === "lock"));
     const { staged } = this.#space;
     staged.keepForRollback();
     let result: TransactionResult | undefined;
     try {
-      result = this.#run((step) => (isRead(step) ? this.#read(step) : this.#write(step, place)));
+      result = this.#run((step) => (isRead(step) ? this.#read(step) : this.#write(step, entry)));
     } finally {
-      if (result?.errors.length !== 0) staged.takeBack();
+      if (result?.errors.length !== 0) staged.rollBack();
     }
-    this.#space.commit(place.revision);
+    this.#space.commit(entry.revision);
     for (const step of this.#steps) if (!isRead(step) && !isOfPrefix(step)) this.#sessions.follow(step.key);
     return result;
   }
 
-  #run(carryOut: (step: TransactionStep) => void): TransactionResult {
+  #run(execute: (step: TransactionStep) => void): TransactionResult {
     runSteps(this.ahead);
     this.#reads.checkComplete();
-    for (; this.#position < this.#steps.length; this.#position++) carryOut(this.#steps[this.#position]!);
+    for (; this.#position < this.#steps.length; this.#position++) execute(this.#steps[this.#position]!);
     if (this.#errors.length > 0) return { rows: [], errors: this.#errors };
     return { rows: this.#rows, errors: [], ...(this.#token !== undefined && { token: this.#token }) };
   }
@@ -84,12 +84,12 @@ export class TransactionRun {
     else if (verb === "get-or-empty") this.#rows.push({ key, ...ABSENT });
   }
 
-  #write(step: TransactionStep, place: TransactionEntry): void {
+  #write(step: TransactionStep, entry: TransactionEntry): void {
     const { verb, key, session } = step;
     const { staged } = this.#space;
     this.#reads.noteWrite(step);
     if (verb === "delete-tree") {
-      staged.deleteUnder(place.revision, key);
+      staged.deleteUnder(entry.revision, key);
       return;
     }
     const state = staged.present(key);
@@ -100,8 +100,8 @@ export class TransactionRun {
         "invalid-session",
       );
     else if (problem !== null) this.#refuse(problem);
-    else if (isPut(step)) this.#put(step, state, place);
-    else if (state !== null) staged.delete(place.revision, this.#space.find(key));
+    else if (isPut(step)) this.#put(step, state, entry);
+    else if (state !== null) staged.delete(entry.revision, this.#space.find(key));
   }
 
   #put(step: TransactionStep, before: KeyState | null, { revision, body }: TransactionEntry): void {
@@ -185,7 +185,7 @@ function extraAfter(
   const { session: holder, token, lockIndex } = extraOf(before);
   if (verb === "unlock") return extraText({ lockIndex, exactFlags });
   if (verb !== "lock") return extraAfterPut(before, exactFlags);
-  // A holder that asks again, because it got no answer, gets the same token.
+  // A holder that retries after a lost response gets the same token.
   if (holder === session) return extraText({ session, token, lockIndex, exactFlags });
   return extraText({ session, token: revision, lockIndex: (lockIndex ?? 0) + 1, exactFlags });
 }

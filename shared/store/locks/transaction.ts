@@ -57,7 +57,7 @@ export interface TransactionStep extends Flags {
 export interface StepError {
   readonly position: number;
   readonly code: "refused" | "invalid-session";
-  /** Begins with Consul's words, which its clients look for. */
+  /** Begins with Consul's wording, which its clients match on. */
   readonly message: string;
 }
 

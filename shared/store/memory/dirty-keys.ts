@@ -1,17 +1,17 @@
 import type { KeyRecord } from "./key-record.ts";
 
-/** Sorting a record costs so many times as much as looking at it. */
-const LOOKS_PER_SORT = 8;
+/** The cost of sorting a record, as a multiple of the cost of scanning it. */
+const SORT_COST = 8;
 
 /**
  * A set of records that finds those under a prefix. Such searches are rare among thousands of changes, but one entry may make
- * thousands of them. So the records are sorted only after searches have looked at unsorted ones for the cost of a sort.
+ * thousands of them. So the records are sorted only after linear scans have cost as much as a sort.
  */
 export class DirtyKeys {
   #sorted: KeyRecord[] = [];
   /** The records that were added since the last sort, in the order of their addition. */
   #recent: KeyRecord[] = [];
-  #looked = 0;
+  #scanned = 0;
 
   get length(): number {
     return this.#sorted.length + this.#recent.length;
@@ -30,8 +30,8 @@ export class DirtyKeys {
 
   /** The records whose keys begin with `prefix`, in any order. */
   under(prefix: string): KeyRecord[] {
-    this.#looked += this.#recent.length;
-    if (this.#looked > LOOKS_PER_SORT * this.length) this.#sort();
+    this.#scanned += this.#recent.length;
+    if (this.#scanned > SORT_COST * this.length) this.#sort();
     const found = sortedUnder(this.#sorted, prefix);
     for (const record of this.#recent) if (record.key.startsWith(prefix)) found.push(record);
     return found;
@@ -46,7 +46,7 @@ export class DirtyKeys {
   }
 
   #sort(): void {
-    this.#looked = 0;
+    this.#scanned = 0;
     if (this.#recent.length === 0) return;
     // The engine's sort recognises the part that is sorted already, and merges the rest into it.
     this.#sorted = [...this.#sorted, ...this.#recent].sort((a, b) => (a.key < b.key ? -1 : 1));

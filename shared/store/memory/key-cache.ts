@@ -13,21 +13,24 @@ import { KeyRecord } from "./key-record.ts";
 
 /** When the table of keys is written. Memory grows with `dirtyKeys`, by a few hundred bytes a key. */
 export interface KeySpaceLimits {
-  /** The table is written when so many keys are newer in memory. */
+  /** The table is written when this many keys are dirty. */
   readonly dirtyKeys: number;
-  /** The table is written after so many changes, because a start reads all changes that are not in it. */
+  /** The table is written after this many changes, because a start reads all changes that are not in it. */
   readonly dirtyChanges: number;
   /** The least number of keys that a flush writes to the table. A larger number blocks the event loop for longer. */
   readonly keysPerFlush: number;
-  /** A flush is asked for while so many changes wait for their rows. */
+  /** A flush is due when this many changes have no row yet. */
   readonly changesPerFlush: number;
   /** The most keys that one entry's deletions of prefixes delete one by one. For more keys only the prefix is stored. */
   readonly deletedKeys: number;
-  /** The same as long as an older release can open the data. It cannot once a deleted prefix is stored. */
+  /**
+   * Replaces `deletedKeys` while an older release can still open the data. The first range tombstone locks such a release
+   * out.
+   */
   readonly deletedKeysForOlder: number;
-  /** If an entry deletes so many prefixes, the keys under them are looked up before it is applied. */
+  /** If an entry deletes this many prefixes, the keys under them are looked up before it is applied. */
   readonly prefixesLookedUp: number;
-  /** So many deletions of prefixes may wait to be carried out before flushes are made longer for them. */
+  /** Above this many range tombstones, flushes do extra work to sweep them. */
   readonly deletionsWaiting: number;
   /** A smaller entry is not trimmed to its live values. Left out: 256. */
   readonly trimmedBytes?: number;
@@ -44,7 +47,7 @@ export const DEFAULT_LIMITS: KeySpaceLimits = {
   deletionsWaiting: 8192,
 };
 
-/** Reading so many takes a few milliseconds. */
+/** Reading this many takes a few milliseconds. */
 const CHANGES_PER_STEP = 1024;
 
 /** The places of up to MAX_OPERATIONS keys in one byte string. */
@@ -156,8 +159,8 @@ export class KeyCache {
   }
 
   /**
-   * Tells the record of a key, if it is in memory, the sum of the key's row. Called for each row at a start, because records that
-   * were made from newer changes do not know it, and when a row was removed (NO_ROW).
+   * Stores the sum of a key's row in the key's record, if that is in memory. Called for each row at a start, because
+   * records that were made from newer changes do not know it, and when a row was removed (NO_ROW).
    */
   noteRow({ keys, keyOffset, keyLength }: KeyPlace, rowSum: number): void {
     const record = this.#heldAt(keys, keyOffset, keyLength);
@@ -181,7 +184,7 @@ export class KeyCache {
   }
 
   /** Undoes the last calls of `addDirty`, and restores the records. */
-  takeBack(saved: readonly SavedRecord[]): void {
+  rollBack(saved: readonly SavedRecord[]): void {
     let added = 0;
     // In reverse, because the index can remove only the record that was added last.
     for (const { record, fields } of saved.toReversed()) {

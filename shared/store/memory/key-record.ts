@@ -27,7 +27,7 @@ export class KeyRecord implements KeyChange, KeyPlace {
   valueLength = 0;
   flags = 0;
   extra: string | null = null;
-  /** A checksum of the value, by which most other values are told from it without reading it. */
+  /** A checksum of the value. It shows that a new value differs, mostly without reading the old one. */
   valueSum = UNKNOWN_SUM;
   /** The body of the entry that holds the value. null: the change is flushed, and the value is read from there. */
   body: Uint8Array | null = null;

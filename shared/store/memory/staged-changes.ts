@@ -48,12 +48,12 @@ export class StagedChanges {
     this.#parts = parts;
   }
 
-  /** Makes it possible to undo the entry's changes with `takeBack`. */
+  /** Makes it possible to undo the entry's changes with `rollBack`. */
   keepForRollback(): void {
     this.#saved = [];
   }
 
-  /** Applies deletions of prefixes to a record, which they do not change by themselves. */
+  /** Applies range tombstones to a record. They do not update records when they are made. */
   settle(record: KeyRecord): KeyRecord {
     const { deletions, scans } = this.#parts;
     const deletedAt = deletions.prefixes.of(record);
@@ -90,7 +90,7 @@ export class StagedChanges {
     this.#puts++;
   }
 
-  /** Takes the lock from a key. The value stays in the entry that brought it. */
+  /** Releases a key's lock. The value stays in the entry that brought it. */
   release(revision: number, record: KeyRecord): void {
     const { lockIndex, exactFlags } = extraOf(record);
     const extra = extraText({ lockIndex, exactFlags, valueRevision: valueEntry(record) });
@@ -129,7 +129,7 @@ export class StagedChanges {
 
   /**
    * Deletes all keys that begin with `prefix`. Returns whether there was any. Up to a limit they are deleted one by one. If
-   * there are more, the rest is deleted by a note of the prefix.
+   * there are more, a range tombstone deletes the rest.
    */
   deleteUnder(revision: number, prefix: string): boolean {
     const { cache, deletions, limits } = this.#parts;
@@ -208,8 +208,8 @@ export class StagedChanges {
   }
 
   /** Undoes all changes since `keepForRollback`, and ends the entry. */
-  takeBack(): void {
-    this.#parts.cache.takeBack(this.#saved ?? []);
+  rollBack(): void {
+    this.#parts.cache.rollBack(this.#saved ?? []);
     this.#parts.deletions.rollback();
     this.#reset();
   }

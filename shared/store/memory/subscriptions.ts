@@ -47,7 +47,7 @@ export class Subscriptions {
       this.#ofPrefixes.visit(prefix, wakeAll);
       prefixes.set(prefix, true);
     }
-    // Each subscription is looked at once, for all prefixes together. The loops run over copies, as in `wakeAll`.
+    // Each subscription is checked once, for all prefixes together. The loops run over copies, as in `wakeAll`.
     for (const [key, wakes] of [...this.#ofKeys]) {
       if (prefixes.hasPrefixOf(key) && hasChanged(key, false)) wakeAll(wakes);
     }
@@ -75,7 +75,7 @@ function subscribe(all: ByName, name: string, wake: Wake): () => void {
   };
 }
 
-/** Runs over a copy, because `wake` may end its subscription, or make a new one, which counts from the next change on. */
+/** Iterates over a copy, because `wake` may unsubscribe or subscribe. A new subscription starts with the next change. */
 function wakeAll(wakes: ReadonlySet<Wake>): void {
   for (const wake of [...wakes]) wake();
 }

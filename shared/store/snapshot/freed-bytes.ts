@@ -1,7 +1,10 @@
-/** What a key takes on disk in addition to its name and value, about. */
+/** The approximate disk space of a key, without its name and value. */
 const ROW_BYTES = 32;
 
-/** By how much the live data has shrunk since it was largest. It tells the node when a compaction would free space. */
+/**
+ * By how much the live data has shrunk since it was largest. The node uses it to decide whether a compaction would free
+ * disk space.
+ */
 export class FreedBytes {
   bytes = 0;
   /** The part of `bytes` since the last release began. The compaction that follows that release does not free it. */

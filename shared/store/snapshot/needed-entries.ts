@@ -13,7 +13,10 @@ const LEAST_SUMS = 1 << 15;
 /** Two odd numbers that spread indexes over the filter. The golden ratio, and one from MurmurHash3. */
 const SPREAD_LOW = 0x9e3779b1;
 const SPREAD_HIGH = 0x85ebca6b;
-/** The live values of all sparse entries of one search, and as how many each entry itself counts: about 10 MB of memory. */
+/**
+ * The most live values of sparse entries that one search collects (about 10 MB), and the number of values that an entry
+ * itself counts as.
+ */
 const MOST_SPARSE_VALUES = 200_000;
 const VALUES_PER_SPARSE_ENTRY = 4;
 
@@ -120,8 +123,8 @@ class EntrySums {
 }
 
 /**
- * A set of indexes in two bytes for each. It forgets none, but takes up to one in sixteen others for members, so some unneeded
- * entries stay. With another salt it takes others for members, so they do not stay for long.
+ * A set of indexes in two bytes for each. It has no false negatives, and up to one false positive in sixteen, so some
+ * unneeded entries stay. Another salt gives other false positives, so those entries do not stay for long.
  */
 class IndexFilter {
   readonly #bits: Int32Array;

@@ -36,15 +36,15 @@ const WRITTEN = { table: "keys_written", columns: ["id", "segment", "checksum", 
  *
  * The table of keys is read while it is written to. Its rows then have at least the changes that the table had at the
  * beginning, and the segments of changes since then bring them up to date, as they do at every start. So a copy keeps no
- * states in memory, however much changes meanwhile. While one is open, no segment is removed, no deletion of a prefix is
- * carried out and forgotten, and no deleted key's row is removed.
+ * states in memory, however much changes meanwhile. While one is open, no segment is removed, no range tombstone is swept,
+ * and no tombstone is removed.
  */
 export class StateCopies {
   readonly #sql: SqlStorage;
   readonly #log: ChangeLog;
   readonly #cache: KeyCache;
   readonly #deletions: RangeTombstones;
-  readonly #forgotten: TombstoneGc;
+  readonly #tombstoneGc: TombstoneGc;
   #open = 0;
 
   constructor(
@@ -52,13 +52,13 @@ export class StateCopies {
     log: ChangeLog,
     cache: KeyCache,
     deletions: RangeTombstones,
-    forgotten: TombstoneGc,
+    tombstoneGc: TombstoneGc,
   ) {
     this.#sql = sql;
     this.#log = log;
     this.#cache = cache;
     this.#deletions = deletions;
-    this.#forgotten = forgotten;
+    this.#tombstoneGc = tombstoneGc;
   }
 
   get areOpen(): boolean {
@@ -80,10 +80,10 @@ export class StateCopies {
 
   /** `segment`: the table of keys had all changes up to there when the copy began. */
   *#late(segment: number, lastSegment: number, lastDeletion: number): Generator<TableRows, void> {
-    // The newest segment is always there, because it tells the last id.
+    // The newest segment is always there, because it holds the last id.
     yield* readTable(this.#sql, SEGMENTS, Math.min(segment, lastSegment - 1), lastSegment);
     yield* readTable(this.#sql, DELETIONS, 0, lastDeletion);
-    const forgotten = this.#forgotten.upTo;
+    const forgotten = this.#tombstoneGc.upTo;
     yield { ...WRITTEN, rows: [[1, segment, writtenChecksum({ segment, forgotten }), forgotten]] };
   }
 }

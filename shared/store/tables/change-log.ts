@@ -11,7 +11,7 @@ import { readSegment, SegmentWriter } from "./change-segment.ts";
  * Rows are never changed. The changes of a large entry may be in several segments.
  *
  * A start reads the segments that are not in the table of keys yet (`keys_written`). The older ones are never read, and are
- * removed, except for the newest segment, which tells the last id.
+ * removed, except for the newest segment, which holds the last id.
  */
 const TABLE = `
   CREATE TABLE IF NOT EXISTS change_segments (
@@ -26,7 +26,7 @@ const TABLE = `
 const INSERT = `
   INSERT INTO change_segments (id, first_revision, last_revision, checksum, changes) VALUES (?, ?, ?, ?, ?)`;
 const REMOVE = "DELETE FROM change_segments WHERE id <= ?";
-/** The most segments that a flush removes. It never adds nearly so many for long. */
+/** The most segments that a flush removes. On average a flush adds far fewer. */
 const MOST_REMOVED = 64;
 const FIRST_ID = "SELECT coalesce(min(id), 1) AS id FROM change_segments";
 const LAST_ID = "SELECT coalesce(max(id), 0) AS id FROM change_segments";

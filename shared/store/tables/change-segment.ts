@@ -13,7 +13,7 @@ export interface Segment {
   readonly bytes: Uint8Array;
 }
 
-/** A segment with so many bytes is full. That is large enough to make the cost of its row small. */
+/** A segment with this many bytes is full. That is large enough to make the cost of its row small. */
 const SEGMENT_BYTES = 4096;
 /** A key, its extra, and nine numbers of up to 2^53-1. */
 const LARGEST_CHANGE = MAX_KEY_BYTES + MAX_EXTRA_BYTES + 9 * 8;

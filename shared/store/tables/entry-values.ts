@@ -64,7 +64,7 @@ export class EntryValues {
     this.#readBytes += rows * BYTES_PER_ROW;
   }
 
-  /** Whether so much was read since this was last true that other work should have a turn. */
+  /** Whether the caller should yield to the event loop, by the amount read since this last returned true. */
   needsPause(): boolean {
     if (this.#readBytes < BYTES_PER_TURN) return false;
     this.#readBytes = 0;

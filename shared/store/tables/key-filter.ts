@@ -7,24 +7,24 @@ const BITS_SET = 4;
 const LEAST_KEYS = 4096;
 
 /**
- * A Bloom filter (1970): says of most keys without a row that they have none, so that the table need not be searched. About
- * two in a thousand pass it. It has several parts. When the last one is full, a new one of twice the size is added.
+ * A Bloom filter (1970): it rules out most keys that have no row, so that the table need not be searched. About two in a
+ * thousand are false positives. It has several parts. When the last one is full, a new one of twice the size is added.
  */
 export class KeyFilter {
   readonly #hash = new KeyHash();
   readonly #parts: Int32Array[] = [];
   /** How many more keys fit into the last part. */
-  #room = 0;
+  #capacityLeft = 0;
   #nextSize: number;
 
-  /** `expected`: the number of keys for which the first part must have room. */
+  /** `expected`: the number of keys that the first part must hold. */
   constructor(expected: number) {
     this.#nextSize = Math.max(LEAST_KEYS, 2 ** Math.ceil(Math.log2(expected + 1)));
   }
 
   add({ keys, keyOffset, keyLength }: KeyPlace): void {
-    if (this.#room === 0) this.#grow();
-    this.#room--;
+    if (this.#capacityLeft === 0) this.#grow();
+    this.#capacityLeft--;
     const part = this.#parts.at(-1)!;
     let hash = this.#hash.of(keys, keyOffset, keyLength);
     for (let bit = 0; bit < BITS_SET; bit++, hash = nextHash(hash)) set(part, hash);
@@ -37,7 +37,7 @@ export class KeyFilter {
 
   #grow(): void {
     this.#parts.push(new Int32Array((this.#nextSize * BITS_PER_KEY) / 32));
-    this.#room = this.#nextSize;
+    this.#capacityLeft = this.#nextSize;
     this.#nextSize *= 2;
   }
 }

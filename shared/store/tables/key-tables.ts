@@ -11,11 +11,10 @@ import type { KeyRow, RowState } from "./key-row.ts";
 import { keyChecksum, NO_ROW, rowSum, stateOf, verifyNext } from "./key-row.ts";
 
 /**
- * `keys` has one row for each key, with the key's newest state. Also a deleted key has one (version 0), until its deletion is
- * forgotten (forgotten-deletions.ts). If a segment after
- * `keys_written.segment` has changed the key, its row may be older, or missing. So the table and those segments together give
- * the newest state of every key. Values are not in it: a state refers to `entries.body`, the row of the log, by revision
- * (= entries.idx), offset and length.
+ * `keys` has one row for each key, with the key's newest state. A deleted key keeps a tombstone, a row with version 0,
+ * until tombstone-gc.ts removes it. If a segment after `keys_written.segment` has changed the key, its row may be older, or
+ * missing. So the table and those segments together give the newest state of every key. Values are not in it: a state
+ * refers to `entries.body`, the row of the log, by revision (= entries.idx), offset and length.
  *
  * Keys are BLOBs of UTF-8, so they sort by their bytes. There is no index of changes by key. Because a deleted key keeps its
  * row, the last change of a key is one look-up and that of a prefix one range, without any cost for a put.
@@ -60,7 +59,7 @@ export interface KeyPage {
   readonly end: Uint8Array;
 }
 
-/** Some rows that were looked at, and those of them that were removed. */
+/** The rows that one step scanned, and those of them that it removed. */
 export interface RemovedRows {
   readonly rows: readonly KeyRow[];
   readonly removed: readonly KeyRow[];
@@ -78,13 +77,13 @@ export class KeyTables {
   /** Needs the log's table `entries`. */
   readonly values: EntryValues;
   readonly blocks: KeyBlocks;
-  /** No more rows than these are of deleted keys. `removeDeleted` counts them anew on its way through the table. */
+  /** An upper bound for the number of tombstones. `removeDeleted` recounts them while it scans the table. */
   deletedRows = 0;
   readonly #sql: SqlStorage;
   /** Deletions that the blocks get when a page is next read. For thousands that would make applying their entry too long. */
   readonly #unmarked: (readonly [prefix: string, revision: number])[] = [];
   #filter = new KeyFilter(0);
-  /** The filter that will take the place of `#filter`, which still has the keys of removed rows. null: none is being made. */
+  /** The filter that will replace `#filter`, which still has the keys of removed rows. null: none is being made. */
   #nextFilter: KeyFilter | null = null;
 
   /** Creates the table if it is missing, in the caller's transaction. Call `verifyKeys` before all other methods. */

@@ -8,7 +8,7 @@ export interface TableSums {
   /** The number of rows in the table of keys, and their sum (key-row.ts). */
   readonly keyRows: number;
   readonly keySum: number;
-  /** The number of rows in the table of pending deletions. */
+  /** The number of rows in the table of range tombstones. */
   readonly deletionRows: number;
 }
 
@@ -49,8 +49,8 @@ export interface Written {
 }
 
 /**
- * One row with three facts: up to which segment of changes the table of keys is complete, up to which entry deletions are
- * forgotten, and the sums over the store's tables. The sums show a missing row, which the checksums of the other rows cannot.
+ * One row with three facts: up to which segment of changes the table of keys is complete, up to which entry tombstones are
+ * removed, and the sums over the store's tables. The sums show a missing row, which the checksums of the other rows cannot.
  */
 export class KeysWritten {
   readonly #sql: SqlStorage;
@@ -100,7 +100,7 @@ export class KeysWritten {
   }
 }
 
-/** Older releases know `segment` alone. They cannot open the tables once any deletion is forgotten. */
+/** Older releases know `segment` alone. They cannot open the tables once any tombstone is removed. */
 export function writtenChecksum({ segment, forgotten }: Written): number {
   return forgotten === 0 ? rowChecksum(segment) : rowChecksum(segment, forgotten);
 }

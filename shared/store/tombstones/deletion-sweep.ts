@@ -8,14 +8,14 @@ import type { RangeTombstones } from "./range-tombstones.ts";
 
 /** The least cost of one search in the table, in rows that could be written in that time. */
 const ROWS_PER_SEARCH = 64;
-/** The part of the deletions beyond `mostWaiting` that a flush carries out, so that they cannot pile up. */
+/** The share of the range tombstones beyond `mostWaiting` that a flush sweeps, so that they cannot pile up. */
 const PART_BEYOND = 1 / 8;
 
 /**
- * Carries out deletions of prefixes in the table of keys: marks the keys under them as deleted, some with each flush.
+ * Sweeps range tombstones: marks the keys under each as deleted in the table of keys, some with each flush.
  *
- * A deletion is carried out only when the table has all changes from before it. Otherwise an older state of a key could be
- * written, or read from the log of changes, after the deletion is forgotten.
+ * A range tombstone is swept only when the table has all changes from before it. Otherwise an older state of a key could be
+ * written, or read from the log of changes, after the range tombstone is removed.
  */
 export class DeletionSweep {
   readonly #pending: RangeTombstones;
@@ -46,7 +46,7 @@ export class DeletionSweep {
     this.#mostWaiting = mostWaiting;
   }
 
-  /** Whether a deletion waits, and no list holds it up. */
+  /** Whether there is a range tombstone to sweep that no open list blocks. */
   get isDue(): boolean {
     const batch = this.#pending.oldest;
     return batch !== undefined && this.#scans.oldest >= (batch.deletions[this.#at]?.[1] ?? 0);

@@ -28,7 +28,7 @@ export interface DeletionBatch {
   readonly deletions: readonly RangeTombstone[];
 }
 
-/** The deletions of prefixes that are not carried out yet (deletion-sweep.ts), in memory and in their own table. */
+/** The deletions of prefixes that are not swept yet (deletion-sweep.ts). They are kept in memory and in their own table. */
 export class RangeTombstones {
   readonly prefixes = new PrefixDeletions();
   readonly #sql: SqlStorage;
@@ -131,7 +131,7 @@ export class RangeTombstones {
     if (this.#unwritten.length > 0) this.#unwritten = [];
   }
 
-  /** Removes the oldest row after its deletions were carried out, in the caller's transaction. */
+  /** Removes the oldest row after its deletions were swept, in the caller's transaction. */
   removeOldest(): void {
     const batch = this.#batches.shift();
     if (batch === undefined) return;

@@ -5,24 +5,23 @@ import type { ChangeLog } from "../tables/change-log.ts";
 import { NO_ROW } from "../tables/key-row.ts";
 import type { KeyTables } from "../tables/key-tables.ts";
 
-/** The rows in a part for each change that was just written. With fewer the table could grow faster than it is gone through. */
+/** The rows to scan for each change that was just written. With fewer, the table could grow faster than it is scanned. */
 const ROWS_PER_CHANGE = 4;
-/** Reading and removing so many rows takes about a millisecond. */
+/** Reading and removing this many rows takes about a millisecond. */
 const LEAST_ROWS = 512;
 const MOST_ROWS = 2048;
 /** For a smaller share of deleted rows it does not pay to read the whole table. */
 const LEAST_SHARE = 1 / 64;
 
 /**
- * Removes the rows of deleted keys, so that the table follows the keys that are there, and not all that ever were.
+ * Removes tombstones, the rows of deleted keys, so that the table's size follows the number of present keys.
  *
- * Such a row only tells when its key was deleted, for clients that wait for a change after some index. Each node removes rows
- * by itself, so each has an `upTo` of its own. A client may still ask one node after the other. Below a node's `upTo`
- * it is answered at once, with that index at least, and from there on that
- * node knows every deletion.
+ * A tombstone records when its key was deleted, for blocking queries. Each node removes tombstones independently and has
+ * its own `upTo`. A client may still switch between nodes. A query with an index below a node's `upTo` returns at once,
+ * with an index of at least `upTo`. The node knows every deletion after that index.
  */
 export class TombstoneGc {
-  /** Deletions up to this entry may be forgotten; 0: none is. It is never above the last written change. */
+  /** Tombstones up to this entry may have been removed; 0: none was. It is never above the last written change. */
   upTo: number;
   readonly #tables: KeyTables;
   readonly #log: ChangeLog;

@@ -11,10 +11,10 @@ import { LockLoad } from "./load.ts";
 import type { LockOperation } from "./operation.ts";
 import { listLocks, toLockOperation } from "./operation.ts";
 
-/** So many clients have no session. */
+/** The number of clients without a session. */
 const OTHERS = 3;
 
-/** Holders of locks, clients that send transactions beside them, and the judge of both. For one run. */
+/** Holders of locks, clients that send transactions beside them, and the checker of both. An instance serves one simulation. */
 export class LockClients implements Clients<KeyValueStore, LockOperation> {
   readonly count: number;
   readonly #load: LockLoad;

@@ -13,7 +13,7 @@ interface LockStateVersion {
 }
 
 const decoder = new TextDecoder();
-/** All fields of answers but the words of errors. */
+/** All fields of responses except error messages. */
 const COMPARED = [
   ...["rows", "errors", "token", "position", "code", "sessions", "taken"],
   ...[
@@ -31,8 +31,8 @@ const COMPARED = [
 
 /**
  * Why a history of sessions and transactions is not linearizable in the order of the log; null when it is. Each command must
- * give the reference's result, and be committed between its request and its answer. Each read must show a state that was the
- * newest committed one at some moment between its own.
+ * give the reference's result, and be committed between its request and its answer. Each read must show a state that was
+ * the newest committed one at some moment between its request and its answer.
  */
 export function compareWithReference(
   history: readonly LockRecord[],
@@ -78,9 +78,11 @@ function misanswered(
   return differs(outcome.result, [command.result]);
 }
 
-function differs(told: unknown, possible: readonly unknown[]): string | null {
+function differs(reported: unknown, possible: readonly unknown[]): string | null {
   const texts = new Set(possible.map(asText));
-  return texts.has(asText(told)) ? null : `gave ${asText(told)}, the reference ${[...texts].join(" or ")}`;
+  return texts.has(asText(reported))
+    ? null
+    : `gave ${asText(reported)}, the reference ${[...texts].join(" or ")}`;
 }
 
 function asText(answer: unknown): string {

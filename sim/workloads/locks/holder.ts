@@ -11,8 +11,8 @@ import { step, transaction } from "./operation.ts";
 const ELECTION_MS = 400;
 
 /**
- * A client that makes a session, renews it, and works under a lock. It is careless: it takes the lock for its own until an
- * answer says otherwise, however long ago the last renewal was.
+ * A client that makes a session, renews it, and works under a lock. It is careless on purpose: it assumes that it holds the
+ * lock until a response says otherwise, however old its last renewal is.
  */
 export class Holder {
   /** `index`: the entry that gave it its token. */
@@ -46,7 +46,10 @@ export class Holder {
     return transaction(step("check-session", key, own), step("set", "data/1", { value: own.value }));
   }
 
-  /** Some renewals wait at a leader that is deposed meanwhile, and wakes near the session's end. Chance alone seldom does that. */
+  /**
+   * Sometimes pauses the leader with a renewal, so that it is deposed and resumes near the session's end. Random faults
+   * seldom do that.
+   */
   #renew({ id, ttlMs }: SessionTerms, random: Random): LockRequest {
     const { counts, pauseLeader } = this.#stage;
     if (ttlMs > ELECTION_MS && random.chance(0.3) && pauseLeader(this.#node, ttlMs * random.between(1, 1.6)))
@@ -54,7 +57,7 @@ export class Holder {
     return { type: "renew", id };
   }
 
-  /** Now and then it stands still for longer than its TTL, mostly with the lock. */
+  /** The holder sometimes pauses for longer than its TTL, mostly while it holds the lock. */
   pauseMs(random: Random): number {
     const ttlMs = this.#session?.ttlMs ?? 0;
     if (ttlMs === 0 || !random.chance(this.lock === null ? 0.005 : 0.06)) return 0;

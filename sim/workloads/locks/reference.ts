@@ -135,7 +135,7 @@ export class ReferenceLocks {
     return shown.map((row) => ({ ...row, value: ABSENT.value }));
   }
 
-  #put(one: TransactionStep, index: number, keepsSame: boolean): ReferenceRow {
+  #put(one: TransactionStep, index: number, skipsUnchanged: boolean): ReferenceRow {
     const { key, value, flags, exactFlags } = one;
     const before = this.#rows.get(key);
     const row: ReferenceRow = {
@@ -148,7 +148,7 @@ export class ReferenceLocks {
       modifyRevision: index,
       version: (before?.version ?? 0) + 1,
     };
-    if (keepsSame && before !== undefined && contentOf(before) === contentOf(row)) return before;
+    if (skipsUnchanged && before !== undefined && contentOf(before) === contentOf(row)) return before;
     this.#rows.set(key, row);
     return row;
   }

@@ -11,11 +11,11 @@ import { prepareObject } from "./prepared.ts";
 import { Revisions } from "./revisions.ts";
 
 /**
- * Why a history of the key-value store is not linearizable; null when it is. Keys that are connected by an operation are judged
- * as one object, because a list shows the state at one moment; other keys are judged apart. Indexes must fit too: one for
- * each change, in the order of changes and reads.
+ * Why a history of the key-value store is not linearizable; null when it is. Keys that are connected by an operation are
+ * checked as one object, because a list shows the state at one moment. Other keys are checked separately. Indexes must fit
+ * too: one for each change, in the order of changes and reads.
  */
-export function judgeStore(calls: readonly StoreCall[]): string | null {
+export function checkStore(calls: readonly StoreCall[]): string | null {
   const bare = refuteAnswers(calls);
   if (bare !== null) return bare;
   const revisions = new Revisions(calls);
@@ -24,17 +24,17 @@ export function judgeStore(calls: readonly StoreCall[]): string | null {
 
 function refuteObjects(calls: readonly StoreCall[], revisions: Revisions): string | null {
   for (const object of objectsOf(calls)) {
-    const judged = object.calls.filter(
+    const checked = object.calls.filter(
       ({ operation, answer }) => answer !== null || operation.type === "write",
     );
-    const prepared = prepareObject({ ...object, calls: judged }, revisions);
+    const prepared = prepareObject({ ...object, calls: checked }, revisions);
     const directory = new Directory(prepared, revisions);
     const refutation = refute(directory, prepared.calls);
     if (refutation === null) continue;
     const { states, isExhaustive } = refutation;
-    const call = judged[prepared.calls.indexOf(refutation.call)] as StoreCall;
+    const call = checked[prepared.calls.indexOf(refutation.call)] as StoreCall;
     const held = states.map((state) => directory.describe(state)).join(" or ");
-    const witness = isAnsweredRead(call) ? undefined : witnessAgainst(call, refutation, judged, directory);
+    const witness = isAnsweredRead(call) ? undefined : witnessAgainst(call, refutation, checked, directory);
     const but = witness === undefined ? "" : `; but ${describeCall(witness)}`;
     const doubt = isExhaustive ? "" : " (of too many possible orders not all were tried)";
     return `${describeCall(call)} when there was ${held}${but}${doubt}`;

@@ -1,6 +1,6 @@
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { Clients, HistoryRecord } from "../../checkers/history.ts";
-import { judgeStore } from "./checker.ts";
+import { checkStore } from "./checker.ts";
 import { compareWithLog } from "./compare.ts";
 import type { StoreShape } from "./load.ts";
 import { StoreLoad } from "./load.ts";
@@ -8,7 +8,7 @@ import type { KeyValueOperation } from "./node-operation.ts";
 import { readResult, toNodeOperation } from "./node-operation.ts";
 import type { StoreCall } from "./operation.ts";
 
-/** Clients of the key-value store, and the judge of their history. */
+/** Clients of the key-value store, and the checker of their history. */
 export function keyValueClients(count: number, shape: StoreShape): Clients<KeyValueStore, KeyValueOperation> {
   const load = new StoreLoad(shape);
   return {
@@ -17,7 +17,7 @@ export function keyValueClients(count: number, shape: StoreShape): Clients<KeyVa
     answered({ client, operation: { on }, outcome }) {
       if (outcome.type === "ok") load.heard(client, on, readResult(on, outcome));
     },
-    judge: (history) => judgeStore(callsOf(history)),
+    judge: (history) => checkStore(callsOf(history)),
     compare: compareWithLog,
     dump: dumpKeys,
   };

@@ -69,7 +69,7 @@ export function compareWithLog(history: readonly StoreRecord[], log: CommittedLo
   }
 }
 
-function differs(told: unknown, is: unknown): string | null {
-  const [one, other] = [JSON.stringify(told), JSON.stringify(is)];
+function differs(reported: unknown, is: unknown): string | null {
+  const [one, other] = [JSON.stringify(reported), JSON.stringify(is)];
   return one === other ? null : `was answered with ${one}, where the committed log has ${other}`;
 }

@@ -17,7 +17,7 @@ interface Course {
 }
 
 /**
- * The model of an object: a few keys that are judged together. A state has a character for the value of each key, and one for
+ * The model of an object: a few keys that are checked together. A state has a character for the value of each key, and one for
  * the number of changes with known revisions so far. These happen in the order of their revisions, so the search has few
  * orders to try.
  */
@@ -155,8 +155,8 @@ export class Directory implements Model<PreparedInput, StoreAnswer> {
   }
 }
 
-function fits(told: boolean | null, is: boolean): boolean {
-  return told === null || told === is;
+function fits(reported: boolean | null, is: boolean): boolean {
+  return reported === null || reported === is;
 }
 
 function withValue({ values, refused }: Course, place: number, value: number): Course {

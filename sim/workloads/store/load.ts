@@ -29,7 +29,7 @@ const mostSteps = 4;
 
 /**
  * The operations of clients of the key-value store: text commands, batches, and reads of keys and prefixes in all modes. Every
- * value is written once, so a read tells which write it saw.
+ * value is written once, so a read identifies the write that it saw.
  */
 export class StoreLoad {
   readonly #shape: StoreShape;

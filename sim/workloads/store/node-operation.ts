@@ -96,7 +96,7 @@ function showItem({ key, value, flags, createRevision, modifyRevision }: StoredK
   };
 }
 
-/** The answer, as the judge reads it. Throws when the operation cannot have this result. */
+/** The answer, as the checker reads it. Throws when the operation cannot have this result. */
 export function readResult(
   operation: StoreOperation,
   { result, index }: Outcome & { type: "ok" },

@@ -1,6 +1,6 @@
 /**
  * Operations and answers of the key-value store, the same for simulated nodes and over HTTP. Plain data: a history of them
- * can be stored as JSON and judged again.
+ * can be stored as JSON and checked again.
  */
 
 export type StoreOperation = WriteOperation | ReadOperation;
@@ -137,7 +137,7 @@ function describeAnswer(answer: StoreAnswer): string {
 export interface StoreCall {
   readonly client: number;
   readonly node: string;
-  /** The run of the node that answered. */
+  /** The incarnation of the node that answered. */
   readonly run: number;
   readonly operation: StoreOperation;
   /** null: the outcome is unknown. An operation that was certainly not carried out is left out of the history. */

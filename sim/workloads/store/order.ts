@@ -9,8 +9,9 @@ interface Placed {
 }
 
 /**
- * Indexes rise over all keys together: a call that begins after another was answered does not have a lower index. In one run
- * of a node, the node's own state does not go back either. Returns why the history breaks this rule; null when it does not.
+ * Indexes rise over all keys together: a call that begins after another was answered does not have a lower index. Within
+ * one incarnation of a node, the node's own state does not go back either. Returns why the history breaks this rule; null
+ * when it does not.
  */
 export function refuteOrder(calls: readonly StoreCall[], revisions: Revisions): string | null {
   const placed = calls.flatMap((call) => {

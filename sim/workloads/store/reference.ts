@@ -32,11 +32,11 @@ export class ReferenceStore {
   /** Keys that the present entry has changed so far. */
   #staged = new Map<string, ReferenceItem | null>();
   /** In the present entry, a put of what is there changes nothing. */
-  #keepsSame = false;
+  #skipsUnchanged = false;
 
   /** Applies the next command of the log, and returns the right result. */
   apply({ index, level, schema, bytes }: CommittedCommand): unknown {
-    this.#keepsSame = level >= LEVEL_WITH_LOCKS;
+    this.#skipsUnchanged = level >= LEVEL_WITH_LOCKS;
     const result = schema === TEXT_SCHEMA ? this.#text(index, bytes) : this.#batch(index, bytes);
     for (const [key, item] of this.#staged) {
       getOrAdd(this.#versions, key, () => []).push({ revision: index, item });
@@ -79,7 +79,7 @@ export class ReferenceStore {
 
   #put(key: string, value: string, flags: number, index: number): void {
     const before = this.#get(key);
-    if (this.#keepsSame && before?.value === value && before.flags === flags) return;
+    if (this.#skipsUnchanged && before?.value === value && before.flags === flags) return;
     const createIndex = before?.createIndex ?? index;
     this.#staged.set(key, { value, flags, createIndex, modifyIndex: index });
   }
@@ -110,7 +110,7 @@ export class ReferenceStore {
 
   #batch(index: number, bytes: Uint8Array): BatchResult {
     const { atomic, operations } = decodeOperations(bytes);
-    this.#keepsSame &&= operations.length === 1 && operations[0]?.cas === null;
+    this.#skipsUnchanged &&= operations.length === 1 && operations[0]?.cas === null;
     const results = operations.map((operation) => this.#operation(operation, index));
     if (!atomic || results.every(({ ok }) => ok)) return { ok: true, results };
     this.#staged = new Map();

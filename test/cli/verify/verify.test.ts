@@ -9,7 +9,7 @@ import { verdictText } from "../../../cli/verify/verdict-text.ts";
 import type { Verdict } from "../../../shared/recording/verdict.ts";
 import { crc32c } from "../../../shared/storage/crc32c.ts";
 import type { Tape } from "../../shared/recording/support.ts";
-import { healthy, healthyState, judge, wins } from "../../shared/recording/support.ts";
+import { healthy, healthyState, verdictOf, wins } from "../../shared/recording/support.ts";
 import { canLinkDirectories, IS_WINDOWS } from "../../support/machine.ts";
 
 const BIN = join(import.meta.dirname, "../../../bin/raft-lite.js");
@@ -180,7 +180,7 @@ describe("exit 2, with what is wrong and the usage", () => {
 });
 
 describe("as people read it", () => {
-  const lines = async (...tapes: Tape[]): Promise<string[]> => verdictText(await judge(...tapes));
+  const lines = async (...tapes: Tape[]): Promise<string[]> => verdictText(await verdictOf(...tapes));
 
   test("terms in a row are shown as such", async () => {
     const [a, b, c] = healthy();

@@ -22,7 +22,7 @@ export class Desk {
     return this;
   }
 
-  /** Tells of a turn; returns the number of its write. */
+  /** Reports a turn; returns the number of its write. */
   work(turn: Turn): number {
     const { entries = [], hardState } = turn;
     if (entries.length > 0 || hardState !== undefined) this.#number++;

@@ -4,7 +4,7 @@ import { LineWriter, placeOf } from "../../../shared/recording/record-line.ts";
 import type { Opener, RecordedConfiguration, Unnumbered } from "../../../shared/recording/records.ts";
 import { TermRuns } from "../../../shared/recording/term-runs.ts";
 import { Random } from "../../../sim/random.ts";
-import { brokenRules, judge, MemoryFile, rewritten, simulated } from "./support.ts";
+import { brokenRules, MemoryFile, rewritten, simulated, verdictOf } from "./support.ts";
 
 /**
  * The recordings of a simulated run, tampered with. What was written by the nodes is accepted; what was changed since
@@ -39,16 +39,16 @@ function filled(files: readonly MemoryFile[], node: string): MemoryFile[] {
 }
 
 /** One node's, with one change to one file. */
-async function judgeEdited(edit: (file: MemoryFile) => void): Promise<string[]> {
+async function rulesBrokenBy(edit: (file: MemoryFile) => void): Promise<string[]> {
   const files = ofNode(copies(), random.pick(["A", "B", "C"]));
   edit(random.pick(files.filter(({ lines }) => lines.length > 3)));
-  const verdict = await judge(files);
+  const verdict = await verdictOf(files);
   expect(verdict.accepted).toBe(verdict.findingCount === 0);
   return brokenRules(verdict);
 }
 
 test("as they were written they are accepted, with their gaps", async () => {
-  const { accepted, gaps, recordings } = await judge(original);
+  const { accepted, gaps, recordings } = await verdictOf(original);
   expect(accepted).toBe(true);
   expect(recordings.length).toBeGreaterThanOrEqual(3);
   expect(Math.max(...recordings.map(({ lastBoot }) => lastBoot))).toBeGreaterThan(2);
@@ -59,7 +59,7 @@ describe("refused as changed", () => {
   /** Over and over, each time elsewhere. */
   async function expectRefused(edit: (file: MemoryFile) => void): Promise<void> {
     for (let round = 0; round < 25; round++) {
-      expect(await judgeEdited(edit), `round ${round}`).toContain("recording-chain");
+      expect(await rulesBrokenBy(edit), `round ${round}`).toContain("recording-chain");
     }
   }
 
@@ -101,13 +101,13 @@ describe("refused as changed", () => {
     const files = copies();
     const [first] = filled(files, "A") as [MemoryFile];
     first.lines = first.lines.slice(0, -1);
-    expect(brokenRules(await judge(files))).toContain("recording-chain");
+    expect(brokenRules(await verdictOf(files))).toContain("recording-chain");
   });
 
   test("a file in the middle that is missing", async () => {
     const files = copies();
     const second = ofNode(files, "A")[1]!;
-    const verdict = await judge(files.filter((file) => file !== second));
+    const verdict = await verdictOf(files.filter((file) => file !== second));
     expect(brokenRules(verdict)).toContain("recording-chain");
     expect(verdict.findings[0]?.message).toBe("A: between files 1 and 3 at least one is missing");
   });
@@ -116,7 +116,7 @@ describe("refused as changed", () => {
     const files = copies();
     const [one, two] = filled(files, "A") as [MemoryFile, MemoryFile];
     [one.bytes, two.bytes] = [two.bytes, one.bytes];
-    const verdict = await judge(files);
+    const verdict = await verdictOf(files);
     expect(brokenRules(verdict)).toContain("recording-chain");
     expect(verdict.findings[0]?.message).toMatch(
       new RegExp(`^A: this is file ${two.segment} of node A, .* under another name$`),
@@ -126,7 +126,7 @@ describe("refused as changed", () => {
   test("another node's file", async () => {
     const files = copies();
     filled(files, "A")[1]!.bytes = filled(files, "B")[1]!.bytes;
-    expect(brokenRules(await judge(files))).toContain("recording-chain");
+    expect(brokenRules(await verdictOf(files))).toContain("recording-chain");
   });
 
   test("a line is named, and the one before it", async () => {
@@ -135,7 +135,7 @@ describe("refused as changed", () => {
     const { lines } = file;
     lines[2] = lines[2]!.replace(/"wall":\d/, '"wall":9');
     file.lines = lines;
-    const { findings, gaps } = await judge(files);
+    const { findings, gaps } = await verdictOf(files);
     expect(findings[0]).toMatchObject({
       message: "B: this is not what was written after the record before",
       records: [
@@ -164,14 +164,14 @@ describe("refused though every checksum is right", () => {
       return segments;
     });
     const others = original.filter(({ node }) => node !== voter);
-    const verdict = await judge(forged, others);
+    const verdict = await verdictOf(forged, others);
     expect(brokenRules(verdict)).toContain("one-vote-per-term");
     const finding = verdict.findings.find(({ rule }) => rule === "one-vote-per-term");
     expect(finding?.records).toHaveLength(2);
     // The same without the forgery: what is refused is the vote.
     expect(
       (
-        await judge(
+        await verdictOf(
           rewritten(mine, (segments) => segments),
           others,
         )
@@ -186,7 +186,7 @@ describe("refused though every checksum is right", () => {
     const { seq: _seq, segment: _segment, after: _after, crc: _crc, ...opener } = JSON.parse(one.lines[0]!);
     const content = late.write([{ ...opener, boot: opener.boot + 1 } as Unnumbered]);
     const two = new MemoryFile("A", opener.store, one.segment + 1, content);
-    const verdict = await judge([one, two]);
+    const verdict = await verdictOf([one, two]);
     expect(verdict.findings[0]).toMatchObject({
       rule: "recording-chain",
       message: `A: record ${seq + 3} comes after record ${seq}`,
@@ -198,7 +198,7 @@ describe("refused though every checksum is right", () => {
     const majority = nodes.slice(0, Math.floor(nodes.length / 2) + 1);
     const forged = majority.flatMap((node) => rewritten(ofNode(original, node), losesCommitted));
     const others = original.filter(({ node }) => !majority.includes(node));
-    const verdict = await judge(forged, others);
+    const verdict = await verdictOf(forged, others);
     expect(brokenRules(verdict)).toContain("committed-never-changes");
     expect(verdict.findings.map(({ message }) => message).join("\n")).toMatch(
       /comes back without entry \d+ of term \d+, which it called committed/,
@@ -245,7 +245,7 @@ describe("accepted as a gap", () => {
     const others = original.filter(({ node }) => node !== "A");
     expect(files.length).toBeGreaterThan(3);
     for (let left = 1; left <= files.length; left++) {
-      const verdict = await judge(files.slice(-left), others);
+      const verdict = await verdictOf(files.slice(-left), others);
       expect(verdict.findings).toEqual([]);
       const isFromFirst = left === files.length && files[0]!.lines.length > 0;
       expect(verdict.gaps.some(({ kind, message }) => kind === "head" && message.startsWith("A "))).toBe(
@@ -256,7 +256,7 @@ describe("accepted as a gap", () => {
 
   test("the oldest files of all nodes, each at another place", async () => {
     const kept = original.filter(({ node, segment }) => segment > (node === "A" ? 1 : node === "B" ? 3 : 2));
-    const verdict = await judge(kept);
+    const verdict = await verdictOf(kept);
     expect(verdict.findings).toEqual([]);
     expect(verdict.gaps.filter(({ kind }) => kind === "head")).toHaveLength(verdict.recordings.length);
   });
@@ -269,7 +269,7 @@ describe("accepted as a gap", () => {
       const kept = files.filter((file) => file.node !== node || file.segment <= keep);
       const last = ofNode(kept, node).at(-1)!;
       last.bytes = last.bytes.slice(0, random.int(1, last.bytes.length));
-      const { findings, gaps } = await judge(kept);
+      const { findings, gaps } = await verdictOf(kept);
       expect(findings, `round ${round}`).toEqual([]);
       const isCut = !last.text.endsWith("\n");
       if (isCut) expect(gaps).toContainEqual(expect.objectContaining({ kind: "tail", path: last.path }));
@@ -280,7 +280,7 @@ describe("accepted as a gap", () => {
     const files = copies();
     const last = ofNode(files, "B").at(-1)!;
     last.bytes.fill(0, last.bytes.length - 150);
-    const verdict = await judge(files);
+    const verdict = await verdictOf(files);
     expect(verdict.findings).toEqual([]);
     expect(verdict.gaps).toContainEqual(expect.objectContaining({ kind: "tail", path: last.path }));
   });
@@ -289,11 +289,11 @@ describe("accepted as a gap", () => {
     const files: RecordingFile[] = copies();
     const last = ofNode(original, "B").at(-1)!;
     files.push(new MemoryFile("B", last.store, last.segment + 1, ""));
-    expect((await judge(files)).findings).toEqual([]);
+    expect((await verdictOf(files)).findings).toEqual([]);
   });
 
   test.each(["A", "B", "C"])("no recording of %s", async (node) => {
-    const verdict = await judge(original.filter((file) => file.node !== node));
+    const verdict = await verdictOf(original.filter((file) => file.node !== node));
     expect(verdict.findings).toEqual([]);
     expect(verdict.gaps).toContainEqual(
       expect.objectContaining({
@@ -304,17 +304,17 @@ describe("accepted as a gap", () => {
   });
 });
 
-test("a file that is handed in twice is not judged", async () => {
-  await expect(judge(copies(), [copies()[0]!])).rejects.toMatchObject({ code: "recording-given-twice" });
+test("a file that is given twice is refused", async () => {
+  await expect(verdictOf(copies(), [copies()[0]!])).rejects.toMatchObject({ code: "recording-given-twice" });
 });
 
-test("a recording of a later version is not judged", async () => {
+test("a recording of a later version is refused", async () => {
   const files = filled(original, "A").slice(0, 1);
   const newer = rewritten(files, (segments) => {
     Object.assign(segments[0]![0]!, { version: 2 });
     return segments;
   });
-  await expect(judge(newer)).rejects.toMatchObject({ code: "recording-too-new" });
+  await expect(verdictOf(newer)).rejects.toMatchObject({ code: "recording-too-new" });
 });
 
 test.each<[string, object]>([
@@ -331,6 +331,6 @@ test.each<[string, object]>([
     const isOpener = Object.keys(changes).length === 0;
     return [[opener!, (isOpener ? { ...opener } : { wall, at, ...changes }) as Unnumbered, ...rest]];
   });
-  const verdict = await judge(forged);
+  const verdict = await verdictOf(forged);
   expect(brokenRules(verdict)).toEqual(["recording-chain"]);
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { longestLine } from "../../../shared/recording/segment-lines.ts";
 import { crc32c } from "../../../shared/storage/crc32c.ts";
-import { brokenRules, cluster, healthy, judge, MemoryFile, progress, Tape } from "./support.ts";
+import { brokenRules, cluster, healthy, MemoryFile, progress, Tape, verdictOf } from "./support.ts";
 
 /** Files crafted to make verify fail: they are refused like any other file that is not a recording. */
 
@@ -25,12 +25,12 @@ test("a line without an end is not read to its end", async () => {
       }
     }
   }
-  const verdict = await judge([new Endless("A", "storeA", 1, "")]);
+  const verdict = await verdictOf([new Endless("A", "storeA", 1, "")]);
   expect(brokenRules(verdict)).toEqual(["recording-chain"]);
   expect(verdict.findings[0]?.message).toBe(
     `A: this is longer than any record: ${longestLine} bytes and more`,
   );
-  // Once to be judged, and once to be shown.
+  // Once to be checked, and once to be shown.
   expect(chunks).toBeLessThanOrEqual((2 * longestLine) / chunk.length + 4);
   expect(verdict.findings[0]?.records[0]?.text.length).toBeLessThanOrEqual(1 << 16);
 });
@@ -38,9 +38,9 @@ test("a line without an end is not read to its end", async () => {
 test("a line that is nearly too long is a line", async () => {
   const [a] = healthy();
   a.add({ event: "failed", code: "x".repeat(longestLine - 1000) });
-  expect((await judge(a)).findings).toEqual([]);
+  expect((await verdictOf(a)).findings).toEqual([]);
   a.pop().add({ event: "failed", code: "x".repeat(longestLine + 2000) });
-  expect(brokenRules(await judge(a))).toEqual(["recording-chain"]);
+  expect(brokenRules(await verdictOf(a))).toEqual(["recording-chain"]);
 });
 
 test("more voters than any cluster has are no configuration", async () => {
@@ -52,7 +52,7 @@ test("more voters than any cluster has are no configuration", async () => {
     const configurations = [{ ...cluster, voters }];
     const entry = { first: 1, last: 1, runs: [[1, 1]] as const, hash: null, configurations };
     const tape = new Tape("A").open("started").add({ event: "term", term: 1 }, progress(entry));
-    expect(brokenRules(await judge(tape))).toEqual(rules);
+    expect(brokenRules(await verdictOf(tape))).toEqual(rules);
   }
 });
 
@@ -75,7 +75,7 @@ describe("what JSON can hold and no message can", () => {
       "no event that this version knows",
     ],
   ])("%s", async (_what, line, message) => {
-    const verdict = await judge([sealed(line)]);
+    const verdict = await verdictOf([sealed(line)]);
     expect(brokenRules(verdict)).toEqual(["recording-chain"]);
     expect(verdict.findings[0]?.message).toContain(message);
     expect(verdict.findings[0]?.message.length).toBeLessThan(300);

@@ -8,7 +8,7 @@ import { commandEntry, noopEntry } from "../node/support/entries.ts";
 import { Desk } from "./desk.ts";
 import { founding, openingOf } from "./turns.ts";
 
-/** What a recorder makes of what a node tells it. */
+/** The records that a recorder makes from a node's calls. */
 
 function acknowledgement(matchIndex: number, success = true): OutgoingMessage {
   return {
@@ -283,7 +283,7 @@ describe("the log", () => {
     expect(desk.take()).toEqual([{ event: "progress", durable: 1, acknowledged: 1 }]);
   });
 
-  test("a leader tells who could vote, before its first entry is in the log too", () => {
+  test("a leader records who could vote, before its first entry is in the log too", () => {
     const desk = new Desk().open();
     desk.work({ trace: [{ type: "leader", term: 1 }], entries: [founding()] });
     const voters = [["A", "storeA"], ["B", "storeB"], null];
@@ -307,7 +307,7 @@ test.each([
   [new RaftLiteError("storage-full", "no room"), "storage-full"],
   [new InvariantViolation("terms never fall", "3 after 4"), "terms never fall"],
   ["thrown", "unknown"],
-])("a failure is told by its name", (error, code) => {
+])("a failure is recorded by its code", (error, code) => {
   const desk = new Desk().open();
   desk.recorder.failed(error);
   desk.recorder.stopped();
@@ -364,7 +364,7 @@ describe("files", () => {
     expect(desk.take()).toEqual([{ event: "progress", acknowledged: 3 }]);
   });
 
-  test("what could not be written is counted, and told by the next one", () => {
+  test("what could not be written is counted, and reported by the next one", () => {
     const desk = new Desk().open();
     desk.recorder.stalled();
     desk.recorder.pause(2);

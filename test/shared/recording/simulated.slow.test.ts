@@ -10,7 +10,7 @@ import { verifyRecordings } from "../../../shared/recording/verify.ts";
 import { Recordings } from "../../../sim/checkers/recordings.ts";
 import { runSeed } from "../../../sim/run-seed.ts";
 
-/** Whole nodes under faults, judged by nothing but what they recorded. */
+/** Whole nodes under faults, checked by their recordings alone. */
 
 const run = promisify(execFile);
 

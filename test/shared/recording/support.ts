@@ -104,7 +104,7 @@ export class MemoryFile implements RecordingFile {
   }
 }
 
-export function judge(...recordings: (Tape | readonly RecordingFile[])[]): Promise<Verdict> {
+export function verdictOf(...recordings: (Tape | readonly RecordingFile[])[]): Promise<Verdict> {
   return verifyRecordings(recordings.flatMap((each) => (each instanceof Tape ? each.files() : [...each])));
 }
 

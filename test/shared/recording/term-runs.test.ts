@@ -6,7 +6,7 @@ import type {
   RecordedConfiguration,
 } from "../../../shared/recording/records.ts";
 import { TermRuns } from "../../../shared/recording/term-runs.ts";
-import { cluster, judge, progress, Tape, wins } from "./support.ts";
+import { cluster, progress, Tape, verdictOf, wins } from "./support.ts";
 
 /** The terms of logs of any length, and of as many leaders' as there were. */
 
@@ -33,12 +33,12 @@ function expectSame(runs: TermRuns, first: number, terms: readonly number[]): vo
     [first, middle],
     [middle, middle],
   ] as const) {
-    const told = runs.stretches(from, to).flatMap((stretch) => {
+    const listed = runs.stretches(from, to).flatMap((stretch) => {
       const count = stretch.last - stretch.first + 1;
       return Array.from({ length: count }, (_, at) => [stretch.first + at, stretch.term]);
     });
     const all = terms.map((term, at) => [first + at, term] as const);
-    expect(told).toEqual(all.filter(([index]) => from <= index && index <= to));
+    expect(listed).toEqual(all.filter(([index]) => from <= index && index <= to));
   }
 }
 
@@ -60,11 +60,11 @@ test("term runs and their copies match a list of terms after any appends and tru
       expectSame(copy, first, copied);
     }
     expectSame(runs, first, terms);
-    const told = runs.newest(Number.POSITIVE_INFINITY);
+    const listed = runs.newest(Number.POSITIVE_INFINITY);
     if (terms.length > 0) {
-      runs = new TermRuns(told, first + terms.length - 1);
+      runs = new TermRuns(listed, first + terms.length - 1);
       expectSame(runs, first, terms);
-      expect(runs.newest(3)).toEqual(told.slice(-3));
+      expect(runs.newest(3)).toEqual(listed.slice(-3));
     }
   });
   fc.assert(property, { numRuns: 300 });
@@ -92,7 +92,7 @@ function restless(terms: number): Tape {
 
 test("a leader for every entry costs no more than as many entries of one leader", async () => {
   // With a list of its own for every leader these are 450 million runs, and more memory than there is.
-  const verdict = await judge(restless(30_000));
+  const verdict = await verdictOf(restless(30_000));
   expect(verdict.findings).toEqual([]);
   expect(verdict.clusters).toMatchObject([{ commit: 30_000 }]);
   expect(verdict.clusters[0]?.leaders).toHaveLength(30_000);

@@ -4,7 +4,7 @@ import type { LogEntry } from "../../../shared/storage/entry.ts";
 import { WHOLE_LOG } from "../../../shared/storage/log-start.ts";
 import { noopEntry } from "../node/support/entries.ts";
 
-/** What a node tells its recorder, made by hand. */
+/** A node's calls to its recorder, built for tests. */
 
 const configuration = {
   clusterId: "cluster",

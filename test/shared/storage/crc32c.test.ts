@@ -47,7 +47,7 @@ describe("crc32c", () => {
     }
   });
 
-  it("is the same in memory that has grown since it was last looked at", () => {
+  it("is the same in memory that has grown since it was last read", () => {
     const memory = new ArrayBuffer(1000, { maxByteLength: 8000 });
     expect(crc32c(new Uint8Array(memory))).toBe(slowly(new Uint8Array(memory)));
     memory.resize(8000);

@@ -13,7 +13,7 @@ test("a store knows every start that it has had", () => {
 
 test("a start whose id was changed on the disk is reported as damage", () => {
   const storage = new CrashingStorage();
-  const runs = IncarnationHistory.begin(storage, 1, "r1");
+  const history = IncarnationHistory.begin(storage, 1, "r1");
   storage.sql.exec("UPDATE raft_runs SET run = 'r7'");
-  expect(() => runs.has("r0")).toThrow(/table raft_runs, boot=1: /);
+  expect(() => history.has("r0")).toThrow(/table raft_runs, boot=1: /);
 });

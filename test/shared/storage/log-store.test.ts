@@ -75,7 +75,7 @@ describe("LogStore.open", () => {
     expect(LogStore.open(storage, A).boot).toBe(3);
   });
 
-  it("refuses the storage of another node and says how to mend it", () => {
+  it("refuses the storage of another node and says how to fix it", () => {
     const { storage } = openA();
     const before = dump(storage);
     const attempt = () => LogStore.open(storage, { id: "B", mintStoreId: () => "store-2" });

@@ -10,7 +10,7 @@ import { all, del, delUnder, each, local, put, read, text, watch } from "./store
 
 type Record = HistoryRecord<KeyValueOperation>;
 
-/** What is in the log, at the indexes that clients are told; A has applied all of it, one entry in 10 ms. */
+/** What is in the log, at the indexes that clients see; A has applied all of it, one entry in 10 ms. */
 const entries: readonly (readonly [operation: StoreOperation, result: unknown])[] = [
   [text(put("a/1", "v1")), "OK"],
   [

@@ -69,7 +69,7 @@ test("operations that are under way at the same time count as overlapping, in an
   expect(count([3, 4], [1, 2], [0, 9])).toBe(3);
 });
 
-test("only operations on the same keys overlap, and neither those that wait nor those that look at one node", () => {
+test("only operations on the same keys overlap, and neither those that wait nor those that read one node's state", () => {
   const lines: Line[] = [
     [0, 10, each(put("a/1", "v1")), answer(done(1))],
     [1, 11, each(put("x", "v2")), answer(done(2))],

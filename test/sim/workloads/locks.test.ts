@@ -42,7 +42,7 @@ class Script {
     return this.apply(transaction(step("lock", "k", { session })), { ...DONE, token });
   }
 
-  /** Judges one answer. `before`, `after`: the commit index at its request and at its answer. */
+  /** Checks one answer. `before`, `after`: the commit index at its request and at its answer. */
   judge(
     request: LockRequest,
     result: unknown,

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { Random } from "../../../sim/random.ts";
-import { judgeStore } from "../../../sim/workloads/store/checker.ts";
+import { checkStore } from "../../../sim/workloads/store/checker.ts";
 import type { StoreShape } from "../../../sim/workloads/store/load.ts";
 import { StoreLoad } from "../../../sim/workloads/store/load.ts";
 import type { StoreAnswer, StoreCall, StoreOperation } from "../../../sim/workloads/store/operation.ts";
@@ -14,18 +14,18 @@ test("what a store can have answered is accepted, however operations overlap", (
   const refused: unknown[] = [];
   for (let count = 0; count < 1500; count++) {
     const history = drawHistory(random, random.int(5, 40));
-    const verdict = judgeStore(history);
+    const verdict = checkStore(history);
     if (verdict !== null) refused.push({ verdict, history });
   }
   expect(refused).toEqual([]);
 });
 
-test("long histories in which much was never answered are judged in no time", () => {
+test("long histories in which much was never answered are checked quickly", () => {
   const random = new Random(3, "long histories");
   for (let count = 0; count < 6; count++) {
     const history = drawHistory(random, 800);
     expect(history.filter(({ answer }) => answer === null).length).toBeGreaterThan(150);
-    expect(judgeStore(history)).toBeNull();
+    expect(checkStore(history)).toBeNull();
   }
 });
 
@@ -39,12 +39,12 @@ test("agrees with a search through all orders about answers that were tampered w
     const history = tamperWith(drawHistory(random, 6), random);
     const possible = hasOrder(history);
     if (!possible) refused++;
-    const verdict = judgeStore(history);
+    const verdict = checkStore(history);
     if (possible && verdict !== null) wronglyRefused.push({ verdict, history });
     if (!possible && verdict === null) missed++;
   }
   expect(wronglyRefused).toEqual([]);
-  // Where answers withhold the index of a value, the judge assumes any index that no other write has.
+  // Where answers withhold the index of a value, the checker assumes any index that no other write has.
   expect(missed).toBeLessThan(histories / 500);
   expect(refused).toBeGreaterThan(histories / 4);
   expect(refused).toBeLessThan((histories * 9) / 10);
@@ -91,7 +91,7 @@ function drawHistory(random: Random, operations: number): StoreCall[] {
     }
     running.splice(running.indexOf(each), 1);
     const isLost = each.answer === null || random.chance(0.2);
-    const answer = isLost ? null : told(each, random);
+    const answer = isLost ? null : reportedAnswer(each, random);
     if (answer !== null) load.heard(0, each.operation, answer);
     const { operation, invokedAt } = each;
     calls.push({ client: 0, node: "A", run: 1, operation, answer, invokedAt, endedAt: position++ });
@@ -107,8 +107,8 @@ function drawOperation(load: StoreLoad, random: Random): StoreOperation {
   return operation.type === "read" ? { ...operation, mode: { type: "linearizable" } } : operation;
 }
 
-/** Answers to text commands tell of no indexes, and others need not. */
-function told({ operation, answer }: Running, random: Random): StoreAnswer | null {
+/** Answers to text commands contain no indexes, and other answers may omit them. */
+function reportedAnswer({ operation, answer }: Running, random: Random): StoreAnswer | null {
   const isSilent = operation.form === "text" || random.chance(0.3);
   if (answer === null || !isSilent) return answer;
   if (answer.type === "write") {

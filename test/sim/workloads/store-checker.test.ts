@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { judgeStore } from "../../../sim/workloads/store/checker.ts";
+import { checkStore } from "../../../sim/workloads/store/checker.ts";
 import type { Line } from "./store-history.ts";
 import {
   all,
@@ -103,7 +103,7 @@ describe("could have happened", () => {
       ],
     ],
   ])("%s", (_, lines) => {
-    expect(judgeStore(history(lines, [2, 2, 2]))).toBeNull();
+    expect(checkStore(history(lines, [2, 2, 2]))).toBeNull();
   });
 });
 
@@ -307,7 +307,7 @@ describe("could not have happened", () => {
       /after the index of the answer/,
     ],
     [
-      "a local read of what never was, without indexes to tell",
+      "a local read of what never was, without indexes in the answers",
       [
         [0, 1, all(put("a/1", "v1"), put("a/2", "v2")), answer(done(2), done(2))],
         [2, 3, all(put("a/1", "v3"), put("a/2", "v4")), answer(done(3), done(3))],
@@ -355,6 +355,6 @@ describe("could not have happened", () => {
       /^SET x=v2 of client 1 .* when there was x: v1; but READ x of client 2/,
     ],
   ])("%s", (_, lines, says) => {
-    expect(judgeStore(history(lines))).toMatch(says);
+    expect(checkStore(history(lines))).toMatch(says);
   });
 });

@@ -8,7 +8,7 @@ import type {
 } from "../../../sim/workloads/store/operation.ts";
 import { isUnder } from "../../../sim/workloads/store/operation.ts";
 
-/** The key-value store said once more, and all orders of a few calls gone through: what the judge must agree with. */
+/** A second model of the key-value store, which tries all orders of a few calls. The checker must agree with it. */
 
 export interface Held {
   readonly value: string;
@@ -98,14 +98,14 @@ function search(left: readonly StoreCall[], keys: Keys, floor: number, named: re
   });
 }
 
-/** What the answer tells is so; null tells nothing. */
-function agrees(told: StoreAnswer | null, is: StoreAnswer): boolean {
-  if (told === null) return true;
-  if (told.type === "read") {
+/** Whether the reported answer matches the true one. null matches any. */
+function agrees(reported: StoreAnswer | null, is: StoreAnswer): boolean {
+  if (reported === null) return true;
+  if (reported.type === "read") {
     return (
       is.type === "read" &&
-      told.items.length === is.items.length &&
-      told.items.every(({ key, value, modifyIndex }, at) => {
+      reported.items.length === is.items.length &&
+      reported.items.every(({ key, value, modifyIndex }, at) => {
         const item = is.items[at];
         return (
           item?.key === key && item.value === value && (modifyIndex ?? item.modifyIndex) === item.modifyIndex
@@ -115,7 +115,7 @@ function agrees(told: StoreAnswer | null, is: StoreAnswer): boolean {
   }
   return (
     is.type === "write" &&
-    told.results.every(({ ok, changed, index }, at) => {
+    reported.results.every(({ ok, changed, index }, at) => {
       const result = is.results[at];
       if (result === undefined || result.ok !== ok) return false;
       return (changed ?? result.changed) === result.changed && (index ?? result.index) === result.index;

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { judgeStore } from "../../../sim/workloads/store/checker.ts";
+import { checkStore } from "../../../sim/workloads/store/checker.ts";
 import type { HistoryFigures } from "../../../sim/workloads/store/figures.ts";
 import { describeFigures, figuresOf, isEvidence } from "../../../sim/workloads/store/figures.ts";
 import type { FaultCounts } from "./faults.ts";
@@ -26,7 +26,7 @@ export interface Verdict {
 
 export function verdictOn({ calls, leaderChanges }: RecordedHistory): Verdict {
   const figures = figuresOf(calls, leaderChanges);
-  return { figures, refutation: judgeStore(calls), counts: isEvidence(figures) };
+  return { figures, refutation: checkStore(calls), counts: isEvidence(figures) };
 }
 
 /** One line, and for a history that was refused why. */

@@ -6,16 +6,16 @@ import {
   healthy,
   healthyState,
   hears,
-  judge,
   progress,
   Tape,
+  verdictOf,
   wins,
 } from "../support.ts";
 
 /** Recordings of one cluster, and of more than one. */
 
 test("correct recordings are accepted, with a full summary", async () => {
-  const verdict = await judge(...healthy());
+  const verdict = await verdictOf(...healthy());
   expect(verdict.findings).toEqual([]);
   expect(verdict).toMatchObject({
     accepted: true,
@@ -35,7 +35,7 @@ test.each([
   ["storage-damaged", "failed"],
 ])("a node that ends with the code %s is shown as %s", async (code, ended) => {
   const [a, b, c] = healthy();
-  const { recordings } = await judge(a, b, c.add({ event: "failed", code }));
+  const { recordings } = await verdictOf(a, b, c.add({ event: "failed", code }));
   expect(recordings.at(-1)).toMatchObject({ node: "C", ended });
 });
 
@@ -59,33 +59,33 @@ describe("clusters", () => {
   test("one directory in two clusters that both committed entries", async () => {
     const [a, b, c] = healthy();
     const stray = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
-    expect(brokenRules(await judge(a, b, c, stray))).toContain("one-cluster");
+    expect(brokenRules(await verdictOf(a, b, c, stray))).toContain("one-cluster");
   });
 
-  test("clusters that have no node in common are judged separately", async () => {
+  test("clusters that have no node in common are checked separately", async () => {
     const [a, b, c] = healthy();
-    const strangers = { ...other, voters: [["D", "storeD"]] as [string, string][] };
-    const stray = founds(new Tape("D").open("started"), strangers).add(progress({ commit: 1 }));
-    const verdict = await judge(a, b, c, stray);
+    const unrelated = { ...other, voters: [["D", "storeD"]] as [string, string][] };
+    const stray = founds(new Tape("D").open("started"), unrelated).add(progress({ commit: 1 }));
+    const verdict = await verdictOf(a, b, c, stray);
     expect(verdict.findings).toEqual([]);
     expect(verdict.clusters.map(({ clusterId }) => clusterId)).toEqual(["cluster", "other"]);
   });
 
-  test("40,000 clusters in one recording are judged without comparing every pair", async () => {
+  test("40,000 clusters in one recording are checked without comparing every pair", async () => {
     const [a] = healthy();
     const d = new Tape("D").open("started");
     // Two by two these are 800 million.
     for (let term = 1; term <= 40_000; term++) {
       d.add({ event: "leader", term, clusterId: `cluster ${term}`, voters: other.voters });
     }
-    const verdict = await judge(a, d);
+    const verdict = await verdictOf(a, d);
     expect(brokenRules(verdict)).toContain("recording-is-consistent");
   }, 30_000);
 
   test("two founders of one term, with the same voters", async () => {
     const [a, b, c] = healthy();
     const rival = founds(new Tape("D").open("started"));
-    expect(brokenRules(await judge(a, b, c, rival))).toContain("election-safety");
+    expect(brokenRules(await verdictOf(a, b, c, rival))).toContain("election-safety");
   });
 
   test("a voter that lost its disk before anything was committed may have elected twice", async () => {
@@ -98,7 +98,7 @@ describe("clusters", () => {
         ["C", "lost"],
       ] as [string, string][],
     };
-    const verdict = await judge(a, b, c, founds(new Tape("D").open("started"), before));
+    const verdict = await verdictOf(a, b, c, founds(new Tape("D").open("started"), before));
     expect(brokenRules(verdict)).not.toContain("election-safety");
   });
 
@@ -109,7 +109,7 @@ describe("clusters", () => {
     for (const tape of [a, b]) tape.add(progress(founding), progress({ commit: 1 }));
     const c = founds(new Tape("C").open("started")).add(...hears("A", 2));
     c.add({ event: "truncated", from: 1, last: 1 }, progress({ ...founding, commit: 1 }));
-    const verdict = await judge(a, b, c);
+    const verdict = await verdictOf(a, b, c);
     expect(verdict.findings).toEqual([]);
     expect(verdict.clusters.map(({ clusterId, commit }) => [clusterId, commit])).toEqual([
       ["cluster", 1],
@@ -122,6 +122,6 @@ describe("clusters", () => {
     const lone = founds(new Tape("D").open("started")).add(progress({ commit: 1 }));
     lone.add(...hears("A", 2));
     lone.open("started", { ...healthyState("D"), term: 2, durableTerm: 2, vote: null }, { boot: 2 });
-    expect(brokenRules(await judge(a, b, c, lone))).toContain("committed-never-changes");
+    expect(brokenRules(await verdictOf(a, b, c, lone))).toContain("committed-never-changes");
   });
 });

@@ -8,8 +8,8 @@ import {
   healthy,
   healthyState,
   hears,
-  judge,
   progress,
+  verdictOf,
   wins,
 } from "../support.ts";
 
@@ -49,21 +49,21 @@ describe("a recording that does not fit itself", () => {
   ])("%s", async (_what, write) => {
     const [a, b, c] = healthy();
     write(c);
-    expect(brokenRules(await judge(a, b, c))).toContain("recording-is-consistent");
+    expect(brokenRules(await verdictOf(a, b, c))).toContain("recording-is-consistent");
   });
 
   test("makes a term durable that it has left, or has not come to", async () => {
     for (const term of [1, 4]) {
       const [a, b, c] = healthy();
       c.add(...hears("A", 3), { event: "hard-state", term, vote: null });
-      expect(brokenRules(await judge(a, b, c))).toContain("monotonic-term");
+      expect(brokenRules(await verdictOf(a, b, c))).toContain("monotonic-term");
     }
   });
 
   test("falls back in its commit index over a gap within a run", async () => {
     const [a, b, c] = healthy();
     c.open("resumed", { ...healthyState("C"), commit: 5, applied: 5 }, { boot: 1, dropped: 1 });
-    expect(brokenRules(await judge(a, b, c))).toEqual(["monotonic-commit"]);
+    expect(brokenRules(await verdictOf(a, b, c))).toEqual(["monotonic-commit"]);
   });
 });
 
@@ -81,14 +81,14 @@ describe("a restart", () => {
   test("may come back with all it had, and less applied", async () => {
     const [a, b, c] = healthy();
     c.open("started", { ...shorter("C", 10), commit: 3, applied: 3 }, { boot: 2 });
-    expect((await judge(a, b, c)).findings).toEqual([]);
+    expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
   test("a log that comes back shorter has lost what was durable", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15 }));
     c.open("started", shorter("C", 12), { boot: 2 });
-    const verdict = await judge(a, b, c);
+    const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["durable-survives-restart"]);
     expect(verdict.findings[0]).toMatchObject({
       message: "C comes back without entry 13 of term 1, which was durable",
@@ -100,7 +100,7 @@ describe("a restart", () => {
     const [a, b, c] = healthy();
     c.add(entries(11, 15, 1));
     c.open("started", shorter("C", 12), { boot: 2 });
-    expect((await judge(a, b, c)).accepted).toBe(true);
+    expect((await verdictOf(a, b, c)).accepted).toBe(true);
   });
 
   test("an entry that a majority lost, and that its leader called committed", async () => {
@@ -109,7 +109,7 @@ describe("a restart", () => {
       tape.add(progress({ ...entries(11, 15, 1), durable: 15 }), progress({ commit: 15 }));
       tape.open("started", shorter(tape.node, 12), { boot: 2 });
     }
-    const verdict = await judge(a, b, c);
+    const verdict = await verdictOf(a, b, c);
     expect(brokenRules(verdict)).toEqual(["committed-never-changes"]);
     expect(verdict.findings[0]?.message).toBe(
       "A comes back without entry 13 of term 1, which it called committed",
@@ -121,7 +121,7 @@ describe("a restart", () => {
     a.add(progress({ ...entries(11, 15, 1), durable: 15 }), progress({ commit: 15 }));
     b.add(progress({ ...entries(11, 15, 1), durable: 15 }));
     b.open("started", shorter("B", 12), { boot: 2 });
-    expect(brokenRules(await judge(a, b, c))).toEqual([
+    expect(brokenRules(await verdictOf(a, b, c))).toEqual([
       "durable-survives-restart",
       "committed-never-changes",
     ]);
@@ -142,7 +142,7 @@ describe("a restart", () => {
       },
       { boot: 2 },
     );
-    expect((await judge(a, b, c)).findings).toEqual([]);
+    expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
   test("a leader of a term that is not durable yet may have replaced it, too", async () => {
@@ -160,16 +160,16 @@ describe("a restart", () => {
       },
       { boot: 1, dropped: 3 },
     );
-    expect((await judge(a, b, c)).findings).toEqual([]);
+    expect((await verdictOf(a, b, c)).findings).toEqual([]);
   });
 
-  test("a log that is cut back below all configurations that are told of is still of its cluster", async () => {
+  test("a log that is cut back below all recorded configurations is still of its cluster", async () => {
     const [a, b, c] = healthy();
     const claimed = { ...healthyState("C"), last: 12, durable: 12, configuration: { ...cluster, index: 11 } };
     c.open("started", claimed, { boot: 2 }).add(...hears("B", 2), { event: "truncated", from: 11, last: 12 });
     c.add(entries(11, 11, 2, "000000cc"));
     b.add(...wins("B", 2), entries(11, 11, 2, "000000bb"));
-    expect(brokenRules(await judge(a, b, c))).toContain("log-matching");
+    expect(brokenRules(await verdictOf(a, b, c))).toContain("log-matching");
   });
 
   test("entries of the current term must not be replaced", async () => {
@@ -188,13 +188,13 @@ describe("a restart", () => {
       },
       { boot: 2 },
     );
-    expect(brokenRules(await judge(a, b, c))).toContain("durable-survives-restart");
+    expect(brokenRules(await verdictOf(a, b, c))).toContain("durable-survives-restart");
   });
 
   test("acknowledged entries count as durable, also when later records were dropped", async () => {
     const [a, b, c] = healthy();
     c.add(progress({ ...entries(11, 15, 1), durable: 15, acknowledged: 15 }));
     c.open("resumed", { ...shorter("C", 12) }, { boot: 1, dropped: 4 });
-    expect(brokenRules(await judge(a, b, c))).toContain("durable-survives-restart");
+    expect(brokenRules(await verdictOf(a, b, c))).toContain("durable-survives-restart");
   });
 });

@@ -141,7 +141,7 @@ test("changes that the table of keys lacks are read in steps", () => {
   expect(next.list("")).toHaveLength(5000);
 });
 
-test("records that were taken back are not held, and take no room", () => {
+test("records that were rolled back are not held, and take no memory", () => {
   const { sql } = new Bench().storage;
   const cache = new KeyCache(new KeyTables(sql), new ChangeLog(sql, null), 0, DEFAULT_LIMITS);
   const saved = ["k", "l"].map((key) => cache.find(key).save());
@@ -149,7 +149,7 @@ test("records that were taken back are not held, and take no room", () => {
   const [{ record }] = saved as [SavedRecord];
   expect(cache.held("k")).toBe(record);
   const { keys, keyOffset } = record;
-  cache.takeBack(saved);
+  cache.rollBack(saved);
   expect(cache.held("k")).toBeUndefined();
   expect(cache.held("l")).toBeUndefined();
   expect(cache.dirtyUnder("")).toEqual([]);

@@ -128,7 +128,7 @@ describe("the bytes of keys", () => {
     expect(new Set(records.map(({ keys }) => keys)).size).toBeLessThan(8);
   });
 
-  test("take the room again of those that were removed", () => {
+  test("reuse the memory of those that were removed", () => {
     const index = new KeyIndex();
     const kept = added(index, "kept");
     const { keys } = kept;

@@ -212,7 +212,7 @@ test("hasChangedUnder needs few queries, also with many unrelated rows and old c
   expect(statements.mock.calls.length).toBeLessThan(20);
 });
 
-test("a million deleted keys are passed over without a look at their rows", () => {
+test("a million deleted keys are skipped without reading their rows", () => {
   fill(2000);
   bench.flush();
   bench.operations([del("", { recurse: true }), put("z", "v")]);

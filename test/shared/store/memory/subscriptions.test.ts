@@ -129,7 +129,7 @@ describe("a store wakes", () => {
       "an atomic batch that is rolled back",
       () => bench.operations([put("x", "2"), put("y", "1", { cas: 99 })], true),
     ],
-    ["CAS in vain", () => bench.command("CAS x 2 3")],
+    ["a failed CAS", () => bench.command("CAS x 2 3")],
     ["DEL of nothing", () => bench.command("DEL none")],
     ["a command that cannot be read", () => bench.command("JUMP x")],
     ["a flush", () => bench.flush()],
