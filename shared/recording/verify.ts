@@ -1,14 +1,17 @@
 import { RaftLiteError } from "../errors.ts";
 import { Evidence } from "./evidence.ts";
 import type { Where } from "./findings.ts";
-import { placeOfWhere } from "./findings.ts";
+import { placeOfWhere, whereOf } from "./findings.ts";
 import type { NumberedFile, RecordingFile } from "./read-recording.ts";
 import { readRecording } from "./read-recording.ts";
-import { readTexts } from "./record-texts.ts";
 import type { RecordedCluster } from "./recorded-clusters.ts";
 import { RecordedReplica } from "./recorded-replica.ts";
 import type { FlightRecord, Opener } from "./records.ts";
+import { segmentLines } from "./segment-lines.ts";
 import type { ClusterSummary, RecordingSummary, Verdict } from "./verdict.ts";
+
+/** Longer than any record that a node writes. The rest of a longer line is not shown. */
+const mostBytes = 1 << 16;
 
 /**
  * Checks the recordings of a cluster's nodes: whether each is as it was written, and whether together they satisfy Raft's
@@ -101,4 +104,23 @@ function givenTwice(one: RecordingFile, other: RecordingFile): RaftLiteError {
       "hand in one of them; the other is a copy, or was written by a copy of the data directory.",
     { details: { paths: [one.path, other.path] } },
   );
+}
+
+/** The texts of these lines, to be shown with findings. Read again, because the checker keeps no texts. */
+async function readTexts(
+  files: readonly RecordingFile[],
+  places: readonly Where[],
+): Promise<ReadonlyMap<Where, string>> {
+  const texts = new Map<Where, string>();
+  const decoder = new TextDecoder();
+  for (const [file, wanted] of Map.groupBy(places, (where) => placeOfWhere(where).file)) {
+    for await (const lines of segmentLines(files[file]!.read())) {
+      for (const { number, bytes } of lines) {
+        const where = whereOf(file, number);
+        if (wanted.includes(where)) texts.set(where, decoder.decode(bytes.subarray(0, mostBytes)));
+      }
+      if (wanted.every((where) => texts.has(where))) break;
+    }
+  }
+  return texts;
 }
