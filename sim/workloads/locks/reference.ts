@@ -16,7 +16,10 @@ type ReferenceRow = Omit<StoredKey, keyof ReferenceLock> & ReferenceLock;
 
 const ABSENT = { value: new Uint8Array(0), flags: 0, createRevision: 0, modifyRevision: 0, version: 0 };
 
-/** Keys, sessions and transactions by Consul's rules, in three maps. It has no time: the log says what has expired. */
+/**
+ * Keys, sessions and transactions by Consul's rules, in three maps. It has no time: the log says what has expired. The simulator
+ * and the store's own tests compare the store with it, so it must share no logic with the store.
+ */
 export class ReferenceLocks {
   #rows = new Map<string, ReferenceRow>();
   #sessions = new Map<string, SessionTerms>();
@@ -44,8 +47,7 @@ export class ReferenceLocks {
         this.#put(step("set", request.key, { value: request.value }), index, level >= LEVEL_WITH_LOCKS);
         return "OK";
       case "create":
-        this.#sessions.set(request.session.id, request.session);
-        return true;
+        return this.#create(request.session);
       case "destroy":
         this.#end(request.id, index);
         return true;
@@ -61,6 +63,14 @@ export class ReferenceLocks {
     );
     const delayed = [...this.#delayed].map(([key, session]) => [key, session, true] as const);
     return { sessions: [...this.#sessions.keys()].sort(), taken: [...held, ...delayed].sort() };
+  }
+
+  /** An id is in use until its session has ended and no key waits for its lock-delay. */
+  #create(terms: SessionTerms): unknown {
+    const isInUse = this.#sessions.has(terms.id) || [...this.#delayed.values()].includes(terms.id);
+    if (isInUse) return { refused: "session-exists" };
+    this.#sessions.set(terms.id, terms);
+    return true;
   }
 
   #expire(timer: string, index: number): void {

@@ -11,20 +11,20 @@ export const sessionId = (number: number): string =>
 export const ONE: string = sessionId(1);
 export const TWO: string = sessionId(2);
 
-function unlisted(command: SessionCommand): Command {
+export function sessionCommand(command: SessionCommand): Command {
   return { schema: SESSION_SCHEMA, bytes: encodeSessionCommand(command) };
 }
 
 export function create(id: string, terms: Partial<SessionTerms> = {}): Command {
   const texts = { id, name: "", node: "", owner: "", ttl: "" };
-  return unlisted({
+  return sessionCommand({
     type: "create",
     session: { ...texts, ttlMs: 0, lockDelayMs: 0, behavior: "release", ...terms },
   });
 }
 
-export const destroy = (id: string): Command => unlisted({ type: "destroy", id });
-export const expire = (...timers: string[]): Command => unlisted({ type: "expire", timers });
+export const destroy = (id: string): Command => sessionCommand({ type: "destroy", id });
+export const expire = (...timers: string[]): Command => sessionCommand({ type: "expire", timers });
 
 export function step(verb: Verb, key: string, rest: Partial<TransactionStep> = {}): TransactionStep {
   return { verb, key, value: utf8("v"), flags: 0, index: 0, session: "", ...rest };

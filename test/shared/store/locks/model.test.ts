@@ -1,17 +1,19 @@
 import { expect, test } from "vitest";
 import { IncomingTables } from "../../../../shared/node/snapshots/incoming-tables.ts";
-import type { Command } from "../../../../shared/node/state-machine/command.ts";
 import { LEVEL_WITH_LOCKS } from "../../../../shared/raft/level.ts";
 import { writeMeta } from "../../../../shared/storage/meta.ts";
 import { SCHEMA_VERSION } from "../../../../shared/storage/schema.ts";
+import type { SessionCommand } from "../../../../shared/store/locks/session-command.ts";
 import { delayTimer } from "../../../../shared/store/locks/session-timers.ts";
-import type { TransactionStep, TransactionResult } from "../../../../shared/store/locks/transaction.ts";
+import type { TransactionResult, TransactionStep } from "../../../../shared/store/locks/transaction.ts";
 import { VERBS } from "../../../../shared/store/locks/transaction.ts";
+import type { StoredKey } from "../../../../shared/store/stored-key.ts";
 import { Random } from "../../../../sim/random.ts";
+import type { LockList } from "../../../../sim/workloads/locks/operation.ts";
+import { ReferenceLocks } from "../../../../sim/workloads/locks/reference.ts";
 import { seeds } from "../../../support/seed.ts";
-import { Bench, del, utf8 } from "../support.ts";
-import { create, destroy, expire, sessionId, step, transaction } from "./commands.ts";
-import { LockModel, rowOf } from "./model.ts";
+import { Bench, del, text, utf8 } from "../support.ts";
+import { sessionCommand, sessionId, step, transaction } from "./commands.ts";
 
 /** Stores with different limits, which flush, crash, compact and are copied at random, must all do what the model does. */
 
@@ -19,10 +21,26 @@ const SEEDS = Number(process.env.LOCK_SEEDS ?? 8);
 const KEYS = ["a", "a/1", "a/2", "a/2/x", "a/\0", "b/1", "b/é", "c"];
 const PREFIXES = ["", "a/", "a/2", "b/", "c", "d"];
 
-function anyStep(random: Random, model: LockModel): TransactionStep {
+/** A key, fit for comparison. Only the reference's rows have `acquiredAt`. */
+function rowOf(row: StoredKey & { readonly acquiredAt?: number }) {
+  const { value, flags, exactFlags, session = "", lockIndex = 0, acquiredAt: _, ...rest } = row;
+  return { ...rest, value: text(value), flags: exactFlags ?? String(flags), session, lockIndex };
+}
+
+/** A result, fit for comparison. The reference has no error messages. */
+function resultOf(result: unknown) {
+  const { rows, errors, token } = result as TransactionResult;
+  return { rows: rows.map(rowOf), errors: errors.map(({ position, code }) => ({ position, code })), token };
+}
+
+function read(model: ReferenceLocks, verb: "get-or-empty" | "get-tree", key: string) {
+  return resultOf(model.carryOut({ type: "transaction", steps: [step(verb, key)] })).rows;
+}
+
+function anyStep(random: Random, model: ReferenceLocks): TransactionStep {
   const verb = random.pick(random.chance(0.5) ? VERBS : (["lock", "set"] as const));
   const key = random.pick(verb.endsWith("tree") ? PREFIXES : KEYS);
-  const { modifyRevision, session } = model.get(key);
+  const { modifyRevision, session } = read(model, "get-or-empty", key)[0]!;
   return step(verb, key, {
     value: utf8(random.pick(["", "x", "x", "x", "y"])),
     index: random.chance(0.8) ? modifyRevision : 1,
@@ -31,40 +49,37 @@ function anyStep(random: Random, model: LockModel): TransactionStep {
   });
 }
 
-function sessionCommand(random: Random, model: LockModel): Command {
+function anySessionCommand(random: Random): SessionCommand {
   const id = sessionId(random.int(1, 3));
   if (random.chance(0.5)) {
-    const terms = {
-      behavior: random.pick(["release", "delete"] as const),
-      lockDelayMs: random.pick([0, 1000]),
-    };
-    model.create(id, terms);
-    return create(id, { ...terms, ttlMs: 1000 });
+    const behavior = random.pick(["release", "delete"] as const);
+    const times = { ttlMs: 1000, lockDelayMs: random.pick([0, 1000]) };
+    return { type: "create", session: { id, name: "", node: "", owner: "", ttl: "", behavior, ...times } };
   }
-  if (random.chance(0.5)) {
-    model.endDelay(id);
-    return expire(delayTimer(id));
-  }
-  model.end(id);
-  return random.pick([destroy, expire])(id);
+  if (random.chance(0.5)) return { type: "expire", timers: [delayTimer(id)] };
+  return random.pick<SessionCommand>([
+    { type: "destroy", id },
+    { type: "expire", timers: [id] },
+  ]);
 }
 
-function applyAny(random: Random, model: LockModel, bench: Bench): void {
-  model.index++;
+function applyAny(random: Random, model: ReferenceLocks, bench: Bench): void {
+  const index = bench.last + 1;
   const first = anyStep(random, model);
-  if (random.chance(0.3)) bench.execute(sessionCommand(random, model));
-  else if (["set", "delete", "delete-tree"].includes(first.verb) && random.chance(0.5)) {
-    model.transact([first]);
+  if (random.chance(0.3)) {
+    const command = anySessionCommand(random);
+    const expected = model.carryOut(command, index);
+    expect({ result: bench.execute(sessionCommand(command)) }).toMatchObject({ result: expected });
+  } else if (["set", "delete", "delete-tree"].includes(first.verb) && random.chance(0.5)) {
+    model.carryOut({ type: "transaction", steps: [first] }, index);
     const recurse = first.verb === "delete-tree";
     bench.operations([
       first.verb === "set" ? { ...first, type: "put", cas: null } : del(first.key, { recurse }),
     ]);
   } else {
     const steps = [first, ...Array.from({ length: random.pick([0, 1, 2, 5]) }, () => anyStep(random, model))];
-    const { rows, errors, token } = bench.execute(transaction(...steps)) as TransactionResult;
-    expect({ rows: rows.map(rowOf), refused: errors.map(({ position }) => position), token }).toEqual(
-      model.transact(steps),
-    );
+    const expected = model.carryOut({ type: "transaction", steps }, index);
+    expect(resultOf(bench.execute(transaction(...steps)))).toEqual(resultOf(expected));
   }
 }
 
@@ -89,13 +104,17 @@ function startFromCopy(bench: Bench, meanwhile: () => void): void {
   sql.exec("DROP TABLE meta");
 }
 
-function expectSame({ store }: Bench, model: LockModel): void {
-  const rows = model.under("");
-  expect(store.list("").map(rowOf)).toEqual(rows);
-  const held = rows.filter(({ session }) => session !== "").map(({ key, session }) => [key, session]);
-  const taken = [...store.takenKeys()].flatMap((one) => (one ? [[one.key, one.session.id]] : []));
-  expect(taken.sort()).toEqual([...held, ...model.delayed].sort());
-  const timers = new Set([...model.sessions.keys(), ...[...model.delayed.values()].map(delayTimer)]);
+function expectSame({ store }: Bench, model: ReferenceLocks): void {
+  expect(store.list("").map(rowOf)).toEqual(read(model, "get-tree", ""));
+  const { sessions, taken } = model.carryOut({ type: "list" }) as LockList;
+  const found = [...store.takenKeys()].flatMap((one) =>
+    one ? [[one.key, one.session.id, one.isDelayed]] : [],
+  );
+  expect(found.sort()).toEqual(taken);
+  const timers = new Set([
+    ...sessions,
+    ...taken.flatMap(([, id, isDelayed]) => (isDelayed ? [delayTimer(id)] : [])),
+  ]);
   expect(new Set(store.leaderTimers?.running.keys())).toEqual(timers);
 }
 
@@ -104,7 +123,7 @@ test.for(seeds(SEEDS))("seed %i", (seed) => {
   const deletedKeys = random.pick([0, 1, 1000]);
   const limits = { dirtyKeys: random.pick([1, 4, 1000]), keysPerFlush: random.pick([1, 512]), deletedKeys };
   const bench = new Bench({ ...limits, deletedKeysForOlder: deletedKeys }).atLevel(LEVEL_WITH_LOCKS);
-  const model = new LockModel();
+  const model = new ReferenceLocks();
   const applySome = () => {
     for (let left = random.int(1, 6); left > 0; left--) {
       applyAny(random, model, bench);
@@ -112,7 +131,7 @@ test.for(seeds(SEEDS))("seed %i", (seed) => {
     }
   };
   for (let round = 0; round < 80; round++) {
-    const [list, listed] = [bench.store.scan(""), model.under("")];
+    const [list, listed] = [bench.store.scan(""), read(model, "get-tree", "")];
     applySome();
     while (random.chance(0.4)) bench.compact();
     if (random.chance(0.1)) bench.forget(bench.durable);
