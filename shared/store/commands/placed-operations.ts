@@ -124,22 +124,26 @@ const decoded = new PlacedOperations();
  */
 export function decodeOperations(bytes: Uint8Array): Batch {
   decoded.read(bytes, true);
-  const { atomic, length, keyOffsets, keyLengths, flags, valueOffsets, valueLengths } = decoded;
-  const operations = Array.from({ length }, (_, position): Operation => {
-    const key = decodeKey(bytes, keyOffsets[position]!, keyLengths[position]!);
-    const cas = decoded.cas(position);
-    const kind = decoded.kind(position);
-    switch (kind) {
-      case DELETE:
-      case DELETE_PREFIX:
-        return { type: "delete", key, recurse: kind === DELETE_PREFIX, cas };
-      case PUT: {
-        const offset = valueOffsets[position]!;
-        const value = bytes.subarray(offset, offset + valueLengths[position]!);
-        const exactFlags = decoded.exactFlags?.[position];
-        return { type: "put", key, value, flags: flags[position]!, ...(exactFlags && { exactFlags }), cas };
-      }
+  const operations = Array.from({ length: decoded.length }, (_, position) =>
+    decodedOperation(bytes, position),
+  );
+  return { atomic: decoded.atomic, operations };
+}
+
+function decodedOperation(bytes: Uint8Array, position: number): Operation {
+  const key = decodeKey(bytes, decoded.keyOffsets[position]!, decoded.keyLengths[position]!);
+  const cas = decoded.cas(position);
+  const kind = decoded.kind(position);
+  switch (kind) {
+    case DELETE:
+    case DELETE_PREFIX:
+      return { type: "delete", key, recurse: kind === DELETE_PREFIX, cas };
+    case PUT: {
+      const offset = decoded.valueOffsets[position]!;
+      const value = bytes.subarray(offset, offset + decoded.valueLengths[position]!);
+      const flags = decoded.flags[position]!;
+      const exactFlags = decoded.exactFlags?.[position];
+      return { type: "put", key, value, flags, ...(exactFlags && { exactFlags }), cas };
     }
-  });
-  return { atomic, operations };
+  }
 }
