@@ -4,6 +4,8 @@ import { modifyIndex } from "../key-space.ts";
 import { isAbsent } from "../key-state.ts";
 import type { KeyRecord } from "../memory/key-record.ts";
 import { extraAfterPut } from "../tables/key-extra.ts";
+import type { PUT } from "./operation-rules.ts";
+import { DELETE, DELETE_PREFIX } from "./operation-rules.ts";
 import { operationCount, PlacedOperations } from "./placed-operations.ts";
 import { putIfOther } from "./put-if-other.ts";
 import type { BatchResult, OperationResult } from "./results.ts";
@@ -15,14 +17,14 @@ const operations = new PlacedOperations();
  * Applies the operations in the body of entry `revision`, one after the other. Throws like `decodeOperations`, before it
  * changes anything.
  *
- * `keepsSame`: a lone put of what is there changes nothing. Puts with a `cas` and in batches always count as changes, because
- * clients send them again in the trust that the first copy has used the index up.
+ * `skipsUnchanged`: a single put of the key's current value changes nothing. Puts with a `cas` and in batches always count
+ * as changes, because clients retry them and rely on the first attempt having changed the index.
  */
 export function applyOperations(
   space: KeySpace,
   revision: number,
   body: Uint8Array,
-  keepsSame: boolean,
+  skipsUnchanged: boolean,
 ): BatchResult {
   read(body);
   const { atomic, hasCas, length } = operations;
@@ -40,7 +42,7 @@ export function applyOperations(
       position,
       keys[position]!,
       done,
-      keepsSame && length === 1 && !hasCas,
+      skipsUnchanged && length === 1 && !hasCas,
     );
     if (!result.ok) refused++;
     results.push(result);
@@ -49,7 +51,7 @@ export function applyOperations(
     space.commit(revision);
     return { ok: true, results };
   }
-  space.staged.takeBack();
+  space.staged.rollBack();
   return {
     ok: false,
     results: results.map(({ code = "rolled-back" }, position) => {
@@ -93,7 +95,7 @@ function read(body: Uint8Array): void {
   }
 }
 
-/** Carries out one operation. Returns `done` if it has changed something. */
+/** Stages one operation. Returns `done` if it has changed something. */
 function stage(
   space: KeySpace,
   revision: number,
@@ -101,29 +103,30 @@ function stage(
   position: number,
   key: KeyRecord | string,
   done: OperationResult,
-  keepsSame: boolean,
+  skipsUnchanged: boolean,
 ): OperationResult {
-  if (operations.isRecursive(position)) {
+  const kind = operations.kind(position);
+  if (kind === DELETE_PREFIX) {
     const wasAny = space.staged.deleteUnder(revision, typeof key === "string" ? key : key.key);
     return wasAny ? done : NOTHING_THERE;
   }
   const record = recordOf(space, key);
-  const isPut = operations.isPut(position);
   // As in Consul, to delete an absent key is a success, with any `cas`.
-  if (!isPut && isAbsent(record)) return NOTHING_THERE;
+  if (kind === DELETE && isAbsent(record)) return NOTHING_THERE;
   const cas = operations.cas(position);
   if (cas !== null && cas !== modifyIndex(record)) {
     return { ok: false, ModifyIndex: modifyIndex(record), code: "cas-failed" };
   }
-  if (!isPut) {
+  if (kind === DELETE) {
     space.staged.delete(revision, record);
     return done;
   }
+  kind satisfies typeof PUT;
   const offset = operations.valueOffsets[position]!;
   const length = operations.valueLengths[position]!;
   const flags = operations.flags[position]!;
   const extra = extraAfterPut(record, operations.exactFlags?.[position]);
-  if (keepsSame) putIfOther(space, revision, record, body, offset, length, flags, extra);
+  if (skipsUnchanged) putIfOther(space, revision, record, body, offset, length, flags, extra);
   else space.staged.put(revision, record, body, offset, length, flags, extra);
   return record.revision === revision ? done : { ok: true, ModifyIndex: record.revision };
 }

@@ -67,33 +67,36 @@ export class Locks {
     return new TransactionRun(this.#space, this.sessions, decodeTransaction(body)).apply({ revision, body });
   }
 
-  /** Gives null until it has read all that it needs, and then the result as of one moment in between. */
+  /** Yields null while it reads ahead, then the result as of one moment during the call. */
   *readTransaction(steps: readonly TransactionStep[]): Generator<TransactionResult | null, void> {
     const run = new TransactionRun(this.#space, this.sessions, steps);
     for (const _ of run.ahead) yield null;
     yield run.read();
   }
 
-  /** Returns the ids of the sessions that it is about. Throws like `decodeSessionCommand` and `LockSessions.create`. */
+  /** Returns the ids of the affected sessions. Throws like `decodeSessionCommand` and `LockSessions.create`. */
   applySessionCommand(revision: number, body: Uint8Array): readonly string[] {
     const command = decodeSessionCommand(body);
-    if (command.type === "create") {
-      this.sessions.create(revision, command.session);
-      this.timers.follow(command.session.id);
-      return [command.session.id];
+    switch (command.type) {
+      case "create":
+        this.sessions.create(revision, command.session);
+        this.timers.follow(command.session.id);
+        return [command.session.id];
+      case "destroy":
+        this.sessions.end(revision, command.id);
+        this.timers.follow(command.id);
+        this.#space.commit(revision);
+        return [command.id];
+      case "expire":
+        for (const timer of command.timers) this.timers.expire(revision, timer);
+        this.#space.commit(revision);
+        return command.timers;
     }
-    if (command.type === "expire") for (const timer of command.timers) this.timers.expire(revision, timer);
-    else {
-      this.sessions.end(revision, command.id);
-      this.timers.follow(command.id);
-    }
-    this.#space.commit(revision);
-    return command.type === "expire" ? command.timers : [command.id];
   }
 
   /**
-   * Ends all sessions without the knowledge of their holders. Each may just have been renewed, so its keys stay taken for as long
-   * as if its holder had died now: two TTLs and the lock-delay. Lock-delays that are running stay as they are.
+   * Ends all sessions, although their holders may not notice. A session may just have been renewed, so its keys stay
+   * blocked for two TTLs plus the lock-delay, as if its holder had died now. Lock-delays that are running stay as they are.
    */
   endAll(revision: number): void {
     for (const [id, { ttlMs }] of this.sessions.live) {
@@ -103,7 +106,7 @@ export class Locks {
     this.#space.commit(revision);
   }
 
-  /** Gives null for a key that was deleted while it was held. */
+  /** Yields null for a key that was deleted while it was held. */
   *takenKeys(isWanted?: (key: string) => boolean): Generator<TakenKey | null, void> {
     const { listed, live, ended } = this.sessions;
     for (const [key, id] of listed) {

@@ -20,9 +20,9 @@ export interface TransactionEntry {
   readonly body: Uint8Array;
 }
 
-/** Carries out one transaction by Consul's rules. Each step sees the changes of those before it. */
+/** Executes one transaction by Consul's rules. Each step sees the changes of those before it. */
 export class TransactionRun {
-  /** Reads ahead, in steps. `read` and `apply` take those that are left. */
+  /** Reads ahead, in steps. `read` and `apply` run the remaining steps. */
   readonly ahead: Generator<void, void>;
   readonly #space: KeySpace;
   readonly #sessions: LockSessions;
@@ -48,25 +48,25 @@ export class TransactionRun {
   }
 
   /** All steps or none. Throws `transaction-too-large` 413 and `too-many-locks` 409, and has changed no key then. */
-  apply(place: TransactionEntry): TransactionResult {
-    this.#sessions.checkRoom(this.#steps.filter(({ verb }) => verb === "lock"));
+  apply(entry: TransactionEntry): TransactionResult {
+    this.#sessions.checkLockLimits(this.#steps.filter(({ verb }) => verb === "lock"));
     const { staged } = this.#space;
     staged.keepForRollback();
     let result: TransactionResult | undefined;
     try {
-      result = this.#run((step) => (isRead(step) ? this.#read(step) : this.#write(step, place)));
+      result = this.#run((step) => (isRead(step) ? this.#read(step) : this.#write(step, entry)));
     } finally {
-      if (result?.errors.length !== 0) staged.takeBack();
+      if (result?.errors.length !== 0) staged.rollBack();
     }
-    this.#space.commit(place.revision);
+    this.#space.commit(entry.revision);
     for (const step of this.#steps) if (!isRead(step) && !isOfPrefix(step)) this.#sessions.follow(step.key);
     return result;
   }
 
-  #run(carryOut: (step: TransactionStep) => void): TransactionResult {
+  #run(execute: (step: TransactionStep) => void): TransactionResult {
     runSteps(this.ahead);
     this.#reads.checkComplete();
-    for (; this.#position < this.#steps.length; this.#position++) carryOut(this.#steps[this.#position]!);
+    for (; this.#position < this.#steps.length; this.#position++) execute(this.#steps[this.#position]!);
     if (this.#errors.length > 0) return { rows: [], errors: this.#errors };
     return { rows: this.#rows, errors: [], ...(this.#token !== undefined && { token: this.#token }) };
   }
@@ -78,30 +78,30 @@ export class TransactionRun {
       return;
     }
     const state = this.#reads.present(key);
-    const problem = readProblem(step, state);
+    const problem = problemOf(step, state, false);
     if (problem !== null) this.#refuse(problem);
     else if (state !== null) this.#show(state, verb.startsWith("get"));
     else if (verb === "get-or-empty") this.#rows.push({ key, ...ABSENT });
   }
 
-  #write(step: TransactionStep, place: TransactionEntry): void {
+  #write(step: TransactionStep, entry: TransactionEntry): void {
     const { verb, key, session } = step;
     const { staged } = this.#space;
     this.#reads.noteWrite(step);
     if (verb === "delete-tree") {
-      staged.deleteUnder(place.revision, key);
+      staged.deleteUnder(entry.revision, key);
       return;
     }
     const state = staged.present(key);
-    const problem = writeProblem(step, state, this.#sessions.isDelayed(key));
+    const problem = problemOf(step, state, this.#sessions.isDelayed(key));
     if (verb === "lock" && !this.#sessions.live.has(session))
       this.#refuse(
         session === "" ? "missing session" : `invalid session ${quote(session)}`,
         "invalid-session",
       );
     else if (problem !== null) this.#refuse(problem);
-    else if (isPut(step)) this.#put(step, state, place);
-    else if (state !== null) staged.delete(place.revision, this.#space.find(key));
+    else if (isPut(step)) this.#put(step, state, entry);
+    else if (state !== null) staged.delete(entry.revision, this.#space.find(key));
   }
 
   #put(step: TransactionStep, before: KeyState | null, { revision, body }: TransactionEntry): void {
@@ -132,21 +132,8 @@ export class TransactionRun {
   }
 }
 
-function readProblem({ verb, key, index, session }: TransactionStep, state: KeyState | null): string | null {
-  const name = `key ${JSON.stringify(key)}`;
-  if (verb === "get-or-empty") return null;
-  if (verb === "check-not-exists") return state === null ? null : `${name} exists`;
-  if (state === null)
-    return `${verb === "get" ? "" : `failed to ${verb.replace("-", " ")}, `}${name} doesn't exist`;
-  if (verb === "check-index" && state.revision !== index)
-    return `failed index check for ${name}, current modify index ${state.revision} != ${index}`;
-  const holder = extraOf(state).session ?? "";
-  if (verb === "check-session" && holder !== session)
-    return `failed session check for ${name}, current session "${holder}" != ${quote(session)}`;
-  return null;
-}
-
-function writeProblem(
+/** Why the step's condition does not hold for a key in `state`; null: it holds. `isDelayed`: the key is in a lock-delay. */
+function problemOf(
   { verb, key, index, session }: TransactionStep,
   state: KeyState | null,
   isDelayed: boolean,
@@ -154,6 +141,12 @@ function writeProblem(
   const name = `key ${JSON.stringify(key)}`;
   const holder = state === null ? undefined : extraOf(state).session;
   switch (verb) {
+    case "set":
+    case "delete":
+    case "delete-tree":
+    case "get-or-empty":
+    case "get-tree":
+      return null;
     case "cas":
       return index === (state?.revision ?? 0) ? null : `failed to set ${name}, index is stale`;
     case "delete-cas":
@@ -167,8 +160,20 @@ function writeProblem(
       return holder === session
         ? null
         : `failed to unlock ${name}, lock isn't held, or is held by another session`;
-    default:
-      return null;
+    case "get":
+      return state === null ? `${name} doesn't exist` : null;
+    case "check-not-exists":
+      return state === null ? null : `${name} exists`;
+    case "check-index":
+      if (state === null) return `failed to check index, ${name} doesn't exist`;
+      return state.revision === index
+        ? null
+        : `failed index check for ${name}, current modify index ${state.revision} != ${index}`;
+    case "check-session":
+      if (state === null) return `failed to check session, ${name} doesn't exist`;
+      return (holder ?? "") === session
+        ? null
+        : `failed session check for ${name}, current session "${holder ?? ""}" != ${quote(session)}`;
   }
 }
 
@@ -180,7 +185,7 @@ function extraAfter(
   const { session: holder, token, lockIndex } = extraOf(before);
   if (verb === "unlock") return extraText({ lockIndex, exactFlags });
   if (verb !== "lock") return extraAfterPut(before, exactFlags);
-  // A holder that asks again, because it got no answer, gets the same token.
+  // A holder that retries after a lost response gets the same token.
   if (holder === session) return extraText({ session, token, lockIndex, exactFlags });
   return extraText({ session, token: revision, lockIndex: (lockIndex ?? 0) + 1, exactFlags });
 }
