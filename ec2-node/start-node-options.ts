@@ -26,7 +26,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly id: string;
   /** Where the node keeps its state: its own, for life. Made when it is missing. */
   readonly dataDir: string;
-  /** The most that the node's data may take, in bytes: docs/operations.md. As much as its file system has unless given. */
+  /** The most that the node's data may take, in bytes: docs/operating/disks.md. As much as its file system has unless given. */
   readonly quota?: number | undefined;
   /** 8000 unless given; 0: any free one. */
   readonly port?: number | undefined;
@@ -67,9 +67,9 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly electionPriority?: ElectionPriority | undefined;
   /** Where the node records what it does, for `raft-lite verify`: `trace` in `dataDir` unless given; false: nowhere. */
   readonly trace?: string | false | undefined;
-  /** The cluster's secret: without it the nodes' routes refuse a caller. As `token`, it may be a function (docs/security.md). */
+  /** The cluster's secret: without it the nodes' routes refuse a caller. As `token`, it may be a function (docs/operating/security.md). */
   readonly secret?: string | (() => string) | undefined;
-  /** Both ports serve HTTPS, and peers are called over it (docs/security.md). */
+  /** Both ports serve HTTPS, and peers are called over it (docs/operating/security.md). */
   readonly tls?: TlsSettings | undefined;
   /** What clients must show on their routes, the program's own included. */
   readonly token?: string | (() => string) | undefined;

@@ -72,7 +72,7 @@ const LAYERS: readonly Layer[] = [
   },
   // Flags and variables, checked: the same words and limits at every host.
   { path: "shared/config", imports: open("shared/node", "shared/raft") },
-  // The client runs where no server code is loaded. It knows the routes from docs/client.md.
+  // The client runs where no server code is loaded. It knows the routes from docs/reference/http.md.
   { path: "shared/client" },
   // The single files of shared/. A new folder in shared/ needs a line of its own.
   { path: "shared" },

@@ -13,6 +13,8 @@ const ROOT_PATH = new RegExp(`(?<![\\w./:-])(?:${TOP})/[\\w./-]*\\w(#[\\w-]+)?(?
 const FILE_NAME = /(?<![\w./:*}-])[a-z][\w/-]*(?:\.slow)?(?:\.test)?\.(?:tsx?|md)\b/g;
 /** Files that users make, or that the program writes. */
 const NOT_OURS = /^(app\.ts|src\/index\.ts|(lab-report\/)?report\.md|shared\/http\/page-html\.ts)$/;
+/** A file that the reader of a recipe makes. */
+const CREATED = /[Cc]reate `[^`]+`/g;
 const FENCED = /^( *)```.*?^\1```/gms;
 
 /**
@@ -42,7 +44,7 @@ export function brokenReferences({ files, read }: Checkout): string[] {
     const runs = [...text.matchAll(/npm run ([a-z][\w:]*\w)/g)];
     return [
       ...links.filter((link) => !exists(resolved(link))),
-      ...missingFiles((prose.match(/`[^`\n]+`/g) ?? []).join("\n")),
+      ...missingFiles((prose.replace(CREATED, "").match(/`[^`\n]+`/g) ?? []).join("\n")),
       ...runs.flatMap(([line, name]) => (scripts.includes(name!) ? [] : line)),
     ];
   }

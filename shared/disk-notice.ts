@@ -31,7 +31,7 @@ export interface DiskNotice {
   readonly lines: readonly string[];
 }
 
-/** The same as in the alert RaftLiteDiskFilling (docs/operations.md). */
+/** The same as in the alert RaftLiteDiskFilling (docs/operating/monitoring.md). */
 const NEARLY_FULL = 0.15;
 /**
  * The share of the quota that values may fill. The rest is the reserve: for deletions, configurations, terms and votes.

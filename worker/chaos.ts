@@ -1,6 +1,6 @@
 import type { ChaosAction, ChaosState } from "../shared/chaos.ts";
 import { guards } from "../shared/http/access/auth.ts";
-import { chaosWish, checkChaosMethod } from "../shared/http/admin/chaos-route.ts";
+import { chaosOperation, checkChaosMethod } from "../shared/http/admin/chaos-route.ts";
 import { webHost } from "../shared/http/host.ts";
 import { errorReply, jsonReply } from "../shared/http/reply.ts";
 import type { Config } from "./config.ts";
@@ -17,7 +17,7 @@ export function chaosRoutes(
 ): (request: Request) => Promise<Response | null> {
   const guard = guards(config);
   return async (request) => {
-    const action = chaosWish(new URL(request.url).pathname);
+    const action = chaosOperation(new URL(request.url).pathname);
     if (action === null) return null;
     try {
       guard.client(request).checkAll();

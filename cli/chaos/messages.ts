@@ -1,5 +1,5 @@
 import type { ChaosState } from "../../shared/chaos.ts";
-import type { ChaosWish } from "../../shared/http/admin/chaos-route.ts";
+import type { ChaosOperation } from "../../shared/http/admin/chaos-route.ts";
 
 /** What `start` and its nodes say to each other over their IPC channels. */
 
@@ -8,7 +8,7 @@ export interface ChaosRequest {
   readonly number: number;
   /** The node that the request is about. */
   readonly id: string;
-  readonly wish: ChaosWish;
+  readonly wish: ChaosOperation;
 }
 
 /** The node's faults afterwards, or why the request was refused. */

@@ -1,7 +1,7 @@
 import type { ChaosAction } from "../../shared/chaos.ts";
 import { CHAOS_ACTIONS } from "../../shared/chaos.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
-import type { ChaosWish } from "../../shared/http/admin/chaos-route.ts";
+import type { ChaosOperation } from "../../shared/http/admin/chaos-route.ts";
 import type { OwnRoutes } from "../../shared/http/handler-options.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { ChaosRequest, ChaosResult, SupervisorMessage } from "./messages.ts";
@@ -44,7 +44,7 @@ export class NodeChaos {
       );
   }
 
-  #passOn(id: string, wish: ChaosWish): Promise<ChaosResult> {
+  #passOn(id: string, wish: ChaosOperation): Promise<ChaosResult> {
     const number = ++this.#requests;
     return new Promise<ChaosResult>((resolve) => {
       this.#waiting.set(number, resolve);
@@ -54,7 +54,7 @@ export class NodeChaos {
     }).finally(() => this.#waiting.delete(number));
   }
 
-  #carryOut(id: string, wish: ChaosWish): ChaosResult {
+  #carryOut(id: string, wish: ChaosOperation): ChaosResult {
     if (id !== this.#node?.id || (wish !== "state" && !this.actions.includes(wish))) {
       return {
         refused:

@@ -1,12 +1,12 @@
 import { nodeHttpHost } from "../../ec2-node/http/http-host.ts";
-import type { ChaosWish } from "../../shared/http/admin/chaos-route.ts";
-import { chaosWish, checkChaosMethod } from "../../shared/http/admin/chaos-route.ts";
+import type { ChaosOperation } from "../../shared/http/admin/chaos-route.ts";
+import { chaosOperation, checkChaosMethod } from "../../shared/http/admin/chaos-route.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { jsonReply } from "../../shared/http/reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import type { ChaosResult } from "./messages.ts";
 
-export type CarryOut = (id: string, wish: ChaosWish) => Promise<ChaosResult>;
+export type CarryOut = (id: string, wish: ChaosOperation) => Promise<ChaosResult>;
 
 /**
  * Answers /chaos/… for the node `self`, and /B/chaos/… for node B, which cannot answer while it is down. undefined for any
@@ -18,7 +18,7 @@ export async function answerChaos(
   carryOut: CarryOut,
 ): Promise<Response | undefined> {
   const [, id = self, path = ""] = /^(?:\/([\w-]+))?(\/chaos\b.*)$/.exec(new URL(request.url).pathname) ?? [];
-  const wish = chaosWish(path);
+  const wish = chaosOperation(path);
   if (wish === null) return undefined;
   checkChaosMethod(wish, request.method);
   const result = await carryOut(id, wish);

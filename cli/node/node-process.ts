@@ -23,7 +23,7 @@ import { isSupervised, onSupervisorGone, WIPED_EXIT_CODE } from "./supervision.t
 const POLL_MS = 250;
 const FLUSH_WITHIN_MS = 100;
 
-/** A token does not guard the nodes' routes, which carry commands too (docs/threat-model.md). */
+/** A token does not guard the nodes' routes, which carry commands too (docs/operating/threat-model.md). */
 const TOKEN_ALONE =
   "warning: a token alone keeps nobody out: whoever reaches this port can still speak as a node; " +
   "give all nodes the same --secret-file";

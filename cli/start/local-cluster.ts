@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HttpServer } from "../../ec2-node/http/server.ts";
-import type { ChaosWish } from "../../shared/http/admin/chaos-route.ts";
+import type { ChaosOperation } from "../../shared/http/admin/chaos-route.ts";
 import type { ChaosResult } from "../chaos/messages.ts";
 import { holdPorts } from "../chaos/stopped-ports.ts";
 import { WIPED_EXIT_CODE } from "../node/supervision.ts";
@@ -80,7 +80,7 @@ export class LocalCluster {
   }
 
   /** `asker`: the node that took the request; null: a held port did. */
-  async #carryOut(id: string, wish: ChaosWish, asker: LocalMember | null): Promise<ChaosResult> {
+  async #carryOut(id: string, wish: ChaosOperation, asker: LocalMember | null): Promise<ChaosResult> {
     const member = this.#members.find(({ node }) => node.id === id);
     const ids = this.#options.nodes.map((node) => node.id);
     if (member === undefined) return { refused: `start runs no node ${id}, only ${ids.join(", ")}` };

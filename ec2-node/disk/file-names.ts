@@ -2,7 +2,7 @@ import { closeSync, fsyncSync, openSync, renameSync } from "node:fs";
 import { dirname, win32 } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Names in directories: where Windows differs from POSIX (docs/platforms.md). */
+/** Names in directories: where Windows differs from POSIX (docs/start/platforms.md). */
 
 /** A virus scanner or an indexer opens a new file for a moment. Windows refuses to rename it meanwhile. */
 const HELD_OPEN = ["EPERM", "EACCES", "EBUSY"];

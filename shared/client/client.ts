@@ -192,7 +192,7 @@ export class Client {
   }
 
   /**
-   * Waits for the lock on the key `name`, whose value it replaces and at last deletes (docs/locks.md). Rejects with ClientError
+   * Waits for the lock on the key `name`, whose value it replaces and at last deletes (docs/guides/locks.md). Rejects with ClientError
    * `lock-taken` when the lock is still taken after `timeoutMs`.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {

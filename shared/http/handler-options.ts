@@ -6,7 +6,7 @@ import type { HttpRequest } from "./request.ts";
 export interface HandlerOptions {
   /** Guards the Raft routes, where set (`authorization: Bearer SECRET`). Two lines: both are good. A function gives the present text. */
   readonly secret?: string | (() => string) | undefined;
-  /** Guards the clients' routes, where set: all but the Raft routes, /health and /metrics. May list tokens with rights (docs/security.md). */
+  /** Guards the clients' routes, where set: all but the Raft routes, /health and /metrics. May list tokens with rights (docs/operating/security.md). */
   readonly token?: string | (() => string) | undefined;
   /** Called with the name of a token whose rights do not allow a request, and a line that says so. */
   readonly onForbidden?: ((token: string, message: string) => void) | undefined;

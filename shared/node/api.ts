@@ -97,7 +97,7 @@ export interface NodeStatus {
     readonly leaderAddress: string | null;
     readonly clusterSize: number;
     /**
-     * The cluster's level. It rises once no member runs an older release (docs/upgrading.md). Every RaftNode reports a
+     * The cluster's level. It rises once no member runs an older release (docs/operating/upgrading.md). Every RaftNode reports a
      * number; a NodeApi written against 6143ac1 has none.
      */
     // biome-ignore lint/suspicious/noExplicitAny: programs written against 6b8edf9 read it as a number, without a check.

@@ -1,4 +1,4 @@
-/** The node's temporary tables and indexes begin with this (docs/embedding.md). */
+/** The node's temporary tables and indexes begin with this (docs/guides/state-machines.md). */
 export const SCRATCH_PREFIX = "raft_scratch_";
 
 const NODE_TABLES = new Set([

@@ -301,7 +301,7 @@ export class MemberChanges {
     }
   }
 
-  /** A leader waits ten minutes for a lost voter before it raises the level (docs/upgrading.md). No run is so long. */
+  /** A leader waits ten minutes for a lost voter before it raises the level (docs/operating/upgrading.md). No run is so long. */
   waitsForLevel(): boolean {
     const level = this.#cluster.monitor.logs.committedConfiguration?.level;
     return level === undefined && this.#those("voter").some(({ hasLostDisk }) => hasLostDisk);

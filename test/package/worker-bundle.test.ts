@@ -31,6 +31,6 @@ test("objects with a timer pending stay in memory: the compatibility date sees t
   const [, date] = /^compatibility_date = "([\d-]+)"$/m.exec(
     readFileSync(join(ROOT, "wrangler.toml"), "utf8"),
   )!;
-  // A leader receives replies only, which do not count as events (docs/edge.md).
+  // A leader receives replies only, which do not count as events (docs/internals/durable-objects.md).
   expect(date! >= "2026-10-01").toBe(true);
 });

@@ -19,6 +19,7 @@ const NO_PAGE = ["docs", "gone.md"].join("/");
 
 test.each([
   "[a](../disks.md#a-full-disk-or-none), [b](https://raft.github.io/x.md), [c](../../shared/raft/)",
+  "Create `shared/raft/new.ts`:",
   "# Own\n[a](#own)",
   "`shared/raft`, `raft/raft.ts`, `shared/*/x`, `app.ts`, `npm run sim`",
 ])("a page may say %j", (text) => {

@@ -3,15 +3,15 @@ import { CHAOS_ACTIONS } from "../../chaos.ts";
 import { httpError } from "../http-error.ts";
 
 /** A chaos request: inject a fault, or report the current faults. */
-export type ChaosWish = ChaosAction | "state";
+export type ChaosOperation = ChaosAction | "state";
 
 /** Reads the paths /chaos and /chaos/ACTION; null for any other. */
-export function chaosWish(path: string): ChaosWish | null {
+export function chaosOperation(path: string): ChaosOperation | null {
   return path === "/chaos" ? "state" : (CHAOS_ACTIONS.find((action) => path === `/chaos/${action}`) ?? null);
 }
 
 /** Throws `method-not-allowed` 405. */
-export function checkChaosMethod(action: ChaosWish, method: string): void {
+export function checkChaosMethod(action: ChaosOperation, method: string): void {
   const allowed = action === "state" ? "GET" : "POST";
   if (method !== allowed)
     throw httpError(405, "method-not-allowed", `this route takes ${allowed}`, { allow: [allowed] });

@@ -19,7 +19,7 @@ const A = { id: "A", mintStoreId: () => "store-1" };
 /** About eight pages: a checkpoint every few transactions. */
 const WAL_LIMIT_BYTES = 32 * 1024;
 const STEPS = 140;
-/** More of them: RAFT_POWER_LOSS_SEEDS=500 npx vitest run test/ec2-node/disk/power-loss */
+/** More of them: RAFT_POWER_LOSS_SEEDS=500 npx vitest run test/ec2-node/disk/power-loss.slow.test.ts */
 const SEEDS = Number(process.env.RAFT_POWER_LOSS_SEEDS ?? 10);
 /** Within how many seeds a mutant must be caught. */
 const MUTANT_SEEDS = 60;

@@ -9,7 +9,7 @@ import { configurationEntry, configurationOf } from "./support/settings.ts";
 
 /**
  * Schedules drawn at random, the promises checked after every step: what no script has thought of. By hand, longer:
- * `RAFT_FUZZ_RUNS=20000 npx vitest run test/shared/raft/fuzz`.
+ * `RAFT_FUZZ_RUNS=20000 npx vitest run test/shared/raft/fuzz.test.ts`.
  */
 const runs = Number(process.env.RAFT_FUZZ_RUNS ?? 150);
 const steps = 600;

@@ -5,7 +5,7 @@ import { clusters, simulatedTarget } from "./simulated-target.ts";
 
 /**
  * Random requests on every route, good and bad, against whole clusters in virtual time, checked one by one. Longer, or
- * elsewhere: `FUZZ_RUNS=2000 TEST_SEED=7 npx vitest run test/verification/fuzz/fuzz.slow`.
+ * elsewhere: `FUZZ_RUNS=2000 TEST_SEED=7 npx vitest run test/verification/fuzz/fuzz.slow.test.ts`.
  */
 const runs = Number(process.env.FUZZ_RUNS ?? 106);
 const path = process.env.FUZZ_PATH;

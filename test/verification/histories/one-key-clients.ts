@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { judgeStore } from "../../../sim/workloads/store/checker.ts";
+import { checkStore } from "../../../sim/workloads/store/checker.ts";
 import type { StoreOperation } from "../../../sim/workloads/store/operation.ts";
 import { call } from "../../support/process/http.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
@@ -53,7 +53,7 @@ export class OneKeyClients {
 
   /** Why the history is not linearizable; null if it is. */
   refutation(): string | null {
-    return judgeStore(this.#recorder.calls);
+    return checkStore(this.#recorder.calls);
   }
 
   async #repeat(ask: (count: number) => Promise<CallOutcome>): Promise<void> {

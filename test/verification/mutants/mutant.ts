@@ -12,7 +12,7 @@ export interface Mutant extends Disposable {
 }
 
 /**
- * Applies `test/verification/mutants/NAME.patch` to a copy of shared/. `more`: other folders and files to copy. Throws when the patch
+ * Applies the patch `name` of this folder to a copy of shared/. `more`: other folders and files to copy. Throws when the patch
  * does not fit: the source has moved on.
  */
 export function mutant(name: string, more: readonly string[] = []): Mutant {

@@ -4,7 +4,7 @@ import { CoreHarness } from "./harness.ts";
 /**
  * A script is a text that a reader can follow: a command on a line of its own, beneath it, indented, everything that
  * came of it. `quietly` before a command hides what came of it; `#` starts a comment. The commands are those of
- * stage.ts. UPDATE_SCRIPTS=1 writes what really happens into the files.
+ * harness.ts. UPDATE_SCRIPTS=1 writes what really happens into the files.
  */
 export function runScript(path: string): { readonly expected: string; readonly actual: string } {
   const expected = readFileSync(path, "utf8");
