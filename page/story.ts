@@ -172,7 +172,11 @@ const UNTOLD: readonly NumberedEvent["type"][] = [
   "awake",
 ];
 
-function sentenceOf(event: NumberedEvent, before: ObserveReply | null, report: ObserveReply): Sentence | null {
+function sentenceOf(
+  event: NumberedEvent,
+  before: ObserveReply | null,
+  report: ObserveReply,
+): Sentence | null {
   const { node } = report;
   switch (event.type) {
     case "candidate":

@@ -1,10 +1,10 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type {
   ClusterRecord,
-  FoundResources,
   FoundAddress,
   FoundInstance,
   FoundInterface,
+  FoundResources,
   FoundVolume,
   PlacedNode,
   Rejoin,

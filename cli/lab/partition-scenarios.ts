@@ -1,7 +1,7 @@
 import type { LabCluster } from "./cluster.ts";
 import type { CommandAnswer } from "./command-sender.ts";
 import { electedAt, electionStory } from "./election-story.ts";
-import { LeftOut, LabViolation } from "./rules.ts";
+import { LabViolation, LeftOut } from "./rules.ts";
 import type { Scenario } from "./scenario.ts";
 import { othersThan, passesTerm, timeoutMs } from "./scenario.ts";
 import type { Sample } from "./status.ts";

@@ -3,7 +3,7 @@ import { firstScenarios, powerFailure } from "./crash-scenarios.ts";
 import { IDS } from "./harness/harness.ts";
 import { Bypassed, partitionedFollower, partitionedLeader } from "./partition-scenarios.ts";
 import type { NodeResult, ScenarioResult } from "./report/result.ts";
-import { LeftOut, RULES, LabViolation } from "./rules.ts";
+import { LabViolation, LeftOut, RULES } from "./rules.ts";
 import type { Program, Scenario } from "./scenario.ts";
 import { entriesOf } from "./status.ts";
 import { staleCandidate, twoCandidates } from "./vote-scenarios.ts";

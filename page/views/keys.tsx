@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { KeySearchItem, KeyPreview } from "../../shared/http/observe/observe-reply.ts";
+import type { KeyPreview, KeySearchItem } from "../../shared/http/observe/observe-reply.ts";
 import { changeKey } from "../actions.ts";
 import { get } from "../requests.ts";
 import type { LiveNode } from "../seen-node.ts";

@@ -1,6 +1,6 @@
 import type { Attempt } from "./errors.ts";
 import { ClientError, UnknownOutcomeError } from "./errors.ts";
-import type { Connection, ClientRequest, Reply } from "./exchange.ts";
+import type { ClientRequest, Connection, Reply } from "./exchange.ts";
 import { exchange } from "./exchange.ts";
 import { backoffMs, Limit, sleep } from "./limit.ts";
 import type { KnownNode, Preference } from "./nodes.ts";

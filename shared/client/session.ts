@@ -1,5 +1,5 @@
 import { members, parseJson } from "../json.ts";
-import type { ClientCall, Caller } from "./perform.ts";
+import type { Caller, ClientCall } from "./perform.ts";
 import { perform } from "./perform.ts";
 
 /** Sessions, which locks and updates are built on. The keys of a session are deleted when it ends. */

@@ -26,8 +26,8 @@ import { seedRandom } from "./random.ts";
 import { onRead, onReadIndexRequest, onReadIndexResponse } from "./reads.ts";
 import {
   advanceCommit,
-  flushLeader,
   excludePause,
+  flushLeader,
   onAppendEntriesResponse,
   onLeaderDeadline,
   onUnreachable,

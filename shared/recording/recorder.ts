@@ -9,9 +9,9 @@ import { PendingProgress } from "./pending-progress.ts";
 import type { Promised } from "./pending-writes.ts";
 import { PendingWrites, promiseOf } from "./pending-writes.ts";
 import type {
-  RecordedEvent,
   ProgressRecord,
   RecordedConfiguration,
+  RecordedEvent,
   RecordedState,
   Unnumbered,
   UnplacedOpener,

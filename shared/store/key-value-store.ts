@@ -16,7 +16,7 @@ import { checkKey } from "./keys.ts";
 import type { Session } from "./locks/lock-sessions.ts";
 import type { TakenKey } from "./locks/locks.ts";
 import { Locks } from "./locks/locks.ts";
-import type { TransactionStep, TransactionResult } from "./locks/transaction.ts";
+import type { TransactionResult, TransactionStep } from "./locks/transaction.ts";
 import type { KeySpaceLimits } from "./memory/key-cache.ts";
 import type { Wake } from "./memory/subscriptions.ts";
 import { Subscriptions } from "./memory/subscriptions.ts";

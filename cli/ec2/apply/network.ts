@@ -3,7 +3,7 @@ import type { SecurityGroup } from "@aws-sdk/client-ec2";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { findInterfaces, findRecord, isOwn, readGroup, readInterface } from "../discover.ts";
 import { awsCode } from "../explain.ts";
-import type { FoundResources, FoundGroup, FoundInterface, PlacedNode } from "../model.ts";
+import type { FoundGroup, FoundInterface, FoundResources, PlacedNode } from "../model.ts";
 import type { NodeName } from "../names.ts";
 import { CLIENT_PORT, nameTaken, PEER_PORT } from "../names.ts";
 import { poll } from "../pace.ts";

@@ -5,7 +5,7 @@ import { discover } from "../discover.ts";
 import type { ClusterHealth } from "../health.ts";
 import { isRefusedForItsData, othersBehind, showHealth } from "../health.ts";
 import { requireMembers } from "../members.ts";
-import type { DeployedCluster, ClusterRecord, FoundResources, Rejoin } from "../model.ts";
+import type { ClusterRecord, DeployedCluster, FoundResources, Rejoin } from "../model.ts";
 import type { NodeName } from "../names.ts";
 import { hasLostData, instanceOf, rejoinOf, volumeOf, withoutInstances } from "../plan.ts";
 import { preflight } from "../preflight.ts";

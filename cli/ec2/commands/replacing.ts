@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../../shared/errors.ts";
 import type { CommonOptions, DeployContext } from "../deploy-context.ts";
-import type { DeployedCluster, ClusterRecord, FoundResources } from "../model.ts";
+import type { ClusterRecord, DeployedCluster, FoundResources } from "../model.ts";
 import type { NodeName } from "../names.ts";
 import { architectureOf, zonesOffering } from "../network.ts";
 import { planUp } from "../plan.ts";

@@ -3,7 +3,7 @@ import type { CommonOptions } from "../deploy-context.ts";
 import { DeployContext } from "../deploy-context.ts";
 import type { NodeHealth } from "../health.ts";
 import { badVolumeText, showHealth } from "../health.ts";
-import type { DeployedCluster, ClusterRecord } from "../model.ts";
+import type { ClusterRecord, DeployedCluster } from "../model.ts";
 import { hasLostData, instanceOf, lostDataText } from "../plan.ts";
 import { costSoFar, dollars } from "../prices.ts";
 import type { Tools } from "../tools.ts";

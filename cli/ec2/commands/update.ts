@@ -5,7 +5,7 @@ import type { CommonOptions } from "../deploy-context.ts";
 import { DeployContext } from "../deploy-context.ts";
 import type { ClusterHealth } from "../health.ts";
 import { askCluster, othersBehind, showHealth } from "../health.ts";
-import type { BundleName, DeployedCluster, ClusterRecord } from "../model.ts";
+import type { BundleName, ClusterRecord, DeployedCluster } from "../model.ts";
 import type { NodeName } from "../names.ts";
 import { BUNDLE_TAG } from "../names.ts";
 import { poll } from "../pace.ts";

@@ -8,7 +8,7 @@ import { RaftLiteError } from "../../../shared/errors.ts";
 import { failure } from "../../commands/command-command.ts";
 import { requestJson } from "../../support/http-json.ts";
 import { quoted } from "../../support/shell-text.ts";
-import type { LabHarness, HarnessEvents } from "./harness.ts";
+import type { HarnessEvents, LabHarness } from "./harness.ts";
 import { IDS } from "./harness.ts";
 import { reservePorts } from "./ports.ts";
 import type { ShellRun } from "./shell-run.ts";

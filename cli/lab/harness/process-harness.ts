@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
-import type { LabHarness, HarnessEvents, Steering, CallDirection } from "./harness.ts";
+import type { CallDirection, HarnessEvents, LabHarness, Steering } from "./harness.ts";
 import { IDS } from "./harness.ts";
 import { Link } from "./link.ts";
 import { reservePorts } from "./ports.ts";

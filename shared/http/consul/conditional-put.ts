@@ -1,4 +1,4 @@
-import type { TransactionStep, TransactionResult } from "../../store/locks/transaction.ts";
+import type { TransactionResult, TransactionStep } from "../../store/locks/transaction.ts";
 import { encodeTransaction, TRANSACTION_SCHEMA } from "../../store/locks/transaction.ts";
 import { checkedStep } from "../access/checks.ts";
 import { clientCommand } from "../command/client-command.ts";

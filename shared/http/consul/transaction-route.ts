@@ -2,7 +2,7 @@ import { fromBase64 } from "../../base64.ts";
 import type { RequestOptions } from "../../node/api.ts";
 import { quote } from "../../store/commands/quote.ts";
 import { FLAGS_RANGE, parseFlags } from "../../store/flags.ts";
-import type { TransactionStep, TransactionResult } from "../../store/locks/transaction.ts";
+import type { TransactionResult, TransactionStep } from "../../store/locks/transaction.ts";
 import {
   checkSteps,
   encodeTransaction,

@@ -6,7 +6,7 @@ import type { NodeContext } from "../node-context.ts";
 import type { PeerRpc } from "../peers/transport/peer-rpc.ts";
 import type { SnapshotPart } from "../wire/messages.ts";
 import type { Frame, SnapshotEnd, SnapshotHead } from "./frames.ts";
-import { damagedSnapshot, SnapshotFrameReader, SNAPSHOT_FORMAT } from "./frames.ts";
+import { damagedSnapshot, SNAPSHOT_FORMAT, SnapshotFrameReader } from "./frames.ts";
 import { IncomingTables } from "./incoming-tables.ts";
 
 /** What is asked for at once. Less after a failed call, so that a part gets through a slow link in time. */

@@ -7,7 +7,7 @@ import { LockSessions } from "./lock-sessions.ts";
 import { LOCKS, LockTable } from "./lock-table.ts";
 import { decodeSessionCommand } from "./session-command.ts";
 import { delayTimer, SessionTimers } from "./session-timers.ts";
-import type { TransactionStep, TransactionResult } from "./transaction.ts";
+import type { TransactionResult, TransactionStep } from "./transaction.ts";
 import { decodeTransaction } from "./transaction.ts";
 import type { TransactionEntry } from "./transaction-run.ts";
 import { TransactionRun } from "./transaction-run.ts";

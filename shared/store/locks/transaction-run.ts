@@ -7,7 +7,7 @@ import type { StoredKey } from "../stored-key.ts";
 import { toStoredKey } from "../stored-key.ts";
 import { extraAfterPut, extraOf, extraText, hasExtra } from "../tables/key-extra.ts";
 import type { LockSessions } from "./lock-sessions.ts";
-import type { TransactionStep, StepError, TransactionResult } from "./transaction.ts";
+import type { StepError, TransactionResult, TransactionStep } from "./transaction.ts";
 import { isOfPrefix, isPut, isRead } from "./transaction.ts";
 import { checkSize, TransactionReads } from "./transaction-reads.ts";
 

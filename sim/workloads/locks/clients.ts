@@ -1,5 +1,5 @@
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
-import type { TransactionStep, TransactionResult } from "../../../shared/store/locks/transaction.ts";
+import type { TransactionResult, TransactionStep } from "../../../shared/store/locks/transaction.ts";
 import { isRead } from "../../../shared/store/locks/transaction.ts";
 import type { Clients, HistoryRecord, Stage } from "../../checkers/history.ts";
 import { LockInvariants } from "../../invariants/locks.ts";

@@ -1,6 +1,6 @@
 import { parseFlags } from "../../../shared/store/flags.ts";
 import type { SessionTerms } from "../../../shared/store/locks/session-command.ts";
-import type { TransactionStep, TransactionResult } from "../../../shared/store/locks/transaction.ts";
+import type { TransactionResult, TransactionStep } from "../../../shared/store/locks/transaction.ts";
 import { isRead, VERBS } from "../../../shared/store/locks/transaction.ts";
 import type { StoredKey } from "../../../shared/store/stored-key.ts";
 import type { Random } from "../../random.ts";

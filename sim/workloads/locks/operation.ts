@@ -1,4 +1,4 @@
-import { TEXT_SCHEMA, SESSION_SCHEMA } from "../../../shared/storage/entry.ts";
+import { SESSION_SCHEMA, TEXT_SCHEMA } from "../../../shared/storage/entry.ts";
 import { acceptCommand } from "../../../shared/store/commands/text-commands.ts";
 import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { SessionCommand } from "../../../shared/store/locks/session-command.ts";

@@ -1,7 +1,7 @@
 import { LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
 import type { SessionTerms } from "../../../shared/store/locks/session-command.ts";
 import { delayTimer } from "../../../shared/store/locks/session-timers.ts";
-import type { TransactionStep, StepError } from "../../../shared/store/locks/transaction.ts";
+import type { StepError, TransactionStep } from "../../../shared/store/locks/transaction.ts";
 import type { StoredKey } from "../../../shared/store/stored-key.ts";
 import type { LockList, LockRequest } from "./operation.ts";
 import { step } from "./operation.ts";

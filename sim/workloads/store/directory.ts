@@ -1,5 +1,5 @@
 import type { Model } from "../../checkers/linearizability.ts";
-import type { WriteStepResult, StoreAnswer, StoreCall, WriteAnswer } from "./operation.ts";
+import type { StoreAnswer, StoreCall, WriteAnswer, WriteStepResult } from "./operation.ts";
 import type {
   PreparedCondition,
   PreparedInput,

@@ -1,5 +1,5 @@
 import type { Random } from "../../random.ts";
-import type { Condition, ReadMode, WriteStep, StoreAnswer, StoreOperation, KeyTarget } from "./operation.ts";
+import type { Condition, KeyTarget, ReadMode, StoreAnswer, StoreOperation, WriteStep } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
 /** The keys that clients use. Those of one directory are written in one batch and read in one list. */

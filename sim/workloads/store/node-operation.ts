@@ -10,12 +10,12 @@ import type { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import type { StoredKey } from "../../../shared/store/stored-key.ts";
 import type { Operation, Outcome } from "../../checkers/history.ts";
 import type {
+  KeyTarget,
   ReadOperation,
-  WriteStep,
-  WriteStepResult,
   StoreAnswer,
   StoreOperation,
-  KeyTarget,
+  WriteStep,
+  WriteStepResult,
 } from "./operation.ts";
 import { commandText, describeOperation } from "./operation.ts";
 

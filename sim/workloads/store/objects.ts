@@ -1,4 +1,4 @@
-import type { StoreCall, StoreOperation, KeyTarget } from "./operation.ts";
+import type { KeyTarget, StoreCall, StoreOperation } from "./operation.ts";
 import { isUnder } from "./operation.ts";
 
 /**

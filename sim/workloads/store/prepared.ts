@@ -1,7 +1,7 @@
 import { getOrAdd } from "../../../shared/get-or-add.ts";
 import type { Call } from "../../checkers/linearizability.ts";
 import type { StoreObject } from "./objects.ts";
-import type { ReadAnswer, WriteStep, StoreAnswer, StoreCall, KeyTarget, WriteCall } from "./operation.ts";
+import type { KeyTarget, ReadAnswer, StoreAnswer, StoreCall, WriteCall, WriteStep } from "./operation.ts";
 import { isAnsweredRead, isLocal, isUnder, isWrite } from "./operation.ts";
 import type { Revisions } from "./revisions.ts";
 import { nameOf } from "./revisions.ts";

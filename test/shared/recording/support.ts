@@ -1,10 +1,10 @@
 import type { RecordingFile } from "../../../shared/recording/read-recording.ts";
 import { LineWriter } from "../../../shared/recording/record-line.ts";
 import type {
-  RecordedEvent,
   Opener,
   ProgressRecord,
   RecordedConfiguration,
+  RecordedEvent,
   RecordedState,
   Unnumbered,
 } from "../../../shared/recording/records.ts";

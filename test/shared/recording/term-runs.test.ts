@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type {
-  RecordedEvent,
   ProgressRecord,
   RecordedConfiguration,
+  RecordedEvent,
 } from "../../../shared/recording/records.ts";
 import { TermRuns } from "../../../shared/recording/term-runs.ts";
 import { cluster, progress, Tape, verdictOf, wins } from "./support.ts";

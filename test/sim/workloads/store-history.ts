@@ -1,12 +1,12 @@
 import type {
   Condition,
+  KeyTarget,
   ReadMode,
-  WriteStep,
-  WriteStepResult,
   StoreAnswer,
   StoreCall,
   StoreOperation,
-  KeyTarget,
+  WriteStep,
+  WriteStepResult,
 } from "../../../sim/workloads/store/operation.ts";
 
 /** Histories of the key-value store, made by hand. */

@@ -1,10 +1,10 @@
 import type {
   Condition,
-  WriteStep,
-  WriteStepResult,
   StoreAnswer,
   StoreCall,
   StoreOperation,
+  WriteStep,
+  WriteStepResult,
 } from "../../../sim/workloads/store/operation.ts";
 import { isUnder } from "../../../sim/workloads/store/operation.ts";
 

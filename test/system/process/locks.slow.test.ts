@@ -4,7 +4,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { Client } from "../../../shared/client/client.ts";
-import { CHECKOUT, Sandbox, PINNED_NODE } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, PINNED_NODE, Sandbox } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 
 /** Real TTLs take long, so all tests share a node and wait at the same time. */

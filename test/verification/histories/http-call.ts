@@ -2,11 +2,11 @@ import type {
   ReadAnswer,
   ReadOperation,
   SeenItem,
-  WriteStep,
-  WriteStepResult,
   StoreAnswer,
   StoreOperation,
   WriteOperation,
+  WriteStep,
+  WriteStepResult,
 } from "../../../sim/workloads/store/operation.ts";
 import { commandText } from "../../../sim/workloads/store/operation.ts";
 import type { Reply } from "../../support/process/http.ts";

@@ -5,7 +5,7 @@ import type { NodeContext } from "../../node-context.ts";
 import type { ExchangeRequest } from "../../wire/messages.ts";
 import type { PeerRefusal } from "../identity/peer-refusals.ts";
 import { joinRefusal, joinRefused } from "./joining.ts";
-import type { MemberAddress, AddressProbe } from "./member-addresses.ts";
+import type { AddressProbe, MemberAddress } from "./member-addresses.ts";
 import { candidatesOf, correctionsFor, OutdatedAddresses } from "./member-addresses.ts";
 import { asSeenFrom } from "./object-addresses.ts";
 import type { PeerDirectory } from "./peer-directory.ts";
