@@ -26,11 +26,6 @@ test("an object that RAFT_NODES leaves out stays a member, and is named", async 
   await a!.insist("SET x=3");
 });
 
-interface Member {
-  readonly id: string;
-  readonly role: string;
-}
-
 test("a process joins objects, and the leading object is removed through the Worker", async ({ sandbox }) => {
   const env = { RAFT_SECRET: "swordfish" };
   const edge = await MiniflareEdge.open(sandbox, { vars: env, knowsUrl: true });
