@@ -197,7 +197,10 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
   const logOf = ({ process }: SimulatedMachine) => process!.disk.written.log;
   const newest = voters.reduce((best, each) => (isUpToDate(logOf(best), logOf(each)) ? best : each));
   // If only a lost disk knew that the founding has committed, the others still count the open slots.
-  const knowsFounding = remaining.some(({ process }) => process!.disk.written.clusterId !== null);
+  // A committed command must have bound a follower.
+  const knowsFounding =
+    monitor.log.commands.length > 0 ||
+    remaining.some(({ process }) => process!.disk.written.clusterId !== null);
   return !hasMajority(monitor.logs.electorateAt(newest.id, knowsFounding), (id) => ids.has(id));
 }
 

@@ -15,7 +15,7 @@ interface LockStateVersion {
 const decoder = new TextDecoder();
 /** All fields of responses except error messages. */
 const COMPARED = [
-  ...["rows", "errors", "token", "position", "code", "sessions", "taken"],
+  ...["rows", "errors", "token", "position", "code", "refused", "sessions", "taken"],
   ...[
     "key",
     "value",

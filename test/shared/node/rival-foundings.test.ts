@@ -96,7 +96,7 @@ test("two of three founders that have not heard of the commit wait for the third
   for (const machine of [B, C, D]) found(world, machine, "BCD", 1);
   for (const machine of [A, C, D, E]) await machine.start();
   await world.run(20_000);
-  // A and E look like members with wiped disks, and B may have committed more with them.
+  // A and E look like members with wiped disks, and B may have founded another cluster with them.
   expect(world.leaders).toEqual([]);
   await B.start();
   await world.until(() => world.machines.every((machine) => isCaughtUp(world, machine)));

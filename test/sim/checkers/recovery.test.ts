@@ -23,7 +23,11 @@ interface Still {
 
 const well: readonly Still[] = ["A", "B", "C"].map((id) => ({ id, leader: "A" }));
 
-function recoveryOf(stills: readonly Still[], outcome: "ok" | "unknown" = "ok"): Recovery {
+function recoveryOf(
+  stills: readonly Still[],
+  outcome: "ok" | "unknown" = "ok",
+  commands: unknown[] = [],
+): Recovery {
   const machines = stills.map((still) => {
     const machine = {
       id: still.id,
@@ -50,6 +54,7 @@ function recoveryOf(stills: readonly Still[], outcome: "ok" | "unknown" = "ok"):
       machines,
       scheduler: { now: 0 },
       monitor: {
+        log: { commands },
         logs: {
           committedIndex: 1,
           of: () => ({ matched: 1 }),
@@ -116,15 +121,20 @@ test.each([
 });
 
 test("two of three founders may stand still only if neither knows that the founding has committed", async () => {
-  const after = (clusterId: string | null) =>
+  const after = (clusterId: string | null, commands: unknown[] = []) =>
     awaitLeader(
-      recoveryOf([
-        { id: "A", leader: null, clusterId: null },
-        { id: "B", leader: null, clusterId },
-        { id: "C", leader: null, hasLostDisk: true },
-      ]),
+      recoveryOf(
+        [
+          { id: "A", leader: null, clusterId: null },
+          { id: "B", leader: null, clusterId },
+          { id: "C", leader: null, hasLostDisk: true },
+        ],
+        "ok",
+        commands,
+      ),
     );
   expect(await after(null)).toBe(false);
+  await expect(after(null, ["SET x=1"])).rejects.toMatchObject(named("liveness", "no leader of all"));
   await expect(after("known")).rejects.toMatchObject(named("liveness", "no leader of all"));
 });
 
