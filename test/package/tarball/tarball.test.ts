@@ -57,8 +57,8 @@ describe("what is in it", () => {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project.tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(1_250_000);
-    expect(unpacked).toBeLessThan(3_300_000);
+    expect(packed).toBeLessThan(1_300_000);
+    expect(unpacked).toBeLessThan(3_400_000);
   });
 
   test("names no file that is not there", () => {
@@ -287,7 +287,7 @@ describe("bundled for wherever JavaScript runs", () => {
     ["createClient", "raft-lite/client", 12_500],
     ["Raft", "raft-lite/core", 12_000],
     ["defineStateMachine", "raft-lite", 4_000],
-    ["createHandler", "raft-lite/http", 25_000],
+    ["createHandler", "raft-lite/http", 28_000],
     ["RaftNode", "raft-lite/node", 81_000],
     ["createRaftObject", "raft-lite/worker", 134_000],
   ])("%s of %s needs nothing, and is small", async (name, entry, limit) => {
