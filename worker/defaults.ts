@@ -1,4 +1,4 @@
-import type { Timings } from "../shared/node/defaults.ts";
+import type { CompactionLimits, Timings } from "../shared/node/defaults.ts";
 
 /** The defaults of the Worker host, each with its reason. */
 
@@ -39,6 +39,13 @@ export const DEFAULT_QUOTA = "4.5GB";
  */
 export const BACKSTOP_MS = 45_000;
 
+/** The shortest and the longest pause before a quiet leader calls a member again that was away. */
+export const FIRST_CATCH_UP_MS = 60_000;
+export const LONGEST_CATCH_UP_MS = 86_400_000;
+
+/** An object that is called deeper restarts the count. The rest up to the platform's 16 is for a late alarm. */
+export const DEEPEST_CALL = 8;
+
 /**
  * How long the leader waits for new entries before it sends the followers a commit index alone. Each call is billed,
  * and under load the next entries come sooner. A client that waits at a follower hears of a change later by this time.
@@ -46,10 +53,20 @@ export const BACKSTOP_MS = 45_000;
 export const COMMIT_NOTICE_MS = 50;
 
 /**
- * How long applied changes wait before they are written to the tables. Each write is billed by its rows. An unused
- * object becomes quiet before this time, and then writes all changes.
+ * Applied changes are written to the tables after so many entries, or so long awake. Each write is billed by its rows,
+ * and each start applies the unwritten entries again.
  */
+export const FLUSH_ENTRIES = 100;
 export const FLUSH_AFTER_MS = 30_000;
+
+/**
+ * Every start reads the whole log, and rows read are billed. So the log stays short: about as long as the live data, and
+ * a thousand entries more. Of the newest entries /status shows a hundred.
+ */
+export const EDGE_COMPACTION: Partial<CompactionLimits> = { leastEntries: 1000, keptEntries: 128 };
+
+/** A state in memory is stored after some hundred small commands. The log can be compacted only up to there. */
+export const SNAPSHOT_AFTER_BYTES = 16 << 10;
 
 /** An object has 128 MB in all, and holds a command several times: as text, in the log's tail, in messages. */
 export const MAX_WAITING_BYTES = 8 << 20;

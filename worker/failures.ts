@@ -54,7 +54,8 @@ export class Failures {
 
   /** The node is quiet, so the platform may evict the object without a failure. */
   idle(object: string): void {
-    this.#change(object, { state: "ended" });
+    if (this.#histories.get(object)?.count) this.#change(object, { state: "ended" });
+    else this.forget(object);
   }
 
   /** The node has failed. Returns its backoff in milliseconds; until then its callers get `refusal`. */
@@ -74,7 +75,7 @@ export class Failures {
       : null;
   }
 
-  /** The user has stopped, started or crashed the node on purpose, so earlier failures no longer count. */
+  /** Earlier failures no longer count, for example because the user has stopped or crashed the node on purpose. */
   forget(object: string): void {
     this.#histories.delete(object);
   }

@@ -1,4 +1,4 @@
-import type { DiskSpace, Host, Transport } from "../shared/node/ports.ts";
+import type { CallDepth, DiskSpace, Host, Transport } from "../shared/node/ports.ts";
 import { TimeoutTimer } from "../shared/node/timeout-timer.ts";
 import { monotonicClock } from "./clock.ts";
 
@@ -10,6 +10,7 @@ export function objectHost(
   transport: Transport,
   onWake: (now: number) => void,
   diskSpace: () => DiskSpace,
+  callDepth: CallDepth,
 ): Host {
   const clock = monotonicClock(() => Date.now());
   const timer = new TimeoutTimer(clock, (task) => {
@@ -45,5 +46,6 @@ export function objectHost(
     },
     random32: () => crypto.getRandomValues(new Uint32Array(1))[0]!,
     diskSpace,
+    callDepth,
   };
 }

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../shared/errors.ts";
 import { webHost } from "../shared/http/host.ts";
 import { httpError } from "../shared/http/http-error.ts";
 import { errorReply } from "../shared/http/reply.ts";
+import type { AlarmReason } from "../shared/node/node-options.ts";
 import { NOT_A_MEMBER } from "../shared/node/peers/discovery/open-slots.ts";
 import { REMOVED } from "../shared/node/peers/identity/peer-refusals.ts";
 import type { ExchangeBody, TransportReply } from "../shared/node/ports.ts";
@@ -24,9 +25,10 @@ import { Failures } from "./failures.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "./headers.ts";
 import type { Environment } from "./load-environment.ts";
 import { loadEnvironment } from "./load-environment.ts";
+import { ObjectAlarm } from "./object-alarm.ts";
 import { ObjectTransport, wholeBuffer } from "./peer-transport.ts";
 import type { ObjectState } from "./platform.ts";
-import type { ProgramRoutes, RunningObjectNode } from "./running-node.ts";
+import type { ProgramRoutes, RunningNodeParts, RunningObjectNode } from "./running-node.ts";
 import { errorLine, openNode } from "./running-node.ts";
 
 /** A key in the object's key-value storage. While it is true, no call starts the node. */
@@ -36,6 +38,9 @@ const CUT_OFF = "cut-off";
 
 /** For all objects in this isolate, which outlives them. A new isolate takes longer than a backoff. */
 const failures = new Failures();
+
+/** Only a node that was evicted goes on as it was. One that was stopped, or has failed, starts like a process. */
+type NodeStart = Pick<RunningNodeParts<StateMachine>, "quiet" | "resumesTerm">;
 
 /** The options of the object's class (create-raft-object.ts). */
 export interface ObjectNodeOptions<Machine extends StateMachine> {
@@ -58,6 +63,9 @@ export class ObjectNode<Machine extends StateMachine> {
   /** Settles when the node knows whether it has a slot in the cluster. */
   #discovery: Promise<void> | null = null;
   #environment: Environment | null = null;
+  /** There before the first event is delivered. */
+  #alarm!: ObjectAlarm;
+  #alarmReason: AlarmReason = "none";
   #chaos: ((request: Request) => Promise<Response | null>) | null = null;
 
   constructor(state: ObjectState, env: object, options: ObjectNodeOptions<Machine>) {
@@ -68,6 +76,10 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   async #restore(env: object): Promise<void> {
+    const { storage } = this.#state;
+    this.#alarm = new ObjectAlarm(storage, await storage.getAlarm(), (error) => {
+      if (this.#running !== null) this.#fail(error);
+    });
     const environment = missingSql(this.#state) ?? loadEnvironment(env, this.#options.binding);
     if (environment instanceof RaftLiteError) {
       this.#refusal = environment;
@@ -85,14 +97,19 @@ export class ObjectNode<Machine extends StateMachine> {
         state: () => ({ stopped: this.#has(STOPPED), cut: this.#has(CUT_OFF) }),
       });
     }
+    // The isolate outlives `reset()` in a user's tests, which ends all objects and deletes their storage.
+    if (!this.#hasTables) failures.forget(this.#key);
     const backoffMs = failures.reborn(this.#key, this.#failed(), Date.now());
     if (backoffMs !== null) {
       const why = "the object died without a word, over opening its node or soon after: is its storage full?";
       console.error(`[Node ${this.#id}] ${why} ${nextAttempt(backoffMs)}`);
     }
     // Without a pending alarm the node was quiet. If the alarm itself has just fired, `alarm` wakes the node.
-    const quiet = (await this.#state.storage.getAlarm()) === null;
-    await this.#openSoon(quiet);
+    await this.#openSoon({ quiet: !this.#alarm.isPending, resumesTerm: true });
+  }
+
+  get #hasTables(): boolean {
+    return existingTables(this.#state.storage.sql).size > 0;
   }
 
   get #id(): string {
@@ -112,8 +129,7 @@ export class ObjectNode<Machine extends StateMachine> {
     const id = this.#id;
     const listed = config.nodes.find((node) => node.id === id);
     // A member stays one when RAFT_NODES no longer names it. An object that has never been a node has no tables.
-    const isNode =
-      listed === undefined ? existingTables(this.#state.storage.sql).size > 0 : listed.url === null;
+    const isNode = listed === undefined ? this.#hasTables : listed.url === null;
     if (!isNode) return httpError(404, "unknown-node", `RAFT_NODES has no object of the name "${id}"`);
     if (this.#has(STOPPED)) return this.#stopped();
     return this.#removal ?? failures.refusal(this.#key, Date.now());
@@ -121,16 +137,15 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /**
    * Opens the node unless there is an obstacle. Must be called while events are held back. Resolves when the node runs
-   * or cannot run, or after `HOLD_BACK_MS`, so that callers get an answer. `quiet`: the node was quiet when it was
-   * evicted.
+   * or cannot run, or after `HOLD_BACK_MS`, so that callers get an answer.
    */
-  async #openSoon(quiet = false): Promise<void> {
+  async #openSoon(start: NodeStart = { quiet: false, resumesTerm: false }): Promise<void> {
     if (this.#running !== null || this.#opening !== null || this.#environment === null) return;
     this.#refusal = this.#obstacle();
     if (this.#refusal !== null) return;
     this.#refusal = this.#unavailable("opening", "is reading its log; ask again in some seconds");
     failures.opening(this.#key, Date.now());
-    this.#opening = this.#open(this.#environment, quiet).finally(() => {
+    this.#opening = this.#open(this.#environment, start).finally(() => {
       this.#opening = null;
     });
     await within(HOLD_BACK_MS, this.#opening);
@@ -149,7 +164,7 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   /** Never rejects. */
-  async #open({ config, objects }: Environment, quiet: boolean): Promise<void> {
+  async #open({ config, objects }: Environment, start: NodeStart): Promise<void> {
     const { createMachine, fetch } = this.#options;
     const addresses = new Addresses(config);
     const stubOf = (id: string) => {
@@ -165,8 +180,10 @@ export class ObjectNode<Machine extends StateMachine> {
         transport: new ObjectTransport({ addresses, secret: config.secret, stubOf }),
         stateMachine: createMachine(),
         fetch,
-        quiet,
-        onQuiet: (isQuiet) => void this.#onQuiet(isQuiet),
+        callDepth: this.#alarm,
+        ...start,
+        onQuiet: () => this.#noteLife(),
+        onAlarmReason: (reason) => this.#followAlarmReason(reason),
         onFatal: (error) => this.#fail(error),
       });
       // The user may have stopped the node in the meantime.
@@ -179,19 +196,15 @@ export class ObjectNode<Machine extends StateMachine> {
       this.#discover(running);
     } catch (error) {
       this.#refusal = this.#recordFailure(error);
-    }
-    try {
-      await this.#armBackstop();
-    } catch (error) {
-      if (this.#running !== null) this.#fail(error);
+      if (this.#removal === null) this.#alarm.wakeWithin(BACKSTOP_MS);
     }
   }
 
   /** A new object asks the others whether they have a slot for it, before it answers clients. */
   #discover({ node }: RunningObjectNode<Machine>): void {
-    this.#discovery = within(DISCOVERY_WAIT_MS, node.hasLookedAround).then(async () => {
+    this.#discovery = within(DISCOVERY_WAIT_MS, node.hasLookedAround).then(() => {
       this.#discovery = null;
-      if (node.isOutside) await this.#onQuiet(true);
+      this.#noteLife();
     });
   }
 
@@ -222,39 +235,26 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /** A quiet node may be evicted at any time, which is no failure. */
   #noteLife(): void {
-    if (this.#running?.node.isQuiet) failures.idle(this.#key);
+    if (this.#running === null) return;
+    if (this.#running.node.isQuiet) failures.idle(this.#key);
     else failures.running(this.#key, Date.now());
   }
 
-  /** A quiet node must have no alarm that would wake it, and any other node must have one. */
-  async #onQuiet(isQuiet: boolean): Promise<void> {
-    try {
-      if (this.#running === null) return;
-      this.#noteLife();
-      if (isQuiet) await this.#state.storage.deleteAlarm();
-      else await this.#armBackstop();
-    } catch (error) {
-      if (this.#running !== null) this.#fail(error);
-    }
+  #followAlarmReason(reason: AlarmReason): void {
+    this.#alarmReason = reason;
+    if (this.#running !== null) this.#alarm.follow(reason, this.#running.node.lastEntryTime);
   }
 
-  /** Sets the alarm that wakes an evicted object, unless one is pending. */
-  async #armBackstop(): Promise<void> {
-    if (this.#removal !== null || this.#running?.node.isQuiet) return;
-    if ((await this.#state.storage.getAlarm()) !== null) return;
-    if (this.#running?.node.isQuiet) return;
-    await this.#state.storage.setAlarm(Date.now() + BACKSTOP_MS);
-  }
-
-  /** The constructor has already started the node, so this has only to set the next alarm. */
+  /** The constructor has already started the node, so this has only to wake it, and to set the next alarm. */
   async alarm(): Promise<void> {
+    if (!this.#alarm.ring()) return;
     await this.#wake();
-    // A quiet node has no alarm. This one was set before an eviction, so the node was awake then.
     this.#running?.node.wake();
     void this.#opening?.then(() => this.#running?.node.wake());
     const backoff = failures.refusal(this.#key, Date.now());
     const isBackingOff = backoff !== null && this.#obstacle() === backoff;
-    if (this.#running !== null || this.#opening !== null || isBackingOff) await this.#armBackstop();
+    const lasts = this.#running !== null && (this.#alarmReason === "awake" || this.#alarmReason === "timers");
+    if (lasts || this.#opening !== null || isBackingOff) this.#alarm.wakeWithin(BACKSTOP_MS);
   }
 
   /** For the other objects. It cannot be called from outside. */
@@ -267,6 +267,7 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /** Answers clients. The Worker in front calls this with the node's name taken off the path. */
   async fetch(request: Request): Promise<Response> {
+    this.#alarm.recordRequest();
     const reply = (await this.#chaos?.(request)) ?? (await this.#answer(request));
     await drain(request);
     const leader = this.#running?.node.leader ?? null;
@@ -302,7 +303,7 @@ export class ObjectNode<Machine extends StateMachine> {
     this.#refusal = this.#stopped();
     failures.forget(this.#key);
     // A stopped node needs no alarm.
-    await this.#state.storage.deleteAlarm();
+    this.#alarm.clear();
     await this.#state.storage.sync();
   }
 
@@ -317,7 +318,7 @@ export class ObjectNode<Machine extends StateMachine> {
 
   async #crash(): Promise<void> {
     await this.#wakeOthers();
-    if (this.#running !== null) await this.#state.storage.setAlarm(Date.now() + CRASH_RETURN_MS);
+    if (this.#running !== null) this.#alarm.wakeWithin(CRASH_RETURN_MS);
     await this.#state.storage.sync();
     failures.forget(this.#key);
     setTimeout(() => this.#state.abort("crashed as asked for by chaos/crash"), CRASH_DELAY_MS);

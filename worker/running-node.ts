@@ -4,8 +4,9 @@ import { createHandler } from "../shared/http/handler.ts";
 import type { NodeStatus } from "../shared/node/api.ts";
 import { cuttable } from "../shared/node/cuttable-transport.ts";
 import { RaftNode } from "../shared/node/node.ts";
+import type { AlarmReason } from "../shared/node/node-options.ts";
 import { LogLines } from "../shared/node/observe/log-lines.ts";
-import type { Transport } from "../shared/node/ports.ts";
+import type { CallDepth, Transport } from "../shared/node/ports.ts";
 import { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import type { DurableStorage } from "../shared/storage/port.ts";
@@ -14,9 +15,12 @@ import type { Addresses } from "./addresses.ts";
 import type { Config } from "./config.ts";
 import {
   COMMIT_NOTICE_MS,
+  EDGE_COMPACTION,
   FLUSH_AFTER_MS,
+  FLUSH_ENTRIES,
   MAX_WAITING_BYTES,
   PARTS_PER_TURN,
+  SNAPSHOT_AFTER_BYTES,
   STORAGE_LIMIT_BYTES,
 } from "./defaults.ts";
 import { disagreements } from "./disagreements.ts";
@@ -43,10 +47,13 @@ export interface RunningNodeParts<Machine extends StateMachine> {
   readonly transport: Transport;
   readonly stateMachine: Machine;
   readonly fetch: ProgramRoutes<Machine> | undefined;
-  /** The node was quiet when it was evicted. */
+  readonly callDepth: CallDepth;
+  /** These two: see `NodeOptions`. */
   readonly quiet: boolean;
+  readonly resumesTerm: boolean;
   /** The node has become quiet, or is awake again. */
-  readonly onQuiet: (isQuiet: boolean) => void;
+  readonly onQuiet: () => void;
+  readonly onAlarmReason: (reason: AlarmReason) => void;
   /** The node has failed, and its state in memory may be wrong. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -81,7 +88,7 @@ export async function openNode<Machine extends StateMachine>(
     return { used, quota: config.quota, free: STORAGE_LIMIT_BYTES - used };
   };
   const links = cuttable(parts.transport, () => node.isCutOff);
-  const host = objectHost(links, (now) => lines.poll(now), diskSpace);
+  const host = objectHost(links, (now) => lines.poll(now), diskSpace, parts.callDepth);
   const address = addresses.of(id);
   const replaces = config.replacements.get(id);
   const node: RaftNode = await RaftNode.open({
@@ -99,7 +106,7 @@ export async function openNode<Machine extends StateMachine>(
     onEvent: (event) => {
       lines.report(event);
       const { type } = event.trace;
-      if (type === "quiet" || type === "awake") parts.onQuiet(type === "quiet");
+      if (type === "quiet" || type === "gave-up" || type === "awake") parts.onQuiet();
     },
     countEntries: lines.count.bind(lines),
     onFatal: parts.onFatal,
@@ -110,8 +117,14 @@ export async function openNode<Machine extends StateMachine>(
     },
     electionPriority: config.electionPriority,
     quiet: parts.quiet,
+    isDurableObject: (peer) => addresses.objectAt(peer) !== null,
+    resumesTerm: parts.resumesTerm,
+    onAlarmReason: parts.onAlarmReason,
     maxWaitingBytes: MAX_WAITING_BYTES,
+    flushEntries: FLUSH_ENTRIES,
     flushAfterMs: FLUSH_AFTER_MS,
+    snapshotAfterBytes: SNAPSHOT_AFTER_BYTES,
+    compaction: EDGE_COMPACTION,
     whileOpening: turnAfter(PARTS_PER_TURN),
   });
   const embedded = new EmbeddedNode(node, stateMachine);

@@ -97,7 +97,7 @@ export class Compaction {
     // Deletions from just before the restart are not counted anywhere. A node that was quiet had finished its work.
     const { log, options } = context;
     const mayHaveFreed = log.start.bytes + log.bytes >= FREED_SHARE_OF_LEAST * this.#limits.leastBytes;
-    if (mayHaveFreed && options.quiet !== true && "reclaimer" in options.stateMachine) this.#unfinished = 0;
+    if (mayHaveFreed && !context.raft.quiet && "reclaimer" in options.stateMachine) this.#unfinished = 0;
   }
 
   /** Whether the current phase needs a write. */

@@ -5,6 +5,7 @@ import type { PersistAndSend } from "./persist-and-send.ts";
 import type { ClientRequests } from "./requests/client-requests.ts";
 import type { SnapshotReceiver } from "./snapshots/snapshot-receiver.ts";
 import type { SnapshotSender } from "./snapshots/snapshot-sender.ts";
+import type { ForwardResponse } from "./wire/messages.ts";
 
 /** Routes the input of a turn (node-loop.ts): peers' messages, failed calls, completed writes and discovered peers. */
 export class EventDispatcher {
@@ -43,7 +44,7 @@ export class EventDispatcher {
         return;
       case "ForwardResponse":
         reporter.counters.messages++;
-        this.#clients.commands.recordAnswer(event, now);
+        this.#clients.commands.recordAnswer(this.#lasting(event), now);
         return;
       case "RequestVote":
       case "RequestVoteResponse":
@@ -88,6 +89,15 @@ export class EventDispatcher {
       default:
         raft.step(event, now);
     }
+  }
+
+  /**
+   * A leader that resumes its term may have lost a command that it reported as appended, and no change of term would
+   * show it. So the command is sent again until it is applied.
+   */
+  #lasting(response: ForwardResponse): ForwardResponse {
+    if (!this.#context.hibernates) return response;
+    return { ...response, results: response.results.filter(({ outcome }) => outcome !== "appended") };
   }
 
   #onMessage(message: Message, now: number): void {

@@ -1,4 +1,4 @@
-import type { HardState } from "../raft/types.ts";
+import type { HardState, NodeId } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
 import type { LogStore } from "../storage/log-store.ts";
 import type { DurableStorage } from "../storage/port.ts";
@@ -6,7 +6,8 @@ import type { DurableStorage } from "../storage/port.ts";
 /** One of the core's writes, with the entries as they are stored. */
 export interface QueuedWrite {
   readonly number: number;
-  readonly hardState?: HardState;
+  readonly hardState?: HardState | undefined;
+  readonly leader?: NodeId | undefined;
   readonly entries: readonly LogEntry[];
 }
 
@@ -67,17 +68,21 @@ export class GroupCommit {
     this.#queue.push(write);
   }
 
-  /** Starts the next group unless one is in flight. `all`: flush all applied state, even if no entry is queued. */
-  start(now: number, all = false): void {
-    if (this.#startedAt !== null || (this.#queue.length === 0 && !all)) return;
+  /**
+   * Starts the next group unless one is in flight. `all`: flush all applied state. `isDue`: write even if no entry is
+   * queued.
+   */
+  start(now: number, all = false, isDue = all): void {
+    if (this.#startedAt !== null || (this.#queue.length === 0 && !isDue)) return;
     const group = this.#queue;
     this.#queue = [];
     this.#startedAt = now;
     this.#groups++;
     try {
       this.#storage.transactionSync(() => {
-        for (const { hardState, entries } of group) {
+        for (const { hardState, leader, entries } of group) {
           if (hardState) this.#log.saveHardState(hardState);
+          if (leader !== undefined) this.#log.saveLeader(leader);
           this.#log.append(entries);
         }
         this.#flushApplied(all);

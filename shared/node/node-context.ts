@@ -5,20 +5,26 @@ import { commitAtStart } from "../raft/start-commit.ts";
 import type { LogIndex, NodeId, RaftEvent, RaftView } from "../raft/types.ts";
 import type { IncarnationHistory } from "../storage/incarnation-history.ts";
 import type { LogStore } from "../storage/log-store.ts";
+import { PeerRecords } from "../storage/peer-records.ts";
 import { CatchUp } from "./catch-up.ts";
 import { DiskQuota } from "./disk-quota.ts";
+import { isHibernating } from "./hibernation.ts";
 import { LogTail } from "./log-tail.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { NodeReporter } from "./observe/node-reporter.ts";
+import { describeResumption } from "./peers/identity/resumed-term.ts";
 import type { Clock } from "./ports.ts";
 import { Applier } from "./state-machine/applier.ts";
-import type { NodeMessage } from "./wire/messages.ts";
+import type { NodeMessage, ResumedTerm } from "./wire/messages.ts";
 
 /**
  * How long a leader may delay sending a new commit index. A sequential client's next command arrives within this time,
  * and its AppendEntries carries the index. That saves half of the calls between nodes.
  */
 const COMMIT_NOTICE_MS = 2;
+
+/** Ids of reads and calls are made from the boot number, and must stay below 2^53. An object may start millions of times. */
+const BOOTS_IN_IDS = 2 ** 21;
 
 /** A call to a peer ended without a usable reply. `neverArrived`: the peer received none of it. */
 export interface CallFailed {
@@ -45,12 +51,17 @@ export class NodeContext {
   readonly clock: Clock;
   readonly log: LogStore;
   readonly incarnations: IncarnationHistory;
+  readonly peerRecords: PeerRecords;
   readonly reporter: NodeReporter;
   readonly tail: LogTail;
   readonly applier: Applier;
   readonly raft: Raft;
   readonly diskQuota: DiskQuota;
   readonly catchUp: CatchUp;
+  /** Set if this node has resumed its term as leader. */
+  readonly resumed: ResumedTerm | undefined;
+  /** See hibernation.ts. It ends when a process joins. The core keeps its rules until the next start, which is safe. */
+  hibernates: boolean;
   /** The core's state as a crash would leave it. It is not updated while a term or a vote is being written. */
   view: RaftView;
   /** `draining`: pending client requests are answered, and new ones are refused. */
@@ -85,7 +96,12 @@ export class NodeContext {
       },
       options,
     );
-    this.raft = restoreRaft(options, log);
+    this.peerRecords = PeerRecords.open(storage);
+    this.hibernates = isHibernating(options, log.configurations.at(-1)?.configuration ?? null);
+    // A node that takes no part must not draw clients as a leader.
+    const keepsLeader = options.resumesTerm !== false && this.peerRecords.problem === null;
+    this.raft = restoreRaft(options, log, this.hibernates, keepsLeader);
+    this.resumed = this.raft.role === "Leader" ? describeResumption(log, this.clock.wallTime()) : undefined;
     this.diskQuota = new DiskQuota(options.host.diskSpace);
     this.view = this.raft.view();
     this.applier.commitTo(this.view.commitIndex);
@@ -102,8 +118,9 @@ export class NodeContext {
    * boots were counted from 1 too.
    */
   get callBase(): number {
-    const { boot, storeId } = this.log;
-    return this.options.joins?.replaces === this.id ? boot + 2 ** 21 + (hashText(storeId) % 2 ** 21) : boot;
+    const boot = this.log.boot % BOOTS_IN_IDS;
+    const reusesId = this.options.joins?.replaces === this.id;
+    return reusesId ? boot + BOOTS_IN_IDS + (hashText(this.log.storeId) % BOOTS_IN_IDS) : boot;
   }
 
   /** The current value. The leader's heartbeat interval may have raised it above this node's own setting. */
@@ -165,7 +182,12 @@ export class NodeContext {
   }
 }
 
-function restoreRaft({ id, timings, host, ...options }: NodeOptions, log: LogStore): Raft {
+function restoreRaft(
+  { id, timings, host, ...options }: NodeOptions,
+  log: LogStore,
+  hibernates: boolean,
+  keepsLeader: boolean,
+): Raft {
   const settings = {
     ...defaultLimits,
     commitNoticeMs: COMMIT_NOTICE_MS,
@@ -174,6 +196,7 @@ function restoreRaft({ id, timings, host, ...options }: NodeOptions, log: LogSto
     electionPriority: options.electionPriority ?? "normal",
     id,
     storeId: log.storeId,
+    hibernates,
   };
   const restored = {
     hardState: log.hardState,
@@ -183,7 +206,8 @@ function restoreRaft({ id, timings, host, ...options }: NodeOptions, log: LogSto
     configurations: log.configurations,
     commitIndex: commitAtStart(log),
     // A node without a cluster has to find one.
-    quiet: options.quiet === true && log.clusterId !== null,
+    quiet: (options.quiet === true || (hibernates && keepsLeader)) && log.clusterId !== null,
+    leader: keepsLeader ? log.leader : undefined,
   };
   return Raft.restore(settings, restored, host.random32(), host.clock.now());
 }

@@ -8,8 +8,9 @@ import { DiskWatch } from "./disk-watch.ts";
 import { EventDispatcher } from "./event-dispatcher.ts";
 import { GracefulShutdown } from "./graceful-shutdown.ts";
 import { GroupCommit } from "./group-commit.ts";
+import { alarmReason, isHibernating } from "./hibernation.ts";
 import { NodeContext } from "./node-context.ts";
-import type { NodeOptions } from "./node-options.ts";
+import type { AlarmReason, NodeOptions } from "./node-options.ts";
 import { Peers } from "./peers/peers.ts";
 import { PersistAndSend } from "./persist-and-send.ts";
 import { mintId } from "./ports.ts";
@@ -47,6 +48,8 @@ export class NodeLoop {
   readonly #dispatcher: EventDispatcher;
   #deadline = 0;
   #wasQuiet = false;
+  #hasWoken = false;
+  #alarmReason: AlarmReason | undefined;
   #isTooOld = false;
   readonly #discoveryDone = Promise.withResolvers<void>();
 
@@ -95,10 +98,17 @@ export class NodeLoop {
     const mintStoreId = () => mintId(options.host);
     const { storage, whileOpening } = options;
     const log = await runYielding(LogStore.opening(storage, { id: options.id, mintStoreId }), whileOpening);
-    const incarnations = IncarnationHistory.begin(storage, log.boot, mintId(options.host));
+    const hibernates = isHibernating(options, log.configurations.at(-1)?.configuration ?? null);
+    const incarnations = IncarnationHistory[hibernates ? "keep" : "begin"](
+      storage,
+      log.boot,
+      mintId(options.host),
+    );
     const loop = new NodeLoop(options, log, incarnations, startFrom);
-    await runYielding(loop.context.applier.opening(), whileOpening);
+    const { applier, clock } = loop.context;
+    await runYielding(applier.opening(), whileOpening);
     log.saveChecked(storage);
+    if (hibernates) await runYielding(applier.replaying(clock.now()), whileOpening);
     // The boot number and the incarnation id identify commands and calls. They must not be reused after a crash.
     await storage.sync();
     options.recorder?.opened(log);
@@ -168,7 +178,7 @@ export class NodeLoop {
   #runOnce(): void {
     const context = this.context;
     const now = context.clock.now();
-    context.wallTime = context.clock.wallTime();
+    context.wallTime = Math.max(context.clock.wallTime(), context.resumed?.since ?? Number.NEGATIVE_INFINITY);
     context.reporter.turnBegins(now);
     this.#receive(now);
     this.#step(now);
@@ -179,6 +189,7 @@ export class NodeLoop {
     if (!context.isRunning) return;
     this.#apply(now);
     this.#armTimer();
+    this.#reportAlarmReason();
     context.reporter.turnEnds();
     this.#shutdown.onTurnEnd();
   }
@@ -193,7 +204,13 @@ export class NodeLoop {
     const { outside } = directory;
     if (outside !== null) this.clients.rejectAll((outcome) => notAMemberError(outside.message, outcome));
     this.#refuseIfProgramTooOld();
-    if (outside === null && this.clients.timers.areAny) this.context.raft.step({ type: "stay-awake" }, now);
+    if (outside === null && this.#mustStayAwake) this.context.raft.step({ type: "stay-awake" }, now);
+  }
+
+  /** Timers keep a cluster awake. A hibernating node without a leader cannot run them, and stays awake only for clients. */
+  get #mustStayAwake(): boolean {
+    const { hibernates, raft } = this.context;
+    return hibernates && raft.leader === null ? this.clients.waiting > 0 : this.clients.timers.areAny;
   }
 
   /** Phase 2: steps the core through expired deadlines and clients' requests, and queues the resulting work. */
@@ -219,11 +236,17 @@ export class NodeLoop {
     majority.poll(now);
     commits.poll(now);
     rpc.settle(this.#persistAndSend.durable, now);
-    if (!this.context.raft.quiet) rpc.dial(now);
+    if (this.#dials) rpc.dial(now);
     this.#snapshotSender.expire(now);
     this.backups.poll();
     this.#snapshotReceiver.poll(now);
     rpc.flush();
+  }
+
+  /** In a hibernating cluster only the leader looks for listed nodes, so that voters and outsiders do not wake each other. */
+  get #dials(): boolean {
+    const { raft, hibernates } = this.context;
+    return !raft.quiet && !(hibernates && raft.role !== "Leader" && this.peers.directory.isBoundVoter);
   }
 
   /** Ends this loop if a snapshot has arrived completely and no write is in flight. Returns whether it did. */
@@ -236,7 +259,7 @@ export class NodeLoop {
 
   /** Phase 4: starts one transaction and one sync for everything that is queued. Does not wait for the sync. */
   #persist(now: number): void {
-    const becomesQuiet = this.#becomesQuiet();
+    const becomesQuiet = this.#becomesQuiet(now);
     if (becomesQuiet) this.#applySome(now);
     this.#compaction.poll(now);
     const writesAt = this.context.clock.now();
@@ -247,7 +270,13 @@ export class NodeLoop {
       this.backups.needFlush ||
       this.#snapshotReceiver.needsWrite ||
       this.#flushIsDue(writesAt);
-    this.#groupCommit.start(writesAt, becomesQuiet || isDue);
+    const flushesAll = isDue || (becomesQuiet && !this.#defersFlush);
+    const { applier, log } = this.context;
+    this.#groupCommit.start(
+      writesAt,
+      flushesAll,
+      flushesAll || (this.#defersFlush && applier.applied > log.committed),
+    );
   }
 
   /** Phase 5: applies committed entries and answers their clients, while the sync is in flight. */
@@ -263,19 +292,31 @@ export class NodeLoop {
 
   /** Phase 6: schedules a turn for the earliest deadline. */
   #armTimer(): void {
-    const { raft, applier, options } = this.context;
+    const { applier, options } = this.context;
     const { rpc } = this.peers;
     const at = Math.min(
       this.isQuiet ? Number.POSITIVE_INFINITY : this.#deadline,
       this.#persistAndSend.stallAt,
-      this.#groupCommit.startedAt === null ? applier.flushAt : Number.POSITIVE_INFINITY,
+      this.#groupCommit.startedAt === null && !this.#defersFlush ? applier.flushAt : Number.POSITIVE_INFINITY,
       this.clients.deadline,
       rpc.replyAt,
-      raft.quiet ? Number.POSITIVE_INFINITY : rpc.askAt,
+      this.#dials ? rpc.askAt : Number.POSITIVE_INFINITY,
       this.#shutdown.deadline,
       this.#snapshotReceiver.restsUntil,
     );
     options.host.timer.set(at, () => this.context.schedule());
+  }
+
+  #reportAlarmReason(): void {
+    const { options, raft } = this.context;
+    if (options.onAlarmReason === undefined) return;
+    this.#hasWoken ||= !raft.quiet;
+    const before = this.#alarmReason;
+    const reason = this.isOutside
+      ? "none"
+      : alarmReason(this.context, this.clients.timers.areAny, this.#hasWoken);
+    this.#alarmReason = reason;
+    if (reason !== undefined && reason !== before) options.onAlarmReason(reason);
   }
 
   /** A program that does not know all commands of the log could answer with wrong data. */
@@ -289,13 +330,25 @@ export class NodeLoop {
   }
 
   /**
-   * True in the turn in which the node becomes quiet. All applied state is written then, because an evicted Durable
+   * True in the turn in which the node becomes quiet. It stores what it has applied then, because an evicted Durable
    * Object serves reads from storage alone.
    */
-  #becomesQuiet(): boolean {
+  #becomesQuiet(now: number): boolean {
+    const { raft, applier, hibernates } = this.context;
     const wasQuiet = this.#wasQuiet;
-    this.#wasQuiet = this.context.raft.quiet;
+    this.#wasQuiet = raft.quiet;
+    // Only time awake counts towards a flush.
+    if (wasQuiet && hibernates) applier.postponeFlush(now);
     return !wasQuiet && this.#wasQuiet;
+  }
+
+  /**
+   * A quiet hibernating node stores its commit index in place of a flush, which is one row in place of many. On a full
+   * disk it flushes all the same, because only that frees the space of deleted data.
+   */
+  get #defersFlush(): boolean {
+    const { hibernates, raft, diskQuota } = this.context;
+    return hibernates && raft.quiet && !diskQuota.isFull;
   }
 
   /** Whether this node has a cluster id that is not in its storage yet. */
@@ -306,7 +359,7 @@ export class NodeLoop {
   /** A node may become quiet while a write is in flight. The state that this write lacks is then flushed at once. */
   #flushIsDue(now: number): boolean {
     const { raft, applier } = this.context;
-    return raft.quiet ? applier.isDirty : now >= applier.flushAt;
+    return raft.quiet ? applier.isDirty && !this.#defersFlush : now >= applier.flushAt;
   }
 
   #handleWork(work: Work): void {
@@ -329,6 +382,7 @@ export class NodeLoop {
       if (trace.type === "configuration" || trace.type === "truncated") {
         directory.setConfiguration(configurationIndex === 0 ? null : configuration);
         this.clients.versionGate.noticeConfiguration();
+        this.context.hibernates &&= isHibernating(this.context.options, configuration);
       }
       if (trace.type === "follower-lost-entries")
         rollbackDetector.recordLoss(directory.storeIdOf(trace.peer), trace.index);
@@ -364,7 +418,7 @@ export class NodeLoop {
     reads.release(applied, options.recorder);
     timers.noticeApplied();
     renewals.noticeApplied();
-    if (timers.areAny) this.context.wake();
+    if (timers.areAny && this.#mustStayAwake) this.context.wake();
     if (applier.level > level) versionGate.noticeConfiguration();
     if (applier.isBehind || (problem !== null && !this.#isTooOld)) this.context.schedule();
   }
@@ -375,10 +429,12 @@ export class NodeLoop {
     const { directory, rollbackDetector } = this.peers;
     if (directory.clusterId !== null && this.#isNewlyBound()) log.bindCluster(directory.clusterId);
     const { needsFlush } = this.#compaction;
+    const { applied } = log;
     applier.flush(all || needsFlush || this.backups.needFlush);
+    if (this.#defersFlush) log.saveCommitted(applier.applied);
     this.#compaction.write(needsFlush);
     this.#snapshotReceiver.write();
-    rollbackDetector.save(all);
+    rollbackDetector.save(all || (this.context.hibernates && log.applied > applied));
   }
 
   #onWritten(number: number): void {

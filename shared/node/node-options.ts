@@ -9,6 +9,12 @@ import type { Host } from "./ports.ts";
 import type { StateMachine } from "./state-machine/state-machine.ts";
 import type { JoinOptions } from "./wire/messages.ts";
 
+/**
+ * Why an evicted node must be started again without a call. `awake`: its peers expect it. `timers`: sessions must expire.
+ * `member-behind`: it leads a quiet cluster in which a member was away.
+ */
+export type AlarmReason = "awake" | "timers" | "member-behind" | "none";
+
 /** The identity, ports and settings of a node. */
 export interface NodeOptions {
   readonly id: NodeId;
@@ -64,6 +70,15 @@ export interface NodeOptions {
   readonly electionPriority?: ElectionPriority;
   /** The node was quiet (`isQuiet`) when it was evicted from memory. It stays quiet until it is needed. */
   readonly quiet?: boolean;
+  /**
+   * Given by a node that is a Durable Object: whether the peer at an address is one too. If all are, and
+   * `limits.quiesceAfterMs` is set, the cluster hibernates (hibernation.ts). Not with `recorder`.
+   */
+  readonly isDurableObject?: ((address: string) => boolean) | undefined;
+  /** false: a member of a hibernating cluster starts like a process: awake, and without a known leader. */
+  readonly resumesTerm?: boolean;
+  /** Called at the end of a turn that has changed the reason. A host that evicts nodes sets its alarm by it. */
+  readonly onAlarmReason?: (reason: AlarmReason) => void;
   /**
    * Called every few milliseconds while the log is verified. A host with other work returns a promise, and resolves it
    * when that work has run. Without it the verification does not yield.

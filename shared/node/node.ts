@@ -82,6 +82,7 @@ export class RaftNode implements NodeApi {
       const { reporter, log } = loop.context;
       reporter.report({ type: "snapshot-taken", index: log.lastIndex });
       loop.start();
+      loop.context.wake();
     } catch (error) {
       if (!this.#isStopped) onFatal(error);
     }
@@ -117,6 +118,11 @@ export class RaftNode implements NodeApi {
   /** Resolves when the node knows its cluster, or has asked all of its peers for one. */
   get hasLookedAround(): Promise<void> {
     return this.#loop.hasLookedAround;
+  }
+
+  /** When the newest stored entry was appended, in milliseconds since the epoch. */
+  get lastEntryTime(): number {
+    return this.#loop.context.log.lastTime;
   }
 
   /** The id of the data directory. */

@@ -1,16 +1,9 @@
-import type { HardState, LogIndex, OutgoingMessage, Persist, Work } from "../raft/types.ts";
+import type { LogIndex, OutgoingMessage, Persist, Work } from "../raft/types.ts";
 import type { LogEntry } from "../storage/entry.ts";
-import type { GroupCommit } from "./group-commit.ts";
+import type { GroupCommit, QueuedWrite } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { PeerRpc } from "./peers/transport/peer-rpc.ts";
 import type { NodeMessage } from "./wire/messages.ts";
-
-/** A write of the core with its entries as they are stored. */
-export interface StagedWrite {
-  readonly number: number;
-  readonly hardState: HardState | undefined;
-  readonly entries: readonly LogEntry[];
-}
 
 interface Filled {
   readonly first: LogIndex;
@@ -49,22 +42,21 @@ export class PersistAndSend {
   }
 
   /** Puts new entries at the end of the log in memory, from where messages are filled. */
-  stage(persist: Persist | null): StagedWrite | null {
+  stage(persist: Persist | null): QueuedWrite | null {
     if (persist === null) return null;
-    const { number, hardState, entries } = persist;
+    const { number, hardState, leader, entries } = persist;
     const { tail, wallTime } = this.#context;
-    return { number, hardState, entries: entries.map((entry) => tail.stage(entry, wallTime)) };
+    return { number, hardState, leader, entries: entries.map((entry) => tail.stage(entry, wallTime)) };
   }
 
   /** Sends or queues the messages of one turn, and queues its write, `staged`. */
-  dispatch({ send, sendAfter }: Work, staged: StagedWrite | null): void {
+  dispatch({ send, sendAfter }: Work, staged: QueuedWrite | null): void {
     const rpc = this.#rpc;
     // Ranges are replaced with entries at once, because a later event may truncate the log.
     for (const message of send) rpc.post(this.#fill(message), false);
     if (staged) {
-      const { number, hardState, entries } = staged;
-      this.#issued = number;
-      this.#groupCommit.add({ number, entries, ...(hardState && { hardState }) });
+      this.#issued = staged.number;
+      this.#groupCommit.add(staged);
     }
     const waiting = sendAfter.map((message) => this.#fill(message));
     this.#filled = NOTHING;

@@ -70,6 +70,14 @@ export interface DiskSpace {
   readonly allocated?: number;
 }
 
+/** For a platform that limits how deep calls are nested. It counts from a node's newest incoming call. */
+export interface CallDepth {
+  /** The depth of a call that this node makes now. */
+  readonly next: number;
+  /** A peer's call of that depth has arrived. */
+  record(depth: number): void;
+}
+
 /** The host's services, handed to a node when it is made. */
 export interface Host {
   readonly transport: Transport;
@@ -81,6 +89,8 @@ export interface Host {
   random32(): number;
   /** The current disk space. Called ten times a second. Left out: unlimited. */
   readonly diskSpace?: () => DiskSpace;
+  /** Left out: calls are not nested. */
+  readonly callDepth?: CallDepth;
 }
 
 /** 128 random bits in hexadecimal. */

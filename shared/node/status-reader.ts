@@ -113,8 +113,10 @@ export class StatusReader {
   observe(seen: SeenEvents): Omit<Observation, "isCutOff"> {
     const { id, clock, raft, incarnations, log, reporter, view } = this.#context;
     const contactAt = raft.contactAt();
+    // A hibernating node keeps its incarnation id, but numbers its events anew at each start.
+    const run = raft.settings.hibernates ? `${incarnations.run}-${log.boot}` : incarnations.run;
     return {
-      run: incarnations.run,
+      run,
       time: clock.wallTime(),
       heardMs: contactAt === null ? null : Math.max(0, Math.round(clock.now() - contactAt)),
       electionTimeoutMs: this.#context.longestElectionTimeoutMs,
@@ -124,7 +126,7 @@ export class StatusReader {
       elections: reporter.counters.elections,
       starts: log.boot,
       waiting: this.#clients.waiting,
-      events: reporter.recent.after(seen.run === incarnations.run ? seen.number : 0, id, clock),
+      events: reporter.recent.after(seen.run === run ? seen.number : 0, id, clock),
     };
   }
 
@@ -138,7 +140,7 @@ export class StatusReader {
     const spaceProblem = this.#spaceProblem();
     if (spaceProblem !== null) return { healthy: false, reason: spaceProblem };
     const disk = diskQuota.isFull ? ({ diskFull: true } as const) : {};
-    if (view.quiet) return { healthy: true, quiet: true, ...disk };
+    if (view.quiet && !raft.hasGivenUp) return { healthy: true, quiet: true, ...disk };
     const callProblem = commits.callProblem();
     const cause = directory.problem() ?? callProblem;
     const because = cause === null ? "" : ` (${cause})`;

@@ -52,6 +52,8 @@ export interface RaftSettings {
   readonly quiesceAfterMs: number;
   /** The cluster may become quiet without a member that has not answered for this long. Its return wakes the cluster. */
   readonly awayAfterMs: number;
+  /** All members are Durable Objects, which are evicted from memory when they are quiet (hibernation.ts). */
+  readonly hibernates?: boolean;
 }
 
 /** Limits for a LAN and commands of up to a megabyte. Each host chooses its own timings. */
@@ -76,12 +78,14 @@ export interface PendingRead {
   readIndex: LogIndex;
   /** Responses of this round, or of a later one, were sent after the read arrived. */
   round: number;
+  /** The request itself has confirmed the leadership, so the read needs no round. */
+  readonly isConfirmed?: true;
 }
 
 export interface LeaderState {
   readonly type: "leader";
   readonly since: number;
-  /** Index of the first entry of this term. */
+  /** Index of the first entry of this term. At a resumed leader: of the last entry that it had at its start. */
   readonly firstIndex: LogIndex;
   readonly progress: Progress[];
   heartbeatDeadline: number;
@@ -147,6 +151,10 @@ export interface RaftState {
   lateWakeGranted: boolean;
   /** This node is quiet (quiescence.ts): its deadlines do not count. */
   quiet: boolean;
+  /** In a hibernating cluster: when this node stops looking for a leader. Infinity: it is not looking. */
+  giveUpAt: number;
+  /** In a hibernating cluster: the last term whose leader this node has stored. */
+  leaderStoredIn: Term;
   /** Until this moment the node waits for its leader to say whether it still leads. 0: it has not asked. */
   leaderAskedUntil: number;
   /** With low priority, this node does not hand leadership over before this moment. */
@@ -243,6 +251,7 @@ export function endQuiet(core: Core): void {
   const { state } = core;
   if (!state.quiet) return;
   state.quiet = false;
+  state.giveUpAt = Number.POSITIVE_INFINITY;
   state.lateWakeGranted = false;
   trace(core, { type: "awake", term: state.term });
 }

@@ -16,6 +16,7 @@ import {
   resetElectionDeadline,
   trace,
 } from "./core.ts";
+import { staysQuietFor } from "./hibernation.ts";
 import { wake } from "./quiescence.ts";
 import type { Votes } from "./quorum.ts";
 import { isMember, members, voteResult } from "./quorum.ts";
@@ -127,7 +128,7 @@ export function onRequestVote(core: Core, message: RequestVote): void {
   // A vote that cannot be written must not be granted. The candidate asks the others too.
   if (state.stalled) return;
   forgetLeaderThatCampaigns(core, message);
-  wake(core);
+  if (!staysQuietFor(core, message)) wake(core);
   const refusal = message.preVote ? considerPreVote(core, message) : considerVote(core, message);
   if (refusal === null && !message.preVote) {
     if (state.votedFor !== message.candidateId) {

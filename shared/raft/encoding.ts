@@ -16,6 +16,7 @@ const moments = new Set([
   "commitNoticeAt",
   "deadline",
   "activeAt",
+  "giveUpAt",
   "awakeSince",
   "until",
   "contactAt",

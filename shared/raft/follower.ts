@@ -1,7 +1,7 @@
 import { invariant } from "../errors.ts";
 import type { Core } from "./core.ts";
 import { addEntry, becomeFollower, commitTo, reply, trace, truncateLog } from "./core.ts";
-import { onQuiesce } from "./quiescence.ts";
+import { isLateRepetition, onQuiesce } from "./quiescence.ts";
 import { findConflictByTerm, termAt } from "./term-log.ts";
 import type { AppendEntries, LogIndex } from "./types.ts";
 
@@ -27,6 +27,10 @@ export function onAppendEntries(core: Core, message: AppendEntries): void {
       state.contradictedBy = message.leaderId;
       trace(core, { type: "committed-contradicted", leader: message.leaderId, term: message.term });
     }
+    return;
+  }
+  if (isLateRepetition(core, message)) {
+    acknowledge(core, message, state.commitIndex, false);
     return;
   }
   state.contradictedBy = null;

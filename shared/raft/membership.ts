@@ -51,7 +51,10 @@ export function changeConfiguration(core: Core, configuration: Configuration): v
   recordActivity(core);
 }
 
-/** The cluster does not wait for a member that has not answered for so long. */
+/**
+ * The cluster does not wait for a member that has not answered for so long. A hibernating cluster waits one election
+ * timeout: an object that is away returns with the newest deployment.
+ */
 const upgradePatienceMs = 600_000;
 
 /**
@@ -72,14 +75,16 @@ export function raise(
   const leader = state.role;
   const granted = [settings.id, ...knownBy];
   if (voteResult(withoutOpenSlots(configuration), { granted, refused: [] }) !== "won") return;
+  const patienceMs = settings.hibernates ? electionTimeoutMinMs(core) : upgradePatienceMs;
   const awaited = [...configuration.slots, ...(configuration.learners ?? [])].filter(({ id }) => {
     if (id === null ? leader.needsLevel : granted.includes(id)) return false;
-    return heardAt(leader, id) + upgradePatienceMs > state.now;
+    return heardAt(leader, id) + patienceMs > state.now;
   });
   if (awaited.length === 0) {
     changeConfiguration(core, makeConfiguration({ ...configuration, [what]: value }));
     return;
   }
+  if (settings.hibernates && awaited.some(({ id }) => id === null)) recordActivity(core);
   // The cluster stays awake while it waits only for members that do not answer. Each wake would restart the wait, and a
   // quiet leader may be evicted from memory.
   const followers = leader.progress.filter(({ id }) => awaited.some((slot) => slot.id === id));

@@ -1,5 +1,6 @@
 import type { Core, LeaderState } from "./core.ts";
 import {
+  configurationOf,
   electionTimeoutMinMs,
   endQuiet,
   hardStateIsDurable,
@@ -25,7 +26,7 @@ import type { AppendEntries, AppendEntriesResponse, EntryRange, NodeId } from ".
  *
  * A command, a read or a peer's request wakes a quiet node. A leader then resumes its heartbeats. A follower probes its
  * leader, and campaigns if the leader does not answer or no longer leads. A restarted node that knows no leader asks
- * all peers before it campaigns.
+ * all peers before it campaigns. Durable Objects have further rules, in hibernation.ts.
  */
 
 /** A node that wakes without a leader asks for votes within this time. */
@@ -37,6 +38,7 @@ export const probeReadId = 0;
 
 /** Records activity that keeps the cluster awake. */
 export function recordActivity({ state }: Core): void {
+  state.giveUpAt = Number.POSITIVE_INFINITY;
   if (state.role.type !== "leader") return;
   state.role.activeAt = state.now;
   state.role.quiescing = null;
@@ -49,7 +51,9 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
     if (leader.quiescing.until <= state.now) recordActivity(core);
     return;
   }
-  if (!mayBecomeQuiet(core, leader)) return;
+  if (!isIdle(core, leader) || state.now < leader.activeAt + core.settings.quiesceAfterMs) return;
+  for (const progress of leader.progress) if (isAway(core, leader, progress)) progress.away = true;
+  if (!areSettled(core, leader)) return;
   for (const progress of leader.progress) progress.quiet = false;
   // The last follower must agree before check-quorum misses the first, because a follower that has agreed sends nothing
   // more.
@@ -58,27 +62,51 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
   becomeQuietAfterFollowers(core, leader);
 }
 
-function mayBecomeQuiet(core: Core, leader: LeaderState): boolean {
+/**
+ * When the leader of a hibernating cluster asks its followers to become quiet. It does not wait for its next heartbeat,
+ * because the time awake is billed. Infinity: something else must happen first.
+ */
+export function quiescenceAt(core: Core, leader: LeaderState): number {
   const { settings, state } = core;
-  const { log, commitIndex, now } = state;
-  if (settings.quiesceAfterMs === 0 || now - leader.activeAt < settings.quiesceAfterMs) return false;
-  if (leader.reads.length > 0 || leader.transfer || state.stalled || !hardStateIsDurable(state)) return false;
-  if (commitIndex < log.lastIndex || log.durableIndex < log.lastIndex) return false;
-  for (const progress of leader.progress) {
-    if (progress.contactAt + settings.awayAfterMs <= now) progress.away = true;
-  }
-  const since = now - electionTimeoutMinMs(core);
-  return leader.progress.every((progress) => progress.away || isSettled(progress, commitIndex, since));
+  const isWaiting = settings.hibernates && !state.quiet && leader.quiescing === null;
+  if (!isWaiting || !isIdle(core, leader) || !areSettled(core, leader)) return Number.POSITIVE_INFINITY;
+  return leader.activeAt + settings.quiesceAfterMs;
 }
 
-/** Whether the follower answers, holds the whole log, and has been sent the commit index of all of it. */
-function isSettled(progress: Progress, commitIndex: number, since: number): boolean {
-  return (
-    progress.state === "replicate" &&
-    progress.matchIndex === commitIndex &&
-    progress.sentCommit === commitIndex &&
-    progress.contactAt > since
+/** Whether the leader itself has nothing to do, and may become quiet at all. */
+function isIdle({ settings, state }: Core, leader: LeaderState): boolean {
+  if (settings.quiesceAfterMs === 0 || leader.reads.length > 0 || leader.transfer || state.stalled)
+    return false;
+  const { lastIndex, durableIndex } = state.log;
+  return hardStateIsDurable(state) && state.commitIndex === lastIndex && durableIndex === lastIndex;
+}
+
+function isAway(core: Core, leader: LeaderState, { contactAt }: Progress): boolean {
+  const { settings, state } = core;
+  if (!settings.hibernates) return contactAt + settings.awayAfterMs <= state.now;
+  return Math.max(contactAt, leader.awakeSince) + electionTimeoutMinMs(core) <= state.now;
+}
+
+/** Whether each follower is away, or answers and holds the whole log. */
+function areSettled(core: Core, leader: LeaderState): boolean {
+  const { commitIndex, now } = core.state;
+  const since = now - electionTimeoutMinMs(core);
+  return leader.progress.every(
+    ({ away, state, matchIndex, sentCommit, contactAt }) =>
+      away ||
+      (state === "replicate" &&
+        matchIndex === commitIndex &&
+        contactAt > since &&
+        // In a hibernating cluster the request itself brings the commit index, which saves a round trip.
+        (sentCommit === commitIndex || core.settings.hibernates)),
   );
+}
+
+/** See `Raft.isAnyBehind`. */
+export function isAnyBehind({ state }: Core): boolean {
+  if (state.role.type !== "leader") return false;
+  const hasOpenSlot = configurationOf(state)?.slots.some(({ id }) => id === null) === true;
+  return hasOpenSlot || state.role.progress.some(({ away }) => away);
 }
 
 /** Whether a message asks its follower to become quiet. */
@@ -122,6 +150,7 @@ function becomeQuietAfterFollowers(core: Core, leader: LeaderState): void {
   if (leader.transfer || !leader.progress.every(({ quiet, away }) => quiet || away)) return;
   leader.quiescing = null;
   leader.heartbeatDue = false;
+  leader.commitNoticeAt = Number.POSITIVE_INFINITY;
   state.quiet = true;
   trace(core, { type: "quiet", term: state.term, leader: core.settings.id });
 }
@@ -139,6 +168,18 @@ export function onQuiesce(core: Core, message: AppendEntries): boolean {
   state.leaderContactAt = null;
   trace(core, { type: "quiet", term: state.term, leader: message.leaderId });
   return true;
+}
+
+/**
+ * Whether a quiet follower of a hibernating cluster stays quiet for this message, because it repeats committed entries.
+ * Entries have a lane of their own, so the request to become quiet may have overtaken them.
+ */
+export function isLateRepetition({ settings, state }: Core, message: AppendEntries): boolean {
+  if (!settings.hibernates || !state.quiet || message.term !== state.term) return false;
+  const { prevLogIndex, entries, leaderId } = message;
+  return (
+    leaderId === state.leader && entries.length > 0 && prevLogIndex + entries.length <= state.commitIndex
+  );
 }
 
 // ---- waking ----

@@ -19,9 +19,11 @@ import {
 } from "./election.ts";
 import { clonePlain, encodeState, hashText } from "./encoding.ts";
 import { onAppendEntries } from "./follower.ts";
+import type { StoredLeader } from "./hibernation.ts";
+import { giveUpIfDue, mayResume, takeLeaderToStore, trackLeaderless } from "./hibernation.ts";
 import { addLearner, advanceMembers, removeNode, setAddress } from "./member-changes.ts";
 import { claimSlot, onDiscovered, raise } from "./membership.ts";
-import { onLeaderAbsent, recordActivity, wake } from "./quiescence.ts";
+import { isAnyBehind, onLeaderAbsent, quiescenceAt, recordActivity, wake } from "./quiescence.ts";
 import { seedRandom } from "./random.ts";
 import { onRead, onReadIndexRequest, onReadIndexResponse } from "./reads.ts";
 import {
@@ -33,6 +35,7 @@ import {
   onUnreachable,
   propose,
   quorumContactDeadline,
+  resumeTerm,
 } from "./replication.ts";
 import { createTermLog } from "./term-log.ts";
 import { advanceTransfer, onStorageStalled, onTransferDeadline, startTransfer } from "./transfer.ts";
@@ -67,6 +70,8 @@ export interface RestoredState {
   readonly commitIndex: LogIndex;
   /** The node was quiet, and stays so until something wakes it. */
   readonly quiet?: boolean;
+  /** `Persist.leader` of the stored term. Counts only in a hibernating cluster. */
+  readonly leader?: StoredLeader | undefined;
 }
 
 const largestTermRise = 2 ** 32;
@@ -120,6 +125,8 @@ export class Raft {
       handOverAt: 0,
       handOverWaitMs: 0,
       quiet: restored.quiet ?? false,
+      giveUpAt: Number.POSITIVE_INFINITY,
+      leaderStoredIn: 0,
       lateWakeGranted: false,
       stalled: false,
       hardStateDirty: false,
@@ -130,6 +137,12 @@ export class Raft {
     const out = { send: [], sendAfter: [], reads: [], trace: [], committed: restored.commitIndex };
     const core: Core = { settings, state, out };
     resetElectionDeadline(core);
+    const { leader } = restored;
+    if (settings.hibernates && leader !== undefined) {
+      state.leaderStoredIn = term;
+      if (mayResume(core, leader)) resumeTerm(core, leader.starts);
+      else if (leader.id !== settings.id) state.leader = leader.id;
+    }
     return new Raft(core);
   }
 
@@ -243,6 +256,10 @@ export class Raft {
   #onDeadline(): void {
     const core = this.#core;
     const { state, settings } = core;
+    if (giveUpIfDue(core)) return;
+    // The request to become quiet is a heartbeat that comes early.
+    if (state.role.type === "leader" && quiescenceAt(core, state.role) <= state.now)
+      state.role.heartbeatDeadline = Math.min(state.role.heartbeatDeadline, state.now);
     const lateMs = state.now - this.#promisedDeadline();
     if (lateMs < 0) return;
     if (lateMs > settings.heartbeatMs && !state.lateWakeGranted) {
@@ -285,12 +302,13 @@ export class Raft {
   }
 
   #deadline(): number {
-    const { role } = this.#core.state;
+    const { role, quiet, giveUpAt } = this.#core.state;
     const promised = this.#promisedDeadline();
-    return role.type === "leader" ? Math.min(promised, role.commitNoticeAt) : promised;
+    if (role.type !== "leader") return quiet ? promised : Math.min(promised, giveUpAt);
+    return Math.min(promised, role.commitNoticeAt, quiescenceAt(this.#core, role));
   }
 
-  /** Excludes `commitNoticeAt`: a late commit notice does not show that this node was paused. */
+  /** Only the deadlines that peers rely on. If another one is late, that does not show that this node was paused. */
   #promisedDeadline(): number {
     const { state } = this.#core;
     if (state.quiet) return Number.POSITIVE_INFINITY;
@@ -307,6 +325,7 @@ export class Raft {
     const core = this.#core;
     const { state, out } = core;
     flushLeader(core);
+    trackLeaderless(core);
     const persist = this.#takePersist();
     const work: Work = {
       send: out.send,
@@ -329,7 +348,8 @@ export class Raft {
   #takePersist(): Persist | null {
     const { state } = this.#core;
     const entries = state.unpersisted;
-    if (!state.hardStateDirty && entries.length === 0) return null;
+    const leader = takeLeaderToStore(this.#core);
+    if (!state.hardStateDirty && entries.length === 0 && leader === null) return null;
     const number = state.nextPersist++;
     const hard = state.hardStateDirty;
     state.issued.push({
@@ -340,9 +360,10 @@ export class Raft {
     });
     state.hardStateDirty = false;
     state.unpersisted = [];
-    return hard
+    const persist = hard
       ? { number, hardState: { term: state.term, votedFor: state.votedFor }, entries }
       : { number, entries };
+    return leader === null ? persist : { ...persist, leader };
   }
 
   /**
@@ -364,6 +385,23 @@ export class Raft {
   /** This node is quiet: it has no deadline until something wakes it. */
   get quiet(): boolean {
     return this.#core.state.quiet;
+  }
+
+  /** This node is quiet because it has found no leader. */
+  get hasGivenUp(): boolean {
+    const { quiet, giveUpAt } = this.#core.state;
+    return quiet && giveUpAt < Number.POSITIVE_INFINITY;
+  }
+
+  /** At a leader: it knows all that was ever committed once this entry is. Infinity elsewhere. */
+  get leadsFrom(): LogIndex {
+    const { role } = this.#core.state;
+    return role.type === "leader" ? role.firstIndex : Number.POSITIVE_INFINITY;
+  }
+
+  /** At a quiet leader: a member is away, or has no slot yet, so it may lack entries or the commit index. */
+  get isAnyBehind(): boolean {
+    return isAnyBehind(this.#core);
   }
 
   /**

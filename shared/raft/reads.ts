@@ -1,5 +1,6 @@
 import type { Core, LeaderState, PendingRead } from "./core.ts";
 import { answerRead, electorateOf } from "./core.ts";
+import { confirmsLeader } from "./hibernation.ts";
 import { recordAwaited } from "./progress.ts";
 import { onLeaderAbsent, probeReadId, recordActivity, wake } from "./quiescence.ts";
 import { quorumValue } from "./quorum.ts";
@@ -22,11 +23,12 @@ export function onRead(core: Core, readId: number): void {
   }
 }
 
-export function onReadIndexRequest(core: Core, { readId, from }: ReadIndexRequest): void {
+export function onReadIndexRequest(core: Core, message: ReadIndexRequest): void {
   const { role } = core.state;
+  const read = { readId: message.readId, from: message.from };
   wake(core);
-  if (role.type === "leader") registerRead(core, role, { readId, from });
-  else answerRead(core, { readId, from }, null);
+  if (role.type !== "leader") answerRead(core, read, null);
+  else registerRead(core, role, confirmsLeader(core, message) ? { ...read, isConfirmed: true } : read);
 }
 
 export function onReadIndexResponse(core: Core, message: ReadIndexResponse): void {
@@ -35,7 +37,7 @@ export function onReadIndexResponse(core: Core, message: ReadIndexResponse): voi
   else if (readIndex === null) onLeaderAbsent(core, from);
 }
 
-function registerRead(core: Core, leader: LeaderState, read: Pick<PendingRead, "readId" | "from">): void {
+function registerRead(core: Core, leader: LeaderState, read: Omit<PendingRead, "readIndex" | "round">): void {
   const pending: PendingRead = { ...read, readIndex: 0, round: 0 };
   leader.reads.push(pending);
   recordActivity(core);
@@ -55,12 +57,12 @@ export function registerWaitingReads(core: Core): void {
 
 /** All reads of one turn share a round. Its messages leave when the turn's work is taken. */
 function startConfirmation(core: Core, leader: LeaderState, read: PendingRead): void {
-  if (!leader.roundOpen) {
+  if (!leader.roundOpen && !read.isConfirmed) {
     leader.round++;
     leader.roundOpen = true;
   }
   read.readIndex = core.state.commitIndex;
-  read.round = leader.round;
+  if (!read.isConfirmed) read.round = leader.round;
   if (read.from !== null) recordAwaited(leader.progress, read.from, read.readIndex);
 }
 

@@ -11,6 +11,7 @@ import {
   electorateOf,
   trace,
 } from "./core.ts";
+import { hasUsedUpRounds, lastSendable, roundsPerStart } from "./hibernation.ts";
 import { considerHandOver, deferHandOver } from "./priority.ts";
 import type { Progress } from "./progress.ts";
 import {
@@ -54,16 +55,44 @@ import type {
 export const entryOverheadBytes = 64;
 
 export function becomeLeader(core: Core): void {
-  const { state, settings } = core;
+  const { state } = core;
   invariant(state.role.type === "candidate", "only a candidate becomes leader", () => state.role.type);
   if (state.role.cause === "transfer") deferHandOver(core);
+  const leader = takeLead(core, state.log.lastIndex + 1, 0);
+  trace(core, { type: "leader", term: state.term });
+  // The first entry of a term also commits what earlier terms left uncommitted (paper 8, 5.4.2). The first entry of the log
+  // names the cluster's voters.
+  if (state.log.lastIndex === 0) {
+    const configuration = configurationOf(state);
+    invariant(configuration !== null, "a leader has a configuration", () => "none before the first entry");
+    addEntry(core, createEntry(core, "configuration", configurationSize(configuration), { configuration }));
+  } else {
+    addEntry(core, createEntry(core, "noop", entryOverheadBytes));
+  }
+  followConfiguration(core, leader);
+}
+
+/** Continues the term that this node led before it started (hibernation.ts). `starts`: see `StoredLeader`. */
+export function resumeTerm(core: Core, starts: number): void {
+  const { lastIndex } = core.state.log;
+  const leader = takeLead(core, lastIndex, starts * roundsPerStart);
+  followConfiguration(core, leader);
+  for (const progress of leader.progress) {
+    progress.nextIndex = lastIndex + 1;
+    progress.sentRound = leader.round;
+  }
+  // The only voter of a cluster gets no response that would commit its log.
+  advanceCommit(core);
+}
+
+function takeLead({ state, settings }: Core, firstIndex: LogIndex, round: number): LeaderState {
   state.role = {
     type: "leader",
     since: state.now,
-    firstIndex: state.log.lastIndex + 1,
+    firstIndex,
     progress: [],
     heartbeatDeadline: state.now + settings.heartbeatMs,
-    round: 0,
+    round,
     roundOpen: false,
     heartbeatDue: true,
     commitNoticeAt: Number.POSITIVE_INFINITY,
@@ -81,17 +110,7 @@ export function becomeLeader(core: Core): void {
   state.leaderContactAt = null;
   state.leaderLostUntil = 0;
   state.leaderAskedUntil = 0;
-  trace(core, { type: "leader", term: state.term });
-  // The first entry of a term also commits what earlier terms left uncommitted (paper 8, 5.4.2). The first entry of the log
-  // names the cluster's voters.
-  if (state.log.lastIndex === 0) {
-    const configuration = configurationOf(state);
-    invariant(configuration !== null, "a leader has a configuration", () => "none before the first entry");
-    addEntry(core, createEntry(core, "configuration", configurationSize(configuration), { configuration }));
-  } else {
-    addEntry(core, createEntry(core, "noop", entryOverheadBytes));
-  }
-  followConfiguration(core, state.role);
+  return state.role;
 }
 
 export function configurationSize(configuration: { readonly slots: readonly unknown[] }): number {
@@ -105,12 +124,11 @@ export function followConfiguration(core: Core, leader: LeaderState): void {
   const others = nodesOf(configuration).filter(({ id }) => id !== core.settings.id);
   const known = new Map(leader.progress.map((progress) => [progress.id, progress]));
   leader.progress.length = 0;
-  for (const { id } of others) {
+  const nextIndex = Math.min(core.state.log.lastIndex, lastSendable(core) + 1);
+  for (const { id } of others)
     leader.progress.push(
-      known.get(id) ??
-        createProgress(id, core.state.log.lastIndex, core.state.now, core.settings.maxMessageBytes),
+      known.get(id) ?? createProgress(id, nextIndex, core.state.now, core.settings.maxMessageBytes),
     );
-  }
 }
 
 export function propose(core: Core, proposals: readonly Proposal[], awaitedBy?: NodeId): StepResult {
@@ -129,6 +147,8 @@ export function propose(core: Core, proposals: readonly Proposal[], awaitedBy?: 
   }
   if (awaitedBy !== undefined) recordAwaited(state.role.progress, awaitedBy, state.log.lastIndex);
   recordActivity(core);
+  // These entries wake the followers as soon as they are durable. A heartbeat before them would only cost calls.
+  if (settings.hibernates && state.role.awakeSince === state.now) state.role.heartbeatDue = false;
   trace(core, { type: "appended", first, last: state.log.lastIndex, term: state.term, leader: true });
   return { accepted: true, first, term: state.term };
 }
@@ -159,8 +179,8 @@ export function onAppendEntriesResponse(core: Core, message: AppendEntriesRespon
   // A follower cannot have answered a round that was not sent to it.
   progress.ackedRound = Math.max(progress.ackedRound, Math.min(message.round, progress.sentRound));
   if (message.success) {
-    // A follower cannot hold more of this log than there is.
-    if (message.matchIndex > state.log.lastIndex) return;
+    // A follower cannot hold more of this log than could be sent. A replaced instance would commit its own entries so.
+    if (message.matchIndex > lastSendable(core)) return;
     if (message.matchIndex > progress.matchIndex) progress.matchRound = leader.round;
     if (recordAcknowledged(progress, message.matchIndex, state.now, core.settings.maxMessageBytes))
       advanceCommit(core);
@@ -215,6 +235,10 @@ export function onLeaderDeadline(core: Core): boolean {
   const leader = state.role;
   if (quorumContactDeadline(core, leader) <= state.now) {
     becomeFollower(core, state.term, null, "no-quorum");
+    return false;
+  }
+  if (hasUsedUpRounds(core, leader)) {
+    becomeFollower(core, state.term, null);
     return false;
   }
   if (leader.heartbeatDeadline > state.now) return false;
@@ -324,9 +348,10 @@ function flushPeer(core: Core, leader: LeaderState, progress: Progress): void {
  * A learner gets committed entries only. It cannot campaign, but a candidate whose log has its uncommitted promotion
  * needs its vote. A learner with the newest log would refuse that vote forever.
  */
-function lastIndexFor({ state }: Core, { id }: Progress): LogIndex {
+function lastIndexFor(core: Core, { id }: Progress): LogIndex {
+  const { state } = core;
   const isLearner = configurationOf(state)?.learners?.some((learner) => learner.id === id);
-  return isLearner ? state.commitIndex : state.log.lastIndex;
+  return isLearner ? state.commitIndex : lastSendable(core);
 }
 
 function nextRange(core: Core, progress: Progress, lastIndex: LogIndex): EntryRange {

@@ -214,7 +214,7 @@ export type RaftEvent =
   | { readonly type: "level"; readonly level: number; readonly knownBy: readonly NodeId[] }
   /** A client needs the next level, so the leader raises it without waiting for open slots. Leader only. */
   | { readonly type: "level-needed" }
-  /** The cluster must not become quiet yet. */
+  /** The cluster, or this node if it has no leader, must not become quiet yet. */
   | { readonly type: "stay-awake" }
   /** As `level`, for the version of the state machine. */
   | { readonly type: "state-machine-version"; readonly version: number; readonly knownBy: readonly NodeId[] }
@@ -253,6 +253,8 @@ export interface Persist {
   readonly number: number;
   /** Present when term or vote changed. */
   readonly hardState?: HardState;
+  /** In a hibernating cluster, once in a term: its leader. It must be written atomically with the entries. */
+  readonly leader?: NodeId;
   /** Consecutive. They replace all entries of the log from the index of the first one on. */
   readonly entries: readonly Entry[];
 }
@@ -304,6 +306,8 @@ export type RaftTrace =
   | { readonly type: "peer-lost"; readonly peer: NodeId }
   | { readonly type: "late-wake"; readonly lateMs: number }
   | { readonly type: "quiet"; readonly term: Term; readonly leader: NodeId }
+  /** This node has found no leader, and is quiet until it is needed. */
+  | { readonly type: "gave-up"; readonly term: Term }
   | { readonly type: "awake"; readonly term: Term };
 
 export interface ReadOutcome {

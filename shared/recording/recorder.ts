@@ -236,6 +236,9 @@ export class Recorder implements NodeRecorder {
       case "committed":
       case "truncated":
         return;
+      // Only Durable Objects do so, and they make no recording.
+      case "gave-up":
+        return;
       case "vote-granted":
         // A vote is recorded when it is sent.
         if (!trace.preVote) return;

@@ -42,6 +42,16 @@ export class IncarnationHistory {
     });
   }
 
+  /** Goes on under the id of the last incarnation, and writes nothing. Records `first` if there was none. */
+  static keep(storage: DurableStorage, boot: number, first: string): IncarnationHistory {
+    const { sql } = storage;
+    storage.transactionSync(() => sql.exec(TABLE));
+    const [last] = readIncarnations(sql, "ORDER BY boot DESC LIMIT 1");
+    return last === undefined
+      ? IncarnationHistory.begin(storage, boot, first)
+      : new IncarnationHistory(sql, last.run);
+  }
+
   /** Whether one of this directory's incarnations had that id. Throws `storage-damaged` if a damaged row hides the answer. */
   has(run: string): boolean {
     if (run === this.run || readIncarnations(this.#sql, NEWEST_OF, run).length > 0) return true;

@@ -29,6 +29,8 @@ export function recordInstalledSnapshot(
   writeMeta(sql, "schemaVersion", Math.max(meta.schemaVersion, schemaVersionOf(LEVEL)));
   writeMeta(sql, "clusterId", clusterId);
   writeMeta(sql, "applied", index);
+  // A snapshot may end before entries that this node knew to be committed.
+  if (meta.committed > index) writeMeta(sql, "committed", index);
   writeMeta(sql, "logStart", JSON.stringify({ ...start, ...NOT_COUNTED }));
   // The sums over the other tables are made anew by the next start.
   writeMeta(sql, "checkedBoot", 0);

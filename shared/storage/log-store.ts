@@ -1,6 +1,7 @@
 import { invariant, RaftLiteError } from "../errors.ts";
+import type { StoredLeader } from "../raft/hibernation.ts";
 import { FIRST_LEVEL } from "../raft/level.ts";
-import type { HardState, LogIndex, Term, TermRun } from "../raft/types.ts";
+import type { HardState, LogIndex, NodeId, Term, TermRun } from "../raft/types.ts";
 import { runSteps } from "../run-steps.ts";
 import type { LogEntry, UncountedEntry } from "./entry.ts";
 import { isListed } from "./entry.ts";
@@ -46,11 +47,14 @@ export class LogStore {
   readonly storeId: string;
   /** How often this storage has been opened, this time included. */
   readonly boot: number;
+  /** The leader of the term at the start, if it was stored. */
+  readonly leader: StoredLeader | undefined;
   readonly #sql: SqlStorage;
   readonly #summary: LogSummary;
   #clusterId: string | null;
   #hardState: HardState;
   #applied: LogIndex;
+  #committed: LogIndex;
   #schemaVersion: number;
 
   private constructor(sql: SqlStorage, meta: Meta, hardState: HardState, summary: LogSummary) {
@@ -60,6 +64,8 @@ export class LogStore {
     this.boot = meta.boot;
     this.#clusterId = meta.clusterId;
     this.#applied = meta.applied;
+    this.#committed = meta.committed;
+    this.leader = leaderOf(meta, hardState.term);
     this.#schemaVersion = meta.schemaVersion;
     this.#hardState = hardState;
     this.#summary = summary;
@@ -101,7 +107,8 @@ export class LogStore {
       // A snapshot may have brought a higher level.
       log.#raiseVersion(summary.configurations.at(-1)?.configuration.level ?? FIRST_LEVEL);
       // The counts differ from the stored ones only at the first start after a snapshot was installed.
-      if (summary.start.index > 0) writeMeta(sql, "logStart", JSON.stringify(summary.start));
+      const start = JSON.stringify(summary.start);
+      if (summary.start.index > 0 && start !== meta.logStart) writeMeta(sql, "logStart", start);
       if (meta.checkedBoot === meta.boot) writeMeta(sql, "checkedBoot", meta.boot + 1);
     });
     return log;
@@ -165,13 +172,18 @@ export class LogStore {
   }
 
   /**
-   * The commit index that is known at a start: the applied index, and at least 1 if the cluster's first entry is committed.
+   * The commit index that is known at a start: the applied or the stored one, and at least 1 if the cluster's first entry is committed.
    * That is so if the storage is bound to a cluster, which happens with the first client's entry. The first release bound it
    * one write later, so a client's entry in the log counts too, although it is no proof (raft/start-commit.ts).
    */
   get knownCommitted(): LogIndex {
     const isFounded = this.#clusterId !== null || this.ordinalAfter(this.lastIndex) > 0;
-    return Math.max(this.#applied, isFounded ? 1 : 0);
+    return Math.max(this.committed, isFounded ? 1 : 0);
+  }
+
+  /** The highest index that was stored as committed or applied. */
+  get committed(): LogIndex {
+    return Math.max(this.#applied, this.#committed);
   }
 
   /** Every configuration in the log, in order. The last one is in force. Changes with the log. */
@@ -198,9 +210,9 @@ export class LogStore {
       () => `append at ${first.index}, the last entry is ${this.lastIndex}`,
     );
     invariant(
-      first.index > this.#applied,
+      first.index > this.committed,
       "what has been applied never changes",
-      () => `append at ${first.index}, applied is ${this.#applied}`,
+      () => `append at ${first.index}, applied is ${this.committed}`,
     );
     if (first.index <= this.lastIndex) {
       const before = first.index - 1 === this.start.index ? null : entryAt(this.#sql, first.index - 1);
@@ -283,6 +295,22 @@ export class LogStore {
     this.#applied = index;
   }
 
+  /** Records that the log is committed up to `index`, in the caller's transaction, unless that is stored already. */
+  saveCommitted(index: LogIndex): void {
+    if (index <= this.committed) return;
+    writeMeta(this.#sql, "committed", index);
+    this.#committed = index;
+  }
+
+  /** Records the leader of the stored term, in the caller's transaction. */
+  saveLeader(id: NodeId): void {
+    writeMeta(
+      this.#sql,
+      "leader",
+      JSON.stringify({ id, term: this.#hardState.term, boot: this.boot } satisfies LeaderRow),
+    );
+  }
+
   /** Records that all tables now have checksums (`Meta.checkedBoot`). Call it after all tables have been opened. */
   saveChecked(storage: DurableStorage): void {
     if (!checksumsAreKept(this.#sql))
@@ -349,6 +377,17 @@ export class LogStore {
   }
 }
 
+interface LeaderRow {
+  readonly id: NodeId;
+  readonly term: Term;
+  readonly boot: number;
+}
+
+function leaderOf({ leader, boot }: Meta, term: Term): StoredLeader | undefined {
+  const row = leader === null ? null : (JSON.parse(leader) as LeaderRow);
+  return row?.term === term ? { id: row.id, starts: boot - row.boot } : undefined;
+}
+
 function readIdentity(sql: SqlStorage): Meta {
   const tables = existingTables(sql);
   if (tables.size < 3)
@@ -359,7 +398,7 @@ function readIdentity(sql: SqlStorage): Meta {
 /** Verifies that log, term and applied index fit together. */
 function* readState(
   sql: SqlStorage,
-  { logStart, applied }: Meta,
+  { logStart, applied, committed }: Meta,
 ): Generator<void, { hardState: HardState; summary: LogSummary }> {
   const hardState = readHardState(sql);
   const summary = yield* verifyLog(sql, parseLogStart(logStart));
@@ -367,9 +406,9 @@ function* readState(
     const problem = `its term ${hardState.term} is below the log's last, ${summary.lastTerm}`;
     throw damaged("hard_state", "id=1", problem);
   }
-  if (applied > summary.lastIndex) {
-    const problem = `${applied} is past the log's last index, ${summary.lastIndex}`;
-    throw damaged("meta", "key=applied", problem);
+  for (const [key, index] of Object.entries({ applied, committed })) {
+    if (index > summary.lastIndex)
+      throw damaged("meta", `key=${key}`, `${index} is past the log's last index, ${summary.lastIndex}`);
   }
   return { hardState, summary };
 }

@@ -10,6 +10,10 @@ export interface Meta {
   readonly storeId: string;
   readonly boot: number;
   readonly applied: LogIndex;
+  /** A hibernating node's commit index when it last became quiet. 0: there is no row. */
+  readonly committed: LogIndex;
+  /** As JSON, the last leader that a hibernating node knew (`LogStore.leader`). null: there is no row. */
+  readonly leader: string | null;
   /** null: there is no row, because the storage is not bound to a cluster yet. */
   readonly clusterId: string | null;
   /**
@@ -46,6 +50,8 @@ export function readMeta(sql: SqlStorage): Meta {
     storeId: textOf(values, "storeId"),
     boot: numberOf(values, "boot"),
     applied: numberOf(values, "applied"),
+    committed: values.has("committed") ? numberOf(values, "committed") : 0,
+    leader: values.has("leader") ? textOf(values, "leader") : null,
     clusterId: values.has("clusterId") ? textOf(values, "clusterId") : null,
     checkedBoot: values.has("checkedBoot") ? numberOf(values, "checkedBoot") : null,
     logStart: values.has("logStart") ? textOf(values, "logStart") : null,

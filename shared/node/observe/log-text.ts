@@ -89,6 +89,8 @@ function rawText(id: string, trace: LoggedTrace): string {
       return `${node} Woke up ${Math.round(trace.lateMs)} ms late`;
     case "quiet":
       return `${node} Quiet until it is needed (term ${trace.term})`;
+    case "gave-up":
+      return `${node} No leader was found: quiet until it is needed (term ${trace.term})`;
     case "awake":
       return `${node} Awake (term ${trace.term})`;
     case "truncated":

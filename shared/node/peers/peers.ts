@@ -119,8 +119,12 @@ function createDirectory(context: NodeContext, rollbackDetector: RollbackDetecto
     joins: options.joins,
     neverFounds: options.neverFounds,
     hasLeader: () => hasLeader(context),
+    hibernates: () => context.hibernates,
   });
   directory.setConfiguration(log.configurations.at(-1)?.configuration ?? null);
+  // The first command that is forwarded names the leader's incarnation, which an object keeps.
+  for (const member of context.hibernates ? directory.memberIds() : [])
+    directory.incarnations.set(member, context.peerRecords.stores.get(directory.storeIdOf(member)!)?.run);
   const committed = context.raft.committedConfiguration;
   if (committed) directory.setCommitted(committed);
   return directory;

@@ -65,12 +65,12 @@ export class LeaderTimers {
   }
 
   /**
-   * Whether this node runs the timers; starts or drops them as needed. A leader waits until it has applied an entry of
-   * its own term, because an earlier entry may be an expiry.
+   * Whether this node runs the timers; starts or drops them as needed. A leader waits until it has applied the entries
+   * that it found in its log, because one of them may be an expiry.
    */
   #leads(): boolean {
     const { raft, applier } = this.#context;
-    const leads = raft.role === "Leader" && applier.appliedTerm === raft.term && applier.problem === null;
+    const leads = applier.applied >= raft.leadsFrom && applier.problem === null;
     const term = leads ? raft.term : 0;
     if (term === this.#term) return leads;
     this.#term = term;

@@ -93,7 +93,7 @@ export class Applier {
     this.#log = log;
     this.#tail = tail;
     this.#target = log.applied;
-    this.reportedIndex = log.applied;
+    this.reportedIndex = log.committed;
     const { volatile = false, snapshot, restore, stateTables, copy } = stateMachine;
     if (stateTables !== undefined && (volatile || copy !== undefined)) throw twoKindsError();
     this.#tableCopies = stateTables === undefined ? null : new TableCopies(storage.sql, stateTables);
@@ -233,6 +233,19 @@ export class Applier {
   /** When applied changes are to be written even if nothing else is; Infinity when all are written. */
   get flushAt(): number {
     return this.isDirty ? this.#dirtySince + this.#flushAfterMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** The time until `flushAt` begins anew. */
+  postponeFlush(now: number): void {
+    this.#dirtySince = now;
+  }
+
+  /** Applies the entries that are known to be committed, in steps, before the node starts. */
+  *replaying(now: number): Generator<void, void> {
+    while (this.isBehind) {
+      this.applySome(now, () => undefined);
+      yield;
+    }
   }
 
   commitTo(index: LogIndex): void {

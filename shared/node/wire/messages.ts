@@ -203,6 +203,16 @@ export interface CallPart {
   readonly data: string;
 }
 
+/** The start at which a leader resumed its term (resumed-term.ts). */
+export interface ResumedTerm {
+  readonly term: Term;
+  /** The index and the time of its last entry then. */
+  readonly index: LogIndex;
+  readonly time: number;
+  /** No entry that it has appended since then has an earlier time. */
+  readonly since: number;
+}
+
 export interface ExchangeRequest extends Introduction, LeaderNotes {
   /** The address the sender dialled: how its list reaches the receiver. */
   readonly to: string;
@@ -210,6 +220,9 @@ export interface ExchangeRequest extends Introduction, LeaderNotes {
   readonly toStoreId?: string;
   /** An incarnation that has called in the receiver's name. The receiver answers whether it is one of its own. */
   readonly asksFor?: string;
+  /** Between Durable Objects: how deep this call is nested. */
+  readonly depth?: number;
+  readonly resumed?: ResumedTerm;
   readonly part?: CallPart;
   readonly messages: readonly NodeMessage[];
 }
@@ -217,6 +230,8 @@ export interface ExchangeRequest extends Introduction, LeaderNotes {
 export interface ExchangeResponse extends Introduction {
   /** The incarnation in `asksFor` did not start from this directory, so it runs from a copy. */
   readonly denied?: true;
+  /** The caller has resumed its term from storage that lacks this entry. */
+  readonly lostEntry?: LogIndex;
   readonly messages: readonly NodeMessage[];
 }
 

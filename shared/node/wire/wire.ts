@@ -14,6 +14,7 @@ import type {
   NodeMessage,
   RequestHead,
   ResponseHead,
+  ResumedTerm,
 } from "./messages.ts";
 import { encodeEntry, encodePayload } from "./wire-entry.ts";
 
@@ -53,10 +54,16 @@ export function decodeRequestHead(fields: MessageFields): RequestHead {
     to: fields.has("to") ? fields.name("to") : "",
     ...(fields.has("toStoreId") && { toStoreId: fields.text("toStoreId") }),
     ...(fields.has("asksFor") && { asksFor: fields.name("asksFor") }),
+    ...(fields.has("depth") && { depth: fields.count("depth") }),
+    ...(fields.has("resumed") && { resumed: decodeResumed(fields.object("resumed")) }),
     ...(fields.has("part") && { part: decodePart(fields.object("part")) }),
     ...(fields.has("writeProblem") && { writeProblem: fields.text("writeProblem").slice(0, LONGEST_NOTE) }),
     ...(fields.has("callProblem") && { callProblem: fields.text("callProblem").slice(0, LONGEST_NOTE) }),
   };
+}
+
+function decodeResumed(fields: MessageFields): ResumedTerm {
+  return { ...decodePosition(fields), time: fields.count("time"), since: fields.count("since") };
 }
 
 function decodePart(fields: MessageFields): CallPart {
@@ -69,7 +76,11 @@ function decodePart(fields: MessageFields): CallPart {
 }
 
 export function decodeResponseHead(fields: MessageFields): ResponseHead {
-  return { ...decodeIntroduction(fields), ...(fields.booleanOr("denied", false) && { denied: true }) };
+  return {
+    ...decodeIntroduction(fields),
+    ...(fields.booleanOr("denied", false) && { denied: true }),
+    ...(fields.has("lostEntry") && { lostEntry: fields.count("lostEntry") }),
+  };
 }
 
 function decodeIntroduction(fields: MessageFields): Introduction {

@@ -36,6 +36,8 @@ export interface DirectoryOptions extends SelfOptions, KnownPeersOptions, Member
   readonly candidateClusterId: string;
   /** The cluster that an earlier incarnation was bound to; null if none. */
   readonly clusterId: string | null;
+  /** See hibernation.ts. */
+  readonly hibernates?: () => boolean;
 }
 
 export class PeerDirectory extends KnownPeers {
@@ -66,6 +68,11 @@ export class PeerDirectory extends KnownPeers {
   /** The cluster this node is bound to; null before. */
   get clusterId(): string | null {
     return this.#clusterId;
+  }
+
+  /** Whether this node is bound to a cluster in which it votes. */
+  get isBoundVoter(): boolean {
+    return this.#clusterId !== null && this.own.isTakenIn && !this.isLearner();
   }
 
   get advertisedAddress(): string {
@@ -114,7 +121,10 @@ export class PeerDirectory extends KnownPeers {
   addressesToAsk(): string[] {
     // Called twice in every turn: no address is worked out while there is none to ask.
     const addresses: string[] = [];
+    // An object's name is its address, and its incarnation never changes, so there is nothing to ask a member.
+    const trustsLog = this.#options.hibernates?.() === true && this.isBoundVoter;
     for (const listed of this.list.all) {
+      if (trustsLog && listed.problem === null && this.isMember(listed.expectedId ?? "")) continue;
       if (listed.isSelf) {
         // A load balancer may be behind the address, and lead to another node the next time.
         if (this.#findsOnlyItself()) addresses.push(listed.address);
@@ -138,7 +148,7 @@ export class PeerDirectory extends KnownPeers {
       for (const { address } of [...this.peers(), ...this.list.others])
         if (!addresses.includes(address)) addresses.push(address);
     this.moved.addAddressesToAsk(addresses);
-    if (this.#clusterId !== null) this.addUnrecordedAddresses(addresses);
+    if (this.#clusterId !== null && !trustsLog) this.addUnrecordedAddresses(addresses);
     return addresses;
   }
 

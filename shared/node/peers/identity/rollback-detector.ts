@@ -1,11 +1,11 @@
 import { RaftLiteError } from "../../../errors.ts";
 import type { LogIndex, NodeId, Term } from "../../../raft/types.ts";
-import type { KnownStore } from "../../../storage/peer-records.ts";
-import { PeerRecords } from "../../../storage/peer-records.ts";
+import type { KnownStore, PeerRecords } from "../../../storage/peer-records.ts";
 import type { NodeContext } from "../../node-context.ts";
-import type { Histories, Introduction } from "../../wire/messages.ts";
+import type { Histories, Introduction, RequestHead } from "../../wire/messages.ts";
 import type { PeerRefusal } from "./peer-refusals.ts";
 import { REMOVED } from "./peer-refusals.ts";
+import { findLostEntry } from "./resumed-term.ts";
 
 /**
  * Detects a data directory that was rolled back, or that two processes run at once from copies. Such a directory has
@@ -21,6 +21,8 @@ import { REMOVED } from "./peer-refusals.ts";
  *
  * A call from an unknown incarnation waits until the peer's address was asked (peer-rpc.ts). If another incarnation
  * answers there and does not know the caller's, the caller runs from a second copy.
+ *
+ * Members of a hibernating cluster keep their incarnation ids, so only the entries show an older copy there.
  */
 
 /**
@@ -42,12 +44,14 @@ export class RollbackDetector {
   readonly #earlierRuns = new Map<string, string>();
   /** Peers' records that this store has already been checked against, and has passed. */
   readonly #confirmed = new WeakSet<readonly KnownStore[]>();
+  /** `since` of the last resumed term that has passed the check. */
+  #checkedResumption: number | null = null;
   /** What changed since the last save. */
   readonly #unsaved = { urgent: false, position: false };
 
   constructor(context: NodeContext) {
     this.#context = context;
-    this.#records = PeerRecords.open(context.options.storage);
+    this.#records = context.peerRecords;
     if (this.#records.isRemoved) throw removedError(context.id);
   }
 
@@ -143,10 +147,26 @@ export class RollbackDetector {
       this.#confirmed.add(known);
       if (clusterId === this.#context.log.clusterId)
         for (const one of known) this.#recordPosition(one.storeId, one.run, one);
-    } else if (this.#records.problem === null) {
-      this.#records.problem = problem;
-      this.#announceNow();
-    }
+    } else this.#recordProblem(problem);
+  }
+
+  #recordProblem(problem: string): void {
+    if (this.#records.problem !== null) return;
+    this.#records.problem = problem;
+    this.#announceNow();
+  }
+
+  /** An entry that the caller has lost, if it has resumed its term from an older copy. null: there is none. */
+  lostEntryOf({ resumed }: RequestHead): LogIndex | null {
+    if (resumed === undefined || resumed.since === this.#checkedResumption) return null;
+    const lost = findLostEntry(this.#context.log, this.#context.tail, resumed);
+    if (lost === null) this.#checkedResumption = resumed.since;
+    return lost;
+  }
+
+  /** This node has resumed its term, and `peer` holds an entry of that term which this storage lacked. */
+  recordLostEntry(peer: NodeId, index: LogIndex): void {
+    this.#recordProblem(`is an older copy, or has lost data: node ${peer} holds its entry ${index}`);
   }
 
   get isRemoved(): boolean {
@@ -215,6 +235,11 @@ export class RollbackDetector {
       this.#announceNow();
     }
     this.recordHeld(peer);
+  }
+
+  /** Takes an object's word for its incarnation, in a hibernating cluster. */
+  recordObject(peer: Introduction): void {
+    this.recordAnswer(peer, { known: [...this.#records.stores.values()] });
   }
 
   /** The incarnation at the peer's address does not know the one that called in the peer's name. */

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../../errors.ts";
-import type { NodeId } from "../../../raft/types.ts";
+import type { LogIndex, NodeId } from "../../../raft/types.ts";
 import type { ExchangeReply } from "../../api.ts";
 import type { NodeContext } from "../../node-context.ts";
 import type { ExchangeBody } from "../../ports.ts";
@@ -80,7 +80,7 @@ export class PeerRpc {
     this.#self = directory.introduction();
     this.#replies = new OpenReplies(this.#links, context.clock, this.#callTimeoutMs / 2);
     this.admissions = new Admissions(context, directory, (address, storeId) =>
-      probe(context, { ...directory.introduction(), to: address }, storeId),
+      probe(context, { ...directory.introduction(), to: address, ...this.#depthTo(address) }, storeId),
     );
     this.#dialing = new Dialing(context, directory, (address) =>
       this.#exchange(address, [], this.#callTimeoutMs, null, null),
@@ -161,17 +161,32 @@ export class PeerRpc {
   #headTo(address: string, toStoreId: string | null): RequestHead {
     const introduction = this.#directory.introduction();
     const notes = this.#commits.notesFor(address);
+    const nested = this.#depthTo(address);
     const known = this.#heads.get(address);
     if (
       known?.of === introduction &&
       known.head.toStoreId === (toStoreId ?? undefined) &&
+      known.head.depth === nested?.depth &&
       known.head.writeProblem === notes.writeProblem &&
       known.head.callProblem === notes.callProblem
     )
       return known.head;
-    const head = { ...introduction, to: address, ...(toStoreId !== null && { toStoreId }), ...notes };
+    const { resumed } = this.#context;
+    const head = {
+      ...introduction,
+      to: address,
+      ...(toStoreId !== null && { toStoreId }),
+      ...notes,
+      ...nested,
+      ...(resumed && { resumed }),
+    };
     this.#heads.set(address, { of: introduction, head });
     return head;
+  }
+
+  #depthTo(address: string): { readonly depth: number } | undefined {
+    const { host, isDurableObject } = this.#context.options;
+    return host.callDepth && isDurableObject?.(address) ? { depth: host.callDepth.next } : undefined;
   }
 
   /** Whether the reply was accepted. `carried`: the call had messages. */
@@ -200,12 +215,15 @@ export class PeerRpc {
     if (isSelf || this.#directory.storeIdOf(response.id) !== response.storeId) return !carried;
     if (this.#directory.moved.addressOf(response.id) !== address)
       this.#rollbackDetector.recordAtHome(response);
+    if (response.lostEntry !== undefined)
+      this.#rollbackDetector.recordLostEntry(response.id, response.lostEntry);
     const copyRefusal = this.#rollbackDetector.refusalOf(response);
     if (copyRefusal !== null) {
       this.#recordRefusal(response.id, address, copyRefusal);
       return false;
     }
-    this.#rollbackDetector.recordAnswer(response, call);
+    if (this.#context.hibernates) this.#rollbackDetector.recordObject(response);
+    else this.#rollbackDetector.recordAnswer(response, call);
     if (!this.#rollbackDetector.isKnown(response)) return false;
     this.#directory.recordStart(response.storeId, true);
     if (response.denied && call.asksFor !== undefined)
@@ -284,6 +302,7 @@ export class PeerRpc {
     } catch (error) {
       return Promise.resolve(problemReply(error));
     }
+    if (request.depth !== undefined) this.#context.options.host.callDepth?.record(request.depth);
     const { toStoreId = this.#self.storeId } = request;
     const isForAnother = toStoreId !== this.#self.storeId;
     this.#directory.notice(request, from);
@@ -322,6 +341,10 @@ export class PeerRpc {
     }
     if (request.asksFor !== undefined && !this.#rollbackDetector.isOwn(request.asksFor))
       return Promise.resolve(reply([], request.id, { denied: true }));
+    const lostEntry = this.#lostEntryOf(request);
+    if (lostEntry !== null) return Promise.resolve(reply([], request.id, { lostEntry }));
+    if (this.#context.hibernates && this.#directory.hasTakenIn(request))
+      this.#rollbackDetector.recordObject(request);
     if (request.messages.length === 0) {
       if (request.asksFor === undefined && !this.#rollbackDetector.isKnown(request)) {
         this.#directory.recordStart(request.storeId, false);
@@ -337,6 +360,19 @@ export class PeerRpc {
     this.#rollbackDetector.recordHeld(request);
     this.#commits.recordCall(request);
     return take();
+  }
+
+  #lostEntryOf(request: ExchangeRequest): LogIndex | null {
+    let lostEntry: LogIndex | null;
+    try {
+      lostEntry = this.#rollbackDetector.lostEntryOf(request);
+    } catch (error) {
+      this.#context.failRead(error);
+      return null;
+    }
+    const message = `node ${request.id} is an older copy: it has resumed its term without its entry ${lostEntry}`;
+    if (lostEntry !== null) this.#reportRefusal(request.id, null, { code: "older-copy", message });
+    return lostEntry;
   }
 
   /**

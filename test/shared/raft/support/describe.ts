@@ -104,6 +104,8 @@ export function describeTrace(event: RaftTrace): string {
       return `woke ${Math.round(event.lateMs)} ms late`;
     case "quiet":
       return `is quiet in term ${event.term}, led by ${event.leader}`;
+    case "gave-up":
+      return `is quiet in term ${event.term}, without a leader`;
     case "awake":
       return `is awake in term ${event.term}`;
   }

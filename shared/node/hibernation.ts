@@ -1,0 +1,40 @@
+import { nodesOf } from "../raft/configuration.ts";
+import type { Configuration } from "../raft/types.ts";
+import type { NodeContext } from "./node-context.ts";
+import type { AlarmReason, NodeOptions } from "./node-options.ts";
+
+/**
+ * A cluster of Durable Objects alone hibernates: its members are evicted when they are quiet, and each start must be
+ * quick and write little. The core's rules are in raft/hibernation.ts. The node adds these:
+ *
+ * - It starts quiet, and replays the entries up to its stored commit index. Becoming quiet stores only that index.
+ * - It keeps one incarnation id for ever, and neither dials its members nor asks them back. The platform runs one
+ *   instance of an object, and delivers a call at most once.
+ * - It needs an alarm only for a reason (`alarmReason`).
+ */
+
+/** Whether a node with these options and this configuration is in such a cluster. */
+export function isHibernating(options: NodeOptions, configuration: Configuration | null): boolean {
+  const { id: self, peers, isDurableObject, limits } = options;
+  if (isDurableObject === undefined || !limits?.quiesceAfterMs) return false;
+  const known = configuration === null ? [] : nodesOf(configuration);
+  // The list's address of a member wins over the one in the log.
+  const unlisted = known.filter(({ id }) => id !== self && !peers.some((peer) => peer.id === id));
+  return [...peers, ...unlisted].every(({ address }) => isDurableObject(address));
+}
+
+/**
+ * Why the host must start this node again if it is evicted. undefined: a hibernating node is in the middle of its work,
+ * or has not woken yet, so the reason from its last quiet time stays.
+ */
+export function alarmReason(
+  context: NodeContext,
+  hasTimers: boolean,
+  hasWoken: boolean,
+): AlarmReason | undefined {
+  const { hibernates, raft } = context;
+  if (!hibernates) return raft.quiet ? "none" : "awake";
+  if (hasTimers) return "timers";
+  if (!raft.quiet || !hasWoken) return undefined;
+  return raft.isAnyBehind ? "member-behind" : "none";
+}

@@ -1,0 +1,29 @@
+import type { LogIndex } from "../../../raft/types.ts";
+import type { LogStore } from "../../../storage/log-store.ts";
+import type { LogTail } from "../../log-tail.ts";
+import type { ResumedTerm } from "../../wire/messages.ts";
+
+/**
+ * Detects a leader that resumed its term (raft/hibernation.ts) from storage that was set back. It would give an index
+ * and a term to a second entry, which Raft's log matching cannot tell from the first.
+ *
+ * The leader's calls name the end of its log at its start, and a time below which it stamps no new entry. So an entry's
+ * time shows whether it is from before that start, and a follower needs to store nothing about the leader's starts. A
+ * boot number would not do, because it is set back with the storage.
+ */
+
+export function describeResumption(log: LogStore, wallTime: number): ResumedTerm {
+  const { lastIndex: index, lastTime: time } = log;
+  return { term: log.hardState.term, index, time, since: Math.max(wallTime, time + 1) };
+}
+
+/** An entry of this log that the resumed leader has lost. null: there is none. */
+export function findLostEntry(log: LogStore, tail: LogTail, resumed: ResumedTerm): LogIndex | null {
+  const first = Math.max(resumed.index, log.start.index + 1);
+  for (const { index, term, data } of tail.range(first, Math.min(first + 1, tail.lastIndex))) {
+    // The leader's last entry differs if an earlier start from that storage has appended it.
+    const isLost = index === resumed.index ? data.time !== resumed.time : data.time < resumed.since;
+    if (isLost && term === resumed.term) return index;
+  }
+  return null;
+}

@@ -1,0 +1,101 @@
+import type { AlarmReason } from "../shared/node/node-options.ts";
+import type { CallDepth } from "../shared/node/ports.ts";
+import { BACKSTOP_MS, DEEPEST_CALL, FIRST_CATCH_UP_MS, LONGEST_CATCH_UP_MS } from "./defaults.ts";
+import type { ObjectStorage } from "./platform.ts";
+
+/** An alarm is the first event of its chain. A request has come through the Worker. */
+const DEPTH_OF_ALARM = 1;
+const DEPTH_OF_REQUEST = 2;
+
+type AlarmStorage = Pick<ObjectStorage, "setAlarm" | "deleteAlarm">;
+
+/**
+ * An object's one alarm, which serves two purposes. It starts an evicted node that has a reason to run. And it restarts
+ * the platform's count of nested calls: a call counts as made by the object's newest incoming event, so objects that call
+ * each other in turn get ever deeper, and the platform refuses a call beyond a depth of 16.
+ *
+ * Each change of the alarm is a billed row. Times are milliseconds since the epoch.
+ */
+export class ObjectAlarm implements CallDepth {
+  readonly #storage: AlarmStorage;
+  readonly #onError: (error: unknown) => void;
+  #stored: number | null;
+  /** When the node is to be woken. */
+  #wakeAt: number | null;
+  /** Set while the alarm is to ring at once, because of the depth. */
+  #resetAt: number | null = null;
+  #depth = DEPTH_OF_REQUEST;
+
+  /** `stored`: the alarm that the object found at its start. */
+  constructor(storage: AlarmStorage, stored: number | null, onError: (error: unknown) => void) {
+    this.#storage = storage;
+    this.#onError = onError;
+    this.#stored = stored;
+    this.#wakeAt = stored;
+  }
+
+  get isPending(): boolean {
+    return this.#wakeAt !== null;
+  }
+
+  /**
+   * A member that is behind is called again after a pause that grows with the age of the last entry. So the pauses
+   * double without a stored counter, and a new entry makes them short again.
+   */
+  follow(reason: AlarmReason, lastEntryTime: number): void {
+    if (reason === "none") this.clear();
+    else if (reason !== "member-behind") this.wakeWithin(BACKSTOP_MS);
+    else
+      this.wakeWithin(
+        Math.min(FIRST_CATCH_UP_MS + Math.max(0, Date.now() - lastEntryTime), LONGEST_CATCH_UP_MS),
+      );
+  }
+
+  /** An alarm that is set for an earlier time stays. */
+  wakeWithin(delayMs: number): void {
+    this.#wakeAt = Math.min(this.#wakeAt ?? Number.POSITIVE_INFINITY, Date.now() + delayMs);
+    this.#store();
+  }
+
+  clear(): void {
+    this.#wakeAt = null;
+    this.#store();
+  }
+
+  /** The alarm rings. Returns whether the node is to be woken. */
+  ring(): boolean {
+    const isForDepth = this.#resetAt !== null && (this.#wakeAt === null || this.#wakeAt > Date.now());
+    this.#depth = DEPTH_OF_ALARM;
+    this.#stored = null;
+    this.#resetAt = null;
+    if (!isForDepth) this.#wakeAt = null;
+    this.#store();
+    return !isForDepth;
+  }
+
+  get next(): number {
+    return this.#depth + 1;
+  }
+
+  record(depth: number): void {
+    this.#depth = depth;
+    if (depth <= DEEPEST_CALL) return;
+    this.#resetAt ??= Date.now();
+    this.#store();
+  }
+
+  recordRequest(): void {
+    this.#depth = DEPTH_OF_REQUEST;
+  }
+
+  #store(): void {
+    const at = this.#resetAt ?? this.#wakeAt;
+    if (at === this.#stored) return;
+    this.#stored = at;
+    this.#write(at).catch(this.#onError);
+  }
+
+  async #write(at: number | null): Promise<void> {
+    await (at === null ? this.#storage.deleteAlarm() : this.#storage.setAlarm(at));
+  }
+}
