@@ -50,6 +50,7 @@ const child = spawn(
     ...(words.some((word) => /RAFT_(HEARTBEAT|ELECTION_TIMEOUT):/.test(word))
       ? []
       : ["--var", "RAFT_HEARTBEAT:100", "--var", "RAFT_ELECTION_TIMEOUT:500-1000"]),
+    // With it the nodes also print the lab's lines for each command.
     ...(words.some((word) => word.includes("RAFT_CHAOS:")) ? [] : ["--var", "RAFT_CHAOS:1"]),
     ...words,
   ],

@@ -4,7 +4,6 @@ import { createHandler } from "../shared/http/handler.ts";
 import type { NodeStatus } from "../shared/node/api.ts";
 import { cuttable } from "../shared/node/cuttable-transport.ts";
 import { RaftNode } from "../shared/node/node.ts";
-import { LogLines } from "../shared/node/observe/log-lines.ts";
 import type { Transport } from "../shared/node/ports.ts";
 import { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
@@ -22,6 +21,7 @@ import {
 import { disagreements } from "./disagreements.ts";
 import { drainingHost } from "./drain.ts";
 import { objectHost } from "./object-host.ts";
+import { objectLog } from "./object-log.ts";
 import { presented } from "./presented-node.ts";
 
 type ObjectHandler = (request: Request) => Promise<Response>;
@@ -69,13 +69,7 @@ export async function openNode<Machine extends StateMachine>(
   parts: RunningNodeParts<Machine>,
 ): Promise<RunningObjectNode<Machine>> {
   const { id, config, addresses, storage, stateMachine, fetch } = parts;
-  const lines = new LogLines({
-    id,
-    format: config.log === "json" ? "json" : "text",
-    verbose: config.log === "verbose",
-    wallTime: () => Date.now(),
-    write: (line) => console.log(line),
-  });
+  const lines = objectLog(id, config);
   const diskSpace = () => {
     const used = storage.sql.databaseSize;
     return { used, quota: config.quota, free: STORAGE_LIMIT_BYTES - used };

@@ -1,0 +1,35 @@
+import type { NodeEvent } from "../shared/node/observe/events.ts";
+import { LogLines } from "../shared/node/observe/log-lines.ts";
+import type { Config } from "./config.ts";
+
+export type ObjectLog = Pick<LogLines, "report" | "count" | "poll">;
+
+/**
+ * The log of an object's node, which its lines call `name`. The platform stores logs, and shows them to people who have
+ * no token. So commands and keys are logged only with RAFT_LOG=verbose, or with RAFT_CHAOS, which marks a cluster for
+ * development.
+ */
+export function objectLog(name: string, { log, chaos }: Pick<Config, "log" | "chaos">): ObjectLog {
+  const lines = new LogLines({
+    id: name,
+    format: log === "json" ? "json" : "text",
+    verbose: log === "verbose",
+    wallTime: () => Date.now(),
+    write: (line) => console.log(line),
+  });
+  if (log === "verbose" || chaos) return lines;
+  return {
+    report: (event) => lines.report(withoutKey(event)),
+    // The node creates no events for commands that count as counted, so none is described.
+    count: () => true,
+    poll: (now) => lines.poll(now),
+  };
+}
+
+/** The refusal of a token names the key that the token asked for. Its `address` names the token. */
+function withoutKey(event: NodeEvent): NodeEvent {
+  const { now, trace } = event;
+  if (trace.type !== "refused" || trace.code !== "forbidden" || trace.peer !== null) return event;
+  const message = `Permission denied: ${trace.address} may not do what it asked (RAFT_LOG=verbose shows what)`;
+  return { now, trace: { ...trace, message } };
+}
