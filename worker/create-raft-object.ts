@@ -43,6 +43,12 @@ export interface RaftObject<Machine extends StateMachine = KeyValueStore> extend
   exchange(body: ExchangeBody): Promise<TransportReply | null>;
 }
 
+/** What the Worker in front asks an object by RPC. Programs do not call it, so it is no member of `RaftObject`. */
+export interface LeaderSource {
+  /** The leader that the node knows; null also where the node does not run. Wakes no quiet cluster. */
+  raftLeader(): Promise<string | null>;
+}
+
 /** A class of Durable Objects, to be exported, or extended and exported. */
 export type RaftObjectClass<Base extends DurableObjectBase, Machine extends StateMachine> = new (
   ...args: ConstructorParameters<Base>
@@ -77,7 +83,7 @@ export function createRaftObject<
   const createMachine = stateMachine ?? (() => new KeyValueStore() as StateMachine as Machine);
 
   const Plain = base as unknown as new (state: ObjectState, env: object) => object;
-  class NodeObject extends Plain implements RaftObject<Machine> {
+  class NodeObject extends Plain implements RaftObject<Machine>, LeaderSource {
     readonly #object: ObjectNode<Machine>;
 
     constructor(state: ObjectState, env: object) {
@@ -99,6 +105,10 @@ export function createRaftObject<
 
     exchange(body: ExchangeBody): Promise<TransportReply | null> {
       return this.#object.exchange(body);
+    }
+
+    raftLeader(): Promise<string | null> {
+      return Promise.resolve(this.#object.leader);
     }
   }
   return NodeObject as unknown as RaftObjectClass<Base, Machine>;

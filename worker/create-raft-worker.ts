@@ -5,13 +5,14 @@ import { isFromBrowser } from "../shared/http/browser/browser-request.ts";
 import { isRouteSegment } from "../shared/ids.ts";
 import type { ConfiguredNode } from "./config.ts";
 import { badConfiguration, CREDENTIALS_ADVICE } from "./config.ts";
+import type { LeaderSource } from "./create-raft-object.ts";
 import { DEFAULT_BINDING } from "./defaults.ts";
 import { refuse } from "./drain.ts";
 import { Front } from "./front.ts";
 import { PATH_HEADER } from "./headers.ts";
 import { checkBinding, loadEnvironment } from "./load-environment.ts";
 import { withoutPage } from "./page-rules.ts";
-import type { StubOptions } from "./platform.ts";
+import type { ObjectStub, StubOptions } from "./platform.ts";
 
 export interface RaftWorkerOptions<Binding extends string = string> {
   /** Name of the binding of the cluster's objects in wrangler.toml; `RAFT` unless given. */
@@ -44,10 +45,10 @@ export interface RaftWorker<Binding extends string = typeof DEFAULT_BINDING> {
    */
   fetch(request: Request, env: object): Promise<Response>;
   /**
-   * Calls a method of your own class at a running node: `cluster.call(env, (node) => node.add(5))`. Where that node
-   * does not answer or finds no leader, and the call has certainly changed nothing, the next node is called. So a
-   * method should carry out one command. Rejects with the method's error, with `code`, `status` and `details` of a
-   * RaftLiteError.
+   * Calls a method of your own class: `cluster.call(env, (node) => node.add(5))`. The node is chosen as by `fetch`: the
+   * leader where it is known, and last a node at which a call has failed. Where that node does not answer or finds no
+   * leader, and the call has certainly changed nothing, the next node is called. So a method should carry out one
+   * command. Rejects with the method's error, with `code`, `status` and `details` of a RaftLiteError.
    */
   call<Stub, Result>(
     env: { readonly [Name in Binding]: { getByName(name: string): Stub } },
@@ -95,7 +96,9 @@ export function createRaftWorker<const Binding extends string = typeof DEFAULT_B
       node.url === null
         ? stubOf(objects, node).fetch(withPath(request, path))
         : askElsewhere(node.url, request);
-    return new Front(config, call, { path, routes });
+    const askLeader = (node: ConfiguredNode) =>
+      (stubOf(objects, node) as ObjectStub & LeaderSource).raftLeader();
+    return new Front(config, call, { path, routes }, askLeader);
   }
 
   return {

@@ -96,3 +96,9 @@ export const LONGEST_BACKOFF_MS = 60_000;
 export const STABLE_AFTER_MS = 10_000;
 /** After this time without a failure the backoff is reset. */
 export const FORGET_FAILURES_MS = 10 * LONGEST_BACKOFF_MS;
+
+/**
+ * How often the Worker asks for the leader beside calls of methods, and how often it probes a leader that has failed.
+ * Each question is a billed request. An outdated answer only costs a second hop.
+ */
+export const LEADER_RECHECK_MS = 5_000;

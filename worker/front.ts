@@ -10,10 +10,14 @@ import type { Config, ConfiguredNode } from "./config.ts";
 import { badConfiguration } from "./config.ts";
 import { drain, refuse } from "./drain.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER } from "./headers.ts";
+import { NodeChoice } from "./node-choice.ts";
 import { pageRulesOf } from "./page-rules.ts";
 
 /** Sends a request to a node. Rejects when the node died or cannot be reached. */
 export type CallObject = (node: ConfiguredNode, request: Request) => Promise<Response>;
+
+/** Asks an object which leader it knows. May throw or reject, also because its class lacks the method. */
+export type AskLeader = (object: ConfiguredNode) => PromiseLike<string | null>;
 
 interface ObjectResponse {
   readonly response: Response;
@@ -35,17 +39,22 @@ export class Front {
   readonly #config: Config;
   readonly #call: CallObject;
   readonly #options: FrontOptions;
-  #leader: string | null = null;
-  /** Nodes that did not run, or were no members, at their last request. */
-  readonly #idle = new Set<string>();
+  readonly #askLeader: AskLeader;
+  readonly #choice = new NodeChoice();
   #turn = 0;
   /** Answers a client. Never rejects. */
   readonly handle: (request: Request) => Promise<Response>;
 
-  constructor(config: Config, call: CallObject, options: FrontOptions = { path: "", routes: [] }) {
+  constructor(
+    config: Config,
+    call: CallObject,
+    options: FrontOptions = { path: "", routes: [] },
+    askLeader: AskLeader = () => Promise.resolve(null),
+  ) {
     this.#config = config;
     this.#call = call;
     this.#options = options;
+    this.#askLeader = askLeader;
     const answer = async (request: Request) => {
       const reply = await this.#route(request).catch((error) => refuse(request, error));
       return !reply.ok && this.#asksForPage(request) ? pageUnless(reply, webHost, PAGE_HTML) : reply;
@@ -86,17 +95,15 @@ export class Front {
     try {
       response = await this.#call(node, request);
     } catch (error) {
-      if (this.#leader === node.id) this.#leader = null;
+      // A client that goes away ends the call too, which is no failure of the node.
+      if (!request.signal.aborted) this.#choice.recordFailure(node.id);
       throw unreachable(node.id, error);
     }
-    if (node.url !== null) return { response, isRunning: true };
-    const leader = response.headers.get(LEADER_HEADER);
-    const isRunning = !response.headers.has(NOT_RUNNING_HEADER);
-    if (leader !== null) this.#leader = leader;
-    else if (this.#leader === node.id) this.#leader = null;
-    if (this.#leader !== null) this.#idle.delete(this.#leader);
-    if (isRunning) this.#idle.delete(node.id);
-    else this.#idle.add(node.id);
+    const isRunning = node.url !== null || !response.headers.has(NOT_RUNNING_HEADER);
+    if (isRunning && response.status !== 503) this.#choice.recordSuccess(node.id);
+    else this.#choice.recordFailure(node.id);
+    if (node.url !== null) return { response, isRunning };
+    this.#choice.recordLeader(node.id, response.headers.get(LEADER_HEADER), Date.now());
     const bare = new Response(response.body, response);
     bare.headers.delete(LEADER_HEADER);
     bare.headers.delete(NOT_RUNNING_HEADER);
@@ -109,7 +116,7 @@ export class Front {
     const isSafe = isRead(request);
     let last: ObjectResponse | null = null;
     let failure: unknown = null;
-    for (const node of this.#inOrder()) {
+    for (const node of this.#chooseNodes()) {
       try {
         last = await this.#ask(node, repeat === null ? request : repeat());
       } catch (error) {
@@ -134,38 +141,68 @@ export class Front {
     let failure: unknown = badConfiguration(
       "RAFT_NODES names no Durable Object whose method could be called",
     );
-    for (const node of this.#inOrder()) {
+    for (const node of this.#chooseNodes()) {
       if (node.url !== null) continue;
+      // The result of a method has no header that could name the leader.
+      if (this.#choice.needsLeader(Date.now())) void this.#learnLeader(node);
       try {
         const result = await call(node);
-        this.#idle.delete(node.id);
+        this.#choice.recordSuccess(node.id);
         return result;
       } catch (error) {
         failure = error;
-        const isIdle = IDLE_CODES.includes(members(error).code);
-        if (isIdle) this.#idle.add(node.id);
-        const askOthers = isIdle ? "yes" : mayAskOthers(error);
-        if (askOthers === "no") break;
-        if (this.#leader === node.id) this.#leader = null;
-        if (askOthers === "ifRepeatable" && !isRepeatable) break;
+        const askOthers = mayAskOthers(error);
+        if (askOthers !== "no" || isOfPlatform(error)) this.#choice.recordFailure(node.id);
+        if (askOthers === "no" || (askOthers === "ifRepeatable" && !isRepeatable)) break;
       }
     }
     throw failure;
   }
 
   /**
-   * The leader first, then the other objects in turn, then nodes elsewhere, which are further away. Nodes that could
-   * not serve their last request come last.
+   * The order of the nodes for one call. Apart from the leader and failed nodes, the objects take turns, and nodes
+   * elsewhere follow, because they are further away. Starts a probe where one is due.
    */
-  #inOrder(): ConfiguredNode[] {
+  #chooseNodes(): ConfiguredNode[] {
     const { nodes } = this.#config;
+    const due = this.#choice.takeProbe(Date.now());
+    const probed = nodes.find(({ id }) => id === due);
+    if (probed !== undefined) void this.#probe(probed);
     const start = this.#turn++ % nodes.length;
     const turned = [...nodes.slice(start), ...nodes.slice(0, start)];
-    const rank = ({ id, url }: ConfiguredNode) => {
-      if (this.#idle.has(id)) return 3;
-      return id === this.#leader ? 0 : url === null ? 1 : 2;
-    };
-    return turned.sort((a, b) => rank(a) - rank(b));
+    return this.#choice.order(turned.sort((a, b) => Number(a.url !== null) - Number(b.url !== null)));
+  }
+
+  /**
+   * Resolves with whether the object knows a leader. Never rejects. No request waits for this, and the promise is not
+   * kept: it never settles when its request ends first.
+   */
+  async #learnLeader(object: ConfiguredNode): Promise<boolean> {
+    try {
+      const leader = await this.#askLeader(object);
+      // The question arrives before the call beside it, which may wake the cluster. So null does not unseat a leader.
+      if (typeof leader !== "string") return false;
+      this.#choice.recordLeader(object.id, leader, Date.now());
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /** Finds out whether a failed node serves again, by a call that changes nothing. Never rejects. */
+  async #probe(node: ConfiguredNode): Promise<void> {
+    const serves = node.url === null ? await this.#learnLeader(node) : await this.#isHealthy(node);
+    if (serves) this.#choice.recordSuccess(node.id);
+  }
+
+  async #isHealthy(elsewhere: ConfiguredNode): Promise<boolean> {
+    try {
+      const response = await this.#call(elsewhere, new Request("http://node/health"));
+      await response.body?.cancel();
+      return response.ok;
+    } catch {
+      return false;
+    }
   }
 }
 
@@ -208,7 +245,7 @@ function unreachable(id: string, cause: unknown): RaftLiteError {
   return new RaftLiteError("node-unreachable", message, { status: 503, details, cause });
 }
 
-/** The node did not run, or is no member, so other nodes should be asked first from now on. */
+/** The node did not run, or is no member, so it has certainly changed nothing. */
 const IDLE_CODES: readonly unknown[] = ["stopped", "failed", "opening", "unknown-node", "not-a-member"];
 
 /**
@@ -219,6 +256,7 @@ const IDLE_CODES: readonly unknown[] = ["stopped", "failed", "opening", "unknown
  */
 function mayAskOthers(error: unknown): "yes" | "ifRepeatable" | "no" {
   const { code, status, details, remote, overloaded } = members(error);
+  if (IDLE_CODES.includes(code)) return "yes";
   if (typeof code !== "string" || typeof status !== "number") {
     // The program's own errors would be the same at every node. The platform's do not say how far the method came.
     return remote === true || overloaded === true ? "no" : "ifRepeatable";
@@ -226,4 +264,10 @@ function mayAskOthers(error: unknown): "yes" | "ifRepeatable" | "no" {
   const { outcome, applied } = members(details);
   if (status < 500 || applied === true) return "no";
   return outcome === "none" ? "yes" : "ifRepeatable";
+}
+
+/** Whether the platform blames the object. An object that was reset while it ran a method may have `remote` set too. */
+function isOfPlatform(error: unknown): boolean {
+  const { overloaded, retryable, durableObjectReset } = members(error);
+  return overloaded === true || retryable === true || durableObjectReset === true;
 }

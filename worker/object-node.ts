@@ -148,6 +148,10 @@ export class ObjectNode<Machine extends StateMachine> {
     return this.#running.embedded;
   }
 
+  get leader(): string | null {
+    return this.#running?.node.leader ?? null;
+  }
+
   /** Never rejects. */
   async #open({ config, objects }: Environment, quiet: boolean): Promise<void> {
     const { createMachine, fetch } = this.#options;

@@ -1,15 +1,17 @@
-import { describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import { readConfig } from "../../worker/config.ts";
+import { LEADER_RECHECK_MS } from "../../worker/defaults.ts";
 import type { FrontOptions } from "../../worker/front.ts";
 import { Front } from "../../worker/front.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER } from "../../worker/headers.ts";
 
-/** What a node does with a request: answers as leader or follower, is stopped, or dies. */
-type Behaviour = { leader: string | null } | "stopped" | "dead";
+/** What a node does with a request: answers as leader or follower, is stopped, dies, or finds no leader. */
+type Behaviour = { leader: string | null } | "stopped" | "dead" | "cut off";
 
 /** A front over nodes of which the test decides what they do, and what each of them was asked. */
 function frontOver(behaviours: Record<string, Behaviour>, settings = {}, options?: FrontOptions) {
   const asked: string[] = [];
+  const askedForLeader: string[] = [];
   const front = new Front(
     readConfig(settings),
     async ({ id }, request) => {
@@ -18,6 +20,7 @@ function frontOver(behaviours: Record<string, Behaviour>, settings = {}, options
       asked.push(`${id} ${request.method} ${pathname}${search}${body && ` ${body}`}`);
       const behaviour = behaviours[id]!;
       if (behaviour === "dead") throw new Error("the object died");
+      if (behaviour === "cut off") return new Response("no leader", { status: 503 });
       if (behaviour === "stopped") {
         return new Response("stopped", { status: 503, headers: { [NOT_RUNNING_HEADER]: "1" } });
       }
@@ -26,11 +29,32 @@ function frontOver(behaviours: Record<string, Behaviour>, settings = {}, options
       return new Response(`from ${id}`, { headers });
     },
     options,
+    ({ id }) => {
+      askedForLeader.push(id);
+      const behaviour = behaviours[id]!;
+      if (behaviour === "dead") throw new Error("the object died");
+      return Promise.resolve(typeof behaviour === "string" ? null : behaviour.leader);
+    },
   );
+  const method = async ({ id }: { readonly id: string }) => {
+    const behaviour = behaviours[id]!;
+    if (behaviour === "dead") throw new Error("the object died");
+    if (typeof behaviour === "string")
+      throw { code: "timeout", status: 503, details: { outcome: "unknown" } };
+    return id;
+  };
+  /** Each writes once, and resolves with the node that served it, or with "!". */
+  const write = {
+    call: () => front.callMethod(method, false).catch(() => "!"),
+    async fetch() {
+      const reply = await post("/command", "hi", LENGTH_2);
+      return reply.ok ? (await reply.text()).slice(-1) : "!";
+    },
+  };
   const get = async (path: string) => await front.handle(new Request(`http://h${path}`));
   const post = async (path: string, body: BodyInit = "{}", headers = {}) =>
     await front.handle(new Request(`http://h${path}`, { method: "POST", body, headers }));
-  return { asked, get, post, ask: (request: Request) => front.handle(request) };
+  return { asked, askedForLeader, write, get, post, ask: (request: Request) => front.handle(request) };
 }
 
 const FOLLOWS_B = { leader: "B" } as const;
@@ -159,6 +183,8 @@ describe("the Worker in front", () => {
     behaviours.B = { leader: "C" };
     behaviours.C = { leader: "C" };
     await get("/B/status");
+    // C is probed beside this request.
+    expect(await (await get("/status")).text()).not.toBe("from C");
     expect(await (await get("/status")).text()).toBe("from C");
   });
 
@@ -222,6 +248,113 @@ describe("the Worker in front", () => {
   });
 });
 
+afterEach(() => void vi.restoreAllMocks());
+
+/** What `count` writes resolve with, `apartMs` after each other. */
+async function series(write: () => Promise<string>, count: number, apartMs = 0): Promise<string> {
+  let served = "";
+  for (let n = 0; n < count; n++) {
+    const now = Date.now() + apartMs;
+    vi.spyOn(Date, "now").mockReturnValue(now);
+    served += await write();
+  }
+  return served;
+}
+
+describe.each(["call", "fetch"] as const)("the choice of a node by %s", (way) => {
+  const MINUTES = 300_000;
+
+  it("is the leader, also after the leader has changed", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B };
+    const { write } = frontOver(behaviours);
+    expect(await series(write[way], 4)).toBe("ABBB");
+    behaviours.A = behaviours.B = behaviours.C = { leader: "C" };
+    expect(await series(write[way], 4, LEADER_RECHECK_MS)).toBe("BCCC");
+  });
+
+  it.each(["dead", "cut off"] as const)("avoids a node that was %s, however long ago", async (fault) => {
+    const { write } = frontOver({ A: { leader: null }, B: { leader: null }, C: fault });
+    expect(await series(write[way], 30, MINUTES)).toMatch(/^AB![AB]+$/);
+  });
+
+  it.each(["dead", "cut off"] as const)(
+    "avoids a leader that is %s until it answers a probe",
+    async (fault) => {
+      const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: fault };
+      const { write } = frontOver(behaviours);
+      expect(await series(write[way], 30, MINUTES)).toMatch(/^A![AC]+$/);
+      behaviours.B = FOLLOWS_B;
+      expect(await series(write[way], 4, MINUTES)).toMatch(/^[AC]BBB$/);
+    },
+  );
+
+  it("probes a failed leader only now and then", async () => {
+    const { write, askedForLeader } = frontOver({ ...ALL_FOLLOW_B, B: "dead" });
+    await series(write[way], 20, LEADER_RECHECK_MS / 10);
+    expect(askedForLeader.filter((id) => id === "B")).toHaveLength(2);
+  });
+
+  it("is the oldest failure where all nodes have failed", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: "dead" };
+    const { write } = frontOver(behaviours);
+    expect(await series(write[way], 2)).toBe("A!");
+    behaviours.A = behaviours.C = "dead";
+    expect(await series(write[way], 2)).toBe("!!");
+    behaviours.B = FOLLOWS_B;
+    expect(await series(write[way], 2)).toBe("BB");
+  });
+
+  it("uses what the other way has learnt", async () => {
+    const { write } = frontOver({ A: "dead", B: { leader: "C" }, C: { leader: "C" } });
+    expect(await series(write[way === "call" ? "fetch" : "call"], 2)).toBe("!B");
+    expect(await series(write[way], 3)).toBe("CCC");
+  });
+});
+
+describe("the leader", () => {
+  it("is asked for beside a method only while it is unknown, or was named long ago", async () => {
+    const { write, askedForLeader } = frontOver(ALL_FOLLOW_B);
+    await series(write.call, 10);
+    expect(askedForLeader).toEqual(["A"]);
+    await series(write.call, 1, LEADER_RECHECK_MS);
+    expect(askedForLeader).toEqual(["A", "B"]);
+  });
+
+  it("stays first for methods when it wakes up without knowing that it leads", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, C: "dead" };
+    const { write } = frontOver(behaviours);
+    await write.call();
+    behaviours.A = behaviours.B = { leader: null };
+    expect(await series(write.call, 4, 300_000)).toBe("BBBB");
+  });
+
+  it("stays first when a client goes away", async () => {
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B };
+    const { write, ask } = frontOver(behaviours);
+    await write.fetch();
+    behaviours.B = "dead";
+    await ask(new Request("http://h/B/v1/kv/x?index=9", { signal: AbortSignal.abort() }));
+    behaviours.B = FOLLOWS_B;
+    expect(await series(write.fetch, 2)).toBe("BB");
+  });
+
+  it("is probed by /health where it is elsewhere", async () => {
+    const settings = { RAFT_NODES: "A=do,B=http://b.example:1,C=do", RAFT_SECRET: "s3cret" };
+    const behaviours: Record<string, Behaviour> = { ...ALL_FOLLOW_B, B: "dead" };
+    const { write, asked } = frontOver(behaviours, settings);
+    expect(await series(write.fetch, 6, LEADER_RECHECK_MS)).toMatch(/^A![AC]+$/);
+    behaviours.B = FOLLOWS_B;
+    expect(await series(write.fetch, 4, LEADER_RECHECK_MS)).toMatch(/BB$/);
+    expect(asked).toContain("B GET /health");
+  });
+
+  it("is not waited for", async () => {
+    const never = () => new Promise<never>(() => undefined);
+    const front = new Front(readConfig({}), never, undefined, never);
+    expect(await front.callMethod(({ id }) => Promise.resolve(id), false)).toBe("A");
+  });
+});
+
 describe("a method of the program's own", () => {
   const front = () => new Front(readConfig({}), () => Promise.reject(new Error("no request is made")));
   const ours = (code: string, status: number, details = {}) => ({ code, status, details, remote: true });
@@ -259,6 +392,18 @@ describe("a method of the program's own", () => {
     ["an object that is overloaded", Object.assign(new Error("overloaded"), { overloaded: true })],
   ])("is never called again after %s", async (_what, error) => {
     expect(await askedFor(error, true)).toBe("A");
+  });
+
+  it.each([
+    ["is overloaded", { overloaded: true }, "BCBB"],
+    ["was reset under the method", { remote: true, durableObjectReset: true }, "BCBB"],
+    ["has thrown the method's own error", { remote: true }, "BCAB"],
+    ["has refused the arguments", ours("bad-argument", 400), "BCAB"],
+  ])("is called last only at an object that is at fault: one that %s", async (_what, error, expected) => {
+    const one = front();
+    await expect(one.callMethod(() => Promise.reject(error), false)).rejects.toBe(error);
+    const served = await series(() => one.callMethod(({ id }) => Promise.resolve(id), false), 4);
+    expect(served).toBe(expected);
   });
 
   it("is called last at a node that did not run the last time", async () => {

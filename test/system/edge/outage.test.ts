@@ -1,0 +1,24 @@
+import { expect } from "vitest";
+import { call } from "../../support/process/http.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+
+const entry = "test/worker/support/outage-worker.ts";
+
+/** The nodes that served `count` calls of a method, with "!" for a call that failed. */
+async function writes(edge: MiniflareEdge, count: number): Promise<string> {
+  let served = "";
+  for (let n = 0; n < count; n++) served += (await call(`${edge.url}/write`)).text;
+  return served;
+}
+
+test("a method goes to the leader, and fails only once at an object that is down", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, { entry });
+  // A is the first that a new Worker calls.
+  await call(`${edge.url}/down?id=A`);
+  expect(await writes(edge, 10)).toMatch(/^![BC]+$/);
+  await call(`${edge.url}/down`);
+  const leader = await edge.cluster.leader();
+  await until("the leader serves the calls", async () => (await writes(edge, 4)) === leader.id.repeat(4));
+});
