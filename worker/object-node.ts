@@ -163,6 +163,10 @@ export class ObjectNode<Machine extends StateMachine> {
     return this.#running.embedded;
   }
 
+  get leader(): string | null {
+    return this.#running?.node.leader ?? null;
+  }
+
   /** Never rejects. */
   async #open({ config, objects }: Environment, start: NodeStart): Promise<void> {
     const { createMachine, fetch } = this.#options;

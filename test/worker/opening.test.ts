@@ -36,6 +36,9 @@ it("others have their turn while a long log is verified", async () => {
       stateMachine: new KeyValueStore(),
       fetch: undefined,
       quiet: false,
+      resumesTerm: false,
+      callDepth: { next: 3, record: () => undefined },
+      onAlarmReason: () => undefined,
       onQuiet: () => undefined,
       onFatal: (error) => expect.unreachable(String(error)),
     });

@@ -59,6 +59,9 @@ async function open(
     stateMachine: new KeyValueStore(),
     fetch: undefined,
     quiet: false,
+    resumesTerm: false,
+    callDepth: { next: 3, record: () => undefined },
+    onAlarmReason: () => undefined,
     onQuiet: () => undefined,
     onFatal: (error) => expect.unreachable(String(error)),
   });

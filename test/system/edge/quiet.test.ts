@@ -54,11 +54,13 @@ test.concurrent("a minute without clients: no call, no alarm, no object in memor
   expect((await post(`${other!.url}/command?${WITHIN}`, { cmd: "SET x=2" })).status).toBe(200);
   for (const node of edge.cluster.nodes) expect(await node.get("x")).toBe("2");
   await edge.cluster.leader();
-  expect((await other!.status()).term).toBe(term + 1);
-  // The cluster becomes quiet again. A new runtime finds it so, and a request for the leader wakes it.
+  expect(await other!.status(), "the leader has resumed its term").toMatchObject({ term, leader: leader.id });
+  // The cluster becomes quiet again. A new runtime finds it so, and knows its leader.
   await quietCounts(edge);
   await edge.restart();
-  expect(JSON.parse((await call(`${edge.url}/v1/status/leader`)).text)).toBe("");
+  expect(JSON.parse((await call(`${edge.url}/v1/status/leader`)).text)).toBe(
+    leader.url.slice("http://".length),
+  );
   await edge.cluster.leader();
 });
 
