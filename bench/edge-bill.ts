@@ -1,6 +1,6 @@
 /**
- * Computes what a cluster of Durable Objects costs a month. Not included: the plan itself, rows read (the first 25 billion are
- * free), stored data (the first 5 GB), and the Worker's processor time (the first 30 million ms).
+ * Computes what a cluster of Durable Objects costs a month. Not included: the plan itself, stored data (the first 5 GB are
+ * free), and the Worker's processor time (the first 30 million ms).
  */
 
 interface Price {
@@ -20,6 +20,7 @@ const PRICES = {
   objectRequests: { included: 1_000_000, usdPerMillion: 0.15 },
   /** The time in which objects are awake, times their memory. */
   gbSeconds: { included: 400_000, usdPerMillion: 12.5 },
+  rowsRead: { included: 25_000_000_000, usdPerMillion: 0.001 },
   /** To set or delete an alarm counts as a row. */
   rowsWritten: { included: 50_000_000, usdPerMillion: 1 },
 } as const satisfies Record<string, Price>;
@@ -58,6 +59,17 @@ export function billOf(month: Usage): Bill {
     roundedUp: total((used, included) => Math.ceil(beyond(used, included) / 1e6) * 1e6),
     fromZero: total((used) => used),
   };
+}
+
+/** What the free plan allows a day. */
+const FREE_A_DAY = { objectRequests: 100_000, rowsRead: 5_000_000, rowsWritten: 100_000 } as const;
+
+/** How often a day the free plan allows this usage, and the item that runs out first. */
+export function freeTimesADay(usage: Usage): { readonly times: number; readonly limitedBy: Item } {
+  const limits = (Object.keys(FREE_A_DAY) as (keyof typeof FREE_A_DAY)[]).map((item) => {
+    return { times: Math.floor(FREE_A_DAY[item] / usage[item]), limitedBy: item };
+  });
+  return limits.reduce((least, one) => (one.times < least.times ? one : least));
 }
 
 /** The usage of a month, if it goes on as in these `seconds`. */

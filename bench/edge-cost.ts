@@ -6,23 +6,32 @@ import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
 import { quietCounts } from "../test/system/edge/support/object-counts.ts";
 import type { Usage } from "./edge-bill.ts";
 import { billOf, monthOf, monthOfCycles } from "./edge-bill.ts";
-import type { Measured } from "./edge-usage.ts";
+import type { Measured, Rows } from "./edge-usage.ts";
 import { measureCycle, measureIdle, measureLoad, measureRows } from "./edge-usage.ts";
+import { wakeTables } from "./edge-wake.ts";
 import { median, whole } from "./figures.ts";
-import { readFlags } from "./flags.ts";
+import { readFlags, refuse } from "./flags.ts";
 import { printTable } from "./tables.ts";
 
-const USAGE = `npm run edge:cost -- [--quick] [--idle 90] [--cycles 5] [--load 30]
+const USAGE = `npm run edge:cost -- [--only month|wake] [--quick] [--idle 90] [--cycles 5] [--load 30]
 
 What three Durable Objects with the default settings cost a month: measured under Miniflare, times Cloudflare's prices.
 --idle: seconds without requests. --load: seconds with ten commands a second. --cycles: how often a quiet cluster is woken by one
-command. --quick: less of everything, in about a minute.`;
+command. --quick: less of everything, in about a minute.
+--only month: the usage and the bill of a month. --only wake: round trips, calls, rows and object-seconds of one request to an
+evicted cluster.`;
 
 const COMMANDS_A_SECOND = 10;
 
 const quick = process.argv.includes("--quick");
 const defaults = quick ? { idle: 10, cycles: 1, load: 5 } : { idle: 90, cycles: 5, load: 30 };
-const { idle, cycles: cycleCount, load: loadSeconds } = readFlags(USAGE, { quick, ...defaults });
+const {
+  only,
+  idle,
+  cycles: cycleCount,
+  load: loadSeconds,
+} = readFlags(USAGE, { only: "", quick, ...defaults });
+if (!["", "month", "wake"].includes(only)) refuse(`--only takes month or wake, not ${only}`, USAGE);
 /** Many, because keys are written to the store's tables 1,024 entries at a time. */
 const rowCommands = quick ? 1024 : 4096;
 
@@ -36,7 +45,7 @@ interface Measurements {
   readonly restless: Measured;
   readonly cycles: readonly Measured[];
   readonly load: Measured;
-  readonly rowsPerCommand: number;
+  readonly rowsPerCommand: Rows;
 }
 
 async function measure(): Promise<Measurements> {
@@ -58,7 +67,9 @@ async function measure(): Promise<Measurements> {
   progress(`${COMMANDS_A_SECOND} commands a second for ${loadSeconds} s`);
   const load = await measureLoad(edge, COMMANDS_A_SECOND, loadSeconds);
   progress(`rows of ${rowCommands} commands`);
-  return { quiet, restless, cycles, load, rowsPerCommand: await measureRows(edge, rowCommands) };
+  const rowsPerCommand = await measureRows(edge, rowCommands);
+  await edge.stop();
+  return { quiet, restless, cycles, load, rowsPerCommand };
 }
 
 function medianOf(all: readonly Measured[]): Measured {
@@ -70,20 +81,30 @@ function medianOf(all: readonly Measured[]): Measured {
 
 function print({ quiet, restless, cycles, load, rowsPerCommand }: Measurements): void {
   const cycle = medianOf(cycles);
-  const steady = { ...load, rowsWritten: load.workerRequests * rowsPerCommand };
+  const steady = {
+    ...load,
+    rowsRead: load.workerRequests * rowsPerCommand.rowsRead,
+    rowsWritten: load.workerRequests * rowsPerCommand.rowsWritten,
+  };
   const measured: readonly (readonly [string, Measured])[] = [
     ["idle", quiet],
     ["idle, RAFT_QUIESCE_AFTER=off", restless],
     [`one command to a sleeping cluster, until it sleeps again (median of ${cycles.length})`, cycle],
     [`${COMMANDS_A_SECOND} commands a second`, steady],
   ];
-  const items = ["requests to the Worker", "calls to objects", "GB-s", "rows"];
+  const items = ["requests to the Worker", "calls to objects", "GB-s", "rows read", "rows written"];
   printTable({
     title: "Measured",
     head: ["three objects", "seconds", ...items, "made anew"],
     rows: measured.map(([name, { seconds, constructions, ...usage }]) => {
-      const { workerRequests, objectRequests, gbSeconds, rowsWritten } = usage;
-      const used = [workerRequests, objectRequests, gbSeconds.toFixed(2), whole(rowsWritten)];
+      const { workerRequests, objectRequests, gbSeconds, rowsRead, rowsWritten } = usage;
+      const used = [
+        workerRequests,
+        objectRequests,
+        gbSeconds.toFixed(2),
+        whole(rowsRead),
+        whole(rowsWritten),
+      ];
       return [name, seconds.toFixed(1), ...used, constructions];
     }),
   });
@@ -98,9 +119,9 @@ function print({ quiet, restless, cycles, load, rowsPerCommand }: Measurements):
     title: "A month of 30 days, beside the $5 of the plan",
     head: ["load", ...items, ...BILL_HEAD],
     rows: months.map(([name, usage]) => {
-      const { workerRequests, objectRequests, gbSeconds, rowsWritten } = usage;
+      const { workerRequests, objectRequests, gbSeconds, rowsRead, rowsWritten } = usage;
       const { beyondIncluded, roundedUp, fromZero } = billOf(usage);
-      const used = [workerRequests, objectRequests, gbSeconds, rowsWritten].map(whole);
+      const used = [workerRequests, objectRequests, gbSeconds, rowsRead, rowsWritten].map(whole);
       return [name, ...used, ...[beyondIncluded, roundedUp, fromZero].map((usd) => `$${usd.toFixed(2)}`)];
     }),
   });
@@ -119,10 +140,11 @@ function versionOf(name: string): string {
 
 const loadBefore = loadavg()[0]!;
 await using sandbox = new Sandbox();
-print(await measure());
+if (only !== "wake") print(await measure());
+if (only !== "month") for (const table of await wakeTables(sandbox, progress)) printTable(table);
 console.log(
   `workerd ${versionOf("workerd")}, Miniflare ${versionOf("miniflare")}, Node ${process.version}, ` +
     `${cpus().length} × ${cpus()[0]?.model.trim()}; load average ${loadBefore.toFixed(1)} before, ` +
     `${loadavg()[0]!.toFixed(1)} after`,
 );
-if (quick) console.log("--quick: too short to have the right share of alarms");
+if (quick && only !== "wake") console.log("--quick: too short to have the right share of alarms");

@@ -1,7 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
 import type { ObjectCounts } from "../test/system/edge/support/object-counts.ts";
-import { countsOf, difference, quietCounts, total } from "../test/system/edge/support/object-counts.ts";
+import {
+  countsOf,
+  difference,
+  evictAll,
+  quietCounts,
+  total,
+} from "../test/system/edge/support/object-counts.ts";
 import type { Usage } from "./edge-bill.ts";
 import { OBJECT_GB } from "./edge-bill.ts";
 import { EdgeCommands } from "./edge-commands.ts";
@@ -13,9 +19,6 @@ export interface Measured extends Usage {
   readonly constructions: number;
 }
 
-/** The platform evicts an object after 10 s without work; Miniflare takes up to 5 s longer. */
-const EVICTED_AFTER_MS = 16_000;
-
 /** No requests. */
 export async function measureIdle(edge: MiniflareEdge, seconds: number): Promise<Measured> {
   const before = await countsOf(edge);
@@ -26,9 +29,7 @@ export async function measureIdle(edge: MiniflareEdge, seconds: number): Promise
 
 /** One command to a quiet cluster without an object in memory, until it is quiet again. */
 export async function measureCycle(edge: MiniflareEdge): Promise<Measured> {
-  await quietCounts(edge);
-  await sleep(EVICTED_AFTER_MS);
-  const before = await countsOf(edge);
+  const before = await evictAll(edge);
   const startedAt = performance.now();
   const client = new EdgeCommands(edge, 1);
   await client.send();
@@ -60,20 +61,23 @@ export async function measureLoad(
   return result;
 }
 
+export type Rows = Pick<Usage, "rowsRead" | "rowsWritten">;
+
 /**
- * Rows that a command writes at all objects together. It takes many commands, because keys are written some thousand entries at
+ * Rows that a command reads and writes at all objects together. It takes many commands, because keys are written some thousand entries at
  * a time: a short load may have none of these rows, or all.
  */
-export async function measureRows(edge: MiniflareEdge, commands: number): Promise<number> {
+export async function measureRows(edge: MiniflareEdge, commands: number): Promise<Rows> {
   const client = new EdgeCommands(edge, 16);
   await client.send();
   const before = await countsOf(edge);
   await client.sendMany(commands);
   client.close();
-  return total(difference(await countsOf(edge), before)).rowsWritten / commands;
+  const { rowsRead, rowsWritten } = total(difference(await countsOf(edge), before));
+  return { rowsRead: rowsRead / commands, rowsWritten: rowsWritten / commands };
 }
 
-function measured(
+export function measured(
   before: Map<string, ObjectCounts>,
   after: Map<string, ObjectCounts>,
   startedAt: number,
@@ -84,6 +88,7 @@ function measured(
     workerRequests,
     objectRequests: spent.requests + spent.calls + spent.alarmsRung,
     gbSeconds: (spent.awakeMs / 1000) * OBJECT_GB,
+    rowsRead: spent.rowsRead,
     rowsWritten: spent.rowsWritten + spent.alarmsSet + spent.alarmsDeleted,
     seconds: (performance.now() - startedAt) / 1000,
     constructions: spent.constructions,

@@ -26,7 +26,11 @@ await measureStubs();
 async function measureCommands(): Promise<void> {
   // The timings that a deployed Worker has.
   const vars = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000" };
-  const edge = await MiniflareEdge.open(sandbox, { entry: "test/worker/support/counting-worker.ts", vars });
+  const edge = await MiniflareEdge.open(sandbox, {
+    entry: "test/worker/support/counting-worker.ts",
+    vars,
+    wrapsCalls: false,
+  });
   await edge.cluster.leader();
   await round(edge, 16);
   console.log(
@@ -62,7 +66,10 @@ async function round(edge: MiniflareEdge, clients: number): Promise<Round> {
 
 /** One object calls another, in turn by RPC and by fetch. */
 async function measureStubs(): Promise<void> {
-  const edge = await MiniflareEdge.open(sandbox, { entry: "test/worker/support/echo-worker.ts" });
+  const edge = await MiniflareEdge.open(sandbox, {
+    entry: "test/worker/support/echo-worker.ts",
+    wrapsCalls: false,
+  });
   const count = 1000;
   console.log(`\n${count} calls from object to object, one after the other, ${rounds} rounds by turns\n`);
   console.log(markdownHead(["body", "by RPC, ms a call", "by fetch, ms a call"]));

@@ -1,10 +1,17 @@
 import { expect, test } from "vitest";
 import type { Usage } from "../../bench/edge-bill.ts";
-import { billOf, MONTH_SECONDS, monthOf, monthOfCycles, OBJECT_GB } from "../../bench/edge-bill.ts";
+import {
+  billOf,
+  freeTimesADay,
+  MONTH_SECONDS,
+  monthOf,
+  monthOfCycles,
+  OBJECT_GB,
+} from "../../bench/edge-bill.ts";
 
 /** Figures worked out by hand. */
 
-const NOTHING: Usage = { workerRequests: 0, objectRequests: 0, gbSeconds: 0, rowsWritten: 0 };
+const NOTHING: Usage = { workerRequests: 0, objectRequests: 0, gbSeconds: 0, rowsRead: 0, rowsWritten: 0 };
 
 test("zero usage costs nothing", () => {
   expect(billOf(NOTHING)).toEqual({ beyondIncluded: 0, roundedUp: 0, fromZero: 0 });
@@ -29,28 +36,39 @@ test("each item has its own price and its own part of the plan", () => {
   expect(million("workerRequests", 12)).toEqual({ beyondIncluded: 0.6, roundedUp: 0.6, fromZero: 3.6 });
   expect(million("objectRequests", 3)).toEqual({ beyondIncluded: 0.3, roundedUp: 0.3, fromZero: 0.45 });
   expect(million("gbSeconds", 1.4)).toEqual({ beyondIncluded: 12.5, roundedUp: 12.5, fromZero: 17.5 });
+  expect(million("rowsRead", 27_000)).toEqual({ beyondIncluded: 2, roundedUp: 2, fromZero: 27 });
   expect(million("rowsWritten", 52.5)).toEqual({ beyondIncluded: 2.5, roundedUp: 3, fromZero: 52.5 });
 });
 
 test("the unused allowance of one item does not pay for another", () => {
-  const month = { workerRequests: 0, objectRequests: 0, gbSeconds: 400_000, rowsWritten: 51e6 };
+  const month = { ...NOTHING, gbSeconds: 400_000, rowsWritten: 51e6 };
   expect(billOf(month)).toEqual({ beyondIncluded: 1, roundedUp: 1, fromZero: 56 });
 });
 
 test("a month of what was used in a minute, and of one cycle an hour", () => {
-  const usage = { workerRequests: 1, objectRequests: 10, gbSeconds: 4.5, rowsWritten: 20 };
+  const usage = { workerRequests: 1, objectRequests: 10, gbSeconds: 4.5, rowsRead: 100, rowsWritten: 20 };
   expect(monthOf(usage, 60)).toEqual({
     workerRequests: 43_200,
     objectRequests: 432_000,
     gbSeconds: 194_400,
+    rowsRead: 4_320_000,
     rowsWritten: 864_000,
   });
   expect(monthOfCycles(usage, 12, 3600)).toEqual({
     workerRequests: 720,
     objectRequests: 7200,
     gbSeconds: 3240,
+    rowsRead: 72_000,
     rowsWritten: 14_400,
   });
+});
+
+test("the free plan's day ends with the item that runs out first", () => {
+  const wake = { ...NOTHING, objectRequests: 16, rowsRead: 100, rowsWritten: 15 };
+  expect(freeTimesADay(wake)).toEqual({ times: 6250, limitedBy: "objectRequests" });
+  expect(freeTimesADay({ ...wake, rowsRead: 30_000 })).toEqual({ times: 166, limitedBy: "rowsRead" });
+  expect(freeTimesADay({ ...wake, rowsWritten: 45 })).toEqual({ times: 2222, limitedBy: "rowsWritten" });
+  expect(freeTimesADay({ ...NOTHING, objectRequests: 1 }).times).toBe(100_000);
 });
 
 test("a cycle is refused if the cluster is not quiet again before the next one", () => {

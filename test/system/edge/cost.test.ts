@@ -4,7 +4,8 @@ import { call, post } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
-import { countsOf, difference, total } from "./support/object-counts.ts";
+import { countsOf, difference, evictAll, total, totalsOf } from "./support/object-counts.ts";
+import { RELAYS } from "./support/relays.ts";
 
 /** What a command costs where calls and rows are billed. */
 
@@ -95,4 +96,25 @@ test.concurrent("an object that has a timer is awake all the time, also beside o
     expect(awakeMs).toBeGreaterThanOrEqual(times[2]! - times[1]! - 2);
     expect(awakeMs).toBeLessThanOrEqual(times[3]! - times[0]! + 2);
   }
+});
+
+test.concurrent("an evicted object is made anew, and only its own rows count", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, RELAYS);
+  await call(`${edge.url}/fill/50`);
+  const before = await evictAll(edge, { objects: 1 });
+  // An object that is not in memory needs no eviction.
+  await edge.evict(["A", "B"]);
+  expect((await call(`${edge.url}/scan`)).text).toBe("done");
+  const spent = total(difference(await countsOf(edge), before));
+  expect(spent).toMatchObject({ constructions: 1, requests: 1, rowsRead: 101, rowsWritten: 1 });
+  expect(await totalsOf(edge)).toMatchObject({ objects: 1, constructions: 2, requests: 2 });
+});
+
+test.concurrent("a delay keeps the calling object awake, and not the called one", async ({ sandbox }) => {
+  const edge = await MiniflareEdge.open(sandbox, RELAYS);
+  await edge.delay(3000);
+  expect((await call(`${edge.url}/pass/1`)).text).toBe("done");
+  const counts = await countsOf(edge);
+  expect(counts.get("A")!.awakeMs).toBeGreaterThanOrEqual(2998);
+  expect(counts.get("B")!.awakeMs).toBeLessThan(1500);
 });

@@ -11,13 +11,18 @@ import { AsyncLocalStorage } from "node:async_hooks";
 const lives = new AsyncLocalStorage<Life>();
 
 /** One run of an object, from its construction until its memory goes. */
-export class Life {
+class Life {
   readonly #timers = new Map<number, () => void>();
   readonly #meter: AwakeMeter;
   #isOver = false;
 
   constructor(meter: AwakeMeter) {
     this.#meter = meter;
+  }
+
+  /** Whether the running code was begun by this run of the object. */
+  get isCurrent(): boolean {
+    return lives.getStore() === this;
   }
 
   /** An event: awake until what `work` gives back has settled. */

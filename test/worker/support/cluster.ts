@@ -1,9 +1,14 @@
 import { env, exports } from "cloudflare:workers";
-import { expect } from "vitest";
+import { afterEach, expect } from "vitest";
 import type { NodeStatus } from "../../../shared/node/api.ts";
 import type { RaftObject } from "../../../worker/main.ts";
 import type { Settings } from "../../../worker/settings.ts";
 import type { FaultyObject, FuzzedObject, PlainObject } from "./main.ts";
+import { refusedCalls } from "./object-calls.ts";
+
+afterEach(() => {
+  expect(refusedCalls.splice(0), "calls that the deployed platform refuses").toEqual([]);
+});
 
 /** Bindings of the tests' own Worker (vitest.config.ts). */
 export interface TestEnv extends Settings {

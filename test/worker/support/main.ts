@@ -1,10 +1,13 @@
 import { DurableObject } from "cloudflare:workers";
-import { RaftObject } from "../../../worker/main.ts";
+import { RaftObject as PlainRaftObject } from "../../../worker/main.ts";
 import { settingsOf } from "./fuzzed-target.ts";
+import { withPlatformCalls } from "./object-calls.ts";
 
 export * from "../../../worker/main.ts";
 export { default } from "../../../worker/main.ts";
 export { FaultyObject } from "./faulty-object.ts";
+
+export class RaftObject extends withPlatformCalls(PlainRaftObject) {}
 
 /** An object with nothing in it, for its storage. */
 export class PlainObject extends DurableObject {}

@@ -4,13 +4,23 @@ import { rolldown } from "rolldown";
 import { entryFiles } from "../../../package/support/public-api.ts";
 import { CHECKOUT } from "../../../support/process/sandbox.ts";
 
+const WRAPPER = "\0wrapper";
+
 /**
  * The Worker as one module, as it would be deployed. `entry` is relative to the repository; examples import the package by
- * its name, which here is its sources.
+ * its name, which here is its sources. The classes named in `wrapped` get the depth limit and the delay of object-calls.ts.
  */
-export async function bundle(entry: string): Promise<string> {
+export async function bundle(entry: string, wrapped: readonly string[]): Promise<string> {
+  const file = join(CHECKOUT, entry);
   const build = await rolldown({
-    input: join(CHECKOUT, entry),
+    input: wrapped.length === 0 ? file : WRAPPER,
+    plugins: [
+      {
+        name: "wrapper",
+        resolveId: (id) => (id === WRAPPER ? id : null),
+        load: (id) => (id === WRAPPER ? wrapperOf(file, wrapped) : null),
+      },
+    ],
     external: /^(cloudflare|node):/,
     platform: "neutral",
     resolve: {
@@ -25,6 +35,17 @@ export async function bundle(entry: string): Promise<string> {
   } finally {
     await build.close();
   }
+}
+
+function wrapperOf(file: string, classes: readonly string[]): string {
+  const calls = JSON.stringify(join(CHECKOUT, "test/worker/support/object-calls.ts"));
+  return [
+    `import * as plain from ${JSON.stringify(file)};`,
+    `import { withDelayRoute, withPlatformCalls } from ${calls};`,
+    `export * from ${JSON.stringify(file)};`,
+    "export default withDelayRoute(plain.default);",
+    ...classes.map((name) => `export const ${name} = withPlatformCalls(plain.${name});`),
+  ].join("\n");
 }
 
 /** What wrangler.toml says of the runtime: tests run under the same. */

@@ -1,5 +1,6 @@
 import type { Miniflare } from "miniflare";
 import { Cluster } from "../../../support/process/cluster.ts";
+import { call } from "../../../support/process/http.ts";
 import type { Sandbox } from "../../../support/process/sandbox.ts";
 import { LONG_ELECTION_TIMEOUT } from "../../../support/process/timings.ts";
 import { bundle, compatibility } from "./bundle.ts";
@@ -24,6 +25,10 @@ export interface EdgeOptions {
   readonly className: string;
   readonly binding: string;
   readonly useSQLite: boolean;
+  /** Further classes of objects, by the names of their bindings. */
+  readonly otherClasses: Readonly<Record<string, string>>;
+  /** Calls between objects have the platform's limit of depth, and can be delayed. Benchmarks of speed do without. */
+  readonly wrapsCalls: boolean;
   /** The compatibility date, if not that of wrangler.toml. */
   readonly date: string | null;
   /** Where a debugger may ask; null: nowhere. */
@@ -35,6 +40,9 @@ export interface StoredPromise {
   readonly votedFor: string | null;
 }
 
+/** The log line of test/worker/support/object-calls.ts. */
+const REFUSED_CALL = "Call too deep: ";
+
 const bundles = new Map<string, Promise<string>>();
 
 /** The Worker and its objects under Miniflare: workerd with an address of its own and state in a directory. */
@@ -45,6 +53,7 @@ export class MiniflareEdge implements EdgeHost {
   readonly #directory: string;
   #options: EdgeOptions;
   #miniflare: Miniflare | null = null;
+  #checkedLines = 0;
 
   private constructor(port: number, directory: string, options: EdgeOptions) {
     this.url = `http://127.0.0.1:${port}${options.path}`;
@@ -66,13 +75,19 @@ export class MiniflareEdge implements EdgeHost {
       className: options.className ?? "RaftObject",
       binding: options.binding ?? "RAFT",
       useSQLite: options.useSQLite ?? true,
+      otherClasses: options.otherClasses ?? {},
+      wrapsCalls: options.wrapsCalls ?? true,
       date: options.date ?? null,
       inspectorPort: options.inspectorPort ?? null,
       isCalm: options.isCalm ?? false,
       vars: { RAFT_NODES: "A=do,B=do,C=do", ...(options.isCalm ? {} : TEST_VARS), ...options.vars },
     });
     sandbox.witness(() => `--- Worker at ${edge.url}\n${edge.lines.join("\n")}`);
-    sandbox.atEnd(() => edge.stop());
+    sandbox.atEnd(async () => {
+      await edge.stop();
+      // A task that throws ends the sandbox's list, so this one goes behind all others.
+      sandbox.atEnd(() => edge.#checkDepth());
+    });
     await edge.start();
     return edge;
   }
@@ -81,13 +96,20 @@ export class MiniflareEdge implements EdgeHost {
     return this.#miniflare !== null;
   }
 
+  get className(): string {
+    return this.#options.className;
+  }
+
   async start(): Promise<void> {
     if (this.running) throw new Error("it runs already");
     const { entry, vars, knowsUrl, binding, className, useSQLite } = this.#options;
-    const { inspectorPort } = this.#options;
+    const { inspectorPort, otherClasses, wrapsCalls } = this.#options;
+    const classes = Object.entries({ [binding]: className, ...otherClasses });
+    const wrapped = wrapsCalls ? classes.map(([, name]) => name) : [];
+    const key = [entry, ...wrapped].join();
     const { date, flags } = compatibility();
-    const code = bundles.get(entry) ?? bundle(entry);
-    bundles.set(entry, code);
+    const code = bundles.get(key) ?? bundle(entry, wrapped);
+    bundles.set(key, code);
     this.#miniflare = await startMiniflare(this.url, this.#directory, {
       name: "raft-lite",
       ...(inspectorPort !== null && { inspectorPort }),
@@ -97,7 +119,9 @@ export class MiniflareEdge implements EdgeHost {
       compatibilityFlags: flags,
       unsafeInspectDurableObjects: true,
       bindings: { ...vars, ...(knowsUrl && { RAFT_URL: this.url }) },
-      durableObjects: { [binding]: { className, useSQLite } },
+      durableObjects: Object.fromEntries(
+        classes.map(([bound, name]) => [bound, { className: name, useSQLite }]),
+      ),
       // Here go the traces that every death of an object leaves, too.
       handleStructuredLogs: ({ message }) => void this.lines.push(...message.split("\n")),
     });
@@ -115,6 +139,40 @@ export class MiniflareEdge implements EdgeHost {
     await this.stop();
     this.#options = { ...this.#options, vars: { ...this.#options.vars, ...vars } };
     await this.start();
+  }
+
+  /** A call between objects takes so much longer, half on its way there and half back. It holds until a restart. */
+  async delay(roundTripMs: number): Promise<void> {
+    const { status } = await call(new URL(`/_delay/${roundTripMs}`, this.url).href);
+    if (status !== 204) throw new Error(`the delay was answered with ${status}: it needs wrapsCalls`);
+  }
+
+  /** Takes idle objects out of memory, as the platform does after some seconds. The isolate and alarms stay. */
+  async evict(names: Iterable<string>, className = this.className): Promise<void> {
+    if (this.#miniflare === null) throw new Error("the runtime does not run");
+    for (const name of names) {
+      try {
+        await this.#miniflare.unsafeEvictDurableObject("raft-lite", className, { name });
+      } catch (error) {
+        if (!/not currently running/.test(String(error))) throw error;
+      }
+    }
+  }
+
+  /** The log's lines about calls refused since the last look, over all starts. The scenario does not fail by these. */
+  takeRefusedCalls(): string[] {
+    const refused = this.lines.slice(this.#checkedLines).filter((line) => line.startsWith(REFUSED_CALL));
+    this.#checkedLines = this.lines.length;
+    return refused;
+  }
+
+  #checkDepth(): void {
+    const refused = this.takeRefusedCalls();
+    if (refused.length === 0) return;
+    throw new Error(
+      `${refused.length} calls between objects were nested more than 16 deep, which the deployed platform refuses. ` +
+        `The first: ${refused[0]}`,
+    );
   }
 
   /** Term and vote as an object has them stored: what it must not forget. */

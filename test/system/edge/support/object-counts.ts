@@ -2,13 +2,15 @@ import { call } from "../../../support/process/http.ts";
 import { until } from "../../../support/process/until.ts";
 import type { MiniflareEdge } from "./miniflare-edge.ts";
 
-/** What test/worker/support/counting-worker.ts counts of one object, and says at /counts. */
+/** What test/worker/support/counted-objects.ts counts of one object. */
 export interface ObjectCounts {
   /** Times that the object was made. */
   readonly constructions: number;
   /** 1 while an alarm is set and has not rung. */
   readonly alarmIsPending: number;
-  /** From the Worker in front. */
+  /** 1 while it is to ring within two seconds. */
+  readonly alarmIsSoon: number;
+  /** From the Worker in front, by fetch or RPC. */
   readonly requests: number;
   /** Calls from other objects. */
   readonly calls: number;
@@ -17,6 +19,9 @@ export interface ObjectCounts {
   readonly entries: number;
   /** Transactions that wrote something. */
   readonly transactions: number;
+  /** By SQL and by `storage.kv`. */
+  readonly rowsRead: number;
+  /** The same; without alarms. */
   readonly rowsWritten: number;
   readonly alarmsSet: number;
   /** Before they rang. */
@@ -29,9 +34,25 @@ export interface ObjectCounts {
 }
 
 /** By the objects' ids, since the runtime was started. */
-export async function countsOf(edge: MiniflareEdge): Promise<Map<string, ObjectCounts>> {
-  const { text } = await call(`${edge.url}/counts`);
-  return new Map(Object.entries(JSON.parse(text) as Record<string, ObjectCounts>));
+export async function countsOf(
+  edge: MiniflareEdge,
+  className = edge.className,
+): Promise<Map<string, ObjectCounts>> {
+  return new Map(Object.entries(await ask<Record<string, ObjectCounts>>(edge, `/counts/${className}`)));
+}
+
+/** The sums over all objects of a class, and their number. The answer stays small with thousands of objects. */
+export function totalsOf(
+  edge: MiniflareEdge,
+  className = edge.className,
+): Promise<ObjectCounts & { readonly objects: number }> {
+  return ask(edge, `/totals/${className}`);
+}
+
+async function ask<Answer>({ url }: MiniflareEdge, path: string): Promise<Answer> {
+  const { status, text } = await call(new URL(path, url).href);
+  if (status !== 200) throw new Error(`${path}: ${status} ${text}`);
+  return JSON.parse(text) as Answer;
 }
 
 export function difference(
@@ -54,11 +75,38 @@ export function total(counts: Map<string, ObjectCounts>): ObjectCounts {
   });
 }
 
+export interface QuietOptions {
+  /** An alarm for later may be pending, as a leader has one for a member that is down. */
+  readonly allowsAlarm?: boolean;
+  readonly className?: string;
+  /** How many objects must have been made; the nodes of the cluster unless given. */
+  readonly objects?: number;
+  readonly limitMs?: number;
+}
+
 /** No object has an alarm, a timer or anything to do; and then a look at what was counted until then. */
-export async function quietCounts(edge: MiniflareEdge): Promise<Map<string, ObjectCounts>> {
-  return await until("no object is awake or has an alarm", async () => {
-    const counts = await countsOf(edge);
-    const isQuiet = [...counts.values()].every((one) => one.alarmIsPending + one.isAwake === 0);
-    return counts.size === edge.cluster.nodes.length && isQuiet ? counts : null;
-  });
+export async function quietCounts(
+  edge: MiniflareEdge,
+  options: QuietOptions = {},
+): Promise<Map<string, ObjectCounts>> {
+  const { allowsAlarm = false, className, objects = edge.cluster.nodes.length, limitMs } = options;
+  const isQuiet = (count: ObjectCounts) =>
+    count.isAwake + (allowsAlarm ? count.alarmIsSoon : count.alarmIsPending) === 0;
+  const look = async () => {
+    const totals = await totalsOf(edge, className);
+    if (totals.objects !== objects || !isQuiet(totals)) return null;
+    const counts = await countsOf(edge, className);
+    return [...counts.values()].every(isQuiet) ? counts : null;
+  };
+  return await until(`no object is awake${allowsAlarm ? "" : " or has an alarm"}`, look, limitMs);
+}
+
+/** Waits until all objects are quiet, and evicts them. Resolves with what was counted until then. */
+export async function evictAll(
+  edge: MiniflareEdge,
+  options: QuietOptions = {},
+): Promise<Map<string, ObjectCounts>> {
+  const counts = await quietCounts(edge, options);
+  await edge.evict(counts.keys(), options.className);
+  return counts;
 }

@@ -1,0 +1,100 @@
+import type { ExchangeBody } from "../../../shared/node/ports.ts";
+import { decodeRequest } from "../../../shared/node/wire/wire.ts";
+import { unpackRequest } from "../../../shared/node/wire/wire-packed.ts";
+import { AwakeMeter } from "./awake-meter.ts";
+import type { StorageCounts } from "./counted-storage.ts";
+import { countStorage } from "./counted-storage.ts";
+import type { ObjectClass } from "./object-events.ts";
+import { observed } from "./object-events.ts";
+
+/**
+ * Counts what is billed or waited for: requests and calls to objects, what they read and write, and how long they are
+ * awake. All of it is counted around the objects: not one figure is a node's own word.
+ */
+
+/** An alarm that rings within this time belongs to the work that has set it. */
+const SOON_MS = 2000;
+
+/** Of one object, over all its lives. test/system/edge/support/object-counts.ts explains the figures. */
+class Counts implements StorageCounts {
+  readonly meter = new AwakeMeter();
+  alarmAt: number | null = null;
+  constructions = 0;
+  requests = 0;
+  calls = 0;
+  callsWithEntries = 0;
+  entries = 0;
+  transactions = 0;
+  rowsRead = 0;
+  rowsWritten = 0;
+  alarmsSet = 0;
+  alarmsDeleted = 0;
+  alarmsRung = 0;
+}
+
+/** By the name of the class, and then by that of the object. */
+const classes = new Map<string, Map<string, Counts>>();
+
+/** The class, with its objects counted. `className` is the name under which it is exported. */
+export function counted<Class extends ObjectClass>(className: string, Plain: Class): Class {
+  const objects = new Map<string, Counts>();
+  classes.set(className, objects);
+  return observed(Plain, (ctx) => {
+    const name = ctx.id.name ?? "";
+    const count = objects.get(name) ?? new Counts();
+    objects.set(name, count);
+    count.constructions++;
+    const life = count.meter.begin();
+    countStorage(ctx.storage, count);
+    // All that the constructor begins is begun in here.
+    const block = ctx.blockConcurrencyWhile.bind(ctx);
+    const value: typeof block = (work) => block(() => life.during(work));
+    Object.defineProperty(ctx, "blockConcurrencyWhile", { value });
+    return {
+      construct: (work) => work(),
+      method(method, args, work) {
+        if (life.isCurrent) return work(args);
+        if (method === "alarm") {
+          count.alarmAt = null;
+          count.alarmsRung++;
+        } else if (method === "exchange") countExchange(count, name, args[0] as ExchangeBody);
+        else count.requests++;
+        return life.during(async () => await work(args));
+      },
+    };
+  });
+}
+
+function countExchange(count: Counts, name: string, body: ExchangeBody): void {
+  // A member of a group is named `ID/GROUP`.
+  const [id = ""] = name.split("/");
+  const { messages } = typeof body === "string" ? decodeRequest(body, id) : unpackRequest(body, id);
+  const entries = messages.reduce((sum, message) => {
+    return message.type === "AppendEntries" ? sum + message.entries.length : sum;
+  }, 0);
+  count.calls++;
+  count.entries += entries;
+  if (entries > 0) count.callsWithEntries++;
+}
+
+function figuresOf({ meter, alarmAt, ...count }: Counts): Record<string, number> {
+  return {
+    ...count,
+    awakeMs: meter.awakeMs,
+    isAwake: Number(meter.isAwake),
+    alarmIsPending: Number(alarmAt !== null),
+    alarmIsSoon: Number(alarmAt !== null && alarmAt < Date.now() + SOON_MS),
+  };
+}
+
+/** Answers `/counts/CLASS` by the objects' names, and `/totals/CLASS` with their sums; null for any other path. */
+export function answerCounts(request: Request): Response | null {
+  const [, kind, className = ""] = /^\/(counts|totals)\/(\w+)$/.exec(new URL(request.url).pathname) ?? [];
+  const objects = classes.get(className);
+  if (objects === undefined) return null;
+  const all = [...objects].map(([name, count]) => [name, figuresOf(count)] as const);
+  if (kind === "counts") return Response.json(Object.fromEntries(all));
+  const sums = figuresOf(new Counts());
+  for (const [, figures] of all) for (const name in figures) sums[name]! += figures[name]!;
+  return Response.json({ ...sums, objects: all.length });
+}

@@ -1,0 +1,140 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { ObjectClass } from "./object-events.ts";
+import { observed } from "./object-events.ts";
+
+/**
+ * What calls between objects have on the deployed platform and lack under Miniflare: a limit of depth, and a delay.
+ *
+ * The platform counts a call as made by the newest event that came into the calling object, also when a timer makes it.
+ * The depth travels as a last argument, or as a header. It is taken off before the called object sees it.
+ */
+
+const MOST_DEPTH = 16;
+const FROM_ALARM = 1;
+const FROM_WORKER = 2;
+const DEPTH = "x-test-call-depth";
+
+interface Caller {
+  readonly name: string;
+  /** That of its newest event. */
+  depth: number;
+}
+
+const callers = new AsyncLocalStorage<Caller>();
+/** The depth of a call under way, by the id of its object. A constructor runs as part of the call that needs it. */
+const arriving = new Map<string, number>();
+let delayMs = 0;
+
+/** A line for each refused call, for tests that run in this isolate. All others read the log. */
+export const refusedCalls: string[] = [];
+
+/** The class, with the calls of its objects counted, refused when too deep, and delayed. */
+export function withPlatformCalls<Class extends ObjectClass>(Plain: Class): Class {
+  return observed(Plain, (ctx, env) => {
+    interceptStubs(env);
+    const id = ctx.id.toString();
+    const caller: Caller = { name: ctx.id.name ?? id, depth: arriving.get(id) ?? FROM_WORKER };
+    return {
+      construct: (work) => callers.run(caller, work),
+      method(name, args, work) {
+        if (callers.getStore() === caller) return work(args);
+        const [depth, own] = name === "alarm" ? [FROM_ALARM, args] : takeDepth(name, args);
+        caller.depth = depth;
+        return callers.run(caller, () => work(own));
+      },
+    };
+  });
+}
+
+interface Handler {
+  fetch(request: Request, ...rest: unknown[]): Response | Promise<Response>;
+}
+
+/** The Worker, with one more route: `/_delay/MS` sets the time of a round trip between objects. */
+export function withDelayRoute(worker: Handler): Handler {
+  return {
+    ...worker,
+    fetch(request, ...rest) {
+      const ms = /^https?:\/\/[^/]+\/_delay\/(\d+)$/.exec(request.url)?.[1];
+      if (ms === undefined) return worker.fetch(request, ...rest);
+      delayMs = Number(ms);
+      return new Response(null, { status: 204 });
+    },
+  };
+}
+
+function addDepth(method: string, args: unknown[], depth: number): unknown[] {
+  if (method !== "fetch") return [...args, { [DEPTH]: depth }];
+  const request = new Request(...(args as [RequestInfo, RequestInit?]));
+  request.headers.set(DEPTH, String(depth));
+  return [request];
+}
+
+function takeDepth(method: string, args: unknown[]): [number, unknown[]] {
+  if (method !== "fetch") {
+    const depth = (args.at(-1) as { [DEPTH]?: number } | null | undefined)?.[DEPTH];
+    return depth === undefined ? [FROM_WORKER, args] : [depth, args.slice(0, -1)];
+  }
+  const depth = (args[0] as Request).headers.get(DEPTH);
+  if (depth === null) return [FROM_WORKER, args];
+  const request = new Request(args[0] as Request);
+  request.headers.delete(DEPTH);
+  return [Number(depth), [request]];
+}
+
+const intercepted = new WeakSet<object>();
+
+/** Changes the prototype of namespaces, because an object may also take its `env` from "cloudflare:workers". */
+function interceptStubs(env: object): void {
+  for (const binding of Object.values(env)) {
+    if (binding?.constructor?.name !== "DurableObjectNamespace") continue;
+    const prototype = Object.getPrototypeOf(binding);
+    if (intercepted.has(prototype)) continue;
+    intercepted.add(prototype);
+    for (const name of ["get", "getByName"]) {
+      const plain = prototype[name] as (...args: unknown[]) => DurableObjectStub;
+      prototype[name] = function (this: unknown, ...args: unknown[]) {
+        const stub = plain.apply(this, args);
+        const caller = callers.getStore();
+        return caller === undefined ? stub : stubFor(caller, stub);
+      };
+    }
+  }
+}
+
+function stubFor(caller: Caller, stub: DurableObjectStub): DurableObjectStub {
+  return new Proxy(stub, {
+    get(_, name) {
+      const member = Reflect.get(stub, name);
+      if (typeof name !== "string" || typeof member !== "function") return member;
+      return (...args: unknown[]) => send(caller, stub, name, args);
+    },
+  });
+}
+
+async function send(caller: Caller, stub: DurableObjectStub, method: string, args: unknown[]) {
+  const id = stub.id.toString();
+  const depth = caller.depth + 1;
+  if (depth > MOST_DEPTH) {
+    // test/system/edge/support/miniflare-edge.ts looks for the first words.
+    const line = `Call too deep: ${method} from ${caller.name} to ${stub.name ?? id} has depth ${depth}`;
+    refusedCalls.push(line);
+    console.error(line);
+    throw new Error("Subrequest depth limit exceeded");
+  }
+  // Both halves pass in the caller, which waits anyway. So they do not keep the called object awake.
+  const halfMs = delayMs / 2;
+  if (halfMs > 0) await pause(halfMs);
+  arriving.set(id, depth);
+  try {
+    const methods = stub as unknown as Record<string, (...args: unknown[]) => Promise<unknown>>;
+    return await methods[method]!(...addDepth(method, args, depth));
+  } finally {
+    arriving.delete(id);
+    if (halfMs > 0) await pause(halfMs);
+  }
+}
+
+function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
