@@ -46,21 +46,8 @@ export function withPlatformCalls<Class extends ObjectClass>(Plain: Class): Clas
   });
 }
 
-interface Handler {
-  fetch(request: Request, ...rest: unknown[]): Response | Promise<Response>;
-}
-
-/** The Worker, with one more route: `/_delay/MS` sets the time of a round trip between objects. */
-export function withDelayRoute(worker: Handler): Handler {
-  return {
-    ...worker,
-    fetch(request, ...rest) {
-      const ms = /^https?:\/\/[^/]+\/_delay\/(\d+)$/.exec(request.url)?.[1];
-      if (ms === undefined) return worker.fetch(request, ...rest);
-      delayMs = Number(ms);
-      return new Response(null, { status: 204 });
-    },
-  };
+export function delayCalls(roundTripMs: number): void {
+  delayMs = roundTripMs;
 }
 
 function addDepth(method: string, args: unknown[], depth: number): unknown[] {

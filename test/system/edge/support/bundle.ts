@@ -38,10 +38,11 @@ export async function bundle(entry: string, wrapped: readonly string[]): Promise
 }
 
 function wrapperOf(file: string, classes: readonly string[]): string {
-  const calls = JSON.stringify(join(CHECKOUT, "test/worker/support/object-calls.ts"));
+  const support = (name: string) => JSON.stringify(join(CHECKOUT, "test/worker/support", name));
   return [
     `import * as plain from ${JSON.stringify(file)};`,
-    `import { withDelayRoute, withPlatformCalls } from ${calls};`,
+    `import { withDelayRoute } from ${support("delaying-worker.ts")};`,
+    `import { withPlatformCalls } from ${support("object-calls.ts")};`,
     `export * from ${JSON.stringify(file)};`,
     "export default withDelayRoute(plain.default);",
     ...classes.map((name) => `export const ${name} = withPlatformCalls(plain.${name});`),

@@ -1,0 +1,18 @@
+import { delayCalls } from "./object-calls.ts";
+
+interface Handler {
+  fetch(request: Request, ...rest: unknown[]): Response | Promise<Response>;
+}
+
+/** The Worker, with one more route: `/_delay/MS` sets the time of a round trip between objects. */
+export function withDelayRoute(worker: Handler): Handler {
+  return {
+    ...worker,
+    fetch(request, ...rest) {
+      const ms = /^https?:\/\/[^/]+\/_delay\/(\d+)$/.exec(request.url)?.[1];
+      if (ms === undefined) return worker.fetch(request, ...rest);
+      delayCalls(Number(ms));
+      return new Response(null, { status: 204 });
+    },
+  };
+}
