@@ -24,7 +24,7 @@ async function onFreshCluster<Figures>(
 ): Promise<Figures & { readonly elections: number }> {
   await using sandbox = new Sandbox();
   const entry = writeCommandsWorker(sandbox, CHECKOUT, inspectorPort === null ? "" : NAME_TASKS);
-  const edge = await MiniflareEdge.open(sandbox, { entry, vars: TIMINGS, inspectorPort });
+  const edge = await MiniflareEdge.open(sandbox, { entry, vars: TIMINGS, inspectorPort, wrapsCalls: false });
   const { url } = await edge.cluster.leader();
   const termNow = async () => (await (await edge.cluster.leader()).status("?log=0")).term;
   const term = await termNow();

@@ -14,6 +14,8 @@ interface NodeHistory {
   /** The last known state of the node, and its beginning. */
   state: "opening" | "running" | "ended";
   since: number;
+  /** The node has run, so its storage has tables. */
+  hasRun: boolean;
 }
 
 /**
@@ -44,12 +46,20 @@ export class Failures {
     return null;
   }
 
+  /**
+   * The object has no tables. If it had some, it is a new one: the isolate outlives `reset()` in a user's tests, which
+   * ends all objects and deletes their storage.
+   */
+  foundEmpty(object: string): void {
+    if (this.#histories.get(object)?.hasRun) this.forget(object);
+  }
+
   opening(object: string, now: number): void {
     this.#change(object, { state: "opening", since: now });
   }
 
   running(object: string, now: number): void {
-    this.#change(object, { state: "running", since: now });
+    this.#change(object, { state: "running", since: now, hasRun: true });
   }
 
   /** The node is quiet, so the platform may evict the object without a failure. */
@@ -88,6 +98,7 @@ export class Failures {
       refusal: null,
       state: "ended",
       since: 0,
+      hasRun: false,
     };
     this.#histories.set(object, Object.assign(this.#histories.get(object) ?? fresh, change));
   }

@@ -97,8 +97,7 @@ export class ObjectNode<Machine extends StateMachine> {
         state: () => ({ stopped: this.#has(STOPPED), cut: this.#has(CUT_OFF) }),
       });
     }
-    // The isolate outlives `reset()` in a user's tests, which ends all objects and deletes their storage.
-    if (!this.#hasTables) failures.forget(this.#key);
+    if (!this.#hasTables) failures.foundEmpty(this.#key);
     const backoffMs = failures.reborn(this.#key, this.#failed(), Date.now());
     if (backoffMs !== null) {
       const why = "the object died without a word, over opening its node or soon after: is its storage full?";

@@ -24,7 +24,8 @@ export async function openObjects(
   idleSeconds: number,
 ): Promise<BenchHarness> {
   const [inspectorPort] = (await sandbox.ports(1)) as [number];
-  const open = (entry: string) => MiniflareEdge.open(sandbox, { entry, isCalm: true, inspectorPort });
+  const open = (entry: string) =>
+    MiniflareEdge.open(sandbox, { entry, isCalm: true, inspectorPort, wrapsCalls: false });
   const folderOf = ({ url }: MiniflareEdge) => sandbox.folder(`edge-${new URL(url).port}`);
   const present = await open(writeWorker(sandbox));
   if (release !== PRESENT) await present.stop();

@@ -40,9 +40,11 @@ describe("an object's storage", () => {
     expect(await changesOf(await leaderOf())).toBeGreaterThan(Math.min(...before));
   });
 
-  it("has one alarm, well ahead", async () => {
+  it("has an alarm only while a session has a TTL", async () => {
+    expect(await Promise.all(ids.map(alarmOf))).toEqual([null, null, null]);
+    expect((await ask("/v1/session/create", { method: "PUT", body: '{"TTL":"1h"}' })).status).toBe(200);
     for (const id of ids) {
-      const at = (await alarmOf(id))!;
+      const at = await until(`${id} has an alarm`, async () => (await alarmOf(id)) ?? undefined);
       expect(at).toBeGreaterThan(Date.now());
       expect(at).toBeLessThanOrEqual(Date.now() + BACKSTOP_MS);
     }
@@ -53,7 +55,11 @@ describe("the alarm", () => {
   it("is not set again as long as one is pending, however often the object loses its memory", async () => {
     const stub = () => testEnv.FAULTY.getByName("pending");
     const ended = async () => (await stub().fetch(`${ORIGIN}/status`)).text();
-    await ended();
+    const session = await stub().fetch(`${ORIGIN}/v1/session/create`, {
+      method: "PUT",
+      body: '{"TTL":"1h"}',
+    });
+    expect(await session.text()).toContain("ID");
     const at = await runInDurableObject(stub(), (_, { storage }) => storage.getAlarm());
     for (const times of [2, 3]) {
       await abortAllDurableObjects();
@@ -68,7 +74,9 @@ describe("the alarm", () => {
 
   it("is set anew when it has rung", async () => {
     expect(await runDurableObjectAlarm(stubOf("A"))).toBe(true);
-    expect(await alarmOf("A")).toBeGreaterThan(Date.now() + BACKSTOP_MS / 2);
+    // The node learns from its peers that the session is committed.
+    const at = await until("A has an alarm again", async () => (await alarmOf("A")) ?? undefined);
+    expect(at).toBeGreaterThan(Date.now() + BACKSTOP_MS / 2);
   });
 
   it("wakes a node that has lost its memory, which calls the others", async () => {
@@ -84,7 +92,7 @@ describe("the alarm", () => {
     expect((await ask("/C/chaos/stop", { method: "POST" })).status).toBe(200);
     expect(await alarmOf("C")).toBeNull();
     expect((await ask("/C/chaos/start", { method: "POST" })).status).toBe(200);
-    expect(await alarmOf("C")).not.toBeNull();
+    await until("C has an alarm again", async () => (await alarmOf("C")) ?? undefined);
   });
 
   it("brings a crashed node back without a call", async () => {

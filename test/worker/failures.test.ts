@@ -115,7 +115,6 @@ describe("an object", () => {
       expect(await runDurableObjectAlarm(stub)).toBe(true);
       return faults.openings === 2 ? true : undefined;
     });
-    expect(await runInDurableObject(stub, (_, { storage }) => storage.getAlarm())).not.toBeNull();
     expect((await ask("alone", "/status")).status).toBe(200);
   });
 

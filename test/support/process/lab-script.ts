@@ -62,6 +62,8 @@ export interface LabScriptHarness<Node extends TestNode> {
   stopFollower(follower: Node): Promise<() => Promise<void>>;
   /** Ends everything at once, and starts it again with the state it had. */
   restart(): Promise<void>;
+  /** Its nodes are Durable Objects. */
+  readonly mayResumeTerm?: true;
 }
 
 /** The lab from its first scenario to its last, and then everything once more from what was kept. */
@@ -117,7 +119,9 @@ export async function runLab<Node extends TestNode>(harness: LabScriptHarness<No
   await harness.restart();
   const third = await cluster.leader();
   const { term: thirdTerm } = await third.status();
-  expect(thirdTerm).toBeGreaterThan(secondTerm);
+  // Among Durable Objects the leader resumes its term, unless another node starts so much earlier that it is elected.
+  if (harness.mayResumeTerm && third === second) expect(thirdTerm).toBeGreaterThanOrEqual(secondTerm);
+  else expect(thirdTerm).toBeGreaterThan(secondTerm);
   await expectStatuses(cluster, third, log);
   for (const { node, raft } of before) {
     expect((await cluster.node(node).status()).raft).toMatchObject({

@@ -125,9 +125,12 @@ export class Sandbox {
   async dispose(): Promise<void> {
     for (const running of this.#processes) running.signal("SIGKILL");
     killMarked(this.directory);
-    for (const task of this.#atEnd.reverse()) await task();
-    for (const running of this.#processes) await running.ended();
-    for (const reserved of this.#ports) reserved.release();
-    removeTemporary(this.directory);
+    try {
+      for (const task of this.#atEnd.reverse()) await task();
+    } finally {
+      for (const running of this.#processes) await running.ended();
+      for (const reserved of this.#ports) reserved.release();
+      removeTemporary(this.directory);
+    }
   }
 }

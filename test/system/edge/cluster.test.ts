@@ -23,6 +23,7 @@ test.concurrent("the lab, and all of it again in another runtime", async ({ sand
       return () => follower.bootAfter(boot);
     },
     restart: () => edge.restart(),
+    mayResumeTerm: true,
   });
 });
 

@@ -23,5 +23,6 @@ test("Durable Objects under `npm run dev`", async ({ sandbox }) => {
       return () => follower.bootAfter(boot);
     },
     restart: () => dev.restart(),
+    mayResumeTerm: true,
   });
 });

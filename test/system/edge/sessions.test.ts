@@ -1,5 +1,6 @@
 import Consul from "consul";
 import { expect } from "vitest";
+import { call } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { MiniflareEdge } from "./support/miniflare-edge.ts";
 import { quietCounts } from "./support/object-counts.ts";
@@ -23,11 +24,9 @@ test.concurrent.for(["stays", "crashes"])(
     // The counts are kept outside the objects: asking for them wakes none.
     await quietCounts(edge);
     expect(performance.now() - startedAt).toBeGreaterThan(10_000);
-    for (const { id } of edge.cluster.nodes)
-      expect(await edge.rows(id, "SELECT name FROM key_locks"), id).toEqual([
-        { name: "index" },
-        { name: "sum" },
-      ]);
+    await edge.evict(edge.cluster.nodes.map(({ id }) => id));
+    for (const { id, url } of edge.cluster.nodes)
+      expect(JSON.parse((await call(`${url}/v1/session/list?stale`)).text), id).toEqual([]);
     expect(await session.list()).toEqual([]);
     expect(await kv.get("job")).toBeUndefined();
     const next = await session.create();

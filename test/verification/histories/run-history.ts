@@ -84,7 +84,9 @@ export async function runHistoryOn(
     failure = String((error as Error)?.stack ?? error);
   }
   const transcript = sandbox.transcript();
-  await sandbox.dispose();
+  await sandbox.dispose().catch((error: unknown) => {
+    failure ??= String(error);
+  });
   const { calls } = recorder;
   const history: RecordedHistory = {
     format,

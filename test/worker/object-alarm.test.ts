@@ -1,0 +1,71 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { BACKSTOP_MS, DEEPEST_CALL } from "../../worker/defaults.ts";
+import { ObjectAlarm } from "../../worker/object-alarm.ts";
+
+const MINUTE = 60_000;
+let now = 0;
+
+beforeEach(() => {
+  now = 1_000_000_000;
+  vi.spyOn(Date, "now").mockImplementation(() => now);
+});
+afterEach(() => vi.restoreAllMocks());
+
+/** `writes`: how far ahead the alarm was set each time; null for a deletion. */
+function alarmOver(stored: number | null = null) {
+  const writes: (number | null)[] = [];
+  const storage = {
+    setAlarm: async (at: number) => void writes.push(at - now),
+    deleteAlarm: async () => void writes.push(null),
+  };
+  return { writes, alarm: new ObjectAlarm(storage, stored, (error) => expect.unreachable(String(error))) };
+}
+
+describe("an object's alarm", () => {
+  it("costs no row without a reason, and none for a reason that it serves already", () => {
+    const { alarm, writes } = alarmOver();
+    alarm.follow("none", now);
+    alarm.follow("timers", now);
+    now += 1000;
+    alarm.follow("timers", now);
+    alarm.follow("member-behind", now);
+    alarm.follow("none", now);
+    expect(writes).toEqual([BACKSTOP_MS, null]);
+  });
+
+  it("calls a member that is behind after a minute, then at doubled pauses up to a day", () => {
+    const { alarm, writes } = alarmOver();
+    const written = now;
+    for (let attempt = 0; attempt < 13; attempt++) {
+      alarm.follow("member-behind", written);
+      now += writes.at(-1)!;
+      expect(alarm.ring()).toBe(true);
+    }
+    expect(writes.map((ms) => ms! / MINUTE)).toEqual([
+      1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 1440, 1440,
+    ]);
+  });
+
+  it("comes forward after a new entry", () => {
+    const { alarm, writes } = alarmOver(now + 1000 * MINUTE);
+    alarm.follow("member-behind", now);
+    expect(writes).toEqual([MINUTE]);
+  });
+
+  it("rings at once after a deep call, wakes nothing for that, and then serves its reason again", () => {
+    const { alarm, writes } = alarmOver(now + MINUTE);
+    alarm.record(DEEPEST_CALL);
+    expect([alarm.next, writes]).toEqual([DEEPEST_CALL + 1, []]);
+    alarm.record(DEEPEST_CALL + 1);
+    alarm.record(DEEPEST_CALL + 3);
+    expect(alarm.ring()).toBe(false);
+    expect([alarm.next, writes]).toEqual([2, [0, MINUTE]]);
+  });
+
+  it("wakes the node if its reason has come due while it was set for the depth", () => {
+    const { alarm } = alarmOver(now + 10);
+    alarm.record(DEEPEST_CALL + 1);
+    now += 10;
+    expect(alarm.ring()).toBe(true);
+  });
+});
