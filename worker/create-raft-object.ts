@@ -5,7 +5,7 @@ import type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { CREDENTIALS_ADVICE } from "./config.ts";
-import { DEFAULT_BINDING } from "./defaults.ts";
+import { DEFAULT_BINDING, EDGE_STORE_LIMITS } from "./defaults.ts";
 import { checkBinding } from "./load-environment.ts";
 import { ObjectNode } from "./object-node.ts";
 import type { PeerObject } from "./peer-transport.ts";
@@ -80,7 +80,8 @@ export function createRaftObject<
   }
   if (fetch !== undefined && typeof fetch !== "function") throw usageError("fetch must be a function");
   // Without a given state machine, `Machine` is its default type.
-  const createMachine = stateMachine ?? (() => new KeyValueStore() as StateMachine as Machine);
+  const createMachine =
+    stateMachine ?? (() => new KeyValueStore(EDGE_STORE_LIMITS) as StateMachine as Machine);
 
   const Plain = base as unknown as new (state: ObjectState, env: object) => object;
   class NodeObject extends Plain implements RaftObject<Machine>, LeaderSource {

@@ -17,6 +17,8 @@ export interface KeySpaceLimits {
   readonly dirtyKeys: number;
   /** The table is written after this many changes, because a start reads all changes that are not in it. */
   readonly dirtyChanges: number;
+  /** The same after this many segments of changes, for a host that bills each row that a start reads. Left out: any. */
+  readonly dirtySegments?: number;
   /** The least number of keys that a flush writes to the table. A larger number blocks the event loop for longer. */
   readonly keysPerFlush: number;
   /** A flush is due when this many changes have no row yet. */
@@ -223,9 +225,10 @@ export class KeyCache {
    */
   writeSome(changes: number, rows: number, isForced = false): void {
     this.#changes += changes;
-    const { dirtyKeys, dirtyChanges } = this.#limits;
+    const { dirtyKeys, dirtyChanges, dirtySegments = Number.POSITIVE_INFINITY } = this.#limits;
     if (this.#round.length === 0) {
-      if (!isForced && this.#dirty.length < dirtyKeys && this.#changes < dirtyChanges) return;
+      const isDue = isForced || this.#log.lastId - this.writtenSegment >= dirtySegments;
+      if (!isDue && this.#dirty.length < dirtyKeys && this.#changes < dirtyChanges) return;
       this.#beginRound();
     }
     const end = Math.min(this.#round.length, this.#written + rows);

@@ -129,6 +129,10 @@ function dropRepeated(queue: NodeMessage[], { prevLogIndex }: AppendEntries): vo
   }
 }
 
+/**
+ * Only these travel in a reply. A request must begin a call of its own: a reply may reach an instance of a Durable Object
+ * that was replaced, which would confirm a stale read (raft/hibernation.ts).
+ */
 function isAnswer({ type }: NodeMessage): boolean {
   return (
     type === "AppendEntriesResponse" ||

@@ -63,3 +63,12 @@ test("an entry that deletes thousands of prefixes does not look through all that
   }
   expect(bench.store.list("")).toHaveLength(4000);
 });
+
+test("the segments of changes that a start reads are limited, however few changes each has", () => {
+  const bench = new Bench({ dirtyKeys: 1e6, dirtyChanges: 1e6, dirtySegments: 8 });
+  for (let value = 0; value < 100; value++) {
+    bench.operations([put("key", String(value))]);
+    bench.flush();
+  }
+  expect(bench.storage.sql.exec("SELECT id FROM change_segments").toArray().length).toBeLessThanOrEqual(8);
+});
