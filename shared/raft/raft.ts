@@ -7,10 +7,9 @@ import {
   recordPersisted,
   resetElectionDeadline,
   shortenLog,
-  trace,
 } from "./core.ts";
+import { nextDeadline, onDeadline } from "./deadlines.ts";
 import {
-  onElectionDeadline,
   onHardStateDurable,
   onPeerLost,
   onRequestVote,
@@ -20,25 +19,23 @@ import {
 import { clonePlain, encodeState, hashText } from "./encoding.ts";
 import { onAppendEntries } from "./follower.ts";
 import type { StoredLeader } from "./hibernation.ts";
-import { giveUpIfDue, mayResume, takeLeaderToStore, trackLeaderless } from "./hibernation.ts";
-import { addLearner, advanceMembers, removeNode, setAddress } from "./member-changes.ts";
+import { mayResume, takeLeaderToStore, trackLeaderless } from "./hibernation.ts";
+import { addLearner, removeNode, setAddress } from "./member-changes.ts";
 import { claimSlot, onDiscovered, raise } from "./membership.ts";
-import { isAnyBehind, onLeaderAbsent, quiescenceAt, recordActivity, wake } from "./quiescence.ts";
+import { isAnyBehind, onLeaderAbsent, recordActivity, wake } from "./quiescence.ts";
 import { seedRandom } from "./random.ts";
 import { onRead, onReadIndexRequest, onReadIndexResponse } from "./reads.ts";
 import {
   advanceCommit,
-  excludePause,
   flushLeader,
   onAppendEntriesResponse,
-  onLeaderDeadline,
   onUnreachable,
   propose,
   quorumContactDeadline,
   resumeTerm,
 } from "./replication.ts";
 import { createTermLog } from "./term-log.ts";
-import { advanceTransfer, onStorageStalled, onTransferDeadline, startTransfer } from "./transfer.ts";
+import { advanceTransfer, onStorageStalled, startTransfer } from "./transfer.ts";
 import type {
   ChangeRefusal,
   Configuration,
@@ -159,7 +156,7 @@ export class Raft {
         this.#receive(event.message);
         return accepted;
       case "deadline":
-        this.#onDeadline();
+        onDeadline(core);
         return accepted;
       case "wake":
         wake(core);
@@ -253,71 +250,12 @@ export class Raft {
     }
   }
 
-  #onDeadline(): void {
-    const core = this.#core;
-    const { state, settings } = core;
-    if (giveUpIfDue(core)) return;
-    // The request to become quiet is a heartbeat that comes early.
-    if (state.role.type === "leader" && quiescenceAt(core, state.role) <= state.now)
-      state.role.heartbeatDeadline = Math.min(state.role.heartbeatDeadline, state.now);
-    const lateMs = state.now - this.#promisedDeadline();
-    if (lateMs < 0) return;
-    if (lateMs > settings.heartbeatMs && !state.lateWakeGranted) {
-      this.#onLateWake(lateMs);
-      return;
-    }
-    state.lateWakeGranted = false;
-    if (state.role.type === "leader") {
-      onTransferDeadline(core);
-      if (onLeaderDeadline(core)) advanceMembers(core);
-    } else if (state.electionDeadline <= state.now) {
-      onElectionDeadline(core);
-    }
-  }
-
-  /**
-   * This node was paused (a slow disk, a stopped process), and its peers' messages may be waiting to be read. It
-   * postpones its deadlines once, so that it reads those messages before it treats a peer as dead.
-   */
-  #onLateWake(lateMs: number): void {
-    const { state, settings } = this.#core;
-    state.lateWakeGranted = true;
-    trace(this.#core, { type: "late-wake", lateMs });
-    if (state.role.type === "leader") {
-      excludePause(this.#core, state.role, lateMs);
-      if (state.role.transfer) state.role.transfer.deadline = state.now + settings.heartbeatMs;
-      state.role.heartbeatDue = true;
-      state.role.heartbeatDeadline = state.now + settings.heartbeatMs;
-    } else {
-      state.electionDeadline = state.now + settings.heartbeatMs;
-    }
-  }
-
   #onPersisted(number: number): void {
     const core = this.#core;
     recordPersisted(core, number);
     onHardStateDurable(core);
     advanceCommit(core);
     advanceTransfer(core);
-  }
-
-  #deadline(): number {
-    const { role, quiet, giveUpAt } = this.#core.state;
-    const promised = this.#promisedDeadline();
-    if (role.type !== "leader") return quiet ? promised : Math.min(promised, giveUpAt);
-    return Math.min(promised, role.commitNoticeAt, quiescenceAt(this.#core, role));
-  }
-
-  /** Only the deadlines that peers rely on. If another one is late, that does not show that this node was paused. */
-  #promisedDeadline(): number {
-    const { state } = this.#core;
-    if (state.quiet) return Number.POSITIVE_INFINITY;
-    if (state.role.type !== "leader") return state.electionDeadline;
-    return Math.min(
-      state.role.heartbeatDeadline,
-      quorumContactDeadline(this.#core, state.role),
-      state.role.transfer?.deadline ?? Number.POSITIVE_INFINITY,
-    );
   }
 
   /** Returns what the host must do after the events since the last call. Each item is returned once. */
@@ -335,7 +273,7 @@ export class Raft {
         state.commitIndex > out.committed ? { first: out.committed + 1, last: state.commitIndex } : null,
       reads: out.reads,
       trace: out.trace,
-      deadline: this.#deadline(),
+      deadline: nextDeadline(core),
     };
     out.send = [];
     out.sendAfter = [];
