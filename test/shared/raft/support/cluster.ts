@@ -11,7 +11,7 @@ import type {
 } from "../../../../shared/raft/types.ts";
 import { describeMessage, describePersist, describeTrace } from "./describe.ts";
 import type { Image } from "./disk.ts";
-import { Disk, emptyImage, restoredFrom, written } from "./disk.ts";
+import { afterStart, Disk, emptyImage, restoredFrom, written } from "./disk.ts";
 import type { History, Observed, Violation } from "./invariants.ts";
 import { noHistory, observe, regressions, same, violations } from "./invariants.ts";
 import type { SettingOverrides } from "./settings.ts";
@@ -114,6 +114,7 @@ export class Cluster {
   #boot(machine: Machine, commitIndex: number, quiet = false): void {
     const { id } = machine;
     machine.boot++;
+    machine.disk.image = afterStart(machine.disk.image);
     machine.log = machine.disk.image.log;
     machine.applied = commitIndex;
     machine.lastPersist = 0;

@@ -1,3 +1,4 @@
+import type { StoredLeader } from "../../../../shared/raft/hibernation.ts";
 import type { RestoredState } from "../../../../shared/raft/raft.ts";
 import type { Entry, HardState, Persist, TermRun } from "../../../../shared/raft/types.ts";
 
@@ -5,6 +6,8 @@ import type { Entry, HardState, Persist, TermRun } from "../../../../shared/raft
 export interface Image {
   readonly hardState: HardState;
   readonly log: readonly Entry[];
+  /** In a hibernating cluster: the leader of the stored term. */
+  readonly leader?: StoredLeader | undefined;
 }
 
 export const emptyImage: Image = { hardState: { term: 0, votedFor: null }, log: [] };
@@ -13,6 +16,20 @@ export const emptyImage: Image = { hardState: { term: 0, votedFor: null }, log: 
 export function written(log: readonly Entry[], entries: readonly Entry[]): readonly Entry[] {
   const [first] = entries;
   return first === undefined ? log : [...log.slice(0, first.index - 1), ...entries];
+}
+
+export function afterWrite(image: Image, persist: Persist): Image {
+  const hardState = persist.hardState ?? image.hardState;
+  const log = written(image.log, persist.entries);
+  if (persist.leader !== undefined) return { hardState, log, leader: { id: persist.leader, starts: 0 } };
+  const { leader } = image;
+  return leader && hardState.term === image.hardState.term ? { hardState, log, leader } : { hardState, log };
+}
+
+/** Each start is counted before the node sends anything. */
+export function afterStart(image: Image): Image {
+  const { leader } = image;
+  return leader ? { ...image, leader: { ...leader, starts: leader.starts + 1 } } : image;
 }
 
 /** A disk that completes its writes in order and only when it is told to. */
@@ -28,10 +45,7 @@ export class Disk {
   complete(): number {
     const persist = this.pending.shift();
     if (persist === undefined) throw new Error("no write is under way");
-    this.image = {
-      hardState: persist.hardState ?? this.image.hardState,
-      log: written(this.image.log, persist.entries),
-    };
+    this.image = afterWrite(this.image, persist);
     return persist.number;
   }
 
@@ -54,5 +68,6 @@ export function restoredFrom(image: Image, commitIndex: number): RestoredState {
       configuration === undefined ? [] : [{ index, configuration }],
     ),
     commitIndex,
+    leader: image.leader,
   };
 }

@@ -1,3 +1,4 @@
+import type { StoredLeader } from "../../../../shared/raft/hibernation.ts";
 import { Raft } from "../../../../shared/raft/raft.ts";
 import type {
   AppendEntriesRange,
@@ -28,6 +29,8 @@ export interface SoloOptions {
   readonly seed?: number;
   /** It had gone quiet before it was started. */
   readonly quiet?: boolean;
+  /** The leader that it has stored for its term. */
+  readonly leader?: StoredLeader;
 }
 
 /** One core with a test in place of the world around it. */
@@ -49,7 +52,7 @@ export class Solo {
     this.core = Raft.restore(
       settingsFor(self, options.settings),
       {
-        ...restoredFrom({ hardState: { term, votedFor }, log: entries }, commit),
+        ...restoredFrom({ hardState: { term, votedFor }, log: entries, leader: options.leader }, commit),
         quiet: options.quiet ?? false,
       },
       options.seed ?? 1,

@@ -1,0 +1,258 @@
+import { describe, expect, test } from "vitest";
+import type { RaftEvent } from "../../../../shared/raft/types.ts";
+import type { Cluster } from "../support/cluster.ts";
+import { evicted, hibernating } from "../support/hibernating.ts";
+import { ack, append, requestVote } from "../support/messages.ts";
+import { configurationEntry, configurationOf, entriesOf } from "../support/settings.ts";
+import type { SoloOptions } from "../support/solo.ts";
+import { leader, Solo, sent } from "../support/solo.ts";
+
+/** When a hibernating cluster becomes quiet, also in trouble. `Cluster.run` fails if deadlines never end. */
+
+const command: RaftEvent = { type: "propose", proposals: [{ size: 1, data: "x" }] };
+const quietOnes = ({ machines }: Cluster) =>
+  [...machines.values()].flatMap(({ id, core }) => (core?.quiet ? [id] : [])).join("");
+
+describe("an idle cluster", () => {
+  test("becomes quiet by a deadline of its own, before the next heartbeat", () => {
+    const cluster = evicted("ABC");
+    cluster.step("A", command);
+    cluster.run(29);
+    expect(quietOnes(cluster)).toBe("");
+    cluster.run(1);
+    expect(quietOnes(cluster)).toBe("ABC");
+    expect(cluster.core("A").isAnyBehind).toBe(false);
+  });
+
+  test("learns the commit index from the request to become quiet", () => {
+    const cluster = evicted("ABC", "ABC", { A: { commitNoticeMs: 50 } });
+    cluster.step("A", command);
+    cluster.run(29);
+    expect(cluster.core("B").view().commitIndex).toBe(1);
+    cluster.run(1);
+    expect(cluster.core("B").view()).toMatchObject({ commitIndex: 2, quiet: true });
+  });
+
+  test("of one member becomes quiet too", () => {
+    const cluster = evicted("A");
+    cluster.step("A", command);
+    cluster.run(30);
+    expect(cluster.core("A").view()).toMatchObject({ commitIndex: 2, quiet: true });
+  });
+
+  test.each<[string, (node: Solo) => unknown]>([
+    ["its followers have not answered the request", (node) => node.timeout()],
+    ["an entry is not durable", (node) => node.propose()],
+    ["a follower lacks an entry", (node) => [node.propose(), node.persist(), node.receive(ack("A", 2, 3))]],
+    ["a read is not confirmed", (node) => node.step({ type: "read", readId: 7 })],
+    ["it hands over", (node) => node.step({ type: "transfer" })],
+  ])("has no deadline before its leader's next heartbeat while %s", (_what, disturb) => {
+    const node = leader({ settings: hibernating });
+    expect(node.work.deadline).toBe(node.now + 30);
+    disturb(node);
+    expect(node.work.deadline).toBe(node.now + 100);
+  });
+
+  test("is asked again after the idle time if a follower refuses", () => {
+    const node = leader({ settings: hibernating });
+    const [asked] = sent(node.timeout(), "AppendEntries");
+    expect(asked?.quiesce).toBe(true);
+    expect(node.receive(ack("A", 2, 2, { round: asked?.round ?? 0 })).deadline).toBe(node.now + 30);
+  });
+
+  test("is handed over by a leader of low priority before it sleeps", () => {
+    const cluster = evicted("ABC", "ABC", { A: { electionPriority: "low" } });
+    cluster.step("A", command);
+    cluster.run(60);
+    expect(cluster.core("A").view()).toMatchObject({ leader: "B", term: 2 });
+    expect(quietOnes(cluster)).toBe("ABC");
+  });
+});
+
+describe("a silent member", () => {
+  test("is away after one election timeout, counted from the wake", () => {
+    const cluster = evicted("ABC", "AB");
+    cluster.run(60_000);
+    cluster.step("A", command);
+    cluster.run(499);
+    expect(quietOnes(cluster)).toBe("");
+    cluster.run(1);
+    expect(quietOnes(cluster)).toBe("AB");
+    expect(cluster.core("A").isAnyBehind).toBe(true);
+  });
+
+  test("is not waited for at the next wake, and catches up when it answers", () => {
+    const cluster = evicted("ABC", "AB");
+    cluster.step("A", command);
+    cluster.run(60_000);
+    cluster.step("A", command);
+    cluster.run(30);
+    expect(quietOnes(cluster)).toBe("AB");
+    cluster.start("C", 1, true);
+    cluster.step("A", { type: "wake" });
+    cluster.run(30);
+    expect(cluster.core("C").view()).toMatchObject({ commitIndex: 3, quiet: true });
+    expect(cluster.core("A").isAnyBehind).toBe(false);
+  });
+
+  /** Wakes A and gives it the event every 10 ms, as the node does in each turn. Returns when its log grew. */
+  function raisedAfterMs(cluster: Cluster, event: RaftEvent): number {
+    const began = cluster.now;
+    const { lastIndex } = cluster.core("A").view();
+    cluster.step("A", { type: "wake" });
+    while (cluster.core("A").view().lastIndex === lastIndex && cluster.now < began + 2000) {
+      cluster.step("A", event);
+      cluster.run(9);
+      cluster.now++;
+      cluster.step("A", { type: "deadline" });
+      cluster.step("A", event);
+    }
+    return cluster.now - began;
+  }
+
+  const level: RaftEvent = { type: "level", level: 2, knownBy: ["A", "B"] };
+
+  test.each<[RaftEvent, object]>([
+    [level, { level: 2 }],
+    [{ type: "state-machine-version", version: 3, knownBy: ["A", "B"] }, { stateMachineVersion: 3 }],
+  ])("delays $type by one election timeout", (event, raised) => {
+    const cluster = evicted("ABC", "AB");
+    cluster.run(60_000);
+    expect(raisedAfterMs(cluster, event)).toBe(500);
+    expect(cluster.core("A").configuration).toMatchObject(raised);
+  });
+
+  test("that is away already does not let the cluster sleep before the level has risen", () => {
+    const cluster = evicted("ABC", "AB");
+    cluster.step("A", command);
+    cluster.run(60_000);
+    expect(raisedAfterMs(cluster, level)).toBe(500);
+  });
+
+  test("that has no slot yet counts as behind, and delays the level as long", () => {
+    const cluster = evicted("AB", "");
+    const log = [configurationEntry(1, 1, configurationOf(["A", "B"], ["C"]))];
+    for (const { disk } of cluster.machines.values()) disk.image = { ...disk.image, log };
+    for (const id of "AB") cluster.start(id, 1, true);
+    expect(cluster.core("A").isAnyBehind).toBe(true);
+    expect(cluster.core("B").isAnyBehind).toBe(false);
+    expect(raisedAfterMs(cluster, level)).toBe(500);
+  });
+});
+
+describe("a member without a leader", () => {
+  function leaderless(options: SoloOptions = {}): Solo {
+    return new Solo({ log: [1, 1], commit: 1, settings: hibernating, ...options });
+  }
+
+  function givesUpAt(node: Solo): number {
+    while (!node.core.quiet && node.now < 60_000) node.timeout();
+    return node.now;
+  }
+
+  test("gives up after 10 s, and looks for as long after each wake", () => {
+    const node = leaderless();
+    expect(givesUpAt(node)).toBe(10_000);
+    expect(node.work).toMatchObject({ trace: [{ type: "gave-up" }], deadline: Number.POSITIVE_INFINITY });
+    expect([node.view.role, node.core.hasGivenUp]).toEqual(["Follower", true]);
+    node.sleep(5000);
+    node.step({ type: "wake" });
+    expect(node.core.hasGivenUp).toBe(false);
+    expect(givesUpAt(node)).toBe(25_000);
+  });
+
+  test("has not given up if it started quiet", () => {
+    expect(leaderless({ quiet: true }).core.hasGivenUp).toBe(false);
+  });
+
+  test("counts the time anew while a client waits", () => {
+    const node = leaderless();
+    node.sleep(400);
+    node.step({ type: "stay-awake" });
+    expect(givesUpAt(node)).toBe(10_400);
+  });
+
+  test("counts the time from the loss of its last leader", () => {
+    const node = leaderless();
+    node.sleep(400);
+    node.receive(append("A", 1, [2, 1]));
+    node.timeout();
+    const lostAt = node.now;
+    expect(givesUpAt(node)).toBe(lostAt + 10_000);
+  });
+
+  test("never gives up in a cluster that does not hibernate", () => {
+    expect(givesUpAt(leaderless({ settings: {} }))).toBeGreaterThanOrEqual(60_000);
+  });
+
+  test.each<[string, SoloOptions, number, boolean]>([
+    ["stays quiet for a candidate that could win its vote", {}, 2, true],
+    ["wakes for a candidate with a shorter log", {}, 1, false],
+    ["wakes if it knows a leader", { leader: { id: "B", starts: 1 } }, 2, false],
+    ["wakes in a cluster that does not hibernate", { settings: {} }, 2, false],
+  ])("%s", (_what, options, lastIndex, quiet) => {
+    const node = leaderless({ quiet: true, ...options });
+    const work = node.receive(requestVote("A", 2, [lastIndex, 1], { preVote: true }));
+    expect(sent(work, "RequestVoteResponse")).toHaveLength(1);
+    expect(node.core.quiet).toBe(quiet);
+  });
+
+  test.each(["AB", "BC"])("the minority %s of five falls silent, whenever its members wake", (minority) => {
+    for (const first of minority) {
+      for (const laterMs of [0, 5000, 10_500, 12_000]) {
+        const cluster = evicted("ABCDE", minority);
+        if (minority.includes("A")) cluster.step("A", command);
+        cluster.step(first, { type: "wake" });
+        cluster.run(laterMs);
+        cluster.step(minority.replace(first, ""), { type: "wake" });
+        cluster.run(25_000);
+        expect(quietOnes(cluster)).toBe(minority);
+      }
+    }
+  });
+
+  test("a minority with different logs falls silent too", () => {
+    const cluster = evicted("ABCDE", "ABC");
+    cluster.cut.add("A>C");
+    cluster.step("A", command);
+    cluster.settle();
+    cluster.crash("A");
+    cluster.run(25_000);
+    cluster.step("C", { type: "wake" });
+    cluster.run(5000);
+    expect(quietOnes(cluster)).toBe("");
+    cluster.run(20_000);
+    expect(quietOnes(cluster)).toBe("BC");
+  });
+});
+
+describe("a quiet follower", () => {
+  const follower = (options: SoloOptions = {}) =>
+    new Solo({
+      log: [1, 2, 2],
+      commit: 3,
+      leader: { id: "A", starts: 1 },
+      quiet: true,
+      settings: hibernating,
+      ...options,
+    });
+  const repeated = append("A", 2, [1, 1], entriesOf([2], 2));
+
+  test("acknowledges repeated entries and stays quiet", () => {
+    const node = follower();
+    expect(node.receive(repeated).send).toMatchObject([{ success: true, matchIndex: 3 }]);
+    expect(node.core.quiet).toBe(true);
+  });
+
+  test.each([
+    ["a heartbeat", append("A", 2, [3, 2]), {}],
+    ["a new entry", append("A", 2, [2, 2], entriesOf([2, 2], 3)), {}],
+    ["entries that it does not know to be committed", repeated, { commit: 1 }],
+    ["repeated entries of a later term", { ...repeated, term: 3 }, {}],
+    ["repeated entries in a cluster that does not hibernate", repeated, { settings: {} }],
+  ])("wakes for %s", (_what, message, options) => {
+    const node = follower(options);
+    node.receive(message);
+    expect(node.core.quiet).toBe(false);
+  });
+});
