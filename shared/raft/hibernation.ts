@@ -63,11 +63,16 @@ export function takeLeaderToStore({ settings, state }: Core): NodeId | null {
 /**
  * Whether a follower's request for a read index confirms the leadership by itself, which saves a round trip. The
  * follower was in this term after its client's read began, and so is the leader. In a cluster of three they are a
- * majority.
+ * majority. A follower that has lost data does not count, because it may have lost a later term too.
  */
-export function confirmsLeader({ settings, state }: Core, { from, term }: ReadIndexRequest): boolean {
+export function confirmsLeader(
+  { settings, state }: Core,
+  leader: LeaderState,
+  { from, term }: ReadIndexRequest,
+): boolean {
   const electorate = electorateOf(state);
   if (!settings.hibernates || term !== state.term || electorate === null) return false;
+  if (leader.progress.some(({ id, lost }) => id === from && lost !== null)) return false;
   return voteResult(electorate, { granted: [settings.id, from], refused: [] }) === "won";
 }
 

@@ -28,7 +28,7 @@ export function onReadIndexRequest(core: Core, message: ReadIndexRequest): void 
   const read = { readId: message.readId, from: message.from };
   wake(core);
   if (role.type !== "leader") answerRead(core, read, null);
-  else registerRead(core, role, confirmsLeader(core, message) ? { ...read, isConfirmed: true } : read);
+  else registerRead(core, role, confirmsLeader(core, role, message) ? { ...read, isConfirmed: true } : read);
 }
 
 export function onReadIndexResponse(core: Core, message: ReadIndexResponse): void {
