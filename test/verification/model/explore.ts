@@ -1,51 +1,28 @@
 import type { Message, NodeId } from "../../../shared/raft/types.ts";
-import { describeMessage } from "../../shared/raft/support/describe.ts";
+import type { Bounds } from "./bounds.ts";
 import { allRenamings, Interned, mixed, noRenaming } from "./interned.ts";
-import { localKey, localKeyWithRounds, messageKey, messageKeyWithRound } from "./keys.ts";
-import type { Core, Local, MemberRequest, Opening, Outcome } from "./local.ts";
+import { hibernatingKey, localKey, localKeyWithRounds, messageKey, messageKeyWithRound } from "./keys.ts";
+import type { Core, Local, Outcome } from "./local.ts";
 import {
   campaign,
+  completableWrites,
   crash,
   ids,
   open,
   persist,
   propose,
+  read,
   receive,
+  replaced,
   request,
   timeout,
   transfer,
   votersOf,
 } from "./local.ts";
+import { code, describeMove, kind, restartOf, restartsOf } from "./moves.ts";
 import { NumberSet } from "./number-set.ts";
-import type { Facts, History } from "./promises.ts";
-import { broken, factsOf, firstHistory, historyAfter } from "./promises.ts";
-
-/** The bounds of the search. Every state within them is visited, in every order of events. */
-export interface Bounds {
-  /** The initial state of A, B and C, and of D if members change. */
-  readonly openings: readonly [Opening, Opening, Opening, ...([] | [Opening])];
-  /** What leaders are asked for, in this order. A removal is asked for twice: the first request begins its roll call. */
-  readonly requests?: readonly MemberRequest[];
-  /** The nodes that may campaign, for each candidacy in turn. Absent: all. */
-  readonly candidates?: readonly (readonly NodeId[])[];
-  /** Pairs of nodes between which every message is lost, such as "AB". */
-  readonly cuts?: readonly string[];
-  /** Candidacies, in all. */
-  readonly campaigns: number;
-  readonly proposals: number;
-  readonly crashes: number;
-  /** Messages that arrive a second time. */
-  readonly duplicates: number;
-  readonly heartbeats: number;
-  /** Leadership transfers. */
-  readonly transfers: number;
-  /** Whether pre-votes are asked for and answered by messages; else they are granted at will. */
-  readonly preVotes: boolean;
-  /** Messages in flight from one node to another. Beyond that, the message with the lowest term is lost. */
-  readonly linkCapacity: number;
-  /** Stop after so many states, incomplete. */
-  readonly maxStates?: number;
-}
+import type { Broken, Facts, History } from "./promises.ts";
+import { broken, factsOf, firstHistory, historyAfter, staleRead, standingOf } from "./promises.ts";
 
 export interface Report {
   readonly states: number;
@@ -57,6 +34,8 @@ export interface Report {
   readonly seconds: number;
   /** The sets of voters that have committed an entry, such as "ABD". */
   readonly voters: readonly string[];
+  /** Who has committed an entry or answered a read, such as "replaced commits" or "follower reads". */
+  readonly reached: readonly string[];
   readonly complete: boolean;
   readonly violation: {
     readonly rule: string;
@@ -66,6 +45,7 @@ export interface Report {
 }
 
 interface World {
+  /** The nodes in the order of `ids`, then the replaced instances that still run. */
   readonly nodes: readonly number[];
   readonly letters: readonly number[];
   readonly history: number;
@@ -76,34 +56,23 @@ interface World {
   readonly heartbeats: number;
   readonly transfers: number;
   readonly requests: number;
+  readonly reads: number;
 }
 
 interface Step {
   readonly local: number;
   readonly sent: readonly number[];
+  readonly answersRead: boolean;
+  readonly stale: Broken | null;
 }
-
-/** Kinds of step; a message's number or a number of kept writes follows. */
-const kind = {
-  deliver: 0,
-  persist: 1,
-  campaign: 2,
-  propose: 3,
-  crash: 4,
-  heartbeat: 5,
-  repeat: 6,
-  transfer: 7,
-  request: 8,
-} as const;
 
 /** Breadth-first search over all states within the bounds, up to renamings of the nodes (symmetry reduction). */
 export function explore(core: Core, bounds: Bounds): Report {
   const began = performance.now();
   const facts: Facts[] = [];
-  const [renamings, keyOfLocal, keyOfMessage] =
-    bounds.openings.length > 3
-      ? [noRenaming, localKeyWithRounds, messageKeyWithRound]
-      : [allRenamings, localKey, messageKey];
+  const { hibernation } = bounds;
+  const hibernates = hibernation !== undefined;
+  const [renamings, keyOfLocal, keyOfMessage] = keysFor(bounds);
   const locals = new Interned<Local>(
     renamings,
     (local, rename) => `${rename(local.id)}:${keyOfLocal(local, rename)}`,
@@ -116,6 +85,7 @@ export function explore(core: Core, bounds: Bounds): Report {
       `${leaders.map((id) => (id === null ? "-" : rename(id))).join("")}|${committed.join()}`,
   );
   const steps = new Map<number, Step>();
+  const reached = new Set<string>();
   const seen = new NumberSet();
   // Where a state came from: the number of the state before, and the step taken.
   const parents: number[] = [];
@@ -128,7 +98,9 @@ export function explore(core: Core, bounds: Bounds): Report {
   const hashOf = (world: World): number => {
     let least = Number.POSITIVE_INFINITY;
     const spent = ((world.campaigns * 8 + world.proposals) * 8 + world.crashes) * 8 + world.duplicates;
-    const budgets = mixed(((spent * 8 + world.heartbeats) * 8 + world.transfers) * 8 + world.requests);
+    const budgets = mixed(
+      (((spent * 8 + world.heartbeats) * 8 + world.transfers) * 8 + world.requests) * 8 + world.reads,
+    );
     const history = histories.hashes[world.history] as Uint32Array;
     for (let i = 0; i < 2 * renamings.length; i += 2) {
       let low = budgets + (history[i] as number);
@@ -149,19 +121,30 @@ export function explore(core: Core, bounds: Bounds): Report {
     return least;
   };
 
-  /** While a crash is still possible, writes are asynchronous. After the last crash they complete at once. */
-  const stepOf = (node: number, code: number, crashes: number, happen: (local: Local) => Outcome): Step => {
-    const fastDisk = crashes === bounds.crashes;
-    const key = (node * 2 + Number(fastDisk)) * 0x400_0000 + code;
+  const mayCrash = (node: number, crashes: number): boolean => {
+    const { id, isReplaced } = facts[node] as Facts;
+    return crashes < bounds.crashes && !isReplaced && (hibernation?.restarts.includes(id) ?? true);
+  };
+
+  /** While a node may still crash, its writes are asynchronous. After that they complete at once. */
+  const stepOf = (node: number, move: number, crashes: number, happen: (local: Local) => Outcome): Step => {
+    const fastDisk = !mayCrash(node, crashes);
+    const key = (node * 2 + Number(fastDisk)) * 0x8000_0000 + move;
     const known = steps.get(key);
     if (known !== undefined) return known;
-    let { local, sent } = happen(locals.values[node] as Local);
-    while (fastDisk && local.pending.length > 0) {
+    let { local, sent, reads = [] } = happen(locals.values[node] as Local);
+    while (fastDisk && completableWrites(local) > 0) {
       const after = persist(local);
       local = after.local;
       sent = [...sent, ...after.sent];
+      reads = [...reads, ...(after.reads ?? [])];
     }
-    const step = { local: locals.number(local), sent: sent.map((message) => letters.number(message)) };
+    const step = {
+      local: locals.number(local),
+      sent: sent.map((message) => letters.number(message)),
+      answersRead: reads.some(({ readId, readIndex }) => readId > 0 && readIndex !== null),
+      stale: staleRead(local.id, reads),
+    };
     steps.set(key, step);
     return step;
   };
@@ -213,139 +196,132 @@ export function explore(core: Core, bounds: Bounds): Report {
     next: Partial<World>,
   ): boolean => {
     transitions++;
-    const nodes = world.nodes.with(at, step.local);
+    const nodes = (next.nodes ?? world.nodes).with(at, step.local);
     const moved = facts[step.local] as Facts;
     const before = histories.values[world.history] as History;
     const after = historyAfter(before, moved);
     const history = after === before ? world.history : histories.number(after);
     let under = posted(next.letters ?? world.letters, step.sent, nodes);
-    if (moved.durableTerm > (facts[world.nodes[at] as number] as Facts).durableTerm) {
+    if (!moved.isReplaced && moved.durableTerm > (facts[world.nodes[at] as number] as Facts).durableTerm) {
       const to = ids[at];
       under = under.filter(
         (letter) => (letters.values[letter] as Message).to !== to || !isOver(letter, moved.durableTerm),
       );
     }
-    // A state that was visited before has been checked already.
-    if (!visit({ ...world, ...next, nodes, letters: under, history }, number, code)) return true;
-    const found = broken(
-      before,
-      nodes.map((node) => facts[node] as Facts),
-      at,
-    );
+    if (step.answersRead) reached.add(`${standingOf(moved)} reads`);
+    if (after.committed !== before.committed) reached.add(`${standingOf(moved)} commits`);
+    const isNew = visit({ ...world, ...next, nodes, letters: under, history }, number, code);
+    // A state that was visited before has been checked already. An answer to a read is no part of the state.
+    if (!isNew && step.stale === null) return true;
+    const found =
+      step.stale ??
+      broken(
+        before,
+        nodes.map((node) => facts[node] as Facts),
+        at,
+      );
     if (found) violation = { ...found, trace: retrace(number, code) };
     return found === null;
   };
 
-  /** A response from a term that has durably ended has no effect, whenever it arrives. */
+  /** A response from a term that has durably ended has no effect, whenever it arrives. A replaced instance may still be in that term. */
   const isOver = (letter: number, durableTerm: number): boolean => {
+    if (hibernation?.runsOn) return false;
     const message = letters.values[letter] as Message;
     if (message.type === "AppendEntriesResponse") return message.term < durableTerm;
     if (message.type !== "RequestVoteResponse") return false;
     return Math.max(message.requestTerm, message.term) < durableTerm;
   };
 
-  const expand = (world: World, number: number): boolean => {
+  /** Makes one move of the instance at `at`. Returns whether all invariants hold afterwards. */
+  type Move = (
+    what: number,
+    rest: number,
+    happen: (local: Local) => Outcome,
+    next: Partial<World>,
+  ) => boolean;
+
+  const expand = (world: World, number: number): boolean =>
+    world.nodes.every((node, at) => {
+      const move: Move = (what, rest, happen, next) => {
+        const step = stepOf(node, code(what, 0, rest), next.crashes ?? world.crashes, happen);
+        // A request that changes nothing is made again later, as a node does it.
+        if (what === kind.request && step.local === node) return true;
+        return go(world, number, at, code(what, at, rest), step, next);
+      };
+      return deliver(world, node, move) && act(world, node, move) && restart(world, node, move);
+    });
+
+  const deliver = (world: World, node: number, move: Move): boolean => {
+    const { id, isReplaced } = facts[node] as Facts;
     for (const letter of world.letters) {
       const message = letters.values[letter] as Message;
-      const at = ids.indexOf(message.to);
-      const step = stepOf(world.nodes[at] as number, 24 + letter, world.crashes, (local) =>
-        receive(local, message),
-      );
+      if (message.to !== id || (isReplaced && !isResponse(message))) continue;
+      const arrive = (local: Local) => receive(local, message);
       const rest = world.letters.filter((other) => other !== letter);
-      if (!go(world, number, at, code(kind.deliver, at, letter), step, { letters: rest })) return false;
-      if (world.duplicates < bounds.duplicates) {
-        const duplicates = world.duplicates + 1;
-        if (!go(world, number, at, code(kind.repeat, at, letter), step, { duplicates })) return false;
-      }
-    }
-    for (const [at, node] of world.nodes.entries()) {
-      const { id, role, writes } = facts[node] as Facts;
-      if (writes > 0) {
-        const step = stepOf(node, 1, world.crashes, persist);
-        if (!go(world, number, at, code(kind.persist, at, 0), step, {})) return false;
-      }
-      const mayStand = bounds.candidates?.[world.campaigns]?.includes(id) ?? true;
-      if (world.campaigns < bounds.campaigns && role !== "Leader" && mayStand) {
-        const step = stepOf(node, 2, world.crashes, bounds.preVotes ? timeout : campaign);
-        const campaigns = world.campaigns + 1;
-        if (!go(world, number, at, code(kind.campaign, at, 0), step, { campaigns })) return false;
-      }
-      if (world.proposals < bounds.proposals && role === "Leader") {
-        const step = stepOf(node, 3, world.crashes, propose);
-        const proposals = world.proposals + 1;
-        if (!go(world, number, at, code(kind.propose, at, 0), step, { proposals })) return false;
-      }
-      if (world.heartbeats < bounds.heartbeats && role === "Leader") {
-        const step = stepOf(node, 4, world.crashes, timeout);
-        const heartbeats = world.heartbeats + 1;
-        if (!go(world, number, at, code(kind.heartbeat, at, 0), step, { heartbeats })) return false;
-      }
-      if (world.transfers < bounds.transfers && role === "Leader") {
-        const step = stepOf(node, 5, world.crashes, transfer);
-        const transfers = world.transfers + 1;
-        if (!go(world, number, at, code(kind.transfer, at, 0), step, { transfers })) return false;
-      }
-      const asked = bounds.requests?.[world.requests];
-      if (asked !== undefined && role === "Leader") {
-        const step = stepOf(node, 16 + world.requests, world.crashes, (local) => request(local, asked));
-        const next = { requests: world.requests + 1 };
-        // A request that changes nothing is made again later, as a node does it.
-        if (step.local !== node && !go(world, number, at, code(kind.request, at, world.requests), step, next))
-          return false;
-      }
-      for (let kept = 0; world.crashes < bounds.crashes && kept <= writes; kept++) {
-        const step = stepOf(node, 6 + kept, world.crashes + 1, (local) => ({
-          local: crash(core, local, kept),
-          sent: [],
-        }));
-        const crashes = world.crashes + 1;
-        if (!go(world, number, at, code(kind.crash, at, kept), step, { crashes })) return false;
-      }
+      if (!move(kind.deliver, letter, arrive, { letters: rest })) return false;
+      if (world.duplicates === bounds.duplicates) continue;
+      if (!move(kind.repeat, letter, arrive, { duplicates: world.duplicates + 1 })) return false;
     }
     return true;
+  };
+
+  const act = (world: World, node: number, move: Move): boolean => {
+    const { id, role, writes, isReplaced } = facts[node] as Facts;
+    const { campaigns, proposals, heartbeats, transfers, requests, reads } = world;
+    if (writes > 0 && !move(kind.persist, 0, persist, {})) return false;
+    if (!isReplaced && hibernation?.readers[reads]?.includes(id)) {
+      const committed = (histories.values[world.history] as History).committed.length;
+      if (!move(kind.read, committed, (local) => read(local, committed), { reads: reads + 1 })) return false;
+    }
+    if (role !== "Leader") {
+      if (campaigns === bounds.campaigns || bounds.candidates?.[campaigns]?.includes(id) === false)
+        return true;
+      return move(kind.campaign, 0, bounds.preVotes ? timeout : campaign, { campaigns: campaigns + 1 });
+    }
+    // A replaced instance is given commands too: one that began there in time may wait in its queue.
+    if (proposals < bounds.proposals) {
+      const name = hibernates ? proposals : 0;
+      const command = (local: Local) => propose(local, hibernates ? "abcdefgh"[name] : undefined);
+      if (!move(kind.propose, name, command, { proposals: proposals + 1 })) return false;
+    }
+    if (heartbeats < bounds.heartbeats && !move(kind.heartbeat, 0, timeout, { heartbeats: heartbeats + 1 }))
+      return false;
+    if (transfers < bounds.transfers && !move(kind.transfer, 0, transfer, { transfers: transfers + 1 }))
+      return false;
+    const asked = bounds.requests?.[requests];
+    if (asked === undefined) return true;
+    return move(kind.request, requests, (local) => request(local, asked), { requests: requests + 1 });
+  };
+
+  const restart = (world: World, node: number, move: Move): boolean => {
+    if (!mayCrash(node, world.crashes)) return true;
+    return restartsOf((facts[node] as Facts).writes, hibernates).every((number) => {
+      const how = restartOf(number);
+      const old = hibernation?.runsOn
+        ? [locals.number(replaced(locals.values[node] as Local, how.kept))]
+        : [];
+      const next = { crashes: world.crashes + 1, nodes: [...world.nodes, ...old] };
+      return move(kind.crash, number, (local) => crash(core, local, how), next);
+    });
   };
 
   const retrace = (number: number, last: number): string[] => {
     const codes = [last];
     for (let at = number; (parents[at] as number) >= 0; at = parents[at] as number)
       codes.push(taken[at] as number);
-    return codes.reverse().map((each) => {
-      const [what, at, rest] = [
-        Math.floor(each / 0x1000_0000),
-        Math.floor(each / 0x400_0000) % 4,
-        each % 0x400_0000,
-      ];
-      const id = ids[at];
-      switch (what) {
-        case kind.deliver:
-          return describeMessage(letters.values[rest] as Message);
-        case kind.repeat:
-          return `${describeMessage(letters.values[rest] as Message)} (it will arrive again)`;
-        case kind.persist:
-          return `${id} completes its oldest write`;
-        case kind.campaign:
-          return `${id} stands for election`;
-        case kind.propose:
-          return `${id} is given a command`;
-        case kind.heartbeat:
-          return `${id} sends a heartbeat`;
-        case kind.transfer:
-          return `${id} is told to hand over`;
-        case kind.request:
-          return `${id} is asked: ${JSON.stringify(bounds.requests?.[rest])}`;
-        default:
-          return `${id} crashes and starts again, ${rest} of its writes done`;
-      }
-    });
+    return codes.reverse().map((move) => describeMove(move, bounds, letters.values));
   };
 
-  const opened = bounds.openings.map((opening, i) => locals.number(open(core, ids[i] as NodeId, opening)));
+  const opened = bounds.openings.map((opening, i) =>
+    locals.number(open(core, ids[i] as NodeId, opening, hibernates)),
+  );
   const founders = votersOf(locals.values[0]?.log[0]?.configuration ?? null);
   visit(
     {
       nodes: opened,
       letters: [],
-      history: histories.number(firstHistory(founders)),
+      history: histories.number(facts.reduce(historyAfter, firstHistory(founders))),
       campaigns: 0,
       proposals: 0,
       crashes: 0,
@@ -353,6 +329,7 @@ export function explore(core: Core, bounds: Bounds): Report {
       heartbeats: 0,
       transfers: 0,
       requests: 0,
+      reads: 0,
     },
     -1,
     0,
@@ -369,6 +346,7 @@ export function explore(core: Core, bounds: Bounds): Report {
   const voters = histories.values.flatMap(({ committed }) => committed.map(([, , all]) => all.join("")));
   return {
     voters: [...new Set(voters)].sort(),
+    reached: [...reached].sort(),
     states: seen.size,
     transitions,
     locals: locals.values.length,
@@ -380,6 +358,13 @@ export function explore(core: Core, bounds: Bounds): Report {
   };
 }
 
-function code(what: number, at: number, rest: number): number {
-  return what * 0x1000_0000 + at * 0x400_0000 + rest;
+/** Only a response can reach a replaced instance: a request begins a call, which goes to its successor. */
+function isResponse({ type }: Message): boolean {
+  return type.endsWith("Response");
+}
+
+function keysFor({ hibernation, openings }: Bounds) {
+  if (hibernation) return [noRenaming, hibernatingKey, messageKeyWithRound] as const;
+  if (openings.length > 3) return [noRenaming, localKeyWithRounds, messageKeyWithRound] as const;
+  return [allRenamings, localKey, messageKey] as const;
 }

@@ -1,11 +1,12 @@
 import type { LeaderState, RaftState } from "../../../shared/raft/core.ts";
 import type { Entry, Message, NodeId } from "../../../shared/raft/types.ts";
 import type { Local } from "./local.ts";
+import { nameOf } from "./promises.ts";
 
 /**
  * State keys: two states with the same key are explored once. A key is a text under a renaming of the nodes. It omits
  * what does not affect the search: times (the explorer chooses the order), rounds (there are no reads, and no disk
- * loses entries), sizes and limits (never reached).
+ * loses entries, unless a key says otherwise), sizes and limits (never reached).
  */
 
 export type Rename = (id: NodeId) => NodeId;
@@ -15,8 +16,9 @@ const name = (rename: Rename, id: NodeId | null) => (id === null ? "-" : rename(
 const names = (rename: Rename, all: readonly NodeId[]) => all.map(rename).sort().join("");
 
 /** The first entry is the same everywhere. Later configurations occur only where no node is renamed. */
-function entryKey({ index, term, configuration }: Entry): string {
-  if (configuration === undefined || index === 1) return `${term}`;
+function entryKey(entry: Entry): string {
+  const { index, term, configuration } = entry;
+  if (configuration === undefined || index === 1) return nameOf(entry);
   const { slots, learners = [] } = configuration;
   return `${term}${JSON.stringify([slots, learners], ["id", "replaces", "stays"])}`;
 }
@@ -30,6 +32,18 @@ export function localKeyWithRounds(local: Local, rename: Rename): string {
   const answers = role.progress.map(({ ackedRound }) => ackedRound >= called);
   const catchUps = JSON.stringify(role.progress.map(({ catchUp }) => catchUp));
   return `${key}|${role.round},${called},${catchUps},${answers}`;
+}
+
+/** In a hibernating cluster there are reads, stored leaders, quiet nodes and replaced instances. No node is renamed. */
+export function hibernatingKey(local: Local, rename: Rename): string {
+  const { role, quiet, leaderStoredIn } = JSON.parse(local.core.encode()) as RaftState;
+  const { image, pending, replaced } = local;
+  const stored = [image.leader, leaderStoredIn, pending.map(({ leader }) => leader)];
+  const confirmations = role.type === "leader" && [
+    role.reads,
+    role.progress.map(({ ackedRound, sentRound, matchRound }) => [ackedRound, sentRound, matchRound]),
+  ];
+  return localKeyWithRounds(local, rename) + JSON.stringify([quiet, replaced, stored, confirmations]);
 }
 
 export function messageKeyWithRound(message: Message, rename: Rename): string {
@@ -99,6 +113,10 @@ export function messageKey(message: Message, rename: Rename): string {
       return message.success
         ? `${head}s${message.matchIndex}`
         : `${head}r${message.prevLogIndex}.${message.conflictIndex}.${message.conflictTerm}`;
+    case "ReadIndex":
+      return `${head}i${message.readId}`;
+    case "ReadIndexResponse":
+      return `${head}I${message.readId}.${message.readIndex}`;
     default:
       return `${head}${message.type}`;
   }

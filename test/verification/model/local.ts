@@ -1,3 +1,4 @@
+import type { RaftSettings } from "../../../shared/raft/core.ts";
 import { members } from "../../../shared/raft/quorum.ts";
 import type { Raft } from "../../../shared/raft/raft.ts";
 import type {
@@ -8,16 +9,17 @@ import type {
   OutgoingMessage,
   Persist,
   RaftEvent,
+  ReadOutcome,
 } from "../../../shared/raft/types.ts";
 import type { Image } from "../../shared/raft/support/disk.ts";
-import { restoredFrom, written } from "../../shared/raft/support/disk.ts";
+import { afterStart, afterWrite, restoredFrom, written } from "../../shared/raft/support/disk.ts";
 import { configurationEntry, configurationOf, settingsFor } from "../../shared/raft/support/settings.ts";
 
 /** The core under examination: the shipping one, or a mutant of it. */
 export type Core = typeof Raft;
 
-/** D takes part only where members change. */
-export const ids: readonly NodeId[] = ["A", "B", "C", "D"];
+/** D and E take part only in the scopes that give them an opening. */
+export const ids: readonly NodeId[] = ["A", "B", "C", "D", "E"];
 
 /** No randomness: timeouts are fixed, and the explorer tries every order in which they can fire. */
 const settings = { electionTimeoutMinMs: 500, electionTimeoutMaxMs: 500 };
@@ -35,11 +37,14 @@ export interface Local {
   readonly pending: readonly Persist[];
   /** Messages that wait for this many of the writes in flight. */
   readonly held: readonly { readonly writes: number; readonly message: Message }[];
+  /** Set at a replaced instance that still runs. `writes` of those in flight are durable. No other ever will be. */
+  readonly replaced?: { readonly writes: number };
 }
 
 export interface Outcome {
   readonly local: Local;
   readonly sent: readonly Message[];
+  readonly reads?: readonly ReadOutcome[];
 }
 
 /** A node's initial state. The first entry, of term 1, is the configuration. */
@@ -49,41 +54,65 @@ export interface Opening {
   readonly log: readonly number[];
   /** The entries that are configurations, by index. Absent: the first entry names A, B and C. */
   readonly configurations?: Readonly<Record<number, Configuration>>;
+  /** In a hibernating cluster: the stored leader of the term. The node is then quiet. */
+  readonly leader?: NodeId;
 }
 
-export function open(core: Core, id: NodeId, opening: Opening): Local {
+/** What a node finds in its storage when it starts again. */
+export interface Restart {
+  /** So many of the writes in flight reached the disk. */
+  readonly kept: number;
+  readonly quiet: boolean;
+  /** The stored commit index is the newest possible one. Otherwise it is the oldest. */
+  readonly knowsCommit: boolean;
+}
+
+export function open(core: Core, id: NodeId, opening: Opening, hibernates: boolean): Local {
   const { term, votedFor, configurations = { 1: configurationOf(["A", "B", "C"]) } } = opening;
   const log = opening.log.map((entryTerm, i): Entry => {
     const configuration = configurations[i + 1];
     if (configuration !== undefined) return configurationEntry(i + 1, entryTerm, configuration);
     return { index: i + 1, term: entryTerm, kind: "noop", size: 64 };
   });
-  return started(core, id, { hardState: { term, votedFor }, log });
+  const leader = opening.leader === undefined ? undefined : { id: opening.leader, starts: 0 };
+  const image = { hardState: { term, votedFor }, log, leader };
+  return started(core, settingsFor(id, { ...settings, hibernates }), image, 1, leader !== undefined).local;
 }
 
-function started(Core: Core, id: NodeId, image: Image): Local {
-  const commitIndex = Math.min(1, image.log.length);
-  const core = Core.restore(settingsFor(id, settings), restoredFrom(image, commitIndex), 1, 0);
-  const { deadline } = core.takeWork();
-  return { id, core, now: 0, deadline, log: image.log, image, pending: [], held: [] };
+function started(Core: Core, settings: RaftSettings, stored: Image, commit: number, quiet: boolean): Outcome {
+  const image = afterStart(stored);
+  const restored = { ...restoredFrom(image, Math.min(commit, image.log.length)), quiet };
+  const core = Core.restore(settings, restored, 1, 0);
+  return doWork({ id: settings.id, core, now: 0, deadline: 0, log: image.log, image, pending: [], held: [] });
 }
 
-/** A power failure and a restart. `kept` of the writes in flight reached the disk. */
-export function crash(core: Core, local: Local, kept: number): Local {
-  let { image } = local;
-  for (const persist of local.pending.slice(0, kept)) image = afterWrite(image, persist);
-  return started(core, local.id, image);
+/** A power failure or an eviction, and a restart. */
+export function crash(core: Core, local: Local, { kept, quiet, knowsCommit }: Restart): Outcome {
+  const image = local.pending.slice(0, kept).reduce(afterWrite, local.image);
+  const known = Math.min(local.core.view().commitIndex, local.core.durableIndex);
+  return started(core, local.core.settings, image, knowsCommit ? Math.max(1, known) : 1, quiet);
 }
 
-function afterWrite(image: Image, persist: Persist): Image {
-  return { hardState: persist.hardState ?? image.hardState, log: written(image.log, persist.entries) };
+/** The instance that runs on after its successor has read the storage, with `kept` of its writes in it. */
+export function replaced(local: Local, kept: number): Local {
+  return { ...local, replaced: { writes: kept } };
+}
+
+/** How many of the writes in flight can still complete. */
+export function completableWrites({ replaced, pending }: Local): number {
+  return replaced?.writes ?? pending.length;
 }
 
 /** Steps the core through events of one turn and does its work. */
 function turn(local: Local, now: number, ...events: readonly RaftEvent[]): Outcome {
   const core = local.core.clone();
   for (const event of events) core.step(event, now);
-  const work = core.takeWork();
+  return doWork({ ...local, core, now });
+}
+
+function doWork(local: Local): Outcome {
+  const work = local.core.takeWork();
+  const { reads } = work;
   // No disk of the model loses what was durable.
   const accused = work.trace.find(
     ({ type }) => type === "follower-lost-entries" || type === "committed-contradicted",
@@ -98,11 +127,11 @@ function turn(local: Local, now: number, ...events: readonly RaftEvent[]): Outco
   };
   const sent = work.send.map(fill);
   const after = work.sendAfter.map(fill);
-  const next: Local = { ...local, core, now, deadline: work.deadline, log, pending };
+  const next: Local = { ...local, deadline: work.deadline, log, pending };
   // Nothing to wait for: every write handed out so far is durable.
-  if (pending.length === 0) return { local: next, sent: [...sent, ...after] };
+  if (pending.length === 0) return { local: next, sent: [...sent, ...after], reads };
   const waiting = after.map((message) => ({ writes: pending.length, message }));
-  return { local: { ...next, held: [...local.held, ...waiting] }, sent };
+  return { local: { ...next, held: [...local.held, ...waiting] }, sent, reads };
 }
 
 /** The oldest write is done. */
@@ -116,9 +145,10 @@ export function persist(local: Local): Outcome {
     image: afterWrite(local.image, done),
     pending,
     held: held.map(({ writes, message }) => ({ writes: writes - 1, message })),
+    ...(local.replaced && { replaced: { writes: local.replaced.writes - 1 } }),
   };
-  const { local: next, sent } = turn(after, local.now, { type: "persisted", number: done.number });
-  return { local: next, sent: [...due.map(({ message }) => message), ...sent] };
+  const outcome = turn(after, local.now, { type: "persisted", number: done.number });
+  return { ...outcome, sent: [...due.map(({ message }) => message), ...outcome.sent] };
 }
 
 /**
@@ -126,15 +156,22 @@ export function persist(local: Local): Outcome {
  * refused, which adds no interesting state.
  */
 export function receive(local: Local, message: Message): Outcome {
-  const silent = message.type === "RequestVote" ? timeoutMs : 0;
-  return turn(local, local.now + silent, { type: "message", message });
+  if (message.type !== "RequestVote") return turn(local, local.now, { type: "message", message });
+  return turn(awake(local), local.now + timeoutMs, { type: "message", message });
+}
+
+/** A quiet follower wakes, and the probe of its leader is lost. */
+function awake(local: Local): Local {
+  const { quiet, role } = local.core;
+  return quiet && role !== "Leader" ? turn(local, local.now, { type: "wake" }).local : local;
 }
 
 /**
  * The node's deadline passes: a leader sends a heartbeat, any other node starts a pre-vote. A late wake is postponed,
- * and served the next time.
+ * and served the next time. A quiet node has no deadline, and is woken instead.
  */
 export function timeout(local: Local): Outcome {
+  if (local.core.quiet) return turn(local, local.now, { type: "wake" });
   const outcome = turn(local, Math.max(local.now, local.deadline), { type: "deadline" });
   const late = outcome.local.now - local.deadline > 100;
   return late ? turn(outcome.local, outcome.local.deadline, { type: "deadline" }) : outcome;
@@ -145,7 +182,7 @@ export function timeout(local: Local): Outcome {
  * arbitrarily old.
  */
 export function campaign(local: Local): Outcome {
-  const asked = timeout(local).local;
+  const asked = timeout(awake(local)).local;
   const { term } = asked.core.view();
   const grant = (from: NodeId): RaftEvent => ({
     type: "message",
@@ -168,8 +205,14 @@ export function campaign(local: Local): Outcome {
   );
 }
 
-export function propose(local: Local): Outcome {
-  return turn(local, local.now, { type: "propose", proposals: [{ size: 0 }] });
+/** `data` tells the command from another one of the same index and term. */
+export function propose(local: Local, data?: string): Outcome {
+  return turn(local, local.now, { type: "propose", proposals: [{ size: 0, data }] });
+}
+
+/** The read's id is the highest index that was committed when it began. So its answer can be checked by itself. */
+export function read(local: Local, committed: number): Outcome {
+  return turn(local, local.now, { type: "read", readId: committed });
 }
 
 export function votersOf(configuration: Configuration | null): NodeId[] {

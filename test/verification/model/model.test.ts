@@ -3,7 +3,10 @@ import { Raft } from "../../../shared/raft/raft.ts";
 import { explore } from "./explore.ts";
 import { scopes } from "./scopes.ts";
 
-test("no promise is broken in elections with pre-votes (model.slow.test.ts: in all scopes)", () => {
-  const { violation, complete } = explore(Raft, scopes["elections with pre-votes"]);
-  expect({ violation, complete }).toEqual({ violation: null, complete: true });
-});
+test.each(["elections with pre-votes", "reads at a replaced leader"] as const)(
+  "no promise is broken in %s (model.slow.test.ts: in all scopes)",
+  (name) => {
+    const { violation, complete } = explore(Raft, scopes[name]);
+    expect({ violation, complete }).toEqual({ violation: null, complete: true });
+  },
+);

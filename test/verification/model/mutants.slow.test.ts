@@ -21,6 +21,15 @@ test.concurrent.each([
   ["core-previous-not-compared", "elections", "log matching"],
   ["core-member-before-first-commit", "rival removals", "leader completeness"],
   ["core-member-swapped", "a promotion", "leader completeness"],
+  ["core-resumed-by-own-vote", "a restart among rivals", "election safety"],
+  ["core-leader-stored-before-won", "a restart among rivals", "election safety"],
+  ["core-volatile-entries-sent", "a resumed leader", "log matching"],
+  ["core-match-beyond-durable", "a replaced leader", "committed is durable"],
+  ["core-resumed-assumes-match", "a resumed leader", "committed is durable"],
+  ["core-resumed-reads-early", "reads at a replaced leader", "reads are linearizable"],
+  ["core-resumed-rounds-from-zero", "reads at a resumed leader", "reads are linearizable"],
+  ["core-request-confirms-without-quorum", "reads at a learner", "reads are linearizable"],
+  ["core-request-confirms-without-quorum", "reads among five", "reads are linearizable"],
 ])("%s is caught in %s: %s", async (name, scope, rule) => {
   using faulty = mutant(name);
   const { violation } = await explored(join(faulty.directory, "shared/raft/raft.ts"), scope);

@@ -1,47 +1,63 @@
-import type { NodeId, RoleName } from "../../../shared/raft/types.ts";
+import type { Entry, NodeId, ReadOutcome, RoleName } from "../../../shared/raft/types.ts";
 import type { Local } from "./local.ts";
-import { votersOf } from "./local.ts";
+import { completableWrites, votersOf } from "./local.ts";
 
-/** The invariants of paper Figure 3, checked from outside the core. An entry is identified by its term and index. */
+/** The invariants of paper Figure 3, checked from outside the core, and the linearizability of reads. */
+
+/** What tells entries of one index apart: the term, then a command's data if it has any. Such as "2" or "2a". */
+export function nameOf({ term, data }: Entry): string {
+  return `${term}${data ?? ""}`;
+}
 
 export interface Facts {
   readonly id: NodeId;
   readonly role: RoleName;
   readonly term: number;
   readonly commitIndex: number;
-  /** Term of each entry in memory, and on disk. */
-  readonly log: readonly number[];
-  readonly disk: readonly number[];
+  /** Name of each entry in memory, and on disk. A replaced instance has no disk. */
+  readonly log: readonly string[];
+  readonly disk: readonly string[];
+  readonly isReplaced: boolean;
+  /** It leads a term that it won before its start. */
+  readonly hasResumed: boolean;
   readonly durableTerm: number;
   readonly writes: number;
   /** By the newest configuration in its log. */
   readonly voters: readonly NodeId[];
 }
 
-export function factsOf({ id, core, log, image, pending }: Local): Facts {
+export function factsOf(local: Local): Facts {
+  const { id, core, log, image, replaced } = local;
   const { role, term, commitIndex } = core.view();
-  const terms = (entries: readonly { readonly term: number }[]) => entries.map((entry) => entry.term);
   return {
     id,
     role,
     term,
     commitIndex,
-    log: terms(log),
-    disk: terms(image.log),
+    log: log.map(nameOf),
+    disk: replaced ? [] : image.log.map(nameOf),
+    isReplaced: replaced !== undefined,
+    hasResumed: role === "Leader" && (image.leader?.starts ?? 0) > 0,
     durableTerm: image.hardState.term,
-    writes: pending.length,
+    writes: completableWrites(local),
     voters: votersOf(log.findLast(({ kind }) => kind === "configuration")?.configuration ?? null),
   };
 }
 
-/** What was seen so far: who led which term, and each committed entry's term with the term and the voters of its commit. */
+export function standingOf({ role, isReplaced, hasResumed }: Facts): string {
+  if (isReplaced) return "replaced";
+  if (role !== "Leader") return "follower";
+  return hasResumed ? "resumed" : "elected";
+}
+
+/** What was seen so far: who led which term, and each committed entry's name with the term and the voters of its commit. */
 export interface History {
   readonly leaders: readonly (NodeId | null)[];
-  readonly committed: readonly (readonly [term: number, inTerm: number, voters: readonly NodeId[]])[];
+  readonly committed: readonly (readonly [name: string, inTerm: number, voters: readonly NodeId[]])[];
 }
 
 export function firstHistory(founders: readonly NodeId[]): History {
-  return { leaders: [], committed: [[1, 1, founders]] };
+  return { leaders: [], committed: [["1", 1, founders]] };
 }
 
 export function historyAfter(history: History, { id, role, term, commitIndex, log, voters }: Facts): History {
@@ -52,9 +68,7 @@ export function historyAfter(history: History, { id, role, term, commitIndex, lo
     );
   }
   if (commitIndex > committed.length) {
-    const more = log
-      .slice(committed.length, commitIndex)
-      .map((entryTerm) => [entryTerm, term, voters] as const);
+    const more = log.slice(committed.length, commitIndex).map((name) => [name, term, voters] as const);
     committed = [...committed, ...more];
   }
   return leaders === history.leaders && committed === history.committed ? history : { leaders, committed };
@@ -66,8 +80,17 @@ export interface Broken {
     | "leader completeness"
     | "committed never changes"
     | "committed is durable"
-    | "log matching";
+    | "log matching"
+    | "reads are linearizable";
   readonly detail: string;
+}
+
+/** A read's id is what was committed when it began (local.ts). Its index may not be lower. */
+export function staleRead(id: NodeId, reads: readonly ReadOutcome[]): Broken | null {
+  const stale = reads.find(({ readId, readIndex }) => readIndex !== null && readIndex < readId);
+  if (stale === undefined) return null;
+  const detail = `${id} reads at ${stale.readIndex}, but ${stale.readId} was committed before`;
+  return { rule: "reads are linearizable", detail };
 }
 
 /** The invariant that the step of the node at `at` has violated, if any. */
@@ -79,16 +102,16 @@ export function broken(before: History, nodes: readonly Facts[], at: number): Br
     return { rule: "election safety", detail: `${rival} and ${id} lead term ${term}` };
   const { committed } = historyAfter(before, moved);
   for (let index = 1; index <= commitIndex; index++) {
-    const [entryTerm] = committed[index - 1] ?? [];
-    if (log[index - 1] !== entryTerm) {
-      const detail = `${index}@${entryTerm} was committed, ${id} has committed ${index}@${log[index - 1]}`;
+    const [name] = committed[index - 1] ?? [];
+    if (log[index - 1] !== name) {
+      const detail = `${index}@${name} was committed, ${id} has committed ${index}@${log[index - 1]}`;
       return { rule: "committed never changes", detail };
     }
   }
   for (const leader of nodes) {
     if (leader.role !== "Leader") continue;
     const missing = committed.findIndex(
-      ([entryTerm, inTerm], i) => inTerm < leader.term && leader.log[i] !== entryTerm,
+      ([name, inTerm], i) => inTerm < leader.term && leader.log[i] !== name,
     );
     if (missing >= 0) {
       const entry = `${missing + 1}@${committed[missing]?.[0]}`;
@@ -98,15 +121,16 @@ export function broken(before: History, nodes: readonly Facts[], at: number): Br
       };
     }
   }
-  for (const [i, [entryTerm, , voters]] of committed.entries()) {
-    const holders = nodes.filter((node) => node.disk[i] === entryTerm && voters.includes(node.id));
+  for (const [i, [name, , voters]] of committed.entries()) {
+    const holders = nodes.filter((node) => node.disk[i] === name && voters.includes(node.id));
     if (2 * holders.length <= voters.length) {
       const where = holders.map((node) => node.id).join(" and ") || "nobody";
-      return { rule: "committed is durable", detail: `${i + 1}@${entryTerm} is on the disk of ${where}` };
+      return { rule: "committed is durable", detail: `${i + 1}@${name} is on the disk of ${where}` };
     }
   }
-  for (const other of nodes) {
-    if (other !== moved && !matching(log, other.log))
+  // A replaced instance may hold entries that its successor lacks. It must neither send nor commit them.
+  for (const other of moved.isReplaced ? [] : nodes) {
+    if (other !== moved && !other.isReplaced && !matching(log, other.log))
       return {
         rule: "log matching",
         detail: `${id} ${log.join(" ")} and ${other.id} ${other.log.join(" ")}`,
@@ -115,10 +139,14 @@ export function broken(before: History, nodes: readonly Facts[], at: number): Br
   return null;
 }
 
-/** Below the last index where both have an entry of one term, all terms are the same. */
-function matching(one: readonly number[], other: readonly number[]): boolean {
+/** Up to the last index where both have an entry of one term, all entries are the same. */
+function matching(one: readonly string[], other: readonly string[]): boolean {
   let index = Math.min(one.length, other.length) - 1;
-  while (index >= 0 && one[index] !== other[index]) index--;
+  while (index >= 0 && termOf(one[index]) !== termOf(other[index])) index--;
   for (; index >= 0; index--) if (one[index] !== other[index]) return false;
   return true;
+}
+
+function termOf(name = ""): number {
+  return Number.parseInt(name, 10);
 }

@@ -1,6 +1,7 @@
 import { parseArgs } from "node:util";
 import { Raft } from "../../../shared/raft/raft.ts";
-import type { Bounds, Report } from "./explore.ts";
+import type { Bounds } from "./bounds.ts";
+import type { Report } from "./explore.ts";
 import { explore } from "./explore.ts";
 import type { Core } from "./local.ts";
 import { longScopes, scopes } from "./scopes.ts";

@@ -1,6 +1,6 @@
 import type { Configuration, Learner } from "../../../shared/raft/types.ts";
 import { configurationOf } from "../../shared/raft/support/settings.ts";
-import type { Bounds } from "./explore.ts";
+import type { Bounds, Hibernation } from "./bounds.ts";
 import type { MemberRequest, Opening } from "./local.ts";
 
 /** What is explored: each scope goes far in one direction. */
@@ -72,7 +72,86 @@ const rivalRemovals: Bounds = {
   candidates: [["B"], ["A"]],
 };
 
-/** Half a minute in all: part of the slow tests. */
+/** A led term 1, and all have been evicted since. */
+const asleep: Opening = { ...plain, votedFor: "A", leader: "A" };
+const withLearner: Opening = {
+  ...asleep,
+  configurations: { 1: { ...voters("ABC"), learners: [{ ...d, stays: true }] } },
+};
+const ofFive: Opening = { ...asleep, configurations: { 1: voters("ABCDE") } };
+
+function hibernating(bounds: Partial<Bounds>, hibernation: Partial<Hibernation> = {}): Bounds {
+  return {
+    ...still,
+    openings: [asleep, asleep, asleep],
+    campaigns: 0,
+    crashes: 1,
+    ...bounds,
+    hibernation: { restarts: ["A"], runsOn: false, readers: [], ...hibernation },
+  };
+}
+
+/** A is deposed by B, and may not learn of it. */
+const deposed = { campaigns: 1, candidates: [["B"]], cuts: ["AB"] } as const;
+
+const hibernationScopes = {
+  "a resumed leader": hibernating({ proposals: 2 }),
+  "a restart among rivals": hibernating({
+    openings: still.openings,
+    campaigns: 2,
+    candidates: [["A"], ["B"]],
+  }),
+  "a replaced leader": hibernating({ proposals: 2 }, { runsOn: true }),
+  "a leader replaced twice": hibernating({ crashes: 2, proposals: 2, cuts: ["AB"] }, { runsOn: true }),
+  "a replaced leader and a rival": hibernating({ ...deposed, proposals: 2 }, { runsOn: true }),
+  "late answers to a replaced leader": hibernating(
+    { ...deposed, linkCapacity: 2 },
+    { runsOn: true, readers: [["A"]] },
+  ),
+  "a replaced candidate": hibernating(
+    { openings: still.openings, campaigns: 2, candidates: [["A"], ["A", "B"]], cuts: ["AB"] },
+    { runsOn: true },
+  ),
+  "reads at a resumed leader": hibernating({ ...deposed, heartbeats: 1 }, { readers: [["A", "C"]] }),
+  "reads at a replaced leader": hibernating(
+    { proposals: 1, cuts: ["AB"] },
+    {
+      runsOn: true,
+      readers: [
+        ["A", "C"],
+        ["A", "C"],
+      ],
+    },
+  ),
+  "reads at a replaced follower": hibernating(deposed, {
+    restarts: ["C"],
+    runsOn: true,
+    readers: [["A", "C"]],
+  }),
+  "a resumed leader, a rival and reads": hibernating(
+    { campaigns: 1, candidates: [["B"]] },
+    { readers: [["A", "B", "C"]] },
+  ),
+  "any node replaced, and reads": hibernating(
+    { ...deposed, proposals: 1 },
+    { restarts: ["A", "B", "C"], runsOn: true, readers: [["A", "B", "C"]] },
+  ),
+  "reads at a learner": hibernating(
+    {
+      ...deposed,
+      openings: [withLearner, withLearner, withLearner, withLearner],
+      crashes: 0,
+      cuts: ["AB", "BD"],
+    },
+    { readers: [["D"]] },
+  ),
+  "reads among five": hibernating(
+    { ...deposed, openings: [ofFive, ofFive, ofFive, ofFive, ofFive], crashes: 0, cuts: ["AB", "AD", "BE"] },
+    { readers: [["E"]] },
+  ),
+} satisfies Record<string, Bounds>;
+
+/** A minute in all: part of the slow tests. */
 export const scopes = {
   elections: { ...still, campaigns: 4 },
   "elections with pre-votes": { ...still, campaigns: 3, preVotes: true },
@@ -87,6 +166,7 @@ export const scopes = {
   "a promotion": { ...replacement, heartbeats: 1, cuts: ["AC", "BD"] },
   "a replacement": replacement,
   "rival removals": rivalRemovals,
+  ...hibernationScopes,
 } satisfies Record<string, Bounds>;
 
 /** Run manually: they need much time and memory. */
@@ -97,6 +177,10 @@ export const longScopes = {
   "an addition without a cut": { ...addition, campaigns: 1, cuts: [] },
   "a promotion and any candidate": { ...replacement, heartbeats: 1, candidates: [["A"]] },
   "a promotion and a crash": { ...replacement, heartbeats: 1, crashes: 1 },
+  "a replaced candidate without a cut": hibernating(
+    { openings: still.openings, campaigns: 2, candidates: [["A"], ["A", "B"]] },
+    { runsOn: true },
+  ),
   "five candidacies": { ...still, campaigns: 5 },
   "pre-votes and a crash": { ...still, preVotes: true, crashes: 1 },
   "hand-overs and a crash": { ...still, transfers: 1, crashes: 1 },

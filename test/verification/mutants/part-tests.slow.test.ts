@@ -32,6 +32,7 @@ test.concurrent.each([
     "entries that were never committed",
   ],
   ["core-vote-during-snapshot", "test/shared/raft/rules/members.test.ts", "votes by the log that it has"],
+  ["core-request-confirms-in-any-term", "test/shared/raft/rules/hibernation.test.ts", "of another term"],
 ])("%s fails in %s", { timeout: 120_000 }, async (name, file, title) => {
   using faulty = mutant(name, [
     "test/shared/node",

@@ -1,0 +1,40 @@
+import type { NodeId } from "../../../shared/raft/types.ts";
+import type { MemberRequest, Opening } from "./local.ts";
+
+/** The bounds of the search. Every state within them is visited, in every order of events. */
+export interface Bounds {
+  /** The initial state of A, B and C, and of D and E if they take part. */
+  readonly openings: readonly [Opening, Opening, Opening, ...Opening[]];
+  /** What leaders are asked for, in this order. A removal is asked for twice: the first request begins its roll call. */
+  readonly requests?: readonly MemberRequest[];
+  /** The nodes that may campaign, for each candidacy in turn. Absent: all. */
+  readonly candidates?: readonly (readonly NodeId[])[];
+  /** Pairs of nodes between which every message is lost, such as "AB". */
+  readonly cuts?: readonly string[];
+  /** Candidacies, in all. */
+  readonly campaigns: number;
+  readonly proposals: number;
+  readonly crashes: number;
+  /** Messages that arrive a second time. */
+  readonly duplicates: number;
+  readonly heartbeats: number;
+  /** Leadership transfers. */
+  readonly transfers: number;
+  /** Whether pre-votes are asked for and answered by messages; else they are granted at will. */
+  readonly preVotes: boolean;
+  /** Messages in flight from one node to another. Beyond that, the message with the lowest term is lost. */
+  readonly linkCapacity: number;
+  /** Set if the cluster hibernates (shared/raft/hibernation.ts). */
+  readonly hibernation?: Hibernation;
+  /** Stop after so many states, incomplete. */
+  readonly maxStates?: number;
+}
+
+export interface Hibernation {
+  /** The nodes that may crash. Each starts quiet or awake, and with an old or a new commit index. */
+  readonly restarts: readonly NodeId[];
+  /** The old instance runs on after a crash. Its timers fire, and responses reach it. Reads and requests do not. */
+  readonly runsOn: boolean;
+  /** The nodes that a client may read at, for each read in turn. */
+  readonly readers: readonly (readonly NodeId[])[];
+}
