@@ -7,6 +7,7 @@ import type { TestNode } from "../../support/process/test-node.ts";
 import type { CallOutcome } from "./http-call.ts";
 import { readReply, toHttpCall } from "./http-call.ts";
 import type { Incarnations } from "./incarnations.ts";
+import type { Lulls } from "./lulls.ts";
 import type { Recorder } from "./recorder.ts";
 
 /** Milliseconds; longer after a failure. */
@@ -21,6 +22,7 @@ export interface ClientGround {
   readonly load: StoreLoad;
   readonly recorder: Recorder;
   readonly incarnations: Incarnations;
+  readonly lulls: Lulls;
 }
 
 /**
@@ -47,7 +49,7 @@ export class HttpClient {
       const random = this.#random;
       const timeoutMs = Math.ceil(random.chance(0.2) ? random.between(20, 200) : random.between(500, 2000));
       const operation = this.#ground.load.next(this.#number, random);
-      const { type } = await this.ask(this.#node, operation, timeoutMs);
+      const { type } = await this.#ground.lulls.outside(() => this.ask(this.#node, operation, timeoutMs));
       if (type !== "ok" || random.chance(0.05)) {
         if (random.chance(0.7)) this.#node = random.pick(this.#ground.nodes);
       }

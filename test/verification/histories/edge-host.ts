@@ -3,6 +3,7 @@ import type { Sandbox } from "../../support/process/sandbox.ts";
 import { until } from "../../support/process/until.ts";
 import { EdgeNode } from "../../system/edge/support/edge-node.ts";
 import { MiniflareEdge } from "../../system/edge/support/miniflare-edge.ts";
+import { drawQuiesceAfter, Evictions } from "./evictions.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
 import type { HistoryHarness } from "./harness.ts";
@@ -19,16 +20,27 @@ const TIMINGS = [
   { RAFT_HEARTBEAT: "100", RAFT_ELECTION_TIMEOUT: "500-1000" },
 ];
 
-/** Three Durable Objects: each loses its memory at any moment, or is stopped, or the whole runtime is killed. */
+function openEdge(sandbox: Sandbox, random: Random): Promise<MiniflareEdge> {
+  return MiniflareEdge.open(sandbox, {
+    vars: { ...random.pick(TIMINGS), RAFT_QUIESCE_AFTER: drawQuiesceAfter(random) },
+  });
+}
+
+/** Three Durable Objects: each loses its memory at any moment, or is stopped or evicted, or the whole runtime is killed. */
 export async function edgeHarness(
   sandbox: Sandbox,
   random: Random,
   incarnations: Incarnations,
 ): Promise<HistoryHarness<EdgeNode>> {
-  const edge = await MiniflareEdge.open(sandbox, { vars: random.pick(TIMINGS) });
+  const edge = await openEdge(sandbox, random);
   const watch = new PromiseWatch(edge);
-  const faults = new Faults(edge.cluster, kinds(edge, watch, incarnations), random.fork("faults"));
-  return { cluster: edge.cluster, faults, broken: () => watch.verdict() };
+  const evictions = new Evictions(edge, edge.cluster);
+  const faults = new Faults<EdgeNode>(
+    edge.cluster,
+    [...kinds(edge, watch, incarnations), evictions.ofOne, evictions.ofAll],
+    random.fork("faults"),
+  );
+  return { cluster: edge.cluster, faults, evictions, broken: () => watch.verdict() };
 }
 
 /** Objects that join, are replaced and are removed. A new name in RAFT_NODES starts all objects again, as a deployment does. */
@@ -37,7 +49,7 @@ export async function edgeMembersHarness(
   random: Random,
   incarnations: Incarnations,
 ): Promise<HistoryHarness<EdgeNode>> {
-  const edge = await MiniflareEdge.open(sandbox, { vars: random.pick(TIMINGS) });
+  const edge = await openEdge(sandbox, random);
   const { cluster } = edge;
   const host: MemberHost<EdgeNode> = {
     async join(id, replaces) {
@@ -61,8 +73,13 @@ export async function edgeMembersHarness(
   // All objects share one thread here.
   const writes = new SteadyWrites(cluster, 50);
   const [stop] = kinds(edge, watch, incarnations);
-  const faults = new Faults(cluster, [stop, ...memberChanges(cluster, host, writes)], random.fork("faults"));
-  return { cluster, faults, writes, broken: () => watch.verdict() };
+  const evictions = new Evictions(edge, cluster);
+  const faults = new Faults<EdgeNode>(
+    cluster,
+    [stop, ...memberChanges(cluster, host, writes), evictions.ofAll],
+    random.fork("faults"),
+  );
+  return { cluster, faults, writes, evictions, broken: () => watch.verdict() };
 }
 
 function kinds(

@@ -1,5 +1,6 @@
 import type { Cluster } from "../../support/process/cluster.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
+import type { Evictions } from "./evictions.ts";
 import type { Faults } from "./faults.ts";
 import type { SteadyWrites } from "./steady-writes.ts";
 
@@ -9,6 +10,8 @@ export interface HistoryHarness<Node extends TestNode = TestNode> {
   readonly faults: Faults<Node>;
   /** Writes beside the history, of which none may be lost. */
   readonly writes?: SteadyWrites;
+  /** Where there are objects. The clients keep its lulls, and the history fails without an eviction. */
+  readonly evictions?: Evictions;
   /** What only this host's nodes could have broken; null when nothing is. */
   readonly broken?: () => Promise<string | null>;
 }

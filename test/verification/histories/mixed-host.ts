@@ -5,6 +5,7 @@ import type { Sandbox } from "../../support/process/sandbox.ts";
 import type { TestNode } from "../../support/process/test-node.ts";
 import { EdgeNode } from "../../system/edge/support/edge-node.ts";
 import { MixedCluster } from "../../system/edge/support/mixed-cluster.ts";
+import { drawQuiesceAfter, Evictions } from "./evictions.ts";
 import type { Fault } from "./faults.ts";
 import { Faults } from "./faults.ts";
 import type { HistoryHarness } from "./harness.ts";
@@ -37,11 +38,12 @@ export async function mixedHarness(
   incarnations: Incarnations,
 ): Promise<HistoryHarness> {
   const { delayMs, heartbeat, election } = random.pick(DISTANCES);
+  const quiesceAfter = drawQuiesceAfter(random);
   const mixed = await MixedCluster.open(sandbox, {
     ...random.pick(MEMBERS),
     wired: true,
-    vars: { RAFT_HEARTBEAT: heartbeat, RAFT_ELECTION_TIMEOUT: election },
-    words: ["--heartbeat", heartbeat, "--election-timeout", election],
+    vars: { RAFT_HEARTBEAT: heartbeat, RAFT_ELECTION_TIMEOUT: election, RAFT_QUIESCE_AFTER: quiesceAfter },
+    words: ["--heartbeat", heartbeat, "--election-timeout", election, "--quiesce-after", quiesceAfter],
   });
   mixed.delay(delayMs);
   const { edge, cluster } = mixed;
@@ -52,8 +54,15 @@ export async function mixedHarness(
     },
     promiseOf: (id) => edge.promiseOf(id),
   });
-  const faults = new Faults(cluster, kinds(mixed, delayMs, watch, incarnations), random.fork("faults"));
-  return { cluster, faults, broken: () => watch.verdict() };
+  const evictions = new Evictions(edge, cluster);
+  // One lull of each kind, because a lull is long where the nodes are far apart.
+  const evicted = [{ ...evictions.ofOne, once: true }, evictions.ofAll];
+  const faults = new Faults(
+    cluster,
+    [...kinds(mixed, delayMs, watch, incarnations), ...evicted],
+    random.fork("faults"),
+  );
+  return { cluster, faults, evictions, broken: () => watch.verdict() };
 }
 
 type Strike<Node extends TestNode> = Fault<Node>["strike"];

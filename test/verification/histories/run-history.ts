@@ -9,6 +9,7 @@ import { HttpClient } from "./client.ts";
 import { edgeHarness, edgeMembersHarness } from "./edge-host.ts";
 import type { HistoryHarness } from "./harness.ts";
 import { Incarnations } from "./incarnations.ts";
+import { Lulls } from "./lulls.ts";
 import { mixedHarness } from "./mixed-host.ts";
 import { processHarness, processMembersHarness } from "./process-host.ts";
 import type { RecordedHistory } from "./recorded-history.ts";
@@ -79,7 +80,7 @@ export async function runHistoryOn(
     const before = termsLed(cluster);
     await use(harness, recorder, incarnations, random, () => termsLed(cluster) > before);
     leaderChanges = termsLed(cluster) - before;
-    failure = (await harness.broken?.()) ?? (await harness.writes?.loss()) ?? null;
+    failure = (await harness.broken?.()) ?? (await harness.writes?.loss()) ?? harness.evictions?.lack ?? null;
   } catch (error) {
     failure = String((error as Error)?.stack ?? error);
   }
@@ -99,7 +100,7 @@ export async function runHistoryOn(
 }
 
 async function use(
-  { cluster, faults }: HistoryHarness,
+  { cluster, faults, evictions }: HistoryHarness,
   recorder: Recorder,
   incarnations: Incarnations,
   random: Random,
@@ -107,7 +108,13 @@ async function use(
 ): Promise<void> {
   const shape = drawShape(random);
   const load = new StoreLoad(shape);
-  const ground = { nodes: cluster.nodes, load, recorder, incarnations };
+  const ground = {
+    nodes: cluster.nodes,
+    load,
+    recorder,
+    incarnations,
+    lulls: evictions?.lulls ?? new Lulls(),
+  };
   const count = random.int(8, 12);
   const clients = Array.from({ length: count }, (_, number) => {
     return new HttpClient(number, ground, random.fork(`client ${number}`));

@@ -1,0 +1,77 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Random } from "../../../sim/random.ts";
+import type { Cluster } from "../../support/process/cluster.ts";
+import { call } from "../../support/process/http.ts";
+import type { TestNode } from "../../support/process/test-node.ts";
+import { until } from "../../support/process/until.ts";
+import type { EdgeNode } from "../../system/edge/support/edge-node.ts";
+import type { MiniflareEdge } from "../../system/edge/support/miniflare-edge.ts";
+import type { Fault } from "./faults.ts";
+import { Lulls } from "./lulls.ts";
+
+/** Milliseconds. With the shorter time a cluster also tries to become quiet between the clients' calls. */
+export function drawQuiesceAfter(random: Random): string {
+  return random.fork("quiesce").pick(["20", "150"]);
+}
+
+/**
+ * Evicts objects in lulls, when the cluster has become quiet. An evicted object keeps its number in `Incarnations`: it has
+ * stored what it had applied, so its stale reads must not go back.
+ */
+export class Evictions {
+  readonly lulls = new Lulls();
+  readonly #edge: MiniflareEdge;
+  readonly #cluster: Cluster<TestNode>;
+  #count = 0;
+
+  /** `cluster`: the objects of `edge`, and any processes. */
+  constructor(edge: MiniflareEdge, cluster: Cluster<TestNode>) {
+    this.#edge = edge;
+    this.#cluster = cluster;
+  }
+
+  /** If it strikes a process, the first object is evicted. */
+  get ofOne(): Fault<TestNode> {
+    return this.#fault("one evicted", (objects, node) => [
+      objects.find((one) => one === node) ?? objects[0]!,
+    ]);
+  }
+
+  get ofAll(): Fault<TestNode> {
+    return { ...this.#fault("all evicted", (objects) => objects), once: true };
+  }
+
+  /** Null if an object was evicted. */
+  get lack(): string | null {
+    return this.#count > 0 ? null : "no object was evicted";
+  }
+
+  #fault(
+    name: string,
+    choose: (objects: readonly EdgeNode[], struck: TestNode) => readonly EdgeNode[],
+  ): Fault<TestNode> {
+    const strike = (node: TestNode, forMs: number) =>
+      this.#evict(choose(this.#edge.cluster.nodes, node), forMs);
+    return { name, lengthMs: [50, 150], exclusive: true, strike };
+  }
+
+  async #evict(objects: readonly EdgeNode[], forMs: number): Promise<void> {
+    const boots = await this.lulls.during(async () => {
+      await until("all nodes are quiet", async () => {
+        return (await Promise.all(this.#cluster.nodes.map(isQuiet))).every(Boolean);
+      });
+      const before = await Promise.all(objects.map((object) => object.boot()));
+      await this.#edge.evict(objects.map(({ id }) => id));
+      return before;
+    });
+    // The clients are to start the objects, and a look at the boot number would do so too.
+    await sleep(forMs);
+    for (const [at, object] of objects.entries()) {
+      if ((await until(`${object.id} runs`, () => object.boot())) > boots[at]!) this.#count++;
+    }
+  }
+}
+
+async function isQuiet({ url }: TestNode): Promise<boolean> {
+  return /^raft_lite_quiet\S* 1$/m.test((await call(`${url}/metrics`)).text);
+}
