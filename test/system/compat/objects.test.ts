@@ -1,0 +1,111 @@
+import { cpSync, globSync } from "node:fs";
+import { join, relative } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { describe, expect } from "vitest";
+import { call } from "../../support/process/http.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
+import { CHECKOUT } from "../../support/process/sandbox.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { MiniflareEdge } from "../edge/support/miniflare-edge.ts";
+import { difference, evictAll, total } from "../edge/support/object-counts.ts";
+import { firstReleaseMissing, unpackRelease } from "./support/release.ts";
+
+const TIMING = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000" };
+const KEYS = 40;
+
+/** Where `MiniflareEdge` keeps its objects. */
+function storageOf(sandbox: Sandbox, { url }: MiniflareEdge): string {
+  return join(sandbox.directory, `edge-${new URL(url).port}`);
+}
+
+/** How many objects of a stopped runtime have an alarm. workerd keeps it in a table that it hides from SQL. */
+function alarmsIn(directory: string): number {
+  const files = globSync(join(directory, "**/*.sqlite")).filter((file) => /[0-9a-f]{64}\.sqlite$/.test(file));
+  expect(files).toHaveLength(3);
+  return files.filter((file) => {
+    const database = new DatabaseSync(file);
+    const alarm = database.prepare("SELECT 1 FROM _cf_METADATA WHERE key = 1 AND value IS NOT NULL").get();
+    database.close();
+    return alarm !== undefined;
+  }).length;
+}
+
+async function send(method: string, url: string, body?: string): Promise<unknown> {
+  const { status, text } = await call(url, { method, ...(body !== undefined && { body }) });
+  expect(status, `${method} ${url}: ${text}`).toBe(200);
+  return JSON.parse(text);
+}
+
+/** What a client can see of the data and the sessions. */
+async function contentAt(url: string, hasSessions: boolean) {
+  const items = (await send("GET", `${url}/v1/kv/old/?recurse`)) as Record<string, unknown>[];
+  return {
+    keys: items.map(({ Key, Value, ModifyIndex, Session }) => ({ Key, Value, ModifyIndex, Session })),
+    sessions: hasSessions ? await send("GET", `${url}/v1/session/list`) : [],
+  };
+}
+
+async function fill(url: string, hasSessions: boolean): Promise<void> {
+  for (let key = 0; key <= KEYS; key++) await send("PUT", `${url}/v1/kv/old/${key}`, `value ${key}`);
+  await send("DELETE", `${url}/v1/kv/old/${KEYS}`);
+  if (!hasSessions) return;
+  // A TTL would keep the cluster awake.
+  const { ID } = (await send("PUT", `${url}/v1/session/create`, '{"Name":"kept"}')) as { ID: string };
+  expect(await send("PUT", `${url}/v1/kv/old/0?acquire=${ID}`, "locked")).toBe(true);
+}
+
+describe.skipIf(firstReleaseMissing !== null).each([
+  { name: "first", hasSessions: false },
+  { name: "second", hasSessions: true },
+] as const)("objects of the $name release", ({ name, hasSessions }) => {
+  test("keep their data under the present Worker, elect once, and then hibernate", async ({ sandbox }) => {
+    const old = await MiniflareEdge.open(sandbox, {
+      entry: relative(CHECKOUT, join(unpackRelease(sandbox, name).folder, "worker/main.ts")),
+      wrapsCalls: false,
+      // The objects are awake at the deployment, so each has an alarm.
+      vars: { ...TIMING, RAFT_QUIESCE_AFTER: "off" },
+    });
+    const oldLeader = await old.cluster.leader();
+    await fill(oldLeader.url, hasSessions);
+    const content = await contentAt(oldLeader.url, hasSessions);
+    expect(content.keys).toHaveLength(KEYS);
+    expect(content.sessions).toHaveLength(hasSessions ? 1 : 0);
+    const { clusterId } = (await oldLeader.status()).raft;
+    await old.stop();
+    expect(alarmsIn(storageOf(sandbox, old))).toBe(3);
+
+    const edge = await MiniflareEdge.open(sandbox, {
+      entry: "test/worker/support/counting-worker.ts",
+      vars: { ...TIMING, RAFT_QUIESCE_AFTER: "150" },
+    });
+    await edge.stop();
+    cpSync(storageOf(sandbox, old), storageOf(sandbox, edge), { recursive: true });
+    await edge.start();
+    const { nodes } = edge.cluster;
+    await nodes[0]!.insist("SET new=first");
+    const leader = await edge.cluster.leader();
+    const { term } = await leader.status();
+    const runs = () => Promise.all(nodes.map(({ id }) => edge.rows(id, "SELECT * FROM raft_runs")));
+    const firstRuns = await runs();
+
+    let counts = await evictAll(edge);
+    for (const node of nodes) {
+      expect(await contentAt(node.url, hasSessions), node.id).toEqual(content);
+      await send("PUT", `${node.url}/v1/kv/new`, node.id);
+      const before = counts;
+      counts = await evictAll(edge);
+      expect(total(difference(counts, before)).constructions).toBe(3);
+    }
+    expect(await leader.get("new")).toBe("C");
+    expect(await leader.status()).toMatchObject({
+      state: "Leader",
+      term,
+      raft: { clusterId, problem: null },
+    });
+    expect(edge.lines.filter((line) => line.includes("Became Leader"))).toHaveLength(1);
+    expect(await runs()).toEqual(firstRuns);
+    await evictAll(edge);
+    await edge.stop();
+    expect(alarmsIn(storageOf(sandbox, edge))).toBe(0);
+  });
+});
