@@ -115,7 +115,8 @@ export interface LeaderState {
 
 export type Role =
   | { readonly type: "follower" }
-  | { readonly type: "pre-candidate"; readonly cause: CampaignCause; votes: Votes }
+  /** `unreached`: the members whose calls have failed. */
+  | { readonly type: "pre-candidate"; readonly cause: CampaignCause; votes: Votes; unreached?: NodeId[] }
   | { readonly type: "candidate"; readonly cause: CampaignCause; votes: Votes }
   | LeaderState;
 

@@ -25,6 +25,7 @@ import { isUpToDate, lastTerm } from "./term-log.ts";
 import type {
   CampaignCause,
   Configuration,
+  Member,
   NodeId,
   RaftTrace,
   RequestVote,
@@ -42,6 +43,7 @@ function retryMs(core: Core): number {
   return core.state.leaderLostBy === "wake" ? heartbeatMs(core) : peerLostRetryMs;
 }
 
+type PreCandidate = Extract<Role, { type: "pre-candidate" }>;
 type VoteRefusal = Extract<RaftTrace, { type: "vote-refused" }>["reason"];
 
 export function onElectionDeadline(core: Core): void {
@@ -140,6 +142,7 @@ export function onRequestVote(core: Core, message: RequestVote): void {
   }
   if (refusal === null && message.preVote && (isLeaderLost(core) || isEarlyPreCandidate(state.role)))
     giveWay(core);
+  if (message.preVote && asksAgain(core, message.from, refusal)) state.electionDeadline = state.now;
   const about = { term: message.term, to: message.candidateId, preVote: message.preVote };
   if (refusal === null) trace(core, { type: "vote-granted", ...about });
   else trace(core, { type: "vote-refused", ...about, reason: refusal });
@@ -288,7 +291,7 @@ function countVotes(core: Core, isDue = false): boolean {
   if (result === "pending") return false;
   if (result === "won") {
     if (role.type === "pre-candidate") {
-      if (!isDue && waitsForAll(role.cause, role.votes, configuration)) return false;
+      if (!isDue && waitsForAll(role, configuration)) return false;
       startElection(core, role.cause);
       return true;
     }
@@ -305,8 +308,26 @@ function countVotes(core: Core, isDue = false): boolean {
  * A node that woke without a leader waits for the responses of all members, or until its deadline. One member may still
  * have a leader. Restarted nodes know no leader either, and their votes alone could depose it.
  */
-function waitsForAll(cause: CampaignCause, votes: Votes, configuration: Configuration): boolean {
-  return cause === "wake" && votes.granted.length < members(configuration).length;
+function waitsForAll({ cause, votes, unreached = [] }: PreCandidate, configuration: Configuration): boolean {
+  const isAwaited = ({ id }: Member) => !votes.granted.includes(id) && !unreached.includes(id);
+  return cause === "wake" && members(configuration).some(isAwaited);
+}
+
+/** In a hibernating cluster a client waits for every election, so a member whose call has failed is not waited for. */
+export function onVoterUnreachable(core: Core, peer: NodeId): void {
+  const { role } = core.state;
+  if (!core.settings.hibernates || role.type !== "pre-candidate" || role.unreached?.includes(peer)) return;
+  role.unreached = [...(role.unreached ?? []), peer].sort();
+  countVotes(core);
+}
+
+/**
+ * A member that refused this node's pre-vote while it probed their leader has found that leader gone, and campaigns
+ * itself. It cannot win here, and would grant the pre-vote now.
+ */
+function asksAgain({ settings, state }: Core, rival: NodeId, refusal: VoteRefusal | null): boolean {
+  if (!settings.hibernates || state.role.type !== "pre-candidate") return false;
+  return (refusal === "rival" || refusal === "log-behind") && state.role.votes.refused.includes(rival);
 }
 
 /** The leader hands over: this node starts an election at once, without a pre-vote (thesis 3.10). */

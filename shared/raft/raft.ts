@@ -15,6 +15,7 @@ import {
   onRequestVote,
   onRequestVoteResponse,
   onTimeoutNow,
+  onVoterUnreachable,
 } from "./election.ts";
 import { clonePlain, encodeState, hashText } from "./encoding.ts";
 import { onAppendEntries } from "./follower.ts";
@@ -213,6 +214,7 @@ export class Raft {
       case "unreachable":
         onUnreachable(core, event.peer);
         onLeaderAbsent(core, event.peer);
+        onVoterUnreachable(core, event.peer);
         return accepted;
       case "storage-stalled":
         onStorageStalled(core);

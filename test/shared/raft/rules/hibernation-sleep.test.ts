@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { RaftEvent } from "../../../../shared/raft/types.ts";
 import type { Cluster } from "../support/cluster.ts";
 import { evicted, hibernating } from "../support/hibernating.ts";
-import { ack, append, requestVote } from "../support/messages.ts";
+import { ack, append, requestVote, voteReply } from "../support/messages.ts";
 import { configurationEntry, configurationOf, entriesOf } from "../support/settings.ts";
 import type { SoloOptions } from "../support/solo.ts";
 import { leader, Solo, sent } from "../support/solo.ts";
@@ -254,5 +254,34 @@ describe("a quiet follower", () => {
     const node = follower(options);
     node.receive(message);
     expect(node.core.quiet).toBe(false);
+  });
+});
+
+describe("a member that wakes and finds its leader gone", () => {
+  const preVote = { preVote: true, term: 2, requestTerm: 3 };
+  const preCandidate = (settings: NonNullable<SoloOptions["settings"]> = hibernating) => {
+    const node = new Solo({ log: [1, 2, 2], commit: 3, quiet: true, settings });
+    node.step({ type: "wake" });
+    expect(sent(node.timeout(), "RequestVote")).toMatchObject([{ preVote: true }, { preVote: true }]);
+    return node;
+  };
+
+  test.each([
+    ["in a hibernating cluster does not wait", hibernating, 3],
+    ["in any other cluster waits", {}, 2],
+  ])("%s for the pre-vote of a member whose call has failed", (_what, settings, term) => {
+    const node = preCandidate(settings);
+    node.receive(voteReply("B", 3, true, preVote));
+    expect(node.core.term).toBe(2);
+    node.step({ type: "unreachable", peer: "A" });
+    expect(node.core.term).toBe(term);
+  });
+
+  test("asks again at once when a member that refused it campaigns and cannot win", () => {
+    const node = preCandidate();
+    const behind = requestVote("B", 3, [2, 2], { preVote: true });
+    expect(node.receive(behind).deadline).toBeGreaterThan(node.now);
+    node.receive(voteReply("B", 3, false, preVote));
+    expect(node.receive(behind).deadline).toBe(node.now);
   });
 });

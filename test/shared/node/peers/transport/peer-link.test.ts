@@ -207,3 +207,11 @@ describe("the reply to a call of the peer", () => {
     expect(made.isEmpty).toBe(true);
   });
 });
+
+test("a request for a read index never travels in a reply, which may reach a leader that was replaced", () => {
+  const made = new PeerLink();
+  const slot: ReplySlot = { lane: "control", messages: [], waitsFor: 0, deadline: 0, send: () => undefined };
+  made.open(slot);
+  made.add({ type: "ReadIndex", from: "N", to: "A", term: 1, readId: 1 }, false);
+  expect([slot.messages.length, made.take("control").length]).toEqual([0, 1]);
+});
