@@ -1,4 +1,5 @@
 import type { NodeApi } from "../node/api.ts";
+import type { Call } from "../storage/entry.ts";
 import type { KeyValueStore } from "../store/key-value-store.ts";
 import type { Access } from "./access/access.ts";
 import type { HttpHost } from "./host.ts";
@@ -64,6 +65,8 @@ export interface RoutedRequest extends HttpRequest {
   readonly access: Access;
   /** Of the query, decoded. */
   readonly parameters: URLSearchParams;
+  /** Put on the request by the member of a group. No header can set it. */
+  readonly call?: Call | undefined;
   /** The named parts of the path, as they were sent. */
   readonly params: Readonly<Record<string, string | undefined>>;
 }

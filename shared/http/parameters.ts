@@ -6,6 +6,8 @@ import { httpError } from "./http-error.ts";
 /** Enough to show recent activity. A longer log would bury the status in the output of `curl /status`. */
 const DEFAULT_LOG_LINES = 100;
 
+export type Query = Pick<RoutedRequest, "parameters">;
+
 const NO_PARAMETERS = new URLSearchParams();
 
 /** The query of a URL. As in Consul, an empty `index` or `wait` counts as absent: scripts send it before their first answer. */
@@ -20,7 +22,8 @@ export function parametersOf(url: string): URLSearchParams {
 
 /** How long the caller waits and whether the leader may be asked on its behalf. */
 export function requestOptions(request: RoutedRequest): RequestOptions {
-  return { timeoutMs: timeoutMs(request), forward: mayForward(request) };
+  const options = { timeoutMs: timeoutMs(request), forward: mayForward(request) };
+  return request.call === undefined ? options : { ...options, call: request.call };
 }
 
 /** `?log=`: how many of the newest commands to show; `all` is Infinity. */
@@ -32,9 +35,9 @@ export function logLimit(request: RoutedRequest): number {
   return Number(text);
 }
 
-function timeoutMs(request: RoutedRequest): number {
+export function timeoutMs(request: Query, absentMs = DEFAULT_TIMEOUT_MS): number {
   const text = parameter(request, "timeout");
-  if (text === undefined) return DEFAULT_TIMEOUT_MS;
+  if (text === undefined) return absentMs;
   const [, digits, unit] = /^(\d{1,9})(ms|s)?$/.exec(text) ?? [];
   const ms = Number(digits) * (unit === "s" ? 1000 : 1);
   if (!(ms >= 1 && ms <= MAX_TIMEOUT_MS)) throw badValue("timeout", text, "500, 500ms or 5s, 1 ms to 60 s");
@@ -50,7 +53,7 @@ function mayForward(request: RoutedRequest): boolean {
 }
 
 /** Throws `bad-parameter` (400) for one that is given more than once. */
-export function parameter(request: RoutedRequest, name: string): string | undefined {
+export function parameter(request: Query, name: string): string | undefined {
   // Most requests have none, and are asked for several.
   if (request.parameters.size === 0) return undefined;
   const [value, ...others] = request.parameters.getAll(name);

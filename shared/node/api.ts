@@ -1,6 +1,6 @@
 import type { DiskStatus } from "../disk-notice.ts";
 import type { LogIndex, NodeId, RoleName, Term } from "../raft/types.ts";
-import type { LogEntry } from "../storage/entry.ts";
+import type { Call, LogEntry } from "../storage/entry.ts";
 import type { Metric, MetricFamily } from "./observe/metrics.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { ExchangeBody } from "./ports.ts";
@@ -19,6 +19,8 @@ export interface RequestOptions {
   readonly timeoutMs: number;
   /** false: answer `not-leader` (403, with `leader` and `leaderUrl`) instead of forwarding the request to the leader. */
   readonly forward: boolean;
+  /** In a group: the command takes effect once, however many members are given this call. */
+  readonly call?: Call | undefined;
 }
 
 export interface CommandOutcome<Result = unknown> {

@@ -290,6 +290,12 @@ export class Compaction {
     this.#phase = { name: "sweep", needed: next.value, reached: 0 };
   }
 
+  /** Ends the round at once, because all that it would remove is erased. */
+  abandon(): void {
+    this.#unfinished = null;
+    this.#end();
+  }
+
   #end(): void {
     this.#phase = IDLE;
     this.#context.diskQuota.pollSoon();

@@ -6,7 +6,7 @@ import type { LogStore } from "../storage/log-store.ts";
 import { ownPayload } from "./wire/wire-entry.ts";
 
 /** Bytes of entries kept in memory once they are durable and applied, for followers that are behind. */
-const keptBytes = 2 << 20;
+const DEFAULT_KEPT_BYTES = 2 << 20;
 /** The newest entries stay in memory even if every follower has them: /status shows them again and again. */
 const newestEntries = 256;
 const newestBytes = 256 << 10;
@@ -47,7 +47,10 @@ export class LogTail {
   readonly #lists = new Set<{ next: LogIndex }>();
   #isClosed = false;
 
-  constructor(store: LogStore) {
+  readonly #keptBytes: number;
+
+  constructor(store: LogStore, keptBytes = DEFAULT_KEPT_BYTES) {
+    this.#keptBytes = keptBytes;
     this.#time = store.lastTime;
     this.#store = store;
     this.#first = store.lastIndex + 1;
@@ -158,7 +161,7 @@ export class LogTail {
   /** All entries of a range, which may be empty; from storage in parts. */
   *range(first: LogIndex, last: LogIndex): Iterable<LogEntry> {
     for (let next = first; next <= last; ) {
-      for (const entry of this.read(next, last, keptBytes)) {
+      for (const entry of this.read(next, last, this.#keptBytes)) {
         next = entry.index + 1;
         yield entry;
       }
@@ -174,7 +177,7 @@ export class LogTail {
     const few = this.lastIndex - newestEntries;
     while (this.#first <= needed && this.#gone < this.#entries.length) {
       const isNewest = this.#first > few && this.#bytes <= newestBytes;
-      if ((isNewest || this.#first > replicated) && this.#bytes <= keptBytes) break;
+      if ((isNewest || this.#first > replicated) && this.#bytes <= this.#keptBytes) break;
       this.#bytes -= this.#at(this.#first).size;
       this.#entries[this.#gone++] = released;
       this.#first++;

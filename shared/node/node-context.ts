@@ -40,6 +40,8 @@ export type LoopEvent = RaftEvent | NodeMessage | CallFailed;
 interface Loop {
   turn(): void;
   fail(error: unknown): void;
+  /** See `ApplierHooks.erasing`. */
+  erasing(index: LogIndex): void;
 }
 
 /**
@@ -82,7 +84,7 @@ export class NodeContext {
     this.incarnations = incarnations;
     this.#loop = loop;
     this.reporter = new NodeReporter(options, this.clock, options.stateMachine);
-    this.tail = new LogTail(log);
+    this.tail = new LogTail(log, options.tailBytes);
     const { storage, stateMachine } = options;
     this.applier = new Applier(
       storage,
@@ -91,6 +93,7 @@ export class NodeContext {
       this.tail,
       {
         fail: (error) => this.failRead(error),
+        erasing: (index) => loop.erasing(index),
         cannotStore: (reason) => this.reporter.report({ type: "state-not-stored", reason }),
         cannotCopy: (reason) => this.reporter.report({ type: "tables-not-copied", reason }),
       },

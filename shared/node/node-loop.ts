@@ -19,6 +19,7 @@ import { notAMemberError, oldProgramError, unavailableError } from "./requests/r
 import { Backups } from "./snapshots/backups.ts";
 import { SnapshotReceiver } from "./snapshots/snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshots/snapshot-sender.ts";
+import { identityOf } from "./store-identity.ts";
 import { StatusReader } from "./status-reader.ts";
 
 /** Tells the node to end this loop, call `installSnapshot` in a transaction, and restart from its storage. */
@@ -63,6 +64,7 @@ export class NodeLoop {
     const context = new NodeContext(options, log, incarnations, {
       turn: () => this.#runOnce(),
       fail: (error) => this.#fail(error),
+      erasing: (index) => this.#onErasing(index),
     });
     this.context = context;
     this.peers = new Peers(context);
@@ -95,9 +97,8 @@ export class NodeLoop {
 
   /** Opens the node's data and records a new incarnation. Throws what `LogStore.open` throws, before anything is sent. */
   static async open(options: NodeOptions, startFrom: StartFrom): Promise<NodeLoop> {
-    const mintStoreId = () => mintId(options.host);
     const { storage, whileOpening } = options;
-    const log = await runYielding(LogStore.opening(storage, { id: options.id, mintStoreId }), whileOpening);
+    const log = await runYielding(LogStore.opening(storage, identityOf(options)), whileOpening);
     const hibernates = isHibernating(options, log.configurations.at(-1)?.configuration ?? null);
     const incarnations = IncarnationHistory[hibernates ? "keep" : "begin"](
       storage,
@@ -419,8 +420,21 @@ export class NodeLoop {
     timers.noticeApplied();
     renewals.noticeApplied();
     if (timers.areAny && this.#mustStayAwake) this.context.wake();
+    if (applied > before) options.onApplied?.(applied);
     if (applier.level > level) versionGate.noticeConfiguration();
     if (applier.isBehind || (problem !== null && !this.#isTooOld)) this.context.schedule();
+  }
+
+  /** A group is deleted. Followers that lack an entry up to `index` get a snapshot, and so none of the deleted data. */
+  #onErasing(index: LogIndex): void {
+    const { raft, clock } = this.context;
+    raft.step({ type: "shortened", index }, clock.now());
+    this.#snapshotSender.close();
+    this.backups.endOpen();
+    this.#compaction.abandon();
+    this.clients.timers.drop();
+    // A member that is away must erase too, even if this leader is evicted before it becomes quiet.
+    if (raft.role === "Leader") this.context.options.onAlarmReason?.("member-behind");
   }
 
   /** Writes everything but log entries. Runs inside the transaction of the write. */

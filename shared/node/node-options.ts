@@ -1,5 +1,5 @@
 import type { ElectionPriority, RaftLimits } from "../raft/core.ts";
-import type { NodeId } from "../raft/types.ts";
+import type { Configuration, LogIndex, NodeId } from "../raft/types.ts";
 import type { DurableStorage } from "../storage/port.ts";
 import type { CompactionLimits, Timings } from "./defaults.ts";
 import type { EntryCounter, NodeEventSink } from "./observe/events.ts";
@@ -37,6 +37,11 @@ export interface NodeOptions {
   readonly joins?: JoinOptions | undefined;
   /** With `joins`: the node never founds a cluster, and waits until one exists. */
   readonly neverFounds?: boolean | undefined;
+  /**
+   * For a member of a group: the first entry, which each member writes by itself, and which counts as committed. It names
+   * this node and its store id. There is no discovery then.
+   */
+  readonly founding?: Configuration | undefined;
   readonly timings: Timings;
   readonly storage: DurableStorage;
   readonly stateMachine: StateMachine;
@@ -64,6 +69,10 @@ export interface NodeOptions {
   readonly snapshotAfterBytes?: number;
   /** When the log is compacted (compaction.ts). */
   readonly compaction?: Partial<CompactionLimits> | undefined;
+  /** Bytes of applied entries that stay in memory for followers that are behind. Default: 2 MiB. */
+  readonly tailBytes?: number | undefined;
+  /** Called at the end of a turn that has applied entries, and after a snapshot, with the applied index. */
+  readonly onApplied?: ((index: LogIndex) => void) | undefined;
   /** Clients that may wait for a change at a time (`NodeApi.wait`); DEFAULT_MAX_WAITS unless given. */
   readonly maxWaits?: number;
   /** `low`: the node leads only if no other can. Default: `normal`. */

@@ -83,6 +83,7 @@ export class RaftNode implements NodeApi {
       reporter.report({ type: "snapshot-taken", index: log.lastIndex });
       loop.start();
       loop.context.wake();
+      this.#options.onApplied?.(log.applied);
     } catch (error) {
       if (!this.#isStopped) onFatal(error);
     }

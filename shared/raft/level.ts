@@ -9,8 +9,9 @@
  *     3  sessions, locks, transactions and flags of 64 bits; a put of what is there changes nothing
  *     4  entries before the log's start, and so snapshots and backups, may be trimmed to their live values
  *     5  a member may have the id of a removed one
+ *     6  groups: calls with ids, and the deletion of the whole state; typed arguments and results of commands
  */
-export const KNOWN_LEVEL = 5;
+export const KNOWN_LEVEL = 6;
 
 /** The level of a configuration or a node that does not name one. */
 export const FIRST_LEVEL = 1;
@@ -20,3 +21,6 @@ export const LEVEL_WITH_LOCKS = 3;
 export const LEVEL_WITH_TRIMMING = 4;
 
 export const LEVEL_WITH_REUSED_IDS = 5;
+
+/** Every group's first entry names it, so it must never change. */
+export const LEVEL_WITH_GROUPS = 6;

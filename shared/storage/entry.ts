@@ -12,6 +12,27 @@ export interface Origin {
   readonly floor: number;
 }
 
+/**
+ * A client's command that may be sent to several members, and takes effect once. `until`: in milliseconds since the epoch.
+ * An entry of the call with a later time does nothing.
+ */
+export interface Call {
+  readonly id: string;
+  readonly until: number;
+}
+
+/** No node's id begins with it. */
+export const CALL_MARK = "#";
+
+/** A call is its own origin, whichever member has accepted it. */
+export function originOfCall({ id, until }: Call): Origin {
+  return { node: CALL_MARK + id, boot: until, sequence: 0, floor: 0 };
+}
+
+export function callOf(origin: Origin | null): Call | null {
+  return origin?.node[0] === CALL_MARK ? { id: origin.node.slice(1), until: origin.boot } : null;
+}
+
 /** The part of an entry that the core does not read. */
 export interface Payload {
   /** Milliseconds since the epoch, by the clock of the leader that appended the entry. Never falls along the log. */

@@ -32,6 +32,8 @@ export interface StoreIdentity {
   readonly id: string;
   /** Makes a random name for this storage. Called only when the storage is empty. */
   readonly mintStoreId: () => string;
+  /** The configuration that empty storage begins with, as a committed entry. Left out: a leader writes the first entry. */
+  readonly firstEntry?: UncountedEntry | undefined;
 }
 
 /**
@@ -434,5 +436,17 @@ function create(storage: DurableStorage, identity: StoreIdentity): void {
     writeMeta(sql, "checkedBoot", 0);
     writeMeta(sql, "applied", 0);
     writeHardState(sql, { term: 0, votedFor: null });
+    if (identity.firstEntry !== undefined) found(sql, identity.firstEntry);
   });
+}
+
+function found(sql: SqlStorage, entry: UncountedEntry): void {
+  const { clusterId, level = FIRST_LEVEL } = entry.configuration!;
+  const row: SqlBinding[] = [];
+  bindEntry({ ...entry, ordinal: 0 }, bodyOf(entry), row);
+  sql.exec(INSERTS[1]!, ...row);
+  writeHardState(sql, { term: entry.term, votedFor: null });
+  writeMeta(sql, "schemaVersion", schemaVersionOf(level));
+  writeMeta(sql, "clusterId", clusterId);
+  writeMeta(sql, "applied", entry.index);
 }

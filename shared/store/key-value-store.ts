@@ -22,6 +22,7 @@ import type { Wake } from "./memory/subscriptions.ts";
 import { Subscriptions } from "./memory/subscriptions.ts";
 import type { StoredKey, StoredValue } from "./stored-key.ts";
 import { toStored, toStoredKey } from "./stored-key.ts";
+import { eraseStore } from "./tables/erase.ts";
 
 /** A flush is due when this many rows of sessions and locks are unwritten. */
 const LOCK_ROWS_PER_FLUSH = 512;
@@ -145,6 +146,10 @@ export class KeyValueStore implements StateMachine {
   beginAnew(index: number): void {
     this.#locks.endAll(index);
     this.flush();
+  }
+
+  erase({ sql }: DurableStorage, index: number): void {
+    eraseStore(sql, index);
   }
 
   get isFlushDue(): boolean {

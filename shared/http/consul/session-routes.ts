@@ -26,7 +26,8 @@ const SESSION: GuardPlace = { reads: [], advice: "a session is made and destroye
 export function createSessionRoute(context: LockContext): RouteHandler {
   return (request) => {
     refuseStrayParameters(request, SESSION);
-    const id = crypto.randomUUID();
+    // Every member that is given a call must answer with the same id.
+    const id = request.call?.id ?? crypto.randomUUID();
     const encode = (body: Uint8Array) => {
       const session = { id, owner: request.access.owner, ...parseSessionTerms(bodyText(body), context.node) };
       return encodeSessionCommand({ type: "create", session });

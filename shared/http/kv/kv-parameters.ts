@@ -75,7 +75,7 @@ function readForm(request: RoutedRequest): ReadForm {
   return { type: raw ? "raw" : recurse ? "rows" : "row" };
 }
 
-export function blocking(request: RoutedRequest): Blocking | null {
+export function blocking(request: Pick<RoutedRequest, "parameters">): Blocking | null {
   const index = parameter(request, "index");
   const waitMs = waitTimeMs(parameter(request, "wait"));
   if (index === undefined) return null;

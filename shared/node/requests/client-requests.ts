@@ -24,6 +24,7 @@ import {
   notLeaderError,
   oldProgramError,
   overloadedError,
+  resultLostError,
   tooLargeError,
   unavailableError,
 } from "./refusals.ts";
@@ -69,7 +70,10 @@ export class ClientRequests {
 
   execute(schema: number, bytes: Uint8Array, options: RequestOptions): Promise<CommandOutcome> {
     const command = { schema, bytes };
-    const { reporter, clock, options: own } = this.#context;
+    const { reporter, clock, options: own, applier } = this.#context;
+    const { call, forward } = options;
+    if (call !== undefined && applier.dedup.calls.indexOf(call.id) !== undefined)
+      return this.#repeat(call.id);
     const refusal = this.#refusal(options, bytes.length);
     if (refusal) return Promise.reject(refusal);
     if (own.stateMachine.since?.(schema, bytes) === null)
@@ -78,9 +82,17 @@ export class ClientRequests {
     reporter.counters.commands++;
     return new Promise((resolve, reject) => {
       const deadline = clock.now() + options.timeoutMs;
-      this.commands.add({ schema, bytes, deadline, forward: options.forward, resolve, reject });
+      this.commands.add({ schema, bytes, deadline, forward, call, resolve, reject });
       this.#context.schedule();
     });
+  }
+
+  /** A call that has taken effect gets its first result. */
+  async #repeat(id: string): Promise<CommandOutcome> {
+    const { applier, view } = this.#context;
+    const first = applier.dedup.calls.outcomeOf(id);
+    if (first === null) throw resultLostError();
+    return { ...first, leader: view.leader ?? this.router.served.leader };
   }
 
   async read(options: RequestOptions): Promise<ReadPoint> {

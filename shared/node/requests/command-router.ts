@@ -1,7 +1,8 @@
 import type { RaftLiteError } from "../../errors.ts";
 import { generationOf, hasNode } from "../../raft/configuration.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
-import type { Origin, Payload } from "../../storage/entry.ts";
+import type { Call, Origin, Payload } from "../../storage/entry.ts";
+import { callOf, originOfCall } from "../../storage/entry.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Forward, ForwardResult } from "../wire/messages.ts";
@@ -20,6 +21,8 @@ interface WaitingClients {
   readonly reads: ReadIndexQueue;
   readonly blockingQueries: BlockingQueries;
 }
+
+type ProposedCommand = Pick<Payload, "schema" | "bytes"> & { readonly call?: Call | undefined };
 
 type Proposed =
   | { readonly outcome: "appended"; readonly index: LogIndex; readonly term: number }
@@ -81,7 +84,8 @@ export class CommandRouter {
     // Commands that took effect in an earlier incarnation are left out. A duplicate of one is dropped when it is
     // applied.
     for (const entry of tail.range(Math.max(applier.passed, applier.reportedIndex) + 1, tail.lastIndex)) {
-      if (entry.data.origin) this.#unapplied.add(entry.data.origin, entry.index);
+      const { origin } = entry.data;
+      if (origin !== null && callOf(origin) === null) this.#unapplied.add(origin, entry.index);
     }
   }
 
@@ -155,8 +159,9 @@ export class CommandRouter {
     this.noticeLeader();
     // These commands use the next call to each follower. Commands that the batcher holds back would wait for one more.
     this.#batcher.end();
-    const results = commands.map(({ sequence, floor, schema, bytes }): ForwardResult => {
-      return { sequence, ...this.#propose({ node: from, boot, sequence, floor }, { schema, bytes }, now) };
+    const results = commands.map((command): ForwardResult => {
+      const { sequence, floor } = command;
+      return { sequence, ...this.#propose({ node: from, boot, sequence, floor }, command, now) };
     });
     // The first release treats "refused" as final, from any incarnation. So it gets no such result, and retries.
     const reported = toRun === undefined ? results.filter(({ outcome }) => outcome !== "refused") : results;
@@ -174,14 +179,21 @@ export class CommandRouter {
   }
 
   /** Appends a command unless it is in the log already. */
-  #propose(origin: Origin, { schema, bytes }: Pick<Payload, "schema" | "bytes">, now: number): Proposed {
+  #propose(origin: Origin, { schema, bytes, call }: ProposedCommand, now: number): Proposed {
     const { raft, applier, tail, wallTime } = this.#context;
     if (this.#unapplied === null) return { outcome: "refused", reason: "not-leader" };
-    if (applier.dedup.has(origin)) return { outcome: "applied" };
+    const isApplied =
+      call === undefined ? applier.dedup.has(origin) : applier.dedup.calls.indexOf(call.id) !== undefined;
+    if (isApplied) return { outcome: "applied" };
     const known = this.#unapplied.indexOf(origin);
     if (known !== undefined) return { outcome: "appended", index: known, term: raft.term };
     if (!this.#reserveSpace(schema, bytes)) return { outcome: "refused", reason: STORAGE_FULL };
-    const data: Payload = { time: tail.nextTime(wallTime), origin, schema, bytes };
+    const data: Payload = {
+      time: tail.nextTime(wallTime),
+      origin: call === undefined ? origin : originOfCall(call),
+      schema,
+      bytes,
+    };
     const awaitedBy = origin.node === raft.settings.id ? {} : { awaitedBy: origin.node };
     const proposals = [{ size: bytes.length, data }];
     const result = raft.step({ type: "propose", proposals, ...awaitedBy }, now);

@@ -85,6 +85,11 @@ export class LeaderTimers {
     return leads;
   }
 
+  /** The state machine is about to lose all its timers. */
+  drop(): void {
+    this.#term = -1;
+  }
+
   #restart(name: string, lengthMs = this.#timers?.running.get(name)): void {
     const before = this.#running.get(name);
     if (before !== undefined) this.#queue.remove(before);

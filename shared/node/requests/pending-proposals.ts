@@ -1,11 +1,13 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
-import type { LogEntry, Origin } from "../../storage/entry.ts";
+import type { Call, LogEntry, Origin } from "../../storage/entry.ts";
+import { callOf } from "../../storage/entry.ts";
 import type { CommandOutcome } from "../api.ts";
+import { CALL_EXPIRED } from "../state-machine/applier.ts";
 import type { Forward, ForwardResponse, ForwardResult } from "../wire/messages.ts";
 import type { OpenCall } from "./open-calls.ts";
 import { noCalls, outcomeOf, withoutCall, withoutRefused } from "./open-calls.ts";
-import { noLeaderError, STORAGE_FULL, storageFullError } from "./refusals.ts";
+import { callExpiredError, noLeaderError, STORAGE_FULL, storageFullError } from "./refusals.ts";
 import { SequenceMap } from "./sequence-map.ts";
 
 /**
@@ -28,6 +30,7 @@ export interface PendingCommand {
   readonly deadline: number;
   /** false: the command is never forwarded. Only this node may append it, as leader. */
   readonly forward: boolean;
+  readonly call?: Call | undefined;
   attempt: ProposalAttempt;
   /** Calls that may have brought it into a log, or may yet. */
   openCalls: readonly OpenCall[];
@@ -52,6 +55,8 @@ export class PendingProposals {
   /** Of the origin of all commands. null: not known yet, so none may be sent (command-router.ts). */
   boot: number | null;
   readonly #pending = new SequenceMap<PendingCommand>();
+  /** The commands that belong to calls, by the calls' ids. */
+  readonly #ofCalls = new Map<string, readonly PendingCommand[]>();
   /** Sequences of the commands that wait for a leader, in order. Some may have been answered since. */
   #unsent: number[] = [];
   #unsentCount = 0;
@@ -101,7 +106,10 @@ export class PendingProposals {
   }
 
   add(
-    command: Pick<PendingCommand, "schema" | "bytes" | "deadline" | "forward" | "resolve" | "reject">,
+    command: Pick<
+      PendingCommand,
+      "schema" | "bytes" | "deadline" | "forward" | "call" | "resolve" | "reject"
+    >,
   ): void {
     const pending: PendingCommand = {
       ...command,
@@ -112,6 +120,8 @@ export class PendingProposals {
       isUnsent: false,
     };
     this.#pending.set(pending.sequence, pending);
+    const id = pending.call?.id;
+    if (id !== undefined) this.#ofCalls.set(id, [...(this.#ofCalls.get(id) ?? []), pending]);
     this.#addUnsent(pending);
     this.#bytes += pending.bytes.length;
     this.#nextDeadline = Math.min(this.#nextDeadline, pending.deadline);
@@ -198,7 +208,11 @@ export class PendingProposals {
       boot: this.boot!,
       call,
       ...(toRun !== undefined && { toRun }),
-      commands: commands.map(({ sequence, schema, bytes }) => ({ sequence, floor, schema, bytes })),
+      commands: commands.map(({ sequence, schema, bytes, call: own }) =>
+        own === undefined
+          ? { sequence, floor, schema, bytes }
+          : { sequence, floor, schema, bytes, call: own },
+      ),
     };
   }
 
@@ -255,12 +269,19 @@ export class PendingProposals {
     });
   }
 
-  /** This node's own command has been applied: its client is answered, if it still waits. */
+  /** A command has been applied. Its client is answered, if it waits at this node. */
   complete(entry: LogEntry, leader: NodeId, result: unknown): void {
-    const { origin } = entry.data;
+    const { index, ordinal, term, data } = entry;
+    const { origin } = data;
+    const call = callOf(origin);
+    if (call !== null) {
+      for (const pending of this.#ofCalls.get(call.id) ?? []) {
+        if (result === CALL_EXPIRED) this.reject(pending, callExpiredError(data.time - call.until));
+        else this.#remove(pending.sequence)?.resolve({ index, ordinal, term, leader, result });
+      }
+    }
     if (origin === null || origin.node !== this.#node || origin.boot !== this.boot) return;
-    const pending = this.#remove(origin.sequence);
-    pending?.resolve({ index: entry.index, ordinal: entry.ordinal, term: entry.term, leader, result });
+    this.#remove(origin.sequence)?.resolve({ index, ordinal, term, leader, result });
   }
 
   /** Rejects the commands that have timed out. The error says whether they may still take effect. */
@@ -306,6 +327,11 @@ export class PendingProposals {
   #remove(sequence: number): PendingCommand | undefined {
     const pending = this.#pending.take(sequence);
     if (!pending) return undefined;
+    if (pending.call !== undefined) {
+      const others = this.#ofCalls.get(pending.call.id)!.filter((one) => one !== pending);
+      if (others.length === 0) this.#ofCalls.delete(pending.call.id);
+      else this.#ofCalls.set(pending.call.id, others);
+    }
     this.#dropUnsent(pending);
     this.#bytes -= pending.bytes.length;
     return pending;

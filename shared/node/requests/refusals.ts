@@ -101,3 +101,17 @@ export function noDataError(id: NodeId): RaftLiteError {
 export function isLogChanged(error: unknown): boolean {
   return error instanceof RaftLiteError && error.code === "log-changed";
 }
+
+/** An earlier entry of the call may have taken effect, and its id be forgotten. */
+export function callExpiredError(lateMs: number): RaftLiteError {
+  const message = `the call reached the log ${Math.ceil(lateMs / 1000)} s after its time limit, by the leader's clock; it may have been carried out before`;
+  return new RaftLiteError("call-expired", message, { status: 503, details: { outcome: "unknown" } });
+}
+
+export function resultLostError(): RaftLiteError {
+  const message = "the call was carried out once, and its result is no longer kept: read the state";
+  return new RaftLiteError("result-lost", message, {
+    status: 500,
+    details: { outcome: "unknown", applied: true },
+  });
+}

@@ -102,9 +102,14 @@ export class Backups {
     }
   }
 
+  /** Ends the copies that have begun. Their readers get an error. */
+  endOpen(): void {
+    for (const backup of [...this.#open]) backup.end();
+  }
+
   /** Ends all copies, because the node ends. */
   close(): void {
-    for (const backup of [...this.#open]) backup.end();
+    this.endOpen();
     const error = unavailableError("stopping", this.#context.id, "none");
     for (const { reject } of this.#waiting.splice(0)) reject(error);
   }

@@ -199,11 +199,11 @@ function moveUnapplied(
     const entries = rowsAfter(sql, last, upTo, TOGETHER_BYTES).map(entryOf);
     if (entries.length === 0) break;
     const moved: UncountedEntry[] = [];
-    for (const { kind, size, data } of entries) {
-      const { origin } = data;
+    for (const entry of entries) {
+      const { kind, size, data } = entry;
       // The second copy of a command has no effect.
-      if (origin !== null && dedup.has(origin)) continue;
-      if (origin !== null) dedup.add(origin);
+      if (dedup.skips(entry) !== null) continue;
+      dedup.record(entry, undefined);
       const index = log.lastIndex + 1 + moved.length;
       const own = { node, boot: 0, sequence, floor: sequence };
       moved.push({ index, term, kind, size, data: { ...data, origin: own } });

@@ -133,7 +133,9 @@ export class SnapshotReceiver {
   }
 
   #begin(from: NodeId): void {
-    const { log, reporter, diskQuota } = this.#context;
+    const { log, reporter, diskQuota, options } = this.#context;
+    // A group may have been deleted since the entries of an earlier snapshot arrived.
+    if (options.founding !== undefined) this.#lastEntry = 0;
     reporter.report({ type: "snapshot-begun", from, after: log.lastIndex });
     this.#reading = {
       from,

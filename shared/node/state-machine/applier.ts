@@ -1,5 +1,8 @@
 import { RaftLiteError } from "../../errors.ts";
+import { LEVEL_WITH_GROUPS } from "../../raft/level.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
+import { isRefusal } from "../../refusal.ts";
+import { runSteps } from "../../run-steps.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
@@ -7,6 +10,7 @@ import type { DurableStorage } from "../../storage/port.ts";
 import type { LogTail } from "../log-tail.ts";
 import { CommandDedup } from "./command-dedup.ts";
 import { CommonVersion } from "./common-version.ts";
+import { DELETION_SCHEMA } from "./deletion.ts";
 import { openStateMachine } from "./open-state-machine.ts";
 import type { StateCopy, StateMachine } from "./state-machine.ts";
 import { StoredState } from "./stored-state.ts";
@@ -44,7 +48,12 @@ interface ApplierHooks {
   readonly cannotStore: (reason: string) => void;
   /** The tables that the state machine names cannot be copied. */
   readonly cannotCopy?: (reason: string) => void;
+  /** The state and the log up to `index` are about to be erased. Whatever reads them must end. */
+  readonly erasing?: (index: LogIndex) => void;
 }
+
+/** Stands for the result of an entry whose call had expired. */
+export const CALL_EXPIRED = Symbol("call expired");
 
 const NOTHING_STORED = { index: 0, term: 0, sessions: [] };
 /** The state follows from the log alone. */
@@ -62,6 +71,10 @@ export class Applier {
   /** null: the state machine names no tables. */
   readonly #tableCopies: TableCopies | null;
   readonly #cannotCopy: ApplierHooks["cannotCopy"];
+  readonly #erasing: ApplierHooks["erasing"];
+  /** The next entry, if it is a deletion that is not written yet. */
+  #unwrittenDeletion: LogEntry | null = null;
+  #appliedTime = 0;
   #tablesProblem: string | null = null;
   readonly #flushEntries: number;
   readonly #flushAfterMs: number;
@@ -82,7 +95,7 @@ export class Applier {
     stateMachine: StateMachine,
     log: LogStore,
     tail: LogTail,
-    { fail, cannotStore, cannotCopy }: ApplierHooks,
+    { fail, cannotStore, cannotCopy, erasing }: ApplierHooks,
     limits: FlushLimits = {},
   ) {
     this.#storage = storage;
@@ -98,6 +111,7 @@ export class Applier {
     if (stateTables !== undefined && (volatile || copy !== undefined)) throw twoKindsError();
     this.#tableCopies = stateTables === undefined ? null : new TableCopies(storage.sql, stateTables);
     this.#cannotCopy = cannotCopy;
+    this.#erasing = erasing;
     const isStored = volatile && snapshot !== undefined && restore !== undefined;
     this.#storedState = isStored
       ? new StoredState(storage, stateMachine, cannotStore, limits.snapshotAfterBytes)
@@ -216,8 +230,16 @@ export class Applier {
 
   /** `applySome` has something to do. */
   get isBehind(): boolean {
-    if (this.problem !== null) return false;
+    if (this.problem !== null || this.#awaitsWrite) return false;
     return this.#applied < this.#target || this.#storedState?.isDue === true;
+  }
+
+  /** An entry can be committed before this node has written it. A deletion is stored as applied at once, so it waits. */
+  get #awaitsWrite(): boolean {
+    const entry = this.#unwrittenDeletion;
+    return (
+      entry !== null && (entry.index > this.#log.lastIndex || this.#log.termAt(entry.index) !== entry.term)
+    );
   }
 
   /** Something is to be written: what was applied, or a volatile state machine's state. */
@@ -269,6 +291,8 @@ export class Applier {
       for (const entry of this.#tail.read(this.#applied + 1, last, bytesPerTurn - bytes)) {
         if (!this.#version.admits(entry)) return;
         if (entry.kind === "command" && this.#stateMachine.prepare?.(entry) === false) return;
+        this.#unwrittenDeletion = this.#isDeletion(entry) ? entry : null;
+        if (this.#awaitsWrite) return;
         bytes += entry.size;
         this.#unflushedBytes += entry.size;
         this.#apply(entry, each);
@@ -279,16 +303,53 @@ export class Applier {
   #apply(entry: LogEntry, each: (entry: LogEntry, result: unknown) => void): void {
     this.#applied = entry.index;
     this.#appliedTerm = entry.term;
+    this.#appliedTime = entry.data.time;
     this.#storedState?.recordApplied(entry);
     this.#tableCopies?.recordApplied(entry.size);
     if (entry.configuration !== undefined) this.#version.follow(entry.configuration);
     if (entry.kind !== "command") return;
-    const { origin } = entry.data;
     // The same command may have come twice, through two leaders: the first one counts.
-    if (origin !== null && this.dedup.has(origin)) return;
+    const skipped = this.dedup.skips(entry);
+    if (skipped === "expired") each(entry, CALL_EXPIRED);
+    if (skipped !== null) return;
     const result = this.#version.apply(entry);
-    if (origin !== null) this.dedup.add(origin);
+    const erases = this.#isDeletion(entry) && !isRefusal(result);
+    if (erases) this.dedup.calls.eraseResults();
+    this.dedup.record(entry, result);
+    if (erases) this.#erase(entry);
     if (entry.index > this.reportedIndex) each(entry, result);
+  }
+
+  #isDeletion({ data }: LogEntry): boolean {
+    return (
+      data.schema === DELETION_SCHEMA && this.level >= LEVEL_WITH_GROUPS && "erase" in this.#stateMachine
+    );
+  }
+
+  /**
+   * Erases the state and all commands before this entry. It is one transaction, so a start finds all of them or none, and
+   * in the first case applies the entry again.
+   */
+  #erase({ index, term }: LogEntry): void {
+    const stateMachine = this.#stateMachine;
+    this.#erasing?.(index - 1);
+    this.#storedState?.takeInitial(index, term, this.dedup);
+    this.#storage.transactionSync(() => {
+      stateMachine.erase?.(this.#storage, index);
+      this.#storedState?.flush();
+      this.dedup.flush(this.#replayTime);
+      this.#log.saveApplied(Math.max(index, this.#log.applied));
+      for (let reached = 0; reached < index - 1; ) reached = this.#log.sweep(reached, index - 1, () => false);
+    });
+    this.#unflushedBytes = 0;
+    if (stateMachine.volatile) return;
+    stateMachine.close?.();
+    runSteps(openStateMachine(stateMachine, this.#storage, index, this.#fail, false));
+  }
+
+  /** The time of the entry `replayFrom`, once all that is applied is flushed. */
+  get #replayTime(): number {
+    return this.#stateMachine.volatile ? (this.#storedState?.time ?? 0) : this.#appliedTime;
   }
 
   /**
@@ -310,7 +371,7 @@ export class Applier {
     this.#unflushedBytes = 0;
     this.#tableCopies?.recordFlushed();
     this.#stateMachine.flush();
-    this.dedup.flush();
+    this.dedup.flush(this.#replayTime);
     this.#log.saveApplied(this.#applied);
   }
 }

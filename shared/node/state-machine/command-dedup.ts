@@ -1,8 +1,11 @@
-import type { Origin } from "../../storage/entry.ts";
+import type { LogEntry, Origin } from "../../storage/entry.ts";
+import { CALL_MARK, callOf } from "../../storage/entry.ts";
 import { damaged, rowChecksum } from "../../storage/entry-row.ts";
 import { checksumsAreKept } from "../../storage/meta.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { TableToRead } from "../../storage/table-rows.ts";
+import type { DedupRow } from "./applied-calls.ts";
+import { AppliedCalls } from "./applied-calls.ts";
 
 /** `sessions_sum` has a checksum over all rows of `sessions`: they are few, and one that is missing shows as well. */
 const TABLES = `
@@ -19,10 +22,9 @@ const READ = "SELECT node, boot, applied FROM sessions ORDER BY node";
 const WRITE = `
   INSERT INTO sessions (node, boot, applied) VALUES (?, ?, ?)
   ON CONFLICT (node) DO UPDATE SET boot = excluded.boot, applied = excluded.applied`;
+const DELETE = "DELETE FROM sessions WHERE node = ?";
 const READ_SUM = "SELECT checksum FROM sessions_sum WHERE id = 1";
 const WRITE_SUM = "INSERT OR REPLACE INTO sessions_sum (id, checksum) VALUES (1, ?)";
-
-type DedupRow = { node: string; boot: number; applied: string };
 
 /**
  * Records which commands have been applied, by origin, so that a retried or duplicated command takes effect once
@@ -33,6 +35,9 @@ type DedupRow = { node: string; boot: number; applied: string };
  * process that accepted them has ended, and it is no longer known whether they were applied.
  */
 export class CommandDedup {
+  readonly calls = new AppliedCalls();
+  /** The stored rows of `calls`, as they count for the checksum. */
+  readonly #callRows = new Map<string, DedupRow>();
   readonly #storage: DurableStorage;
   readonly #byNode = new Map<string, AppliedCommands>();
   readonly #changed = new Set<string>();
@@ -47,9 +52,11 @@ export class CommandDedup {
    */
   static open(storage: DurableStorage, earlier: SessionsDump | null = null): CommandDedup {
     const dedup = new CommandDedup(storage);
-    const stored = readRows(storage).map(
-      ({ node, boot, applied }) => [node, { boot, applied: JSON.parse(applied) as SequenceRange[] }] as const,
-    );
+    const stored: (readonly [string, AppliedCommands])[] = [];
+    for (const row of readRows(storage)) {
+      if (dedup.calls.load(row)) dedup.#callRows.set(row.node, digestOf(row));
+      else stored.push([row.node, { boot: row.boot, applied: JSON.parse(row.applied) as SequenceRange[] }]);
+    }
     for (const [node, session] of earlier ?? stored) dedup.#byNode.set(node, session);
     return dedup;
   }
@@ -57,6 +64,22 @@ export class CommandDedup {
   /** Removes what is stored, in the caller's transaction. */
   static remove({ sql }: DurableStorage): void {
     for (const { table } of SESSION_TABLES) sql.exec(`DELETE FROM ${table}`);
+  }
+
+  /** Why this command must have no effect; null: it is to be applied. */
+  skips({ index, data: { origin, time } }: LogEntry): "repeated" | "expired" | null {
+    const call = callOf(origin);
+    if (call === null) return origin !== null && this.has(origin) ? "repeated" : null;
+    if (time > call.until) return "expired";
+    return (this.calls.indexOf(call.id) ?? index) < index ? "repeated" : null;
+  }
+
+  /** Notes a command that was not skipped. */
+  record(entry: LogEntry, result: unknown): void {
+    const { origin } = entry.data;
+    const call = callOf(origin);
+    if (call !== null) this.calls.add(call, entry, result);
+    else if (origin !== null) this.add(origin);
   }
 
   /** Whether a command of this origin has been applied, or is so old that it may have been. */
@@ -86,11 +109,21 @@ export class CommandDedup {
     this.#changed.add(origin.node);
   }
 
-  /** Inside the node's transaction. */
-  flush(): void {
-    if (this.#changed.size === 0) return;
+  /** Inside the node's transaction. `replayTime`: see `AppliedCalls.takeChanges`. */
+  flush(replayTime = 0): void {
+    const ofCalls = this.calls.takeChanges(replayTime);
+    if (this.#changed.size === 0 && ofCalls.size === 0) return;
     const { sql } = this.#storage;
-    const rows: DedupRow[] = [];
+    for (const [name, row] of ofCalls) {
+      if (row === null) {
+        sql.exec(DELETE, name);
+        this.#callRows.delete(name);
+      } else {
+        sql.exec(WRITE, row.node, row.boot, row.applied);
+        this.#callRows.set(name, digestOf(row));
+      }
+    }
+    const rows = [...this.#callRows.values()];
     for (const [node, session] of this.#byNode) {
       const row = { node, boot: session.boot, applied: JSON.stringify(session.applied) };
       rows.push(row);
@@ -112,12 +145,17 @@ function readRows(storage: DurableStorage): DedupRow[] {
   sql.exec(TABLES);
   const rows = sql.exec<DedupRow>(READ).toArray();
   const [stored] = sql.exec<{ checksum: number }>(READ_SUM).toArray();
-  const sum = sumOf(rows);
+  const sum = sumOf(rows.map(digestOf));
   if (!checksumsAreKept(sql)) sql.exec(WRITE_SUM, sum);
   else if (sum !== (stored?.checksum ?? sumOf([]))) {
     throw damaged("sessions", "all rows", "they do not match their checksum in table sessions_sum");
   }
   return rows;
+}
+
+/** Rows of calls are long, so each counts by a checksum of its own. */
+function digestOf(row: DedupRow): DedupRow {
+  return row.node.startsWith(CALL_MARK) ? { ...row, applied: String(rowChecksum(row.applied)) } : row;
 }
 
 function sumOf(rows: readonly DedupRow[]): number {

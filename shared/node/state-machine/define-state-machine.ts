@@ -6,6 +6,7 @@ import { refusal } from "../../refusal.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import type { TextCommand } from "./command.ts";
+import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "./deletion.ts";
 import type { StateMachine } from "./state-machine.ts";
 import { stateFromText, stateToText } from "./state-text.ts";
 
@@ -128,7 +129,7 @@ export function defineStateMachine<
   const makers = [...handlers.keys()].map((name) => [name, (argument: unknown) => encode(name, argument)]);
   return {
     commands: Object.fromEntries(makers) as CommandMakers<Handlers>,
-    create: () => new HandledStateMachine(initial(), handlers, form),
+    create: () => new HandledStateMachine(initial, handlers, form),
   };
 }
 
@@ -174,15 +175,29 @@ class HandledStateMachine<State> implements MemoryStateMachine<State> {
   state: State;
   readonly #handlers: ReadonlyMap<string, NewerCommand<State>>;
   readonly #form: StateForm<State>;
+  readonly #initial: () => State;
 
-  constructor(state: State, handlers: ReadonlyMap<string, NewerCommand<State>>, form: StateForm<State>) {
+  constructor(
+    initial: () => State,
+    handlers: ReadonlyMap<string, NewerCommand<State>>,
+    form: StateForm<State>,
+  ) {
     this.version = Math.max(1, ...Array.from(handlers.values(), ({ since }) => since));
-    this.state = state;
+    this.state = initial();
+    this.#initial = initial;
     this.#handlers = handlers;
     this.#form = form;
   }
 
   open(): void {}
+
+  erase(): void {
+    this.state = this.#initial();
+  }
+
+  deletes(schema: number): boolean {
+    return schema === DELETION_SCHEMA;
+  }
 
   snapshot(): Iterable<Uint8Array> {
     if (!(#form in this)) throw new TypeError(OBJECT_BEFORE);
@@ -202,6 +217,7 @@ class HandledStateMachine<State> implements MemoryStateMachine<State> {
   };
 
   apply({ index, data: { schema, bytes, time } }: LogEntry): unknown {
+    if (schema === DELETION_SCHEMA) return DELETED;
     try {
       if (schema !== TEXT_SCHEMA) throw badRequest("unknown-schema", `no command has schema ${schema}`);
       const { name, handler, argument } = this.#parse(new TextDecoder().decode(bytes));
@@ -235,8 +251,8 @@ class HandledStateMachine<State> implements MemoryStateMachine<State> {
 
   flush(): void {}
 
-  describe(_schema: number, bytes: Uint8Array): string {
-    return new TextDecoder().decode(bytes);
+  describe(schema: number, bytes: Uint8Array): string {
+    return schema === DELETION_SCHEMA ? DELETION_TEXT : new TextDecoder().decode(bytes);
   }
 }
 

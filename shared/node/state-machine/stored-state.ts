@@ -43,6 +43,18 @@ interface Description {
   readonly bytes: number;
   /** As of that entry: with newer ones the commands after it would count as applied. */
   readonly sessions: SessionsDump;
+  /** The time of that entry. Absent in earlier releases. */
+  readonly time?: number;
+  /** That entry was a deletion, so the state is that of a new state machine and has no chunks. */
+  readonly isInitial?: true;
+}
+
+interface TakenState {
+  readonly index: LogIndex;
+  readonly time: number;
+  readonly bytes: Uint8Array;
+  /** A Description as JSON. */
+  readonly description: string;
 }
 
 const NOTHING: Description = { index: 0, term: 0, bytes: 0, sessions: [] };
@@ -62,6 +74,9 @@ export class StoredState {
   readonly #cannotStore: (reason: string) => void;
   readonly #afterBytes: number;
   #index: LogIndex;
+  /** The time of the entry `index`, and of the last applied one. */
+  #time: number;
+  #appliedTime = 0;
   /** Of the newest state that was taken. */
   #bytes: number;
   /** Of the entries that were applied since then. */
@@ -70,9 +85,8 @@ export class StoredState {
   /** The state that is being taken. */
   #parts: Iterator<Uint8Array> | null = null;
   #takenParts: Uint8Array[] = [];
-  /** A state that is taken and not written yet. `description` is a Description as JSON. */
-  #taken: { readonly index: LogIndex; readonly bytes: Uint8Array; readonly description: string } | null =
-    null;
+  /** A state that is taken and not written yet. */
+  #taken: TakenState | null = null;
 
   /**
    * `cannotStore` is called when the state holds something that cannot be stored. It is not tried again then. Throws
@@ -91,13 +105,14 @@ export class StoredState {
     storage.transactionSync(() => this.#sql.exec(TABLES));
     this.found = readDescription(this.#sql) ?? NOTHING;
     this.#index = this.found.index;
+    this.#time = this.found.time ?? 0;
     this.#bytes = this.found.bytes;
   }
 
   /** Hands the state that was found to the state machine. Throws `state-not-restored` when that cannot read it. */
   restore(): void {
-    const { index } = this.found;
-    if (index === 0) return;
+    const { index, isInitial } = this.found;
+    if (index === 0 || isInitial) return;
     try {
       this.#stateMachine.restore?.(this.#readChunks());
     } catch (cause) {
@@ -152,7 +167,26 @@ export class StoredState {
     return this.#index;
   }
 
+  get time(): number {
+    return this.#time;
+  }
+
+  /** Takes the state after a deletion, which is the last applied entry. */
+  takeInitial(index: LogIndex, term: Term, dedup: CommandDedup): void {
+    this.#take(new Uint8Array(0), { index, term, sessions: dedup.dump(), isInitial: true });
+    this.#isStorable = true;
+  }
+
+  #take(bytes: Uint8Array, about: Omit<Description, "bytes" | "time">): void {
+    const time = this.#appliedTime;
+    const description = JSON.stringify({ ...about, bytes: bytes.length, time } satisfies Description);
+    this.#taken = { index: about.index, time, bytes, description };
+    this.#bytes = bytes.length;
+    this.#weight = 0;
+  }
+
   recordApplied({ data }: LogEntry): void {
+    this.#appliedTime = data.time;
     this.#weight += data.bytes.length + ENTRY_WEIGHT_BYTES;
   }
 
@@ -175,11 +209,7 @@ export class StoredState {
         this.#takenParts.push(next.value);
         return;
       }
-      const bytes = joinBytes(this.#takenParts);
-      const description: Description = { index, term, bytes: bytes.length, sessions: dedup.dump() };
-      this.#taken = { index, bytes, description: JSON.stringify(description) };
-      this.#bytes = bytes.length;
-      this.#weight = 0;
+      this.#take(joinBytes(this.#takenParts), { index, term, sessions: dedup.dump() });
     } catch (error) {
       this.#isStorable = false;
       this.#cannotStore(reasonOf(error));
@@ -196,7 +226,7 @@ export class StoredState {
   /** Writes the state that was taken last, if it is not written yet. Inside the node's transaction. */
   flush(): void {
     if (this.#taken === null) return;
-    const { index, bytes, description } = this.#taken;
+    const { index, time, bytes, description } = this.#taken;
     this.#sql.exec("DELETE FROM raft_state_chunks");
     for (let position = 0; position * CHUNK_BYTES < bytes.length; position++) {
       const chunk = bytes.subarray(position * CHUNK_BYTES, (position + 1) * CHUNK_BYTES);
@@ -204,6 +234,7 @@ export class StoredState {
     }
     this.#sql.exec(WRITE_DESCRIPTION, description, rowChecksum(description));
     this.#index = index;
+    this.#time = time;
     this.#taken = null;
   }
 }

@@ -211,7 +211,13 @@ const commands = listOf<ForwardedCommand>(
     const where = `command ${position}`;
     const fields = MessageFields.of(value, where);
     const payload = decodePayload(fields, where);
-    return { sequence: fields.count("sequence"), floor: fields.count("floor"), ...payload };
+    const call = fields.has("call") ? fields.object("call") : null;
+    return {
+      sequence: fields.count("sequence"),
+      floor: fields.count("floor"),
+      ...payload,
+      ...(call && { call: { id: call.name("id"), until: call.count("until") } }),
+    };
   },
   ({ sequence, floor, schema, bytes }, writer) => {
     writer.number(sequence);
@@ -376,6 +382,8 @@ function own<Form>(forms: { readonly [type: string]: Form | undefined }, type: s
 export function packMessage(message: NodeMessage, writer: PackedWriter): boolean {
   const form = PACKED_FORMS[message.type];
   if (form === undefined) return false;
+  // The packed form has no place for a call.
+  if (message.type === "Forward" && message.commands.some(({ call }) => call !== undefined)) return false;
   writer.byte(form.kind);
   writer.section(() => {
     for (const { pack } of form.parts) pack(message as unknown as Draft, writer);

@@ -1,5 +1,5 @@
 import type { LogIndex, Message, NodeId, RoleName, Term } from "../../raft/types.ts";
-import type { Payload } from "../../storage/entry.ts";
+import type { Call, Payload } from "../../storage/entry.ts";
 import type { KnownStore } from "../../storage/peer-records.ts";
 
 /**
@@ -13,6 +13,8 @@ type Addressed = Pick<Message, "from" | "to">;
 export interface ForwardedCommand extends Pick<Payload, "schema" | "bytes"> {
   readonly sequence: number;
   readonly floor: number;
+  /** In a group: it becomes the entry's origin. */
+  readonly call?: Call;
 }
 
 export interface Forward extends Addressed {

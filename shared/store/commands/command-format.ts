@@ -14,7 +14,7 @@ export interface StoreState {
 }
 
 /** The results of all formats. */
-export type FormatResult = CommandResult | BatchResult | TransactionResult;
+export type FormatResult = CommandResult | BatchResult | TransactionResult | { readonly deleted: true };
 
 /** A key, or all keys under a prefix. */
 export interface TouchedKey {

@@ -1,7 +1,9 @@
 import { RaftLiteError } from "../../errors.ts";
+import { DELETION_SCHEMA } from "../../node/state-machine/deletion.ts";
 import { SESSION_SCHEMA, TEXT_SCHEMA } from "../../storage/entry.ts";
 import { TRANSACTION_SCHEMA } from "../locks/transaction.ts";
 import type { CommandFormat } from "./command-format.ts";
+import { deletionFormat } from "./deletion-format.ts";
 import { OPERATIONS_SCHEMA } from "./operations.ts";
 import { operationsFormat } from "./operations-format.ts";
 import { sessionFormat } from "./session-format.ts";
@@ -19,6 +21,8 @@ export function formatOf(schema: number): CommandFormat | null {
       return transactionFormat;
     case SESSION_SCHEMA:
       return sessionFormat;
+    case DELETION_SCHEMA:
+      return deletionFormat;
     default:
       return null;
   }

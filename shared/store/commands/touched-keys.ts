@@ -1,3 +1,4 @@
+import { RaftLiteError } from "../../errors.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { ALL_KEYS } from "./command-format.ts";
 import { formatOf } from "./formats.ts";
@@ -18,8 +19,9 @@ export class TouchedKeys {
       // A command of an unknown schema may change any key.
       for (const { key, isPrefix } of formatOf(schema)?.touchedKeys(bytes) ?? ALL_KEYS)
         (isPrefix ? this.#prefixes : this.#keys).set(key, index);
-    } catch {
-      // A malformed command changes nothing: it is refused when it is applied.
+    } catch (error) {
+      // A malformed command changes nothing: it is refused when it is applied. After any other error nothing is known.
+      if (!(error instanceof RaftLiteError)) this.#prefixes.set("", index);
     }
   }
 

@@ -48,6 +48,14 @@ export class ChangeLog {
     sql.exec(TABLE);
   }
 
+  /** Replaces all segments by an empty one that ends at `revision`, in the caller's transaction. Returns its id. */
+  static erase(sql: SqlStorage, revision: number): number {
+    const bytes = new Uint8Array(0);
+    sql.exec("DELETE FROM change_segments");
+    sql.exec(INSERT, 1, revision, revision, checksumOf(1, revision, revision, bytes), bytes);
+    return 1;
+  }
+
   /** `lastId`: the newest segment's id, or null if it is not known. Throws `storage-damaged` if the table has another one. */
   constructor(sql: SqlStorage, lastId: number | null) {
     this.#sql = sql;
