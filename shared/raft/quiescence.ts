@@ -47,7 +47,10 @@ export function recordActivity({ state }: Core): void {
 /** Called at each heartbeat: starts the request that followers become quiet, or ends one that took too long. */
 export function considerQuiescence(core: Core, leader: LeaderState): void {
   const { state } = core;
+  const { hibernates, heartbeatMs: beatMs } = core.settings;
   if (leader.quiescing !== null) {
+    // Check-quorum must not miss a follower that has agreed.
+    for (const progress of leader.progress) if (hibernates && progress.quiet) progress.contactAt = state.now;
     if (leader.quiescing.until <= state.now) recordActivity(core);
     return;
   }
@@ -56,8 +59,9 @@ export function considerQuiescence(core: Core, leader: LeaderState): void {
   if (!areSettled(core, leader)) return;
   for (const progress of leader.progress) progress.quiet = false;
   // The last follower must agree before check-quorum misses the first, because a follower that has agreed sends nothing
-  // more.
-  const patienceMs = electionTimeoutMinMs(core) - 2 * core.settings.heartbeatMs;
+  // more. A hibernating cluster waits for two round trips of any length: the request may queue behind a heartbeat.
+  const timeoutMs = electionTimeoutMinMs(core);
+  const patienceMs = hibernates ? 2 * timeoutMs : timeoutMs - 2 * beatMs;
   leader.quiescing = { round: leader.round + 1, until: state.now + patienceMs };
   becomeQuietAfterFollowers(core, leader);
 }
