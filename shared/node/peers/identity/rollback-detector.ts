@@ -46,6 +46,7 @@ export class RollbackDetector {
   readonly #confirmed = new WeakSet<readonly KnownStore[]>();
   /** `since` of the last resumed term that has passed the check. */
   #checkedResumption: number | null = null;
+  #isUnproven = false;
   /** What changed since the last save. */
   readonly #unsaved = { urgent: false, position: false };
 
@@ -61,12 +62,21 @@ export class RollbackDetector {
     return problem === null ? null : problemText(this.#context.id, problem);
   }
 
+  /**
+   * This object takes no part, but may only be an instance that the platform has replaced. Such an instance lacks the
+   * entries of its successor, and must not call their common storage an older copy. A write that succeeds proves it.
+   */
+  get isUnproven(): boolean {
+    return this.#isUnproven;
+  }
+
   /** What this node announces to its peers. Returns the same object until that changes. */
   announcement(): Histories {
     const { clock, raft } = this.#context;
     if (clock.now() < this.#announcedAt + ANNOUNCE_EVERY_MS) return this.#announced;
     this.#announcedAt = clock.now();
-    const { problem, stores } = this.#records;
+    const { stores } = this.#records;
+    const problem = this.#isUnproven ? null : this.#records.problem;
     const { commitIndex, durableIndex } = raft.view();
     const index = Math.min(commitIndex, durableIndex);
     this.#announceLosses(index);
@@ -153,7 +163,18 @@ export class RollbackDetector {
   #recordProblem(problem: string): void {
     if (this.#records.problem !== null) return;
     this.#records.problem = problem;
-    this.#announceNow();
+    const { hibernates, reporter, id } = this.#context;
+    if (!hibernates) {
+      this.#announceNow();
+      return;
+    }
+    this.#isUnproven = true;
+    this.#saveAndThen(() => {
+      this.#isUnproven = false;
+      this.#announcedAt = Number.NEGATIVE_INFINITY;
+      const message = problemText(id, problem);
+      reporter.report({ type: "refused", peer: null, address: null, code: "older-copy", message });
+    });
   }
 
   /** An entry that the caller has lost, if it has resumed its term from an older copy. null: there is none. */
@@ -177,11 +198,15 @@ export class RollbackDetector {
   recordRemoval(): void {
     if (this.#records.isRemoved) return;
     this.#records.isRemoved = true;
-    const { options, id } = this.#context;
+    this.#saveAndThen(() => this.#context.failRead(removedError(this.#context.id)));
+  }
+
+  #saveAndThen(whenDurable: () => void): void {
+    const { storage } = this.#context.options;
     const end = (error: unknown) => this.#context.failRead(error);
     try {
-      options.storage.transactionSync(() => this.#records.save());
-      options.storage.sync().then(() => end(removedError(id)), end);
+      storage.transactionSync(() => this.#records.save());
+      storage.sync().then(whenDurable, end);
     } catch (error) {
       end(error);
     }

@@ -1,3 +1,4 @@
+import { probeReadId } from "../../../raft/quiescence.ts";
 import type { AppendEntries } from "../../../raft/types.ts";
 import type { NodeMessage } from "../../wire/messages.ts";
 
@@ -22,6 +23,7 @@ export class PeerLink {
   readonly #queues: Record<Lane, NodeMessage[]> = { entries: [], control: [] };
   readonly #underWay: Record<Lane, boolean> = { entries: false, control: false };
   readonly #slots: ReplySlot[] = [];
+  #lastCallWasProbe = false;
 
   /**
    * Queues a message on its lane. A heartbeat or a vote request replaces an older one of its kind. `afterWrite`: the
@@ -55,7 +57,9 @@ export class PeerLink {
       count++;
     }
     this.#underWay[lane] = true;
-    return queue.splice(0, count);
+    const taken = queue.splice(0, count);
+    if (lane === "control") this.#lastCallWasProbe = taken.every(isProbe);
+    return taken;
   }
 
   /** Whether `take` would take something. */
@@ -65,6 +69,11 @@ export class PeerLink {
 
   isIdle(lane: Lane): boolean {
     return !this.#underWay[lane] && this.#queues[lane].length === 0;
+  }
+
+  /** Whether the control lane holds nothing but a waking follower's questions whether its leader still leads. */
+  get isOnlyProbing(): boolean {
+    return (this.#lastCallWasProbe || !this.#underWay.control) && this.#queues.control.every(isProbe);
   }
 
   get isEmpty(): boolean {
@@ -127,6 +136,10 @@ function dropRepeated(queue: NodeMessage[], { prevLogIndex }: AppendEntries): vo
     const queued = queue[at];
     if (queued?.type === "AppendEntries" && queued.prevLogIndex >= prevLogIndex) queue.splice(at, 1);
   }
+}
+
+function isProbe(message: NodeMessage): boolean {
+  return message.type === "ReadIndex" && message.readId === probeReadId;
 }
 
 function isAnswer({ type }: NodeMessage): boolean {

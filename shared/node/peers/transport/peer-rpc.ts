@@ -100,9 +100,13 @@ export class PeerRpc {
     return link;
   }
 
-  /** Whether a message posted now would leave at once. */
+  /**
+   * Whether a message posted now would wait for no other. Probes do not count in a hibernating cluster. Its leader may
+   * ask for quiet once in each round trip, and a follower with clients answers each time with a probe.
+   */
   isIdle(peer: NodeId): boolean {
-    return this.#link(peer).isIdle("control");
+    const link = this.#link(peer);
+    return this.#context.hibernates ? link.isOnlyProbing : link.isIdle("control");
   }
 
   /** Starts a call on every lane that has queued messages and no call in flight. */
@@ -269,6 +273,7 @@ export class PeerRpc {
   }
 
   #reportRefusal(peer: NodeId | null, address: string | null, refusal: PeerRefusal): void {
+    if (this.#rollbackDetector.isUnproven) return;
     // A node that takes no part reports that once, not once for each peer.
     const about = this.#rollbackDetector.problem === null ? { peer, address } : { peer: null, address: null };
     this.#context.reporter.report({ type: "refused", ...about, ...refusal });
@@ -362,17 +367,14 @@ export class PeerRpc {
     return take();
   }
 
+  /** Only the caller reports a loss. The call may come from a replaced instance whose clock is ahead of its successor's. */
   #lostEntryOf(request: ExchangeRequest): LogIndex | null {
-    let lostEntry: LogIndex | null;
     try {
-      lostEntry = this.#rollbackDetector.lostEntryOf(request);
+      return this.#rollbackDetector.lostEntryOf(request);
     } catch (error) {
       this.#context.failRead(error);
       return null;
     }
-    const message = `node ${request.id} is an older copy: it has resumed its term without its entry ${lostEntry}`;
-    if (lostEntry !== null) this.#reportRefusal(request.id, null, { code: "older-copy", message });
-    return lostEntry;
   }
 
   /**

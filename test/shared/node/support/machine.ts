@@ -1,6 +1,7 @@
 import type { CommandOutcome, NodeStatus, ReadPoint, RequestOptions } from "../../../../shared/node/api.ts";
 import type { CompactionLimits, Timings } from "../../../../shared/node/defaults.ts";
 import { RaftNode } from "../../../../shared/node/node.ts";
+import type { AlarmReason, NodeOptions } from "../../../../shared/node/node-options.ts";
 import type { EntryStep, NodeEvent } from "../../../../shared/node/observe/events.ts";
 import type { DiskSpace, Host, TransportError, TransportReply } from "../../../../shared/node/ports.ts";
 import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
@@ -65,6 +66,10 @@ export class Machine {
   compaction: Partial<CompactionLimits> | undefined;
   /** Of its next start: it is to come into the cluster of its peers. */
   joins: JoinOptions | undefined;
+  /** Further options of its next start. */
+  options: Partial<NodeOptions> = {};
+  /** The last one that it has reported. */
+  alarmReason: AlarmReason | null = null;
   /** What happened since the test last cleared it. */
   events: Trace[] = [];
   /** What it was asked to count, and whether it does, instead of hearing of each. */
@@ -77,6 +82,8 @@ export class Machine {
   workedMs = 0;
   /** The clock on the wall moves by so much whenever it is read. */
   wallStepMs = 0;
+  /** How far that clock is ahead. */
+  wallOffsetMs = 0;
   storage: CrashingStorage;
   readonly #world: Surroundings;
   #node: RaftNode | null = null;
@@ -84,7 +91,6 @@ export class Machine {
   /** Of the process: what an earlier one still had under way does nothing any more. */
   #boot = 0;
   #timer = 0;
-  #wallOffsetMs = 0;
   #opening = false;
   #stopped: { arrived: (() => void)[]; due: (() => void)[] } | null = null;
 
@@ -166,6 +172,10 @@ export class Machine {
       onFatal: (error) => {
         this.fatal = error;
       },
+      onAlarmReason: (reason) => {
+        this.alarmReason = reason;
+      },
+      ...this.options,
     });
     this.#opening = false;
     this.#node.start();
@@ -236,8 +246,8 @@ export class Machine {
       clock: {
         now: () => scheduler.now + this.workedMs,
         wallTime: () => {
-          this.#wallOffsetMs += this.wallStepMs;
-          return Math.floor(1_700_000_000_000 + scheduler.now + this.#wallOffsetMs);
+          this.wallOffsetMs += this.wallStepMs;
+          return Math.floor(1_700_000_000_000 + scheduler.now + this.wallOffsetMs);
         },
       },
       defer: (task) =>

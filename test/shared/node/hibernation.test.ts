@@ -1,0 +1,285 @@
+import { describe, expect, test } from "vitest";
+import { writeMeta } from "../../../shared/storage/meta.ts";
+import { create, ONE } from "../store/locks/commands.ts";
+import { renew, send } from "./support/locks.ts";
+import type { Machine } from "./support/machine.ts";
+import { join, membersAt, untilVoters } from "./support/members.ts";
+import { objectCluster, rest, rowsWritten, stored, watchCalls } from "./support/objects.ts";
+import { evict, isQuiet } from "./support/quiet.ts";
+import type { World } from "./support/world.ts";
+
+/** Clusters of Durable Objects, whose members are evicted. */
+
+const valueAt = ({ store }: Machine, key: string) => new TextDecoder().decode(store.get(key)?.value);
+const runsAt = ({ storage }: Machine) => storage.sql.exec("SELECT * FROM raft_runs").toArray().length;
+const refusalsIn = (world: World) => world.machines.flatMap((machine) => machine.eventsOf("refused"));
+
+describe("what is written", () => {
+  test("a start writes at most two rows, and keeps the incarnation", async () => {
+    const world = await objectCluster();
+    for (let round = 0; round < 3; round++) {
+      await evict(...world.machines);
+      await world.run(1000);
+      for (const machine of world.machines) expect(rowsWritten(machine)).toBeOneOf([1, 2]);
+    }
+    expect(world.machines.map(runsAt)).toEqual([1, 1, 1]);
+  });
+
+  test("becoming quiet writes one row after a command, and none after a read", async () => {
+    const world = await objectCluster();
+    await evict(...world.machines);
+    const rowsAtRest = async () => {
+      await world.run(20);
+      expect(world.machines.some(isQuiet)).toBe(false);
+      const before = world.machines.map(rowsWritten);
+      await rest(world);
+      return world.machines.map((machine, at) => rowsWritten(machine) - before[at]!);
+    };
+    const { index } = await world.answer(world.leader.execute("SET x=1"));
+    expect(await rowsAtRest()).toEqual([1, 1, 1]);
+    expect(world.machines.map((machine) => stored(machine, "committed"))).toEqual([index, index, index]);
+    await world.answer(world.leader.read());
+    expect(await rowsAtRest()).toEqual([0, 0, 0]);
+  });
+
+  test("applied changes are flushed after 100 entries, across evictions", async () => {
+    const world = await objectCluster();
+    const { leader } = world;
+    const flushed = stored(leader, "applied");
+    while (stored(leader, "applied") === flushed && leader.raft.lastIndex < flushed + 200) {
+      await evict(...world.machines);
+      await world.answer(leader.execute("SET x=1"));
+      await rest(world);
+    }
+    expect(stored(leader, "applied") - flushed).toBeOneOf([100, 101]);
+  });
+
+  test("applied changes are flushed after 30 s awake; time asleep does not count", async () => {
+    const world = await objectCluster();
+    const { leader } = world;
+    const { index } = await world.answer(leader.execute("SET x=1"));
+    await world.run(3_600_000);
+    const wokeAt = world.now;
+    while (stored(leader, "applied") < index && world.now < wokeAt + 60_000) {
+      await world.answer(leader.read());
+      await world.run(100);
+    }
+    expect((world.now - wokeAt) / 1000).toBeCloseTo(30, 0);
+  });
+});
+
+describe("after an eviction", () => {
+  test("the state holds all that was committed, before any turn or call", async () => {
+    const world = await objectCluster();
+    const { index } = await world.answer(world.leader.execute("SET x=1"));
+    await rest(world);
+    await evict(...world.machines);
+    for (const machine of world.machines) {
+      expect(stored(machine, "applied")).toBeLessThan(index);
+      expect(valueAt(machine, "x")).toBe("1");
+    }
+  });
+
+  test("no member dials another, or asks it back", async () => {
+    const world = await objectCluster();
+    const calls = watchCalls(world);
+    await evict(...world.machines);
+    await world.run(60_000);
+    expect(calls).toEqual([]);
+    await world.answer(world.followers[0]!.execute("SET x=1"));
+    await rest(world);
+    expect(calls.filter(({ types }) => types.length === 0)).toEqual([]);
+  });
+
+  test.each([
+    ["a put at the leader", (world: World) => world.answer(world.leader.execute("SET x=1"))],
+    ["a read at a follower", (world: World) => world.answer(world.followers[0]!.read())],
+  ])("%s takes one round trip, in the same term", async (_, request) => {
+    const world = await objectCluster();
+    const { term } = world.leader.status;
+    await evict(...world.machines);
+    world.fate = () => ({ afterMs: 40 });
+    const askedAt = world.now;
+    await request(world);
+    expect(world.now - askedAt).toBeGreaterThan(40);
+    expect(world.now - askedAt).toBeLessThan(50);
+    expect(world.leader.status.term).toBe(term);
+  });
+
+  test("a forwarded command that the leader lost with its memory is sent again", async () => {
+    const world = await objectCluster();
+    const { leader, followers } = world;
+    const { term } = leader.status;
+    const { lastIndex } = leader.raft;
+    leader.storage.stall();
+    const command = followers[0]!.execute("SET x=1");
+    await world.run(20);
+    expect(leader.raft.lastIndex).toBe(lastIndex + 1);
+    await evict(leader);
+    expect(leader.raft.lastIndex).toBe(lastIndex);
+    expect(await world.answer(command)).toMatchObject({ index: lastIndex + 1, term });
+  });
+
+  test("a full cluster refuses a forwarded command with outcome none", async () => {
+    const world = await objectCluster();
+    for (const machine of world.machines) machine.disk = { used: 1e9, quota: 1e9, free: 1e9 };
+    await evict(...world.machines);
+    await expect(world.answer(world.followers[0]!.execute("SET x=1"))).rejects.toMatchObject({
+      status: 507,
+      details: { outcome: "none" },
+    });
+  });
+
+  test("boot numbers beyond 2^23 serve reads, renewals and requests for members", async () => {
+    const world = await objectCluster();
+    await send(world, create(ONE, { ttlMs: 60_000 }));
+    await world.run(100);
+    for (const { storage } of world.machines) {
+      for (const key of ["boot", "checkedBoot"] as const) writeMeta(storage.sql, key, 2 ** 23 + 5);
+    }
+    for (const machine of world.machines) void machine.storage.sync();
+    await world.run(10);
+    await evict(...world.machines);
+    for (const machine of [...world.machines, ...world.machines]) {
+      await world.answer(machine.read());
+      expect(await world.answer(renew(machine, ONE))).toBe(true);
+      expect(await membersAt(world, machine)).toHaveLength(3);
+    }
+  });
+
+  test("a leader runs no timer before its whole log is committed", async () => {
+    const world = await objectCluster();
+    const { leader } = world;
+    await send(world, create(ONE, { ttlMs: 60_000 }));
+    // The flush makes the session part of the state that the next start finds.
+    await world.run(31_000);
+    world.isolate(leader);
+    leader.execute("SET x=1");
+    await world.run(5);
+    await evict(leader);
+    await world.run(5);
+    expect([leader.leads, leader.store.sessions.has(ONE)]).toEqual([true, true]);
+    expect(leader.node.timeLeftMs(ONE)).toBeNull();
+    world.heal();
+    await world.until(() => world.leaders.some(({ node }) => node.timeLeftMs(ONE) !== null));
+  });
+
+  test("the stored leader of an earlier term does not count", async () => {
+    const world = await objectCluster();
+    const { leader, followers } = world;
+    leader.crash();
+    world.fate = ({ body }) => (body.includes('"AppendEntries"') ? "lost" : "arrives");
+    followers[0]!.read();
+    await world.until(() => world.leaders.length > 0);
+    const { term } = world.leader.status;
+    const voter = followers.find(({ leads }) => !leads)!;
+    await evict(voter);
+    expect(voter.status).toMatchObject({ term, leader: null });
+  });
+});
+
+describe("an older copy", () => {
+  /** The leader's storage before a command, and the cluster at rest after it. */
+  async function withEarlierStorage(): Promise<{ world: World; leader: Machine; earlier: Machine }> {
+    const world = await objectCluster();
+    const { leader } = world;
+    const earlier = world.add(leader.id, leader.peers, "http://earlier.example");
+    earlier.copyDiskOf(leader);
+    Object.assign(earlier, { options: leader.options, limits: leader.limits, listsIds: true });
+    return { world, leader, earlier };
+  }
+
+  test("a leader that was set back is refused and takes no part, also at its next start", async () => {
+    const { world, leader, earlier } = await withEarlierStorage();
+    const followers = world.followers.filter(({ isUp }) => isUp);
+    await world.answer(leader.execute("SET x=1"));
+    await rest(world);
+    await evict(...followers);
+    leader.crash();
+    leader.copyDiskOf(earlier);
+    await leader.start();
+    await expect(world.answer(leader.execute("SET x=2"))).rejects.toMatchObject({ status: 503 });
+    const refused = { healthy: false, reason: expect.stringContaining("is an older copy") };
+    expect(leader.node.health()).toEqual(refused);
+    expect(leader.eventsOf("refused")).toContainEqual(expect.objectContaining({ code: "older-copy" }));
+    expect(followers.flatMap((one) => one.eventsOf("refused"))).toContainEqual(
+      expect.objectContaining({ code: "older-copy", peer: leader.id }),
+    );
+
+    await evict(leader);
+    expect([leader.leads, leader.node.health()]).toEqual([false, refused]);
+    await expect(world.answer(leader.read())).rejects.toMatchObject({ status: 503 });
+    for (const follower of followers) {
+      await world.answer(follower.read());
+      expect(valueAt(follower, "x")).toBe("1");
+    }
+  });
+
+  test("is not reported of a replaced instance that lacks the entries of its successor", async () => {
+    const { world, leader, earlier: replaced } = await withEarlierStorage();
+    replaced.wallOffsetMs = 5000;
+    await replaced.start();
+    replaced.storage.stall();
+    await evict(leader);
+    await world.answer(leader.execute("SET x=1"));
+    await rest(world);
+    await expect(world.answer(replaced.read())).rejects.toMatchObject({ status: 503 });
+    expect(refusalsIn(world)).toEqual([]);
+    await world.answer(leader.execute("SET x=2"));
+  });
+});
+
+test("a member whose round trip takes most of an election timeout does not keep the cluster awake", async () => {
+  const timings = { heartbeatMs: 150, electionTimeoutMinMs: 1000, electionTimeoutMaxMs: 2000 };
+  const world = await objectCluster(timings);
+  const [far] = world.followers as [Machine];
+  world.fate = ({ from }, to) => (from === far || to === far ? { afterMs: 750 } : "arrives");
+  await world.answer(world.leader.execute("SET x=1"));
+  await world.until(() => world.machines.every(isQuiet), 5000);
+  expect(world.leader.alarmReason).toBe("none");
+});
+
+test("a follower forwards commands although its round trip is longer than the time until quiet", async () => {
+  const world = await objectCluster({
+    heartbeatMs: 500,
+    electionTimeoutMinMs: 2000,
+    electionTimeoutMaxMs: 4000,
+  });
+  const [far] = world.followers as [Machine];
+  world.fate = ({ from }, to) => (from === far || to === far ? { afterMs: 200 } : "arrives");
+  // From here on a request to become quiet crosses each of its calls, and it answers each with a probe.
+  for (let reads = 0; reads < 10; reads++) await world.answer(far.read());
+  far.read();
+  await world.run(10);
+  await world.answer(far.execute("SET x=1"), 1500);
+});
+
+test("a process that joins ends hibernation", async () => {
+  const world = await objectCluster();
+  const objects = [...world.machines];
+  const process = await join(world, "D", "A");
+  process.limits = world.leader.limits;
+  await untilVoters(world, "A", "B", "C", "D");
+  const { index } = await world.answer(world.leader.execute("SET x=1"));
+  expect(objects.map(({ alarmReason }) => alarmReason)).toEqual(["awake", "awake", "awake"]);
+  await rest(world);
+  expect(objects.map((machine) => stored(machine, "applied"))).toEqual([index, index, index]);
+  await evict(...objects);
+  expect(objects.map(({ status }) => status.leader)).toEqual([null, null, null]);
+  expect(objects.map(runsAt)).toEqual([2, 2, 2]);
+  await world.answer(process.execute("SET x=2"));
+});
+
+test("a member that has given up is not healthy, until it has a leader again", async () => {
+  const world = await objectCluster();
+  const [alone] = world.followers as [Machine];
+  world.isolate(alone);
+  await expect(world.answer(alone.read())).rejects.toMatchObject({ status: 503 });
+  await world.until(() => isQuiet(alone), 11_000);
+  expect(alone.node.health()).toMatchObject({ healthy: false, reason: expect.stringContaining("no leader") });
+  expect(alone.alarmReason).toBe("none");
+  world.heal();
+  await world.answer(alone.read());
+  await rest(world);
+  expect(alone.node.health()).toEqual({ healthy: true, quiet: true });
+});
