@@ -31,6 +31,7 @@ export interface SeedResult {
 }
 
 const shareOfMemberChanges = 0.4;
+const shareOfObjects = 0.25;
 /** Each new leader starts all TTLs anew. At the full rate few leaders last long enough to end a session. */
 const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
@@ -90,7 +91,9 @@ async function runFaults(
   const random = new Random(seed, "clients");
   const Store = seed % 10 === 7 ? PreparingStore : KeyValueStore;
   const createStore = () => new Store(storeLimits);
-  const options = { seed, memberChanges: new Random(seed, "members").chance(shareOfMemberChanges), ...more };
+  const memberChanges = new Random(seed, "members").chance(shareOfMemberChanges);
+  const objects = more.recordings === undefined && new Random(seed, "objects").chance(shareOfObjects);
+  const options = { seed, memberChanges, objects, ...more };
   try {
     if (locks) {
       const report = await simulate(createStore, new LockClients(random), {

@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../shared/errors.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import type { NodeId } from "../shared/raft/types.ts";
+import { awaitRest, evictAll, hibernate, keepRunning } from "./checkers/hibernation.ts";
 import type { Clients, HistoryRecord, Operation } from "./checkers/history.ts";
 import { History } from "./checkers/history.ts";
 import type { Recordings } from "./checkers/recordings.ts";
@@ -13,13 +14,14 @@ import {
   catchUp,
   finish,
 } from "./checkers/recovery.ts";
-import { drawCluster } from "./cluster/cluster-plan.ts";
-import type { SimulatedCluster } from "./cluster/machine.ts";
-import { SimulatedMachine } from "./cluster/machine.ts";
+import { asObjects, drawCluster } from "./cluster/cluster-plan.ts";
+import type { SimulatedCluster, SimulatedMachine } from "./cluster/machine.ts";
 import { SimulatedNetwork } from "./cluster/network.ts";
 import { Scheduler } from "./cluster/scheduler.ts";
+import { createMachine } from "./cluster/simulated-object.ts";
 import { Counts } from "./counts.ts";
 import { startDirectoryFaults } from "./faults/directory-faults.ts";
+import { evictObjects } from "./faults/evictions.ts";
 import { Faults } from "./faults/faults.ts";
 import { fillDisks } from "./faults/full-disks.ts";
 import { Lulls } from "./faults/lulls.ts";
@@ -42,6 +44,12 @@ export interface SimulationOptions {
   readonly memberChanges?: boolean | undefined;
   /** Above 0. With 0.5, faults come half as often. Left out: 1. */
   readonly faultRate?: number | undefined;
+  /**
+   * The nodes are Durable Objects, which hibernate. Not with `recordings`.
+   *
+   * @internal
+   */
+  readonly objects?: boolean | undefined;
   /** Takes the nodes' recordings. */
   readonly recordings?: Recordings | undefined;
 }
@@ -78,7 +86,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   clients: Clients<Machine, Op>,
   options: SimulationOptions,
 ): Promise<SimulationReport<Op>> {
-  const { seed, trace, watched, recordings, memberChanges = false } = options;
+  const { seed, trace, watched, recordings, memberChanges = false, objects = false } = options;
   if (!Number.isInteger(seed) || seed < 0 || seed > LARGEST_SEED) {
     const message = `seed is ${seed}; it must be a whole number from 0 to ${LARGEST_SEED}`;
     throw new RaftLiteError("bad-seed", message, { status: 400 });
@@ -87,15 +95,17 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
   const scheduler = new Scheduler(eventsPerTurn);
   const counts = new Counts();
   const behaviour = { createStateMachine, dump: (machine: Machine) => clients.dump(machine) };
-  const plan = drawCluster(random.fork("cluster"), scheduler, behaviour);
+  const drawn = drawCluster(random.fork("cluster"), scheduler, behaviour);
+  const plan = objects ? asObjects(drawn) : drawn;
   const network = new SimulatedNetwork(scheduler, random.fork("network"), counts, plan.network);
+  network.deliversOnce = objects;
   const monitor = new Monitor(
     plan.machines.map((machine) => machine.options.id),
     { now: () => scheduler.now, counts, trace: trace ? traceEvent : null, watched: watched ?? null },
   );
   const world = { scheduler, network, monitor, counts, recordings: recordings ?? null };
   const cluster: SimulatedCluster<Machine> = { ...world, machines: [], faultsHaveEnded: false };
-  const lulls = new Lulls(seed, cluster);
+  const lulls = new Lulls(seed, cluster, objects);
   /** Machines that are first started after the faults have ended. */
   const latecomers: SimulatedMachine<Machine>[] = [];
   cluster.machines.push(...createMachines());
@@ -143,7 +153,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
       const limits = { ...planned.limits, ...lulls.drawLimits() };
       const electionPriority = someAreLow && priorities.chance(0.4) ? "low" : "normal";
       if (electionPriority === "low") counts.add("machines of low priority");
-      const machine = new SimulatedMachine(
+      const machine = createMachine(
         { ...planned, limits, electionPriority, busyCommands, announces: memberChanges },
         cluster,
       );
@@ -163,6 +173,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     const changes = memberChanges ? new MemberChanges(seed, cluster, faults) : null;
     changes?.start(mayChange);
     repeatCalls(seed, cluster);
+    if (objects) evictObjects(seed, cluster, options.faultRate);
     const emptyDisks = fillDisks(seed, cluster);
     for (const loop of loops) loop.start();
     const until = random.between(faultsMs.low, faultsMs.high);
@@ -180,6 +191,10 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     const stopClients = () => {
       for (const loop of loops) loop.stop();
     };
+    if (objects) {
+      await lulls.during(() => awaitRest(recovery, "after the faults"));
+      keepRunning(recovery);
+    }
     const hasMembers =
       changes === null || (await awaitMembers(recovery, () => changes.unfinished, stopClients));
     const serves = hasMembers && (await awaitLeader(recovery));
@@ -189,8 +204,11 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     leaderChanges = monitor.leaderChanges;
     stopClients();
     await runUntil(() => loops.every((loop) => !loop.isWaiting), longestFaultsMs);
-    if (serves) await awaitTimers(recovery, () => clients.unfinished?.() ?? []);
+    const timers = () => clients.unfinished?.() ?? [];
+    if (objects) evictAll(recovery);
+    if (serves) await awaitTimers(recovery, timers);
     await runUntil(() => scheduler.now >= hasRoomAt, longestFaultsMs);
+    if (serves && objects) await hibernate(recovery, new Random(seed, "hibernation"));
     if (serves && changes !== null) await awaitAddresses(recovery, () => changes.addresses.outdated());
     if (serves) await finish(recovery, changes?.waitsForLevel());
 

@@ -12,7 +12,7 @@ import type { HistoryRecord } from "./history.ts";
 /** Liveness: after the faults have ended, the cluster must recover and serve. */
 
 export interface Recovery {
-  readonly cluster: Pick<SimulatedCluster, "machines" | "monitor" | "scheduler">;
+  readonly cluster: Pick<SimulatedCluster, "machines" | "monitor" | "scheduler" | "counts">;
   /** Lets virtual time go on until `isDone`. Resolves with false when that takes longer than `withinMs`. */
   readonly runUntil: (isDone: () => boolean, withinMs: number) => Promise<boolean>;
   /** Sends one more request to this machine, with a long timeout. */
@@ -205,7 +205,7 @@ function lacksMajority({ cluster: { machines, monitor } }: Recovery): boolean {
 }
 
 /** All machines but those that were removed, and founders whose open slot was dropped before they came. */
-function members({ cluster: { machines, monitor } }: Recovery): SimulatedMachine[] {
+export function members({ cluster: { machines, monitor } }: Recovery): SimulatedMachine[] {
   const configuration = monitor.logs.committedConfiguration;
   const hasOpenSlot = configuration?.slots.some(({ id }) => id === null) ?? true;
   return machines.filter(({ id, joins }) => {
@@ -262,7 +262,7 @@ function isSettled(recovery: Recovery): boolean {
 }
 
 /** A violation whose message has the state of every node. */
-function stuck(recovery: Recovery, invariant: InvariantName, what: string): Violation {
+export function stuck(recovery: Recovery, invariant: InvariantName, what: string): Violation {
   const texts = statuses(recovery).map((status) => {
     if (status === null) return "one is starting";
     const { node, state, term, leader, raft } = status;

@@ -69,6 +69,21 @@ export function drawCluster<Machine extends StateMachine>(
   return { machines, network: drawNetwork(random), latecomerComes: random.chance(0.5) };
 }
 
+/** An object has one address, and lists all others with their ids. */
+export function asObjects<Machine extends StateMachine>(plan: ClusterPlan<Machine>): ClusterPlan<Machine> {
+  const all = plan.machines.map(({ options: { id, address } }) => ({ id, address }));
+  const machines = plan.machines.map(({ options, startsAt }) => {
+    const { id, address } = options;
+    const peers = all.filter((peer) => peer.id !== id);
+    return {
+      options: { ...options, peers, advertise: address, isObject: true },
+      addresses: [address],
+      startsAt,
+    };
+  });
+  return { ...plan, machines };
+}
+
 function addressesOf(id: NodeId): readonly [byNumber: string, byName: string] {
   return [`http://10.0.0.${1 + names.indexOf(id)}:8000`, `http://${id.toLowerCase()}.example:8000`];
 }

@@ -114,18 +114,27 @@ export class CrashingStorage extends SqliteStorage {
    * real storage ensures when it is opened. Pending syncs never resolve.
    */
   crash(random: () => number, survival: Survival = "random"): CrashingStorage {
+    const restarted = this.supersede(random, survival);
+    this.close();
+    return restarted;
+  }
+
+  /** As `crash`, but this storage can be read and written until `close`. None of that becomes durable. */
+  supersede(random: () => number, survival: Survival = "random"): CrashingStorage {
     if (this.#failure?.code === "storage-crashed") throw this.#failure;
-    this.#failure = new RaftLiteError("storage-crashed", "This machine has crashed.");
+    this.stall();
     const share = survival === "random" ? random() : survival === "all" ? 1 : 0;
     const kept = Math.min(this.unsynced, Math.floor(share * (this.unsynced + 1)));
     const left = this.#journal.slice(0, this.#durable + kept);
-    const restarted =
-      this.#copies === "bytes"
-        ? new CrashingStorage(this.#options, this.#bytesAfter(left))
-        : new CrashingStorage(this.#options, null, left);
+    return this.#copies === "bytes"
+      ? new CrashingStorage(this.#options, this.#bytesAfter(left))
+      : new CrashingStorage(this.#options, null, left);
+  }
+
+  close(): void {
+    this.#failure = new RaftLiteError("storage-crashed", "This machine has crashed.");
     this.#live.close();
     this.#image.close();
-    return restarted;
   }
 
   /** Another disk with the same content. */

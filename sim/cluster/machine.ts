@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { CompactionLimits, Timings } from "../../shared/node/defaults.ts";
 import { RaftNode } from "../../shared/node/node.ts";
+import type { NodeOptions } from "../../shared/node/node-options.ts";
 import type { ListedPeer } from "../../shared/node/peers/discovery/peer-list.ts";
 import { REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
@@ -30,6 +31,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly advertise: string | null;
   /** It announces its address to its peers, as membership changes require. */
   readonly announces?: boolean;
+  /** It is a Durable Object (simulated-object.ts). */
+  readonly isObject?: boolean;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;
@@ -96,7 +99,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   /** Called during the next sync: entries are written then, and not durable. */
   crashAtSync: (() => void) | null = null;
   readonly #world: World;
-  readonly #witness: Witness;
+  /** Of the newest process. */
+  #witness: Witness;
   readonly #random: Random;
   #storage: CrashingStorage;
   #power = true;
@@ -149,7 +153,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     this.#power = true;
     const { id, clock, createStateMachine } = this.options;
     const { scheduler, counts } = this.#world;
-    const witness = this.#witness;
+    const witness = this.nextWitness(this.#witness);
+    this.#witness = witness;
     const disk = new ObservedDisk(this.#storage, {
       committed: (count) => this.#world.monitor.logs.committedLog.slice(0, count),
       named: (configuration) => this.#world.monitor.names.configuration(configuration),
@@ -203,14 +208,32 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       onEvent: (event) => witness.traced(id, event),
       recorder: this.#world.recordings?.recorder(id, process.clock),
       onFatal: (error) => this.#onFatal(process, error),
+      ...this.hostOptions(process),
     }).then(
       (node) => {
         if (!process.isAlive) return;
         process.node = node;
         node.start();
+        this.onOpened(node);
       },
       (error: unknown) => this.#onFatal(process, error),
     );
+  }
+
+  /** For another kind of host: the witness of a process that starts, its further options, and its node. */
+  protected nextWitness(last: Witness): Witness {
+    return last;
+  }
+
+  protected hostOptions(_process: SimulatedProcess<Machine>): Partial<NodeOptions> {
+    return {};
+  }
+
+  protected onOpened(_node: RaftNode): void {}
+
+  /** Hands a client's request or a peer's call to the machine. */
+  reach(deliver: () => void): void {
+    deliver();
   }
 
   #checkValues(): void {
@@ -301,6 +324,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
 
   receive(body: ExchangeBody, reply: (reply: TransportReply) => void, from: string): void {
     const process = this.process;
+    const witness = this.#witness;
     process?.deliver(() => {
       if (process.node === null) {
         const body = JSON.stringify({ code: "starting", detail: "this node is starting" });
@@ -310,7 +334,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       process.node.exchange(body).then(
         (answer) => {
           if (!process.isAlive) return;
-          if (answer.peer !== null) this.#witness.leaves(this.id, from, answer.body);
+          if (answer.peer !== null) witness.leaves(this.id, from, answer.body);
           reply(answer);
         },
         (error: unknown) => this.#onFatal(process, error),
@@ -355,7 +379,12 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   #onFatal(process: SimulatedProcess<Machine>, error: unknown): void {
     if (!process.isAlive || process.givenUp) return;
     process.givenUp = true;
-    this.isRetired = error instanceof RaftLiteError && error.code === REMOVED;
+    const isRemoved = error instanceof RaftLiteError && error.code === REMOVED;
+    if (process !== this.process) {
+      if (!isRemoved && !process.storageFailed) this.#witness.failed(this.id, error);
+      return;
+    }
+    this.isRetired = isRemoved;
     if (this.isRetired) this.#world.monitor.retired(this.id);
     else {
       if (!process.storageFailed) this.#witness.failed(this.id, error);
@@ -366,7 +395,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   }
 
   #exit(process: SimulatedProcess<Machine>): void {
-    if (!process.isAlive) return;
+    if (process !== this.process) return;
     this.crash(false);
     this.onExit();
   }
@@ -374,15 +403,22 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
   #end(): void {
     const process = this.process;
     if (process === null) return;
+    this.takeDisk().close();
+    process.end();
+  }
+
+  /** Takes the disk from the process, as a crash leaves it. Returns the process's storage, whose syncs never end. */
+  protected takeDisk(): CrashingStorage {
+    const taken = this.#storage;
     this.process = null;
     this.crashAtSync = null;
     this.isStalled = false;
     this.failureIsDue = false;
     if (this.#storage.unsynced > 0) this.#world.counts.add("crashes with unsynced writes");
-    this.#storage = this.#storage.crash(() => this.#random.float());
+    this.#storage = taken.supersede(() => this.#random.float());
     this.#witness.ended(this.id);
     this.#world.recordings?.ended(this.id);
-    process.end();
+    return taken;
   }
 }
 

@@ -72,6 +72,8 @@ export class SimulatedNetwork {
   readonly distances = new Map<string, number>();
   /** A proxy retries requests whose connection breaks, without the caller's knowledge. */
   repeatsBroken = false;
+  /** No call is duplicated, whatever the profile says. */
+  deliversOnce = false;
   /** Called with the machine that a request has reached. */
   onRequest: ((to: NodeId) => void) | null = null;
 
@@ -122,7 +124,7 @@ export class SimulatedNetwork {
       if (port === "closed") this.#scheduler.after(2 * this.#delay(from, from), () => end.failed("refused"));
       return;
     }
-    const duplicated = this.#draws(from, to, this.profile.duplicateRate);
+    const duplicated = !this.deliversOnce && this.#draws(from, to, this.profile.duplicateRate);
     const call: SimulatedCall = {
       from,
       to,

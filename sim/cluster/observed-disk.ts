@@ -23,6 +23,8 @@ export interface DiskContent {
   readonly storeId: string;
   readonly boot: number;
   readonly applied: LogIndex;
+  /** The commit index that a hibernating node stored when it became quiet. */
+  readonly committed: LogIndex | null;
   readonly clusterId: string | null;
 }
 
@@ -49,7 +51,14 @@ const ENTRIES_FROM = `SELECT idx, term, time, checksum, CASE kind WHEN 2 THEN CA
   FROM entries WHERE idx >= ? ORDER BY idx`;
 
 /** One row, because it is read after every transaction. */
-const STATE = `SELECT term, voted_for AS votedFor, ${["storeId", "boot", "applied", "clusterId", "logStart"]
+const STATE = `SELECT term, voted_for AS votedFor, ${[
+  "storeId",
+  "boot",
+  "applied",
+  "committed",
+  "clusterId",
+  "logStart",
+]
   .map((key) => `(SELECT value FROM meta WHERE key = '${key}') AS ${key}`)
   .join(", ")} FROM hard_state`;
 
@@ -63,6 +72,7 @@ export const noContent: DiskContent = {
   storeId: "",
   boot: 0,
   applied: 0,
+  committed: null,
   clusterId: null,
 };
 

@@ -13,6 +13,8 @@ export interface WireMessage {
   readonly matchIndex?: number;
   readonly leaderId?: string;
   readonly boot?: number;
+  readonly prevLogIndex?: number;
+  readonly entries?: readonly unknown[];
 }
 
 interface WireExchange {

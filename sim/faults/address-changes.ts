@@ -31,7 +31,10 @@ export class AddressChanges {
 
   /** Before the first start of a machine that joins. Returns the names under which it is counted once it has arrived. */
   complicate(machine: SimulatedMachine): string[] {
-    const kinds = this.#random.chance(wrongProbability) ? [this.#announceWrongly(machine)] : [];
+    const kinds =
+      !machine.options.isObject && this.#random.chance(wrongProbability)
+        ? [this.#announceWrongly(machine)]
+        : [];
     // With small messages the clients outrun a far machine.
     if (machine.options.limits.maxMessageEntries !== undefined || !this.#random.chance(farProbability))
       return kinds;
@@ -67,7 +70,8 @@ export class AddressChanges {
   /** Once in a run: two members that move at one time may not find each other. */
   move(machine: SimulatedMachine): void {
     const { network, monitor, counts } = this.#cluster;
-    if (this.#hasMoved || machine.process === null || !this.#knowsAll(machine)) return;
+    if (this.#hasMoved || machine.options.isObject || machine.process === null || !this.#knowsAll(machine))
+      return;
     if (this.#cluster.machines.some((one) => this.#hasOnlyItsList(one))) return;
     this.#hasMoved = true;
     machine.crash(false);

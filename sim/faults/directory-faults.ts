@@ -23,6 +23,8 @@ export function startDirectoryFaults(seed: number, cluster: SimulatedCluster, fa
     loseDisks(lost, cluster);
     return () => true;
   }
+  // The platform has no copies of an object.
+  if (cluster.machines.some(({ options }) => options.isObject)) return () => true;
   const kind = refusedKinds[Math.floor(refused.float() / refusedShare)];
   return kind === undefined ? () => true : refuseDirectory(kind, refused, cluster, faults);
 }

@@ -27,16 +27,21 @@ export class Lulls {
   readonly #random: Random;
   readonly #cluster: SimulatedCluster;
   readonly #mayBeQuiet: boolean;
+  readonly #areObjects: boolean;
   readonly #afterMs: number;
   readonly #awayAfterMs: number;
   readonly #cuts = new Set<Cut>();
   #until = 0;
+  #isHeld = false;
 
-  constructor(seed: number, cluster: SimulatedCluster) {
+  constructor(seed: number, cluster: SimulatedCluster, areObjects = false) {
     this.#random = new Random(seed, "lulls");
     this.#cluster = cluster;
-    this.#mayBeQuiet = this.#random.chance(lullProbability);
-    this.#afterMs = this.#random.between(20, 600);
+    this.#mayBeQuiet = this.#random.chance(lullProbability) || areObjects;
+    this.#areObjects = areObjects;
+    // Objects may become quiet between two requests of a client, long before the next heartbeat.
+    this.#afterMs =
+      areObjects && this.#random.chance(0.5) ? this.#random.between(1, 20) : this.#random.between(20, 600);
     this.#awayAfterMs = this.#random.between(300, 5000);
     if (this.#mayBeQuiet) cluster.counts.add("clusters that may fall silent");
   }
@@ -44,13 +49,13 @@ export class Lulls {
   /** Limits of the next machine. Some machines of a cluster do not become quiet as leaders. */
   drawLimits(): Partial<RaftLimits> {
     if (!this.#mayBeQuiet) return {};
-    const quiesceAfterMs = this.#random.chance(0.8) ? this.#afterMs : 0;
+    const quiesceAfterMs = this.#areObjects || this.#random.chance(0.8) ? this.#afterMs : 0;
     return { quiesceAfterMs, awayAfterMs: this.#awayAfterMs };
   }
 
   /** For so long clients send no requests; 0 when there is no lull. */
   get remainingMs(): number {
-    return Math.max(0, this.#until - this.#cluster.scheduler.now);
+    return this.#isHeld ? lengthMs.low : Math.max(0, this.#until - this.#cluster.scheduler.now);
   }
 
   start(): void {
@@ -90,6 +95,13 @@ export class Lulls {
     this.#cuts.add(cut);
     const forMs = this.remainingMs + this.#random.between(cutOffMs.low, cutOffMs.high);
     scheduler.after(forMs, () => network.cuts.delete(cut));
+  }
+
+  /** Clients send no requests until `wait` has ended. */
+  async during(wait: () => Promise<void>): Promise<void> {
+    this.#isHeld = true;
+    await wait();
+    this.#isHeld = false;
   }
 
   end(): void {

@@ -1,10 +1,11 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
-import type { SimulatedCluster } from "../cluster/machine.ts";
-import { pickMachine, SimulatedMachine } from "../cluster/machine.ts";
+import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
+import { pickMachine } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
 import { nodeIdOf } from "../cluster/machine-names.ts";
+import { createMachine } from "../cluster/simulated-object.ts";
 import { duringFaults } from "../cluster/world.ts";
 import { roleIn } from "../invariants/members.ts";
 import { Random } from "../random.ts";
@@ -105,6 +106,11 @@ export class MemberChanges {
     return this.#those("voter").filter(({ hasLostDisk }) => !hasLostDisk);
   }
 
+  /** An object's name is its id and its address, and no other object ever has it. */
+  get #reusesNames(): boolean {
+    return !this.#cluster.machines.some(({ options }) => options.isObject);
+  }
+
   #change(): void {
     const random = this.#random;
     const nodes = new Set([...this.#those("voter", "learner").map(({ id }) => id), ...this.#arriving()]).size;
@@ -112,7 +118,7 @@ export class MemberChanges {
     else if (random.chance(0.1))
       this.addresses.move(pickMachine(this.#livingVoters(), random, leaderProbability));
     else if (this.#added.length === newNames.length) return;
-    else if (random.chance(0.3)) this.#return();
+    else if (this.#reusesNames && random.chance(0.3)) this.#return();
     else if (nodes >= mostNodes || random.chance(0.6)) this.#replace();
     else if (random.chance(0.55)) this.#add(["joined as a voter"], {});
     else this.#add(["joined as a learner"], { stays: true });
@@ -160,7 +166,7 @@ export class MemberChanges {
       old.loseDisk();
     }
     if (old.hasLostDisk) {
-      const inPlace = network.at(old.address) === old && random.chance(0.5);
+      const inPlace = this.#reusesNames && network.at(old.address) === old && random.chance(0.5);
       this.#add([`replaced a lost disk${inPlace ? ", at its address" : ""}`], joinOptions, { old, inPlace });
     } else if (canBeSpared && random.chance(0.3)) {
       this.#faults.keepDown(old, random.between(2000, 12_000));
@@ -231,7 +237,7 @@ export class MemberChanges {
       clock: new MachineClock(scheduler, drift),
       random: random.fork(id),
     };
-    const machine = new SimulatedMachine(options, this.#cluster);
+    const machine = createMachine(options, this.#cluster);
     machine.joins = { via: random.pick(this.#livingVoters()).address, joinOptions };
     monitor.logs.add(id);
     monitor.does(id, "joins", { via: machine.joins.via, address, ...joinOptions });

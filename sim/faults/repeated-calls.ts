@@ -26,7 +26,7 @@ export function repeatsCalls(seed: number): boolean {
 export function repeatCalls(seed: number, cluster: SimulatedCluster): void {
   const { machines, network, scheduler, monitor, counts } = cluster;
   const random = new Random(seed, "repeated calls");
-  if (machines.length === 1 || !random.chance(share)) return;
+  if (machines.length === 1 || network.deliversOnce || !random.chance(share)) return;
   network.repeatsBroken = true;
   duringFaults(cluster, random, meanGapMs, () => {
     network.onRequest = crashLeader;

@@ -33,6 +33,11 @@ export class CommittedLog {
     getOrAdd(this.#runs, id, () => []).push({ since: applied, held, appliedMs: new Map() });
   }
 
+  /** The newest incarnation of `id` also goes by another name. */
+  alias(id: NodeId, name: string): void {
+    this.#runs.set(name, this.#runs.get(id)!.slice(-1));
+  }
+
   /** The number of a node's newest incarnation, from 1; 0 before the first. */
   runOf(id: NodeId): number {
     return this.#runs.get(id)?.length ?? 0;

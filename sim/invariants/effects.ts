@@ -38,6 +38,11 @@ export class EffectInvariants {
     this.#replicas.set(id, { applied, effects });
   }
 
+  /** The replica `id` goes on under another name, so that a new one can start beside it. */
+  rename(id: NodeId, name: string): void {
+    this.#replicas.set(name, this.#replicas.get(id)!);
+  }
+
   /** `commit`: the commit index of `id`. `committedTerm`: the term of the entry that is committed at this index. */
   applied(
     id: NodeId,

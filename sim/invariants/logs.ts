@@ -22,6 +22,13 @@ interface ObservedLog {
   dropped: LogIndex;
 }
 
+interface KnownEntry {
+  readonly checksum: number;
+  readonly previousTerm: Term;
+  /** The only node that has written it; null once another has. */
+  onlyAt: NodeId | null;
+}
+
 /**
  * The properties of the replicated log (paper, Figure 3, and what follows from it), checked on what the nodes have written
  * and on what is durable. Each change is checked by itself, not the whole logs again.
@@ -32,7 +39,7 @@ export class LogInvariants {
   readonly #founders: Electorate;
   readonly #replicas = new Map<NodeId, ObservedLog>();
   /** Every entry that was ever written, by index and term, with the term of the entry before it. */
-  readonly #known = new Map<string, { readonly checksum: number; readonly previousTerm: Term }>();
+  readonly #known = new Map<string, KnownEntry>();
   /** The committed entries, in their order. */
   readonly committedLog: StoredEntry[] = [];
   /** The term in which each of them was committed. */
@@ -75,11 +82,23 @@ export class LogInvariants {
       this.#report("monotonic-term", `${id} lost term ${replica.durable.term}, it is ${content.term} again`);
     }
     this.leadsNoMore(id);
-    replica.commit = Math.max(content.applied, content.clusterId === null ? 0 : 1);
+    replica.commit = Math.max(content.applied, content.committed ?? 0, content.clusterId === null ? 0 : 1);
     // Written entries that were not synced may be lost.
     replica.written = replica.durable;
     replica.durable = content;
     this.written(id, content, firstDifference(replica.written.log, content.log));
+  }
+
+  /**
+   * Before `started`, for a node that may resume its term. An entry that it alone has written, and that did not survive
+   * on its disk, leaves its index free. If such an entry was sent, its receiver makes it known again.
+   */
+  forgetLost(id: NodeId, content: DiskContent): void {
+    const { log } = this.#replica(id).written;
+    for (let index = firstDifference(log, content.log); index <= log.length; index++) {
+      const key = `${index} ${log[index - 1]!.term}`;
+      if (this.#known.get(key)?.onlyAt === id) this.#known.delete(key);
+    }
   }
 
   /** `id` has removed the entries from `from` on, in memory. */
@@ -97,6 +116,10 @@ export class LogInvariants {
     if (from <= before.log.length) this.#checkRemoval(replica, before, from);
     for (let index = from; index <= content.log.length; index++) this.#checkEntry(replica, index);
     this.#match(replica, from);
+    if ((content.committed ?? 0) > replica.matched) {
+      const problem = `${id} stores ${content.committed} as committed, and holds the committed log up to ${replica.matched}`;
+      this.#report("stored-commit-is-true", problem);
+    }
     this.#checkElectable();
   }
 
@@ -160,18 +183,22 @@ export class LogInvariants {
       this.#report("monotonic-commit", `${id} moves its commit index from ${replica.commit} to ${index}`);
     }
     replica.commit = index;
+    this.commitUpTo(id, index, this.electorateAt(id), replica.leads);
+  }
+
+  /** An instance of `id`, which leads the term `leads` or none, counts the log as committed up to `index`. */
+  commitUpTo(id: NodeId, index: LogIndex, electorate: Electorate, leads: Term | null): void {
     while (this.committedLog.length < index) {
       const next = this.committedLog.length + 1;
-      const entry = this.#onQuorum(next, this.electorateAt(id));
+      const entry = this.#onQuorum(next, electorate);
       if (entry === undefined) {
         this.#report("committed-on-quorum", `${id} calls entry ${next} committed: ${this.#holdersOf(next)}`);
         return;
       }
       this.committedLog.push(entry);
-      this.#committedIn.push(replica.leads ?? entry.term);
+      this.#committedIn.push(leads ?? entry.term);
     }
     for (const each of this.#replicas.values()) this.#match(each, each.matched + 1);
-    this.#checkCommitted(replica);
     this.#checkElectable();
   }
 
@@ -229,7 +256,12 @@ export class LogInvariants {
       this.#report("monotonic-time", `${id}: entry ${index} is older than the one before it`);
     }
     const { checksum } = entry;
-    const known = getOrAdd(this.#known, `${index} ${entry.term}`, () => ({ checksum, previousTerm }));
+    const known = getOrAdd(this.#known, `${index} ${entry.term}`, () => ({
+      checksum,
+      previousTerm,
+      onlyAt: id,
+    }));
+    if (known.onlyAt !== id) known.onlyAt = null;
     if (known.checksum !== entry.checksum) {
       this.#report("log-matching", `${id} holds another entry ${index} of term ${entry.term} than others`);
     } else if (known.previousTerm !== previousTerm) {

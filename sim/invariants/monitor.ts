@@ -32,6 +32,7 @@ const countedAs: Partial<Record<NodeEvent["trace"]["type"], string>> = {
   "snapshot-taken": "snapshots taken in",
   "transfer-started": "transfers",
   "late-wake": "late wakes",
+  "gave-up": "objects: gave up",
 };
 
 interface MonitorOptions {
@@ -180,8 +181,7 @@ export class Monitor {
     this.logs.synced(id, content);
   }
 
-  applied(id: NodeId, entry: LogEntry, result: unknown): void {
-    const { commit } = this.logs.of(id);
+  applied(id: NodeId, entry: LogEntry, result: unknown, commit = this.logs.of(id).commit): void {
     const origin = entry.data.origin && machineOrigin(entry.data.origin, this.logs.committedConfiguration);
     const named = origin === entry.data.origin ? entry : { ...entry, data: { ...entry.data, origin } };
     this.effects.applied(id, named, result, commit, this.logs.committedTerm(entry.index));
@@ -249,8 +249,7 @@ export class Monitor {
   }
 
   /** The body of an exchange leaves `id`, as a call or as a reply. */
-  leaves(id: NodeId, to: NodeId, body: ExchangeBody): void {
-    const { durable } = this.logs.of(id);
+  leaves(id: NodeId, to: NodeId, body: ExchangeBody, durable = this.logs.of(id).durable): void {
     const { clusterId, messages, toStoreId } = readExchange(body, nodeIdOf(to));
     // It is meant for another node that had this address, or has this id.
     const mayBeForAnother = this.hasReusedAddress || this.superseded.size > 0;

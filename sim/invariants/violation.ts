@@ -53,6 +53,14 @@ export const invariantNames = [
   "boot-is-fresh",
   /** A node becomes quiet only under the leader of its term, with no entry left to commit. */
   "silence",
+  /** An object that leads sends and names only entries that are durable in its storage. */
+  "sent-is-durable",
+  /** The commit index that an object stores is committed. In a cluster at rest it is the newest. */
+  "stored-commit-is-true",
+  /** An object keeps one incarnation id, so `raft_runs` does not grow. */
+  "object-keeps-its-run",
+  /** Without faults and clients all objects become quiet, also while some or most members are down. */
+  "objects-come-to-rest",
   /** What /status shows would still be true after a crash, and what it shows as committed is committed. */
   "status-is-true",
 

@@ -109,7 +109,7 @@ export class ClientLoop<Machine extends StateMachine, Op extends Operation<Machi
     const heldMs = operation.type === "read" ? (operation.waitMs ?? 0) : 0;
     scheduler.after(options.timeoutMs + heldMs + patienceMs, () => end({ type: "unknown" }));
     scheduler.after(this.#random.between(0.1, 2), () => {
-      callMachine(cluster, machine, record, options, answer);
+      machine.reach(() => callMachine(cluster, machine, record, options, answer));
     });
   }
 }

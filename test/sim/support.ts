@@ -17,6 +17,7 @@ export function content(what: Partial<DiskContent>): DiskContent {
     storeId: "store",
     boot: 1,
     applied: 0,
+    committed: null,
     clusterId: null,
     ...what,
   };

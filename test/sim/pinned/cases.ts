@@ -23,9 +23,9 @@ export interface PinnedCase {
   isShownBy(seed: number, simulator: Simulator): Promise<boolean>;
 }
 
-const PLAIN = { memberChanges: false, locks: false, space: false };
-const MEMBERS = { memberChanges: true, locks: false, space: false };
-const LOCKS = { memberChanges: false, locks: true, space: false };
+const PLAIN = { memberChanges: false, locks: false, space: false, objects: false };
+const MEMBERS = { memberChanges: true, locks: false, space: false, objects: false };
+const LOCKS = { memberChanges: false, locks: true, space: false, objects: false };
 /** With fewer faults a cluster becomes quiet more often, so a search takes fewer seeds. */
 const QUIET = { ...PLAIN, faultRate: 0.3 };
 

@@ -1,0 +1,120 @@
+import { longestCatchUpMs } from "../cluster/simulated-alarm.ts";
+import type { SimulatedObject } from "../cluster/simulated-object.ts";
+import { objectsAmong } from "../cluster/simulated-object.ts";
+import { hasMajority } from "../invariants/members.ts";
+import type { Random } from "../random.ts";
+import type { Recovery } from "./recovery.ts";
+import { members, stuck } from "./recovery.ts";
+
+/** Liveness of a cluster of objects: it comes to rest, and its alarms do what no client asks for. */
+
+/** Virtual milliseconds: the longest timers, and a member that gives up on a slow clock, twice. */
+const restWithinMs = 60_000;
+/** Longer than any call takes, so no call is in flight afterwards. */
+const staysQuietMs = 1500;
+const answerMs = 6000;
+const mostRequests = 30;
+
+/** Waits until no object is awake, and none has been for a while. */
+export async function awaitRest(recovery: Recovery, when: string): Promise<void> {
+  const { machines, scheduler } = recovery.cluster;
+  const awake = () => machines.filter(({ process, node }) => process !== null && node?.isQuiet !== true);
+  const end = scheduler.now + restWithinMs;
+  while (await waitFor(recovery, () => awake().length === 0, end - scheduler.now)) {
+    if (!(await waitFor(recovery, () => awake().length > 0, staysQuietMs))) return;
+  }
+  const what = `${awake().map(({ id }) => id)} not quiet within ${restWithinMs} ms ${when}`;
+  throw stuck(recovery, "objects-come-to-rest", what);
+}
+
+/** As `runUntil`, but it does not skip to an event far beyond its time. */
+function waitFor(
+  { cluster: { scheduler }, runUntil }: Recovery,
+  isDone: () => boolean,
+  withinMs: number,
+): Promise<boolean> {
+  const end = scheduler.now + withinMs;
+  scheduler.at(end, () => {});
+  return runUntil(() => isDone() || scheduler.now >= end, withinMs).then(() => scheduler.now < end);
+}
+
+export function evictAll({ cluster }: Recovery): void {
+  for (const object of objectsAmong(cluster.machines)) {
+    object.isKeptRunning = false;
+    object.evict();
+  }
+}
+
+/** Starts all objects that are not down, so that they can be compared. */
+export function keepRunning({ cluster }: Recovery): void {
+  for (const object of objectsAmong(cluster.machines).filter(({ isDown }) => !isDown)) {
+    object.isKeptRunning = true;
+    object.start();
+  }
+}
+
+/** The clients have stopped. One member is down for a while, and then a majority. Leaves all objects running. */
+export async function hibernate(recovery: Recovery, random: Random): Promise<void> {
+  const living = random.shuffle(objectsAmong(members(recovery)).filter(({ isDown }) => !isDown));
+  await awaitRest(recovery, "after the clients");
+  await missEntry(recovery, living);
+  await loseMajority(recovery, living, random);
+  keepRunning(recovery);
+  for (const object of living) object.reach(() => object.node?.wake());
+}
+
+/** A member misses an entry, and gets it by the leader's alarm alone. */
+async function missEntry(recovery: Recovery, [away, ...others]: SimulatedObject[]): Promise<void> {
+  const { logs } = recovery.cluster.monitor;
+  const [asked] = others;
+  if (away === undefined || asked === undefined) return;
+  if (!hasMajority(logs.electorateAt(asked.id), (id) => others.some((one) => one.id === id))) return;
+  away.crash(true);
+  const before = logs.committedIndex;
+  for (let request = 0; request < mostRequests && logs.committedIndex === before; request++)
+    await ask(recovery, asked);
+  await awaitRest(recovery, `while ${away.id} is down`);
+  checkStoredCommit(recovery, others);
+  evictAll(recovery);
+  away.start();
+  const hasCaughtUp = () => storedCommit(recovery, away) === logs.committedIndex;
+  if (!(await waitFor(recovery, hasCaughtUp, longestCatchUpMs + restWithinMs)))
+    throw stuck(recovery, "liveness", `no alarm has brought ${away.id} up to entry ${logs.committedIndex}`);
+  recovery.cluster.monitor.does(away.id, "has caught up");
+  recovery.cluster.counts.add("objects: caught up by an alarm");
+  await awaitRest(recovery, `after the return of ${away.id}`);
+}
+
+async function loseMajority(recovery: Recovery, living: SimulatedObject[], random: Random): Promise<void> {
+  const up = living.slice(0, Math.floor((living.length - 1) / 2));
+  const down = living.slice(up.length);
+  if (up.length === 0) return;
+  for (const object of down) object.crash(random.chance(0.5));
+  for (const object of up) await ask(recovery, object);
+  await awaitRest(recovery, `while only ${up.map(({ id }) => id)} can be reached`);
+  recovery.cluster.counts.add("objects: rested as a minority");
+  for (const object of down) object.start();
+}
+
+async function ask(recovery: Recovery, object: SimulatedObject): Promise<void> {
+  let hasHeard = false;
+  recovery.ask(object, () => {
+    hasHeard = true;
+  });
+  await recovery.runUntil(() => hasHeard, answerMs);
+}
+
+function checkStoredCommit(recovery: Recovery, objects: readonly SimulatedObject[]): void {
+  const { committedIndex } = recovery.cluster.monitor.logs;
+  for (const object of objects) {
+    const stored = storedCommit(recovery, object);
+    if (stored === committedIndex) continue;
+    const what = `${object.id} is at rest with ${stored} stored as committed, of ${committedIndex}`;
+    throw stuck(recovery, "stored-commit-is-true", what);
+  }
+}
+
+function storedCommit({ cluster }: Recovery, { id }: SimulatedObject): number {
+  const { applied, committed } = cluster.monitor.logs.of(id).durable;
+  return Math.max(applied, committed ?? 0);
+}

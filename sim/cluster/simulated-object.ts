@@ -1,0 +1,176 @@
+import type { RaftNode } from "../../shared/node/node.ts";
+import type { AlarmReason, NodeOptions } from "../../shared/node/node-options.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { InstanceWitness } from "../invariants/instance-witness.ts";
+import type { Witness } from "../invariants/monitor.ts";
+import type { MachineOptions } from "./machine.ts";
+import { SimulatedMachine } from "./machine.ts";
+import { SimulatedAlarm } from "./simulated-alarm.ts";
+import type { SimulatedProcess } from "./simulated-process.ts";
+import type { World } from "./world.ts";
+
+/** A node that was stopped, or has failed, starts like a process. */
+const shareOfFreshStarts = 0.2;
+
+export function createMachine<Machine extends StateMachine>(
+  options: MachineOptions<Machine>,
+  world: World,
+): SimulatedMachine<Machine> {
+  return options.isObject ? new SimulatedObject(options, world) : new SimulatedMachine(options, world);
+}
+
+/** How a replaced instance ends. Times are milliseconds. */
+interface Afterlife {
+  readonly pausedMs: number;
+  readonly runsMs: number;
+  /** Its next write fails. Otherwise its syncs never end. */
+  readonly writeFails: boolean;
+}
+
+/**
+ * A Durable Object and its platform. An instance is started only by a call, a client's request or the alarm, and these
+ * wait for the start. An object that has crashed is down until `start`.
+ */
+export class SimulatedObject<Machine extends StateMachine = StateMachine> extends SimulatedMachine<Machine> {
+  readonly alarm: SimulatedAlarm;
+  /** It is started whenever it has no instance, as if someone kept asking for its status. */
+  isKeptRunning = false;
+  readonly #world: World;
+  #isDown = true;
+  #resumesTerm = true;
+  #witness!: InstanceWitness;
+  /** What waits for the instance that is starting. */
+  #waiting: (() => void)[] = [];
+  #alarmReason: AlarmReason = "none";
+
+  constructor(options: MachineOptions<Machine>, world: World) {
+    super(options, world);
+    this.#world = world;
+    this.alarm = new SimulatedAlarm(world.scheduler, () => this.#onAlarm());
+  }
+
+  get isDown(): boolean {
+    return this.#isDown || this.hasLostDisk || this.isRetired;
+  }
+
+  override get port(): "open" | "closed" | "silent" {
+    return this.isDown ? super.port : "open";
+  }
+
+  /** The object can be reached. One without a cluster also gets a request from the operator. */
+  override start(): void {
+    if (this.isDown) this.#resumesTerm = !this.options.random.chance(shareOfFreshStarts);
+    this.#isDown = false;
+    if (this.isKeptRunning || this.#world.monitor.logs.of(this.id).durable.clusterId === null) this.#boot();
+  }
+
+  #boot(): void {
+    if (this.process !== null || this.isDown) return;
+    this.#alarmReason = "none";
+    super.start(!this.alarm.isPending && this.#resumesTerm);
+  }
+
+  override reach(deliver: () => void): void {
+    this.#boot();
+    if (this.process?.node === null) this.#waiting.push(deliver);
+    else deliver();
+  }
+
+  override receive(body: ExchangeBody, reply: (reply: TransportReply) => void, from: string): void {
+    this.reach(() => super.receive(body, reply, from));
+  }
+
+  /** Objects have no connections that could close. */
+  override connectionClosed(): void {}
+
+  override crash(power: boolean): void {
+    this.#isDown = true;
+    this.#waiting = [];
+    super.crash(power);
+  }
+
+  /** Ends the instance, quiet or not. */
+  override evict(): boolean {
+    if (this.node === null) return false;
+    const { counts, monitor } = this.#world;
+    counts.add(`objects: evicted while ${this.node.isQuiet ? "quiet" : "awake"}`);
+    monitor.does(this.id, "loses its instance");
+    super.crash(false);
+    return true;
+  }
+
+  /**
+   * Starts a new instance while the old one still runs. The old one gets no new call or request, and none of its writes
+   * becomes durable. But its timers fire, it makes calls, and it answers what it has received.
+   */
+  replaceInstance({ pausedMs, runsMs, writeFails }: Afterlife): void {
+    const { process } = this;
+    if (process === null || this.node === null || process.isPaused || process.stopping) return;
+    const { counts, monitor, scheduler } = this.#world;
+    counts.add("objects: replaced instances");
+    monitor.does(this.id, "gets a second instance", { pausedMs, runsMs, writeFails });
+    this.#witness.replace();
+    const storage = this.takeDisk();
+    if (writeFails) storage.failNextWrite();
+    process.pause();
+    scheduler.after(pausedMs, () => process.resume());
+    scheduler.after(pausedMs + runsMs, () => {
+      storage.close();
+      process.end();
+    });
+    this.#boot();
+  }
+
+  protected override nextWitness(): Witness {
+    this.#witness = new InstanceWitness(this.id, this.#world);
+    return this.#witness;
+  }
+
+  protected override hostOptions(process: SimulatedProcess<Machine>): Partial<NodeOptions> {
+    const resumesTerm = this.#resumesTerm;
+    this.#resumesTerm = true;
+    const via = this.joins?.via;
+    return {
+      ...(via !== undefined && { peers: [{ address: via, id: this.#world.network.at(via)!.id }] }),
+      isDurableObject: () => true,
+      resumesTerm,
+      onAlarmReason: (reason) => {
+        // The alarm is in the storage, which a replaced instance cannot write.
+        if (process !== this.process) return;
+        this.#world.monitor.does(this.id, "alarm reason", reason);
+        this.#alarmReason = reason;
+        this.alarm.follow(reason, process.clock.wallTime() - process.node!.lastEntryTime);
+      },
+    };
+  }
+
+  protected override onOpened(node: RaftNode): void {
+    this.#witness.runs(node.status(0));
+    const { runs } = this.process!.disk.sql.exec<{ runs: number }>(
+      "SELECT count(*) AS runs FROM raft_runs",
+    ).one();
+    if (runs !== 1)
+      this.#witness.report("object-keeps-its-run", `${this.id} has stored ${runs} incarnations`);
+    for (const deliver of this.#waiting.splice(0)) deliver();
+  }
+
+  #onAlarm(): void {
+    if (this.hasLostDisk || this.isRetired) return;
+    // The platform repeats an alarm until its handler has run.
+    this.alarm.ringWithin();
+    if (this.#isDown) return;
+    this.#world.counts.add("objects: alarms");
+    this.#world.monitor.does(this.id, "alarm");
+    this.reach(() =>
+      this.process?.deliver(() => {
+        this.node?.wake();
+        if (this.#alarmReason !== "awake" && this.#alarmReason !== "timers") this.alarm.follow("none", 0);
+      }),
+    );
+  }
+}
+
+export function objectsAmong(machines: readonly SimulatedMachine[]): SimulatedObject[] {
+  return machines.filter((machine) => machine instanceof SimulatedObject);
+}

@@ -1,0 +1,40 @@
+import type { SimulatedCluster } from "../cluster/machine.ts";
+import { pickMachine } from "../cluster/machine.ts";
+import { objectsAmong, SimulatedObject } from "../cluster/simulated-object.ts";
+import { duringFaults } from "../cluster/world.ts";
+import { Random } from "../random.ts";
+
+/** Milliseconds. Each run draws one mean gap for each kind of fault. */
+const quietGapsMs = [30, 300];
+const awakeGapsMs = [300, 1000, 4000];
+const replacedGapsMs = [200, 600, 2000];
+const longestPausesMs = [0, 0, 50, 1000];
+const longestAfterlifeMs = 2500;
+
+/** The platform evicts objects, quiet or awake, and replaces instances that still run. `rate`: see `faultRate`. */
+export function evictObjects(seed: number, cluster: SimulatedCluster, rate = 1): void {
+  const random = new Random(seed, "evictions");
+  const { machines, counts } = cluster;
+  counts.add("clusters of objects");
+
+  duringFaults(cluster, random, random.pick(quietGapsMs), () => {
+    for (const object of objectsAmong(machines))
+      if (object.node?.isQuiet && random.chance(0.5)) object.evict();
+  });
+
+  duringFaults(cluster, random, random.pick(awakeGapsMs) / rate, () => {
+    const chosen = random.chance(0.3) ? machines : [pickMachine(machines, random, 0.5)];
+    const evicted = chosen.filter((object) => object.evict());
+    if (evicted.length > 1) counts.add("objects: all evicted at once");
+  });
+
+  duringFaults(cluster, random, random.pick(replacedGapsMs) / rate, () => {
+    const object = pickMachine(machines, random, 0.6);
+    if (!(object instanceof SimulatedObject)) return;
+    object.replaceInstance({
+      pausedMs: random.between(0, random.pick(longestPausesMs)),
+      runsMs: random.between(0, longestAfterlifeMs),
+      writeFails: random.chance(0.2),
+    });
+  });
+}

@@ -1,0 +1,147 @@
+import type { NodeStatus } from "../../shared/node/api.ts";
+import type { NodeEvent } from "../../shared/node/observe/events.ts";
+import type { ExchangeBody } from "../../shared/node/ports.ts";
+import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
+import type { LogEntry } from "../../shared/storage/entry.ts";
+import type { DiskContent } from "../cluster/observed-disk.ts";
+import { readExchange } from "../cluster/wire-exchange.ts";
+import type { Counts } from "../counts.ts";
+import type { Electorate } from "./members.ts";
+import type { Monitor, Witness } from "./monitor.ts";
+
+/** What an instance knew when it was replaced. */
+interface Replaced {
+  /** Its name as a replica. */
+  readonly name: string;
+  readonly durable: DiskContent;
+  readonly electorate: Electorate;
+  readonly leads: Term | null;
+  commit: LogIndex;
+}
+
+/**
+ * Reports one instance of a Durable Object to the monitor. Once it is replaced, its writes and its role no longer count
+ * as the object's. What it sends, commits and applies is checked as before.
+ */
+export class InstanceWitness implements Witness {
+  readonly report: Witness["report"];
+  readonly #id: NodeId;
+  readonly #monitor: Monitor;
+  readonly #counts: Counts;
+  #replaced: Replaced | null = null;
+  #isOpening = true;
+  /** The only voter of a cluster commits its log while it is opened, and reports that in its first turn. */
+  #committedAtStart: LogIndex = 0;
+
+  constructor(id: NodeId, { monitor, counts }: { readonly monitor: Monitor; readonly counts: Counts }) {
+    this.#id = id;
+    this.#monitor = monitor;
+    this.#counts = counts;
+    this.report = monitor.report;
+  }
+
+  /** The instance is open. A leader that resumes its term reports no election. */
+  runs({ state, term, raft }: NodeStatus): void {
+    const { elections, logs } = this.#monitor;
+    this.#commitAtStart(raft.commitIndex);
+    this.#isOpening = false;
+    if (state !== "Leader") return;
+    this.#counts.add("objects: resumed terms");
+    this.#monitor.does(this.#id, "resumes", { term });
+    elections.leads(this.#id, term);
+    logs.leads(this.#id, term);
+  }
+
+  #commitAtStart(index: LogIndex): void {
+    const { logs } = this.#monitor;
+    const { commit } = logs.of(this.#id);
+    if (!this.#isOpening || index <= commit || logs.electorateAt(this.#id).quorum > 1) return;
+    logs.committed(this.#id, index, commit);
+    this.#committedAtStart = index;
+  }
+
+  replace(): void {
+    const id = this.#id;
+    const { logs, log, effects } = this.#monitor;
+    const { durable, commit, leads } = logs.of(id);
+    const name = `${id}~${log.runOf(id)}`;
+    this.#replaced = { name, durable, commit, leads, electorate: logs.electorateAt(id) };
+    effects.rename(id, name);
+    log.alias(id, name);
+  }
+
+  started(id: NodeId, content: DiskContent): void {
+    this.#monitor.logs.forgetLost(id, content);
+    this.#monitor.started(id, content);
+  }
+
+  ended(id: NodeId): void {
+    this.#monitor.ended(id);
+  }
+
+  failed(id: NodeId, error: unknown): void {
+    this.#monitor.failed(id, error);
+  }
+
+  opened(id: NodeId, applied: LogIndex): void {
+    this.#monitor.opened(this.#replaced?.name ?? id, applied);
+  }
+
+  written(id: NodeId, content: DiskContent, from: LogIndex): void {
+    if (this.#replaced === null) this.#monitor.written(id, content, from);
+  }
+
+  synced(id: NodeId, content: DiskContent): void {
+    if (this.#replaced === null) this.#monitor.synced(id, content);
+  }
+
+  applied(id: NodeId, entry: LogEntry, result: unknown): void {
+    this.#commitAtStart(entry.index);
+    this.#monitor.applied(this.#replaced?.name ?? id, entry, result, this.#replaced?.commit);
+  }
+
+  dumped(id: NodeId, index: LogIndex, dump: string): void {
+    this.#monitor.dumped(this.#replaced?.name ?? id, index, dump);
+  }
+
+  leaves(id: NodeId, to: NodeId, body: ExchangeBody): void {
+    if (this.#replaced !== null) {
+      this.#counts.add("objects: calls of replaced instances");
+      this.#monitor.does(this.#replaced.name, `speaks to ${to}`);
+    }
+    const { durable } = this.#replaced ?? this.#monitor.logs.of(id);
+    this.#monitor.leaves(id, to, body, durable);
+    for (const { type, term, prevLogIndex = 0, entries = [] } of readExchange(body, to).messages ?? []) {
+      const last = prevLogIndex + entries.length;
+      if (type === "AppendEntries" && term >= durable.term && last > durable.log.length)
+        this.report(
+          "sent-is-durable",
+          `${id} sends its log up to ${last}, its disk has ${durable.log.length} entries`,
+        );
+    }
+  }
+
+  traced(id: NodeId, event: NodeEvent): void {
+    const { trace } = event;
+    if (trace.type === "follower-lost-entries")
+      this.report("nobody-is-refused", `${id} says that ${trace.peer} has lost entry ${trace.index}`);
+    if (this.#replaced !== null) this.#tracedAfterEnd(this.#replaced, event);
+    else if (trace.type !== "committed") this.#monitor.traced(id, event);
+    else if (trace.index > this.#committedAtStart) {
+      const previous = Math.max(trace.previous, this.#committedAtStart);
+      this.#monitor.traced(id, { ...event, trace: { ...trace, previous } });
+    }
+  }
+
+  #tracedAfterEnd(replaced: Replaced, event: NodeEvent): void {
+    const { trace } = event;
+    const monitor = this.#monitor;
+    if (trace.type === "refused") monitor.traced(replaced.name, event);
+    else monitor.does(replaced.name, trace.type, trace);
+    if (trace.type === "leader") monitor.elections.leads(this.#id, trace.term);
+    if (trace.type !== "committed") return;
+    this.#counts.add("objects: commits of replaced instances");
+    replaced.commit = trace.index;
+    monitor.logs.commitUpTo(this.#id, trace.index, replaced.electorate, replaced.leads);
+  }
+}
