@@ -6,6 +6,7 @@ import { LogStore } from "../storage/log-store.ts";
 import { Compaction } from "./compaction.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import { EventDispatcher } from "./event-dispatcher.ts";
+import { FlushPolicy } from "./flush-policy.ts";
 import { GracefulShutdown } from "./graceful-shutdown.ts";
 import { GroupCommit } from "./group-commit.ts";
 import { alarmReason, isHibernating } from "./hibernation.ts";
@@ -46,8 +47,8 @@ export class NodeLoop {
   readonly #shutdown: GracefulShutdown;
   readonly #disk: DiskWatch;
   readonly #dispatcher: EventDispatcher;
+  readonly #flushPolicy: FlushPolicy;
   #deadline = 0;
-  #wasQuiet = false;
   #hasWoken = false;
   #alarmReason: AlarmReason | undefined;
   #isTooOld = false;
@@ -65,6 +66,7 @@ export class NodeLoop {
       fail: (error) => this.#fail(error),
     });
     this.context = context;
+    this.#flushPolicy = new FlushPolicy(context);
     this.peers = new Peers(context);
     this.clients = new ClientRequests(context, this.peers);
     this.#groupCommit = new GroupCommit(options.storage, log, {
@@ -259,7 +261,7 @@ export class NodeLoop {
 
   /** Phase 4: starts one transaction and one sync for everything that is queued. Does not wait for the sync. */
   #persist(now: number): void {
-    const becomesQuiet = this.#becomesQuiet(now);
+    const becomesQuiet = this.#flushPolicy.becomesQuiet(now);
     if (becomesQuiet) this.#applySome(now);
     this.#compaction.poll(now);
     const writesAt = this.context.clock.now();
@@ -269,14 +271,9 @@ export class NodeLoop {
       this.#compaction.needsWrite ||
       this.backups.needFlush ||
       this.#snapshotReceiver.needsWrite ||
-      this.#flushIsDue(writesAt);
-    const flushesAll = isDue || (becomesQuiet && !this.#defersFlush);
-    const { applier, log } = this.context;
-    this.#groupCommit.start(
-      writesAt,
-      flushesAll,
-      flushesAll || (this.#defersFlush && applier.applied > log.committed),
-    );
+      this.#flushPolicy.isDue(writesAt);
+    const flushesAll = isDue || (becomesQuiet && !this.#flushPolicy.defers);
+    this.#groupCommit.start(writesAt, flushesAll, flushesAll || this.#flushPolicy.commitIsDue);
   }
 
   /** Phase 5: applies committed entries and answers their clients, while the sync is in flight. */
@@ -292,12 +289,12 @@ export class NodeLoop {
 
   /** Phase 6: schedules a turn for the earliest deadline. */
   #armTimer(): void {
-    const { applier, options } = this.context;
+    const { options } = this.context;
     const { rpc } = this.peers;
     const at = Math.min(
       this.isQuiet ? Number.POSITIVE_INFINITY : this.#deadline,
       this.#persistAndSend.stallAt,
-      this.#groupCommit.startedAt === null && !this.#defersFlush ? applier.flushAt : Number.POSITIVE_INFINITY,
+      this.#groupCommit.startedAt === null ? this.#flushPolicy.deadline : Number.POSITIVE_INFINITY,
       this.clients.deadline,
       rpc.replyAt,
       this.#dials ? rpc.askAt : Number.POSITIVE_INFINITY,
@@ -329,37 +326,9 @@ export class NodeLoop {
     this.clients.rejectAll((outcome) => oldProgramError(problem, outcome));
   }
 
-  /**
-   * True in the turn in which the node becomes quiet. It stores what it has applied then, because an evicted Durable
-   * Object serves reads from storage alone.
-   */
-  #becomesQuiet(now: number): boolean {
-    const { raft, applier, hibernates } = this.context;
-    const wasQuiet = this.#wasQuiet;
-    this.#wasQuiet = raft.quiet;
-    // Only time awake counts towards a flush.
-    if (wasQuiet && hibernates) applier.postponeFlush(now);
-    return !wasQuiet && this.#wasQuiet;
-  }
-
-  /**
-   * A quiet hibernating node stores its commit index in place of a flush, which is one row in place of many. On a full
-   * disk it flushes all the same, because only that frees the space of deleted data.
-   */
-  get #defersFlush(): boolean {
-    const { hibernates, raft, diskQuota } = this.context;
-    return hibernates && raft.quiet && !diskQuota.isFull;
-  }
-
   /** Whether this node has a cluster id that is not in its storage yet. */
   #isNewlyBound(): boolean {
     return this.context.log.clusterId === null && this.peers.directory.clusterId !== null;
-  }
-
-  /** A node may become quiet while a write is in flight. The state that this write lacks is then flushed at once. */
-  #flushIsDue(now: number): boolean {
-    const { raft, applier } = this.context;
-    return raft.quiet ? applier.isDirty && !this.#defersFlush : now >= applier.flushAt;
   }
 
   #handleWork(work: Work): void {
@@ -431,7 +400,7 @@ export class NodeLoop {
     const { needsFlush } = this.#compaction;
     const { applied } = log;
     applier.flush(all || needsFlush || this.backups.needFlush);
-    if (this.#defersFlush) log.saveCommitted(applier.applied);
+    if (this.#flushPolicy.defers) log.saveCommitted(applier.applied);
     this.#compaction.write(needsFlush);
     this.#snapshotReceiver.write();
     rollbackDetector.save(all || (this.context.hibernates && log.applied > applied));
