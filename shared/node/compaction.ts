@@ -95,9 +95,18 @@ export class Compaction {
     this.#limits = { ...DEFAULT_COMPACTION, ...context.options.compaction };
     this.#retention = new LogRetention(context, peers, snapshotSender, this.#limits);
     // Deletions from just before the restart are not counted anywhere. A node that was quiet had finished its work.
-    const { log, options } = context;
-    const mayHaveFreed = log.start.bytes + log.bytes >= FREED_SHARE_OF_LEAST * this.#limits.leastBytes;
-    if (mayHaveFreed && !context.raft.quiet && "reclaimer" in options.stateMachine) this.#unfinished = 0;
+    const hadFinished = context.raft.quiet && (!context.hibernates || context.log.isSettled);
+    if (this.hasMuchData && !hadFinished && "reclaimer" in context.options.stateMachine) this.#unfinished = 0;
+  }
+
+  /** Whether a deletion can free enough to be worth a round. */
+  get hasMuchData(): boolean {
+    const { log } = this.#context;
+    return log.start.bytes + log.bytes >= FREED_SHARE_OF_LEAST * this.#limits.leastBytes;
+  }
+
+  get isIdle(): boolean {
+    return this.#phase.name === "idle";
   }
 
   /** Whether the current phase needs a write. */

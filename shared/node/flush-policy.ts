@@ -1,3 +1,4 @@
+import type { Compaction } from "./compaction.ts";
 import type { NodeContext } from "./node-context.ts";
 
 /**
@@ -6,9 +7,13 @@ import type { NodeContext } from "./node-context.ts";
  */
 export class FlushPolicy {
   readonly #context: NodeContext;
+  readonly #compaction: Compaction;
   #wasQuiet = false;
+  /** The entries up to `searched` were searched for deletions. The newest one is at `last`. */
+  readonly #deletions = { searched: 0, last: 0 };
 
-  constructor(context: NodeContext) {
+  constructor(context: NodeContext, compaction: Compaction) {
+    this.#compaction = compaction;
     this.#context = context;
   }
 
@@ -23,18 +28,46 @@ export class FlushPolicy {
   }
 
   /**
-   * A quiet hibernating node stores its commit index in place of a flush, which is one row in place of many. On a full
-   * disk it flushes all the same, because only that frees the space of deleted data.
+   * A quiet hibernating node stores its commit index in place of a flush, which is one row in place of many. Only a flush
+   * frees the space of deleted data. So it flushes all the same on a full disk, and after a deletion from much data.
    */
   get defers(): boolean {
     const { hibernates, raft, diskQuota } = this.#context;
-    return hibernates && raft.quiet && !diskQuota.isFull;
+    if (!hibernates || !raft.quiet || diskQuota.isFull) return false;
+    return !(this.#compaction.hasMuchData && this.#hasUnflushedDeletion());
+  }
+
+  #hasUnflushedDeletion(): boolean {
+    const { log, tail, applier, options } = this.#context;
+    const deletions = this.#deletions;
+    for (const { index, kind, data } of tail.range(
+      Math.max(deletions.searched, log.applied) + 1,
+      applier.applied,
+    )) {
+      if (kind === "command" && options.stateMachine.deletes?.(data.schema, data.bytes))
+        deletions.last = index;
+    }
+    deletions.searched = applier.applied;
+    return deletions.last > log.applied;
   }
 
   /** Whether the commit index is yet to be stored in place of a flush. */
   get commitIsDue(): boolean {
     const { applier, log } = this.#context;
-    return this.defers && applier.applied > log.committed;
+    return this.defers && (applier.applied > log.committed || this.#settles);
+  }
+
+  /** A hibernating node always starts quiet. So it records that no round of compaction was cut short by its end. */
+  get #settles(): boolean {
+    return !this.#context.log.isSettled && this.#compaction.isIdle && this.#compaction.hasMuchData;
+  }
+
+  /** Inside the transaction of a write, before the flush. */
+  saveCommit(): void {
+    const { applier, log } = this.#context;
+    if (!this.defers) return;
+    log.saveCommitted(applier.applied);
+    if (this.#settles) log.saveSettled();
   }
 
   /** A node may become quiet while a write is in flight. The state that this write lacks is then flushed at once. */

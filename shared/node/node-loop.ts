@@ -66,7 +66,6 @@ export class NodeLoop {
       fail: (error) => this.#fail(error),
     });
     this.context = context;
-    this.#flushPolicy = new FlushPolicy(context);
     this.peers = new Peers(context);
     this.clients = new ClientRequests(context, this.peers);
     this.#groupCommit = new GroupCommit(options.storage, log, {
@@ -82,6 +81,7 @@ export class NodeLoop {
     this.#snapshotReceiver = new SnapshotReceiver(context, this.peers.rpc);
     this.backups = new Backups(context);
     this.#compaction = new Compaction(context, this.peers, this.#snapshotSender, this.backups);
+    this.#flushPolicy = new FlushPolicy(context, this.#compaction);
     this.status = new StatusReader(context, this.peers, this.clients, this.#groupCommit);
     this.#shutdown = new GracefulShutdown(context, this.clients, this.#groupCommit);
     this.#disk = new DiskWatch(context, this.peers);
@@ -399,8 +399,8 @@ export class NodeLoop {
     if (directory.clusterId !== null && this.#isNewlyBound()) log.bindCluster(directory.clusterId);
     const { needsFlush } = this.#compaction;
     const { applied } = log;
+    if (!all) this.#flushPolicy.saveCommit();
     applier.flush(all || needsFlush || this.backups.needFlush);
-    if (this.#flushPolicy.defers) log.saveCommitted(applier.applied);
     this.#compaction.write(needsFlush);
     this.#snapshotReceiver.write();
     rollbackDetector.save(all || (this.context.hibernates && log.applied > applied));

@@ -302,6 +302,17 @@ export class LogStore {
     this.#committed = index;
   }
 
+  /** Whether a commit index was stored after the last flush. A hibernating node had finished its work then. */
+  get isSettled(): boolean {
+    return this.#committed >= this.#applied;
+  }
+
+  /** Makes `isSettled` true, in the caller's transaction. */
+  saveSettled(): void {
+    writeMeta(this.#sql, "committed", this.committed);
+    this.#committed = this.committed;
+  }
+
   /** Records the leader of the stored term, in the caller's transaction. */
   saveLeader(id: NodeId): void {
     writeMeta(

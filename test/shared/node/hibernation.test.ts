@@ -1,5 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { writeMeta } from "../../../shared/storage/meta.ts";
+import type { Operation } from "../../../shared/store/commands/operations.ts";
+import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";
 import { create, ONE } from "../store/locks/commands.ts";
 import { renew, send } from "./support/locks.ts";
 import type { Machine } from "./support/machine.ts";
@@ -65,6 +67,37 @@ describe("what is written", () => {
       await world.run(100);
     }
     expect((world.now - wokeAt) / 1000).toBeCloseTo(30, 0);
+  });
+});
+
+describe("deleted data", () => {
+  async function afterDeletion(): Promise<{ world: World; follower: Machine; index: number }> {
+    const world = await objectCluster();
+    const batch = (...operations: Operation[]) =>
+      send(world, { schema: OPERATIONS_SCHEMA, bytes: encodeOperations({ atomic: false, operations }) });
+    for (let at = 0; at < 100; at++)
+      await batch({ type: "put", key: `data/${at}`, value: new Uint8Array(20_000), flags: 0, cas: null });
+    await rest(world);
+    await batch({ type: "delete", key: "data/", recurse: true, cas: null });
+    return { world, follower: world.followers[0]!, index: world.leader.raft.lastIndex };
+  }
+
+  test("gives its space back without further writes, and a later start writes no more for it", async () => {
+    const { world } = await afterDeletion();
+    await rest(world);
+    for (const { storage } of world.machines) expect(storage.usedBytes).toBeLessThan(1_300_000);
+    await evict(...world.machines);
+    await rest(world);
+    for (const machine of world.machines) expect(rowsWritten(machine)).toBeOneOf([1, 2]);
+  });
+
+  test("does so after an eviction between the flush and the compaction", async () => {
+    const { world, follower, index } = await afterDeletion();
+    await world.until(() => stored(follower, "applied") === index && follower.storage.unsynced === 0);
+    await evict(follower);
+    expect(follower.storage.usedBytes).toBeGreaterThan(2_000_000);
+    await rest(world);
+    expect(follower.storage.usedBytes).toBeLessThan(1_300_000);
   });
 });
 
