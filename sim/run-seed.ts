@@ -63,8 +63,10 @@ interface SeedOptions extends Omit<SimulationOptions, "seed"> {
 /** Simulates the key-value store. Never rejects. */
 export async function runSeed(
   seed: number,
-  { space = seed % 10 === 9, ...options }: SeedOptions = {},
+  { space = seed % 10 === 9, ...given }: SeedOptions = {},
 ): Promise<SeedResult> {
+  const objects = given.recordings === undefined && new Random(seed, "objects").chance(shareOfObjects);
+  const options = { objects, ...given };
   const result = await runFaults(seed, options);
   if (!space || result.failure !== null) return result;
   const { counts, failure } = await runSpace(seed, options);
@@ -92,8 +94,7 @@ async function runFaults(
   const Store = seed % 10 === 7 ? PreparingStore : KeyValueStore;
   const createStore = () => new Store(storeLimits);
   const memberChanges = new Random(seed, "members").chance(shareOfMemberChanges);
-  const objects = more.recordings === undefined && new Random(seed, "objects").chance(shareOfObjects);
-  const options = { seed, memberChanges, objects, ...more };
+  const options = { seed, memberChanges, ...more };
   try {
     if (locks) {
       const report = await simulate(createStore, new LockClients(random), {

@@ -3,10 +3,11 @@ import { defaultTimings } from "../../shared/node/defaults.ts";
 import type { Operation } from "../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../shared/store/commands/operations.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
-import { SimulatedMachine } from "../cluster/machine.ts";
+import type { SimulatedMachine } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
 import { SimulatedNetwork } from "../cluster/network.ts";
 import { Scheduler } from "../cluster/scheduler.ts";
+import { createMachine, SimulatedObject } from "../cluster/simulated-object.ts";
 import { Counts } from "../counts.ts";
 import { Monitor } from "../invariants/monitor.ts";
 import type { InvariantName } from "../invariants/violation.ts";
@@ -14,7 +15,7 @@ import { Violation } from "../invariants/violation.ts";
 import type { Random } from "../random.ts";
 import type { SimulationOptions } from "../simulate.ts";
 
-export type SpaceOptions = Pick<SimulationOptions, "trace" | "watched">;
+export type SpaceOptions = Pick<SimulationOptions, "trace" | "watched" | "objects">;
 
 export const QUOTA = 3_000_000;
 
@@ -31,7 +32,7 @@ export class SpaceCluster {
   readonly machines: readonly SimulatedMachine<KeyValueStore>[];
   readonly #monitor: Monitor;
 
-  constructor(random: Random, { trace, watched }: SpaceOptions) {
+  constructor(random: Random, { trace, watched, objects = false }: SpaceOptions) {
     const { scheduler } = this;
     const text = (details: unknown) => (typeof details === "string" ? details : JSON.stringify(details));
     // The events of this cluster are counted apart from those of the seed's run with faults.
@@ -40,6 +41,7 @@ export class SpaceCluster {
       ...{ minDelayMs: 0.1, maxDelayMs: random.between(0.5, 5) },
       ...{ lossRate: 0, duplicateRate: random.pick([0, 0.05]), longDelayRate: 0, longDelayMs: 0 },
     });
+    network.deliversOnce = objects;
     this.#monitor = new Monitor(IDS, {
       now: () => scheduler.now,
       counts,
@@ -59,14 +61,15 @@ export class SpaceCluster {
     };
     const addressOf = (id: string) => `http://${id.toLowerCase()}.example:8000`;
     this.machines = IDS.map((id) => {
-      const machine = new SimulatedMachine<KeyValueStore>(
+      const machine = createMachine<KeyValueStore>(
         {
           ...{
             id,
             address: addressOf(id),
             advertise: null,
             timings: defaultTimings,
-            limits: {},
+            limits: objects ? { quiesceAfterMs: random.pick([5, 150]) } : {},
+            isObject: objects,
             compaction: {},
           },
           peers: IDS.filter((other) => other !== id).map((other) => ({
@@ -84,6 +87,7 @@ export class SpaceCluster {
         world,
       );
       machine.quota = QUOTA;
+      if (machine instanceof SimulatedObject) machine.isKeptRunning = true;
       network.add(machine, [addressOf(id)]);
       machine.start();
       return machine;
@@ -99,6 +103,7 @@ export class SpaceCluster {
     const bytes = encodeOperations({ atomic: false, operations });
     for (const end = this.scheduler.now + PATIENCE_MS; this.scheduler.now < end; await this.idle(100)) {
       let outcome: string | null = null;
+      if (this.leader === undefined) this.#wakeAll();
       this.leader?.node?.execute(OPERATIONS_SCHEMA, bytes, { timeoutMs: 5000, forward: false }).then(
         () => (outcome = "ok"),
         (error: unknown) => (outcome = error instanceof RaftLiteError ? error.code : "failed"),
@@ -111,6 +116,8 @@ export class SpaceCluster {
 
   async idle(ms: number): Promise<void> {
     const end = this.scheduler.now + ms;
+    // Quiet objects cause no event.
+    if (this.machines.some(({ options }) => options.isObject)) this.scheduler.at(end, () => {});
     await this.#runUntil(() => this.scheduler.now >= end, ms);
   }
 
@@ -118,11 +125,17 @@ export class SpaceCluster {
   async catchUp(): Promise<void> {
     const isThere = ({ node }: SimulatedMachine) => {
       const status = node?.status(0);
+      // An object that has just started waits for a client.
+      if (status !== undefined && status.raft.appliedIndex < this.#monitor.logs.committedIndex) node?.wake();
       return status?.leader != null && status.raft.appliedIndex >= this.#monitor.logs.committedIndex;
     };
     if (await this.#runUntil(() => this.machines.every(isThere), PATIENCE_MS)) return;
     const behind = this.machines.filter((machine) => !isThere(machine)).map(({ id }) => id);
     throw this.violation("liveness", `${behind} did not catch up within ${PATIENCE_MS} ms`);
+  }
+
+  #wakeAll(): void {
+    for (const { node } of this.machines) node?.wake();
   }
 
   violation(invariant: InvariantName, detail: string): Violation {

@@ -34,6 +34,16 @@ test("every run has at least 3,000 events and 500 answered operations", async ()
   }
 });
 
+test("a cluster of objects goes through evictions, replaced instances and alarms, the same each time", async () => {
+  const result = await runSeed(4, { objects: true });
+  expect(result.failure).toBeNull();
+  const events = ["resumed terms", "replaced instances", "alarms", "caught up by an alarm", "gave up"];
+  expect(result.counts.map(([what]) => what)).toEqual(
+    expect.arrayContaining(events.map((event) => `objects: ${event}`)),
+  );
+  expect(await runSeed(4, { objects: true })).toEqual(result);
+});
+
 /** A user's state machine: it adds numbers up. Subclasses are wrong in one way each. */
 class Counter implements StateMachine {
   total = 0;
@@ -142,5 +152,5 @@ test.each([-1, 1.5, 2 ** 31, Number.NaN, "7" as unknown as number])("%s is no se
 });
 
 test("a disk that is full until the faults end is no fault of liveness", async () => {
-  expect((await runSeed(3500)).failure).toBeNull();
+  expect((await runSeed(3500, { objects: false })).failure).toBeNull();
 });

@@ -1,0 +1,56 @@
+import { expect, test } from "vitest";
+import type { StoredEntry } from "../../../sim/cluster/observed-disk.ts";
+import { Counts } from "../../../sim/counts.ts";
+import { InstanceWitness } from "../../../sim/invariants/instance-witness.ts";
+import { Monitor } from "../../../sim/invariants/monitor.ts";
+import { committedCluster, content, entries, entry } from "../support.ts";
+
+/** The invariants of objects, on a cluster in which A leads term 1 and has committed two entries. */
+
+const log = entries(1, 1);
+const disk = (id: string, ...more: StoredEntry[]) =>
+  content({ term: 1, storeId: id, log: [...log, ...more] });
+
+function watch(tell: (leader: InstanceWitness, monitor: Monitor) => void): string | undefined {
+  const counts = new Counts();
+  const monitor = new Monitor(["A", "B", "C"], { now: () => 0, counts, trace: null, watched: null });
+  committedCluster(monitor, log);
+  tell(new InstanceWitness("A", { monitor, counts }), monitor);
+  return monitor.violation?.invariant;
+}
+
+test.each([
+  ["is free if no other node gets it", false, undefined],
+  ["breaks log-matching if a follower gets it", true, "log-matching"],
+])("the index of an entry that the leader has lost %s", (_, arrives, expected) => {
+  const found = watch((leader, monitor) => {
+    leader.written("A", disk("A", entry(1, "lost")), 3);
+    leader.started("A", disk("A"));
+    if (arrives) monitor.written("B", disk("B", entry(1, "lost")), 3);
+    leader.written("A", disk("A", entry(1, "new")), 3);
+  });
+  expect(found).toBe(expected);
+});
+
+test("sent-is-durable: a replaced instance sends an entry that only its successor has stored", () => {
+  const found = watch((leader, monitor) => {
+    leader.replace();
+    monitor.synced("A", disk("A", entry(1)));
+    const message = { type: "AppendEntries", term: 1, leaderId: "A", prevLogIndex: 2, entries: [{}] };
+    leader.leaves("A", "B", JSON.stringify({ messages: [message] }));
+  });
+  expect(found).toBe("sent-is-durable");
+});
+
+test("stored-commit-is-true: an object stores an index that is not committed", () => {
+  const found = watch((leader) => leader.written("A", { ...disk("A", entry(1)), committed: 3 }, 3));
+  expect(found).toBe("stored-commit-is-true");
+});
+
+test("committed-on-quorum: a replaced instance commits an entry that no majority holds", () => {
+  const found = watch((leader) => {
+    leader.replace();
+    leader.traced("A", { now: 0, trace: { type: "committed", index: 3, previous: 2 } });
+  });
+  expect(found).toBe("committed-on-quorum");
+});
