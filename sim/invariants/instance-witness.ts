@@ -7,6 +7,7 @@ import type { DiskContent } from "../cluster/observed-disk.ts";
 import { readExchange } from "../cluster/wire-exchange.ts";
 import type { Counts } from "../counts.ts";
 import type { Electorate } from "./members.ts";
+import { electorateOf } from "./members.ts";
 import type { Monitor, Witness } from "./monitor.ts";
 
 /** What an instance knew when it was replaced. */
@@ -14,8 +15,9 @@ interface Replaced {
   /** Its name as a replica. */
   readonly name: string;
   readonly durable: DiskContent;
-  readonly electorate: Electorate;
   readonly leads: Term | null;
+  /** A configuration is in force once it is appended, also one that never becomes durable. */
+  electorate: Electorate;
   commit: LogIndex;
 }
 
@@ -139,6 +141,11 @@ export class InstanceWitness implements Witness {
     if (trace.type === "refused") monitor.traced(replaced.name, event);
     else monitor.does(replaced.name, trace.type, trace);
     if (trace.type === "leader") monitor.elections.leads(this.#id, trace.term);
+    if (trace.type === "configuration")
+      replaced.electorate = electorateOf(
+        monitor.names.configuration(trace.configuration),
+        replaced.commit > 0,
+      );
     if (trace.type !== "committed") return;
     this.#counts.add("objects: commits of replaced instances");
     replaced.commit = trace.index;
