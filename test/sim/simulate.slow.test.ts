@@ -3,7 +3,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import type { Clients, Operation } from "../../sim/checkers/history.ts";
-import { runSeed } from "../../sim/run-seed.ts";
+import { runSeed, runSpace } from "../../sim/run-seed.ts";
 import { simulate } from "../../sim/simulate.ts";
 
 async function traced(seed: number): Promise<string> {
@@ -42,6 +42,10 @@ test("a cluster of objects goes through evictions, replaced instances and alarms
     expect.arrayContaining(events.map((event) => `objects: ${event}`)),
   );
   expect(await runSeed(4, { objects: true })).toEqual(result);
+});
+
+test.each([0, 1, 3])("quiet objects give the space of deleted data back: seed %i", async (seed) => {
+  expect((await runSpace(seed, { objects: true })).failure).toBeNull();
 });
 
 /** A user's state machine: it adds numbers up. Subclasses are wrong in one way each. */

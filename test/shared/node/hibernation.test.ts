@@ -2,7 +2,6 @@ import { describe, expect, test } from "vitest";
 import { writeMeta } from "../../../shared/storage/meta.ts";
 import type { Operation } from "../../../shared/store/commands/operations.ts";
 import { encodeOperations, OPERATIONS_SCHEMA } from "../../../shared/store/commands/operations.ts";
-import { KeyValueStore } from "../../../shared/store/key-value-store.ts";
 import { create, ONE } from "../store/locks/commands.ts";
 import { renew, send } from "./support/locks.ts";
 import type { Machine } from "./support/machine.ts";
@@ -79,8 +78,6 @@ describe("deleted data", () => {
     for (let at = 0; at < 105; at++)
       await batch({ type: "put", key: `data/${at}`, value: new Uint8Array(20_000), flags: 0, cas: null });
     await rest(world);
-    // The size of a prefix with more keys than this is known only after a flush.
-    for (const machine of world.machines) machine.program = () => new KeyValueStore({ deletedKeys: 20 });
     await evict(...world.machines);
     await batch({ type: "delete", key: "data/", recurse: true, cas: null });
     return { world, follower: world.followers[0]!, index: world.leader.raft.lastIndex };
