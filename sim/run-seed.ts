@@ -31,6 +31,7 @@ export interface SeedResult {
 }
 
 const shareOfMemberChanges = 0.4;
+const shareOfObjects = 0.25;
 /** Each new leader starts all TTLs anew. At the full rate few leaders last long enough to end a session. */
 const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
@@ -62,8 +63,10 @@ interface SeedOptions extends Omit<SimulationOptions, "seed"> {
 /** Simulates the key-value store. Never rejects. */
 export async function runSeed(
   seed: number,
-  { space = seed % 10 === 9, ...options }: SeedOptions = {},
+  { space = seed % 10 === 9, ...given }: SeedOptions = {},
 ): Promise<SeedResult> {
+  const objects = given.recordings === undefined && new Random(seed, "objects").chance(shareOfObjects);
+  const options = { objects, ...given };
   const result = await runFaults(seed, options);
   if (!space || result.failure !== null) return result;
   const { counts, failure } = await runSpace(seed, options);
@@ -90,7 +93,8 @@ async function runFaults(
   const random = new Random(seed, "clients");
   const Store = seed % 10 === 7 ? PreparingStore : KeyValueStore;
   const createStore = () => new Store(storeLimits);
-  const options = { seed, memberChanges: new Random(seed, "members").chance(shareOfMemberChanges), ...more };
+  const memberChanges = new Random(seed, "members").chance(shareOfMemberChanges);
+  const options = { seed, memberChanges, ...more };
   try {
     if (locks) {
       const report = await simulate(createStore, new LockClients(random), {
