@@ -22,6 +22,8 @@ export class ObjectAlarm implements CallDepth {
   #stored: number | null;
   /** When the node is to be woken. */
   #wakeAt: number | null;
+  /** `#wakeAt` was set by `ring`, and gives way to the node's next reason. */
+  #isProvisional = false;
   /** Set while the alarm is to ring at once, because of the depth. */
   #resetAt: number | null = null;
   #depth = DEPTH_OF_REQUEST;
@@ -43,6 +45,8 @@ export class ObjectAlarm implements CallDepth {
    * double without a stored counter, and a new entry makes them short again.
    */
   follow(reason: AlarmReason, lastEntryTime: number): void {
+    if (this.#isProvisional && reason === "member-behind") this.#wakeAt = null;
+    this.#isProvisional = false;
     if (reason === "none") this.clear();
     else if (reason !== "member-behind") this.wakeWithin(BACKSTOP_MS);
     else
@@ -62,13 +66,19 @@ export class ObjectAlarm implements CallDepth {
     this.#store();
   }
 
-  /** The alarm rings. Returns whether the node is to be woken. */
+  /**
+   * The alarm rings. Returns whether the node is to be woken. It is set again then, because the object may be evicted
+   * before its node knows whether it still has a reason.
+   */
   ring(): boolean {
     const isForDepth = this.#resetAt !== null && (this.#wakeAt === null || this.#wakeAt > Date.now());
     this.#depth = DEPTH_OF_ALARM;
     this.#stored = null;
     this.#resetAt = null;
-    if (!isForDepth) this.#wakeAt = null;
+    if (!isForDepth) {
+      this.#wakeAt = Date.now() + BACKSTOP_MS;
+      this.#isProvisional = true;
+    }
     this.#store();
     return !isForDepth;
   }

@@ -65,7 +65,6 @@ export class ObjectNode<Machine extends StateMachine> {
   #environment: Environment | null = null;
   /** There before the first event is delivered. */
   #alarm!: ObjectAlarm;
-  #alarmReason: AlarmReason = "none";
   #chaos: ((request: Request) => Promise<Response | null>) | null = null;
 
   constructor(state: ObjectState, env: object, options: ObjectNodeOptions<Machine>) {
@@ -244,11 +243,10 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   #followAlarmReason(reason: AlarmReason): void {
-    this.#alarmReason = reason;
     if (this.#running !== null) this.#alarm.follow(reason, this.#running.node.lastEntryTime);
   }
 
-  /** The constructor has already started the node, so this has only to wake it, and to set the next alarm. */
+  /** The constructor has already started the node, so this has only to wake it. */
   async alarm(): Promise<void> {
     if (!this.#alarm.ring()) return;
     await this.#wake();
@@ -256,8 +254,8 @@ export class ObjectNode<Machine extends StateMachine> {
     void this.#opening?.then(() => this.#running?.node.wake());
     const backoff = failures.refusal(this.#key, Date.now());
     const isBackingOff = backoff !== null && this.#obstacle() === backoff;
-    const lasts = this.#running !== null && (this.#alarmReason === "awake" || this.#alarmReason === "timers");
-    if (lasts || this.#opening !== null || isBackingOff) this.#alarm.wakeWithin(BACKSTOP_MS);
+    const takesPart = this.#running !== null && !this.#running.node.isOutside;
+    if (!takesPart && this.#opening === null && !isBackingOff) this.#alarm.clear();
   }
 
   /** For the other objects. It cannot be called from outside. */

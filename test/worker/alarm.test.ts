@@ -74,9 +74,7 @@ describe("the alarm", () => {
 
   it("is set anew when it has rung", async () => {
     expect(await runDurableObjectAlarm(stubOf("A"))).toBe(true);
-    // The node learns from its peers that the session is committed.
-    const at = await until("A has an alarm again", async () => (await alarmOf("A")) ?? undefined);
-    expect(at).toBeGreaterThan(Date.now() + BACKSTOP_MS / 2);
+    expect(await alarmOf("A")).toBeGreaterThan(Date.now() + BACKSTOP_MS / 2);
   });
 
   it("wakes a node that has lost its memory, which calls the others", async () => {

@@ -40,6 +40,8 @@ describe("an object's alarm", () => {
       alarm.follow("member-behind", written);
       now += writes.at(-1)!;
       expect(alarm.ring()).toBe(true);
+      // It is set again at once, in case the object is evicted before it is quiet.
+      expect(writes.pop()).toBe(BACKSTOP_MS);
     }
     expect(writes.map((ms) => ms! / MINUTE)).toEqual([
       1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 1440, 1440,
