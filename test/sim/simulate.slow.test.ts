@@ -3,7 +3,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import type { DurableStorage } from "../../shared/storage/port.ts";
 import type { Clients, Operation } from "../../sim/checkers/history.ts";
-import { runSeed } from "../../sim/run-seed.ts";
+import { runSeed, runSpace } from "../../sim/run-seed.ts";
 import { simulate } from "../../sim/simulate.ts";
 
 async function traced(seed: number): Promise<string> {
@@ -32,6 +32,20 @@ test("every run has at least 3,000 events and 500 answered operations", async ()
     expect(events).toBeGreaterThanOrEqual(3000);
     expect((times.get("commands ok") ?? 0) + (times.get("reads ok") ?? 0)).toBeGreaterThanOrEqual(500);
   }
+});
+
+test("a cluster of objects goes through evictions, replaced instances and alarms, the same each time", async () => {
+  const result = await runSeed(4, { objects: true });
+  expect(result.failure).toBeNull();
+  const events = ["resumed terms", "replaced instances", "alarms", "caught up by an alarm", "gave up"];
+  expect(result.counts.map(([what]) => what)).toEqual(
+    expect.arrayContaining(events.map((event) => `objects: ${event}`)),
+  );
+  expect(await runSeed(4, { objects: true })).toEqual(result);
+});
+
+test.each([0, 1, 3])("quiet objects give the space of deleted data back: seed %i", async (seed) => {
+  expect((await runSpace(seed, { objects: true })).failure).toBeNull();
 });
 
 /** A user's state machine: it adds numbers up. Subclasses are wrong in one way each. */
@@ -142,5 +156,5 @@ test.each([-1, 1.5, 2 ** 31, Number.NaN, "7" as unknown as number])("%s is no se
 });
 
 test("a disk that is full until the faults end is no fault of liveness", async () => {
-  expect((await runSeed(3500)).failure).toBeNull();
+  expect((await runSeed(3500, { objects: false })).failure).toBeNull();
 });
