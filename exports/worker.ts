@@ -1,5 +1,5 @@
 /**
- * `raft-lite/worker`: a cluster of Durable Objects in a Worker project of your own. Imports nothing of the platform's:
+ * `raft-lite/worker`: a cluster of Durable Objects, or a group of three for every name, in a Worker project of your own. Imports nothing of the platform's:
  * `DurableObject` is handed in by the program, which has it.
  */
 export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
@@ -10,3 +10,12 @@ export type { MethodOptions, RaftWorker, RaftWorkerOptions } from "../worker/cre
 export { createRaftWorker } from "../worker/create-raft-worker.ts";
 export type { DurableObjectBase } from "../worker/platform.ts";
 export type { Settings } from "../worker/settings.ts";
+export type {
+  RaftGroupMember,
+  RaftGroups,
+  RaftGroupsOptions,
+  RaftMachineGroups,
+} from "../worker/groups/create-raft-groups.ts";
+export { createRaftGroups } from "../worker/groups/create-raft-groups.ts";
+export type { GroupHandle, GroupMachine } from "../worker/groups/handle.ts";
+export type { GroupPlace } from "../worker/groups/places.ts";

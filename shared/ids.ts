@@ -1,18 +1,6 @@
 /** The rules for node ids. Shared by the command line, the routes and the nodes' exchange. */
 
-/**
- * First segments of routes, present and planned. A node's id is itself a first segment where several nodes share one
- * address (`/A/status` under `wrangler dev`), so neither may be taken for the other.
- */
-const ROUTE_SEGMENTS: ReadonlySet<string> = new Set([
-  "status",
-  "command",
-  "client",
-  "client_command",
-  "v1",
-  "health",
-  "metrics",
-  "chaos",
+const PEER_ROUTE_SEGMENTS: readonly string[] = [
   "raft",
   "requestVote",
   "request_vote",
@@ -22,6 +10,15 @@ const ROUTE_SEGMENTS: ReadonlySet<string> = new Set([
   "install_snapshot",
   "timeoutNow",
   "timeout_now",
+];
+
+/**
+ * First segments of routes, present and planned. A node's id is itself a first segment where several nodes share one
+ * address (`/A/status` under `wrangler dev`), so neither may be taken for the other.
+ */
+const ROUTE_SEGMENTS: ReadonlySet<string> = new Set([
+  ...["status", "command", "client", "client_command", "v1", "health", "metrics", "chaos"],
+  ...PEER_ROUTE_SEGMENTS,
 ]);
 
 const ID_PATTERN = /^[A-Za-z0-9_-]{1,32}$/;
@@ -39,4 +36,9 @@ export function nodeIdProblem(text: string): string | null {
 /** Whether a path that begins with this segment is a route of every node. */
 export function isRouteSegment(segment: string): boolean {
   return ROUTE_SEGMENTS.has(segment);
+}
+
+/** The same for the routes between nodes. */
+export function isPeerRouteSegment(segment: string): boolean {
+  return PEER_ROUTE_SEGMENTS.includes(segment);
 }

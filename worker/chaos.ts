@@ -1,32 +1,105 @@
-import type { ChaosAction, ChaosState } from "../shared/chaos.ts";
+import type { ChaosAction } from "../shared/chaos.ts";
+import type { Guard } from "../shared/http/access/auth.ts";
 import { guards } from "../shared/http/access/auth.ts";
 import { chaosOperation, checkChaosMethod } from "../shared/http/admin/chaos-route.ts";
 import { webHost } from "../shared/http/host.ts";
 import { errorReply, jsonReply } from "../shared/http/reply.ts";
+import type { RaftNode } from "../shared/node/node.ts";
 import type { Config } from "./config.ts";
+import { CRASH_DELAY_MS, CRASH_RETURN_MS, WAKE_OTHERS_MS } from "./defaults.ts";
+import type { ObjectAlarm } from "./object-alarm.ts";
+import type { ObjectState } from "./platform.ts";
 
-/** `stop` and `cut` survive an eviction. `crash` ends the object soon after it resolves. */
-interface ObjectFaults extends Readonly<Record<ChaosAction, () => Promise<void>>> {
-  state(): ChaosState;
+/** Keys in the object's key-value storage, so that these faults survive an eviction. */
+const STOPPED = "stopped";
+const CUT_OFF = "cut-off";
+
+/** The object whose faults these are. */
+interface ChaosTarget {
+  /** null: it does not run. */
+  node(): RaftNode | null;
+  stop(): void;
+  start(): Promise<void>;
+  /** What the user causes on purpose earns no backoff. */
+  forgetFailures(): void;
 }
 
-/** Answers GET /chaos and POST /chaos/ACTION, guarded by a token with all rights; null for any other path. */
-export function chaosRoutes(
-  config: Pick<Config, "secret" | "token">,
-  faults: ObjectFaults,
-): (request: Request) => Promise<Response | null> {
-  const guard = guards(config);
-  return async (request) => {
+/** The faults that a user can cause at one object: GET /chaos and POST /chaos/ACTION, for a token with all rights. */
+export class ObjectChaos {
+  readonly #state: ObjectState;
+  readonly #alarm: ObjectAlarm;
+  readonly #target: ChaosTarget;
+  readonly #authenticate: Guard;
+  /** No call starts the node. */
+  isStopped: boolean;
+  /** The node runs without its links to the others. */
+  isCutOff: boolean;
+
+  constructor(
+    state: ObjectState,
+    config: Pick<Config, "secret" | "token">,
+    alarm: ObjectAlarm,
+    target: ChaosTarget,
+  ) {
+    this.#state = state;
+    this.#alarm = alarm;
+    this.#target = target;
+    this.#authenticate = guards(config).client;
+    this.isStopped = state.storage.kv.get(STOPPED) === true;
+    this.isCutOff = state.storage.kv.get(CUT_OFF) === true;
+  }
+
+  /** null for any other path. */
+  async answer(request: Request): Promise<Response | null> {
     const action = chaosOperation(new URL(request.url).pathname);
     if (action === null) return null;
     try {
-      guard.client(request).checkAll();
+      this.#authenticate(request).checkAll();
       checkChaosMethod(action, request.method);
-      if (action === "state") return jsonReply(webHost, faults.state());
-      await faults[action]();
+      if (action === "state") return jsonReply(webHost, { stopped: this.isStopped, cut: this.isCutOff });
+      if (action !== "start") await this.#wakeOthers();
+      await this.#cause(action);
       return jsonReply(webHost, { ok: true });
     } catch (error) {
       return errorReply(webHost, request, error);
     }
-  };
+  }
+
+  /** In a quiet cluster the other nodes would not react to the fault, so they are woken first. */
+  async #wakeOthers(): Promise<void> {
+    const node = this.#target.node();
+    if (!node?.isQuiet) return;
+    node.wake();
+    await new Promise((resolve) => setTimeout(resolve, WAKE_OTHERS_MS));
+  }
+
+  async #cause(action: ChaosAction): Promise<void> {
+    const { storage } = this.#state;
+    const target = this.#target;
+    if (action === "cut" || action === "reconnect") {
+      this.isCutOff = action === "cut";
+      storage.kv.put(CUT_OFF, this.isCutOff);
+      target.node()?.cutOff(this.isCutOff);
+    } else if (action === "stop") {
+      this.isStopped = true;
+      storage.kv.put(STOPPED, true);
+      target.stop();
+      target.forgetFailures();
+      // A stopped node needs no alarm.
+      this.#alarm.clear();
+    } else if (action === "start") {
+      this.isStopped = false;
+      storage.kv.delete(STOPPED);
+      target.forgetFailures();
+      await target.start();
+      target.node()?.wake();
+    } else if (target.node() !== null) this.#alarm.wakeWithin(CRASH_RETURN_MS);
+    await storage.sync();
+    if (action === "crash") setTimeout(() => this.#crash(), CRASH_DELAY_MS);
+  }
+
+  #crash(): void {
+    this.#target.forgetFailures();
+    this.#state.abort("crashed as asked for by chaos/crash");
+  }
 }

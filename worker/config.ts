@@ -39,6 +39,8 @@ export interface Config {
   readonly timings: Timings;
   /** A cluster led from here becomes quiet after this time without work; 0: never. */
   readonly quiesceAfterMs: number;
+  /** Groups have a default of their own. */
+  readonly isQuiesceAfterSet: boolean;
   /** For all objects. */
   readonly electionPriority: ElectionPriority;
   /** The most that an object's data may take, in bytes. */
@@ -155,6 +157,7 @@ function parse(settings: Settings): Config {
       { heartbeat: "RAFT_HEARTBEAT", election: "RAFT_ELECTION_TIMEOUT" },
     ),
     quiesceAfterMs: readQuiesceAfter(...named("RAFT_QUIESCE_AFTER", String(QUIESCE_AFTER_MS))),
+    isQuiesceAfterSet: settings.RAFT_QUIESCE_AFTER !== undefined,
     electionPriority: readElectionPriority(...named("RAFT_ELECTION_PRIORITY", "normal")),
     quota: readSize(...named("RAFT_QUOTA", DEFAULT_QUOTA), LEAST_QUOTA_BYTES, LARGEST_QUOTA_BYTES),
     url,

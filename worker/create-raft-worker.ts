@@ -3,6 +3,7 @@ import { usageError } from "../shared/config/usage-error.ts";
 import { RaftLiteError } from "../shared/errors.ts";
 import { isFromBrowser } from "../shared/http/browser/browser-request.ts";
 import { isRouteSegment } from "../shared/ids.ts";
+import { checkPath } from "./below.ts";
 import type { ConfiguredNode } from "./config.ts";
 import { badConfiguration, CREDENTIALS_ADVICE } from "./config.ts";
 import type { LeaderSource } from "./create-raft-object.ts";
@@ -135,16 +136,6 @@ function stubOf<Stub>(
   { id, location }: ConfiguredNode,
 ): Stub {
   return objects.getByName(id, location === null ? { retry } : { retry, locationHint: location });
-}
-
-function checkPath(path: unknown): void {
-  const isPath = path === "" || (typeof path === "string" && /^(\/[\w.~-]+)+$/.test(path));
-  // A Worker never sees `.` or `..` in a path, because the URL is resolved before.
-  if (isPath && !/\/\.{1,2}(\/|$)/.test(path)) return;
-  throw usageError(
-    `path: ${JSON.stringify(path)} is no path to serve a cluster under: write e.g. "/raft", of the characters A-Z a-z ` +
-      "0-9 - . _ ~ and slashes, without one at the end",
-  );
 }
 
 function checkRoutes(routes: unknown): void {

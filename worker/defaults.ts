@@ -112,6 +112,9 @@ export const PARTS_PER_TURN = 8;
 export const FIRST_BACKOFF_MS = 1_000;
 /** The longest backoff. Each attempt verifies the whole log. */
 export const LONGEST_BACKOFF_MS = 60_000;
+/** A smaller storage is not full, and is verified quickly. So its object's unexplained ends earn only a short backoff. */
+export const SMALL_STORAGE_BYTES = 16 << 20;
+export const SHORT_BACKOFF_MS = 2_000;
 /** An object that ends within this time after its node was opened has failed. An idle one lives longer. */
 export const STABLE_AFTER_MS = 10_000;
 /** After this time without a failure the backoff is reset. */

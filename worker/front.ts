@@ -6,6 +6,7 @@ import { CLIENT_BODY_LIMIT_BYTES } from "../shared/http/limits.ts";
 import { PAGE_HTML } from "../shared/http/page-html.ts";
 import { isRouteSegment } from "../shared/ids.ts";
 import { members } from "../shared/json.ts";
+import { below } from "./below.ts";
 import type { Config, ConfiguredNode } from "./config.ts";
 import { badConfiguration } from "./config.ts";
 import { drain, refuse } from "./drain.ts";
@@ -204,17 +205,6 @@ export class Front {
       return false;
     }
   }
-}
-
-/** The request without `path` at the beginning of its own. Throws `unknown-route` for a request of another path. */
-function below(path: string, request: Request): Request {
-  const { origin, pathname } = new URL(request.url);
-  if (pathname !== path && !pathname.startsWith(`${path}/`)) {
-    const message = `the cluster is served under ${path}, e.g. ${path}/status`;
-    throw new RaftLiteError("unknown-route", message, { status: 404 });
-  }
-  const rest = request.url.slice(origin.length + path.length);
-  return new Request(`${origin}${rest.startsWith("/") ? "" : "/"}${rest}`, request);
 }
 
 /**

@@ -11,3 +11,6 @@ export const NOT_RUNNING_HEADER = "raft-lite-not-running";
 
 /** On a request: the path under which the Worker serves the cluster. */
 export const PATH_HEADER = "raft-lite-path";
+
+/** On a write to a group's member: the id of its call, a space, and the call's `until`. */
+export const CALL_HEADER = "raft-lite-call";

@@ -2,7 +2,7 @@ import { usageError } from "../shared/config/usage-error.ts";
 import { RaftLiteError } from "../shared/errors.ts";
 import type { Config } from "./config.ts";
 import { badConfiguration, readConfig } from "./config.ts";
-import type { ObjectNamespace } from "./platform.ts";
+import type { ObjectNamespace, ObjectState } from "./platform.ts";
 import type { Settings } from "./settings.ts";
 
 /** The checked `env` of a Worker and its objects. */
@@ -70,4 +70,21 @@ function checkRuntime(): void {
     "this Worker's compatibility_date is before 2026-10-01: the platform would evict a leader about every two minutes. " +
       `Set compatibility_date = "2026-10-01" or later in wrangler.toml, or add "${STAYS_AWAKE}" to compatibility_flags`,
   );
+}
+
+/** The error for a class without SQL. Its objects have a storage too, but its methods throw. */
+export function missingSql({ storage }: ObjectState): RaftLiteError | null {
+  try {
+    storage.sql.exec("SELECT 1").toArray();
+    return null;
+  } catch (error) {
+    // Any other error will come again when the log is opened.
+    if (!/SQL is not enabled/.test(String(error))) return null;
+    const problem = badConfiguration(
+      "the class of the objects has no SQL: name it in new_sqlite_classes under [[migrations]] in wrangler.toml, not in " +
+        "new_classes; one that was deployed without must be deployed under another name",
+    );
+    console.error(`raft-lite: ${problem.message}`);
+    return problem;
+  }
 }

@@ -26,6 +26,16 @@ export function objectLog(name: string, { log, chaos }: Pick<Config, "log" | "ch
   };
 }
 
+/** These come with every wake, of which thousands of groups have too many. */
+const ROUTINE: ReadonlySet<string> = new Set(["started", "quiet", "awake"]);
+
+/** The same for a member of a group, which logs only elections and problems unless RAFT_LOG=verbose. */
+export function memberLog(name: string, { log }: Pick<Config, "log">): ObjectLog {
+  const lines = objectLog(name, { log, chaos: false });
+  if (log === "verbose") return lines;
+  return { ...lines, report: (event) => (ROUTINE.has(event.trace.type) ? undefined : lines.report(event)) };
+}
+
 /** The refusal of a token names the key that the token asked for. Its `address` names the token. */
 function withoutKey(event: NodeEvent): NodeEvent {
   const { now, trace } = event;

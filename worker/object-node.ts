@@ -1,40 +1,37 @@
 import { RaftLiteError } from "../shared/errors.ts";
 import { webHost } from "../shared/http/host.ts";
 import { httpError } from "../shared/http/http-error.ts";
-import { errorReply } from "../shared/http/reply.ts";
+import { errorReply, publicError } from "../shared/http/reply.ts";
 import type { AlarmReason } from "../shared/node/node-options.ts";
 import { NOT_A_MEMBER } from "../shared/node/peers/discovery/open-slots.ts";
 import { REMOVED } from "../shared/node/peers/identity/peer-refusals.ts";
 import type { ExchangeBody, TransportReply } from "../shared/node/ports.ts";
 import type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
+import { printable } from "../shared/printable.ts";
 import { existingTables } from "../shared/storage/schema.ts";
 import { Addresses } from "./addresses.ts";
-import { chaosRoutes } from "./chaos.ts";
-import { badConfiguration } from "./config.ts";
+import { ObjectChaos } from "./chaos.ts";
 import {
   BACKSTOP_MS,
-  CRASH_DELAY_MS,
-  CRASH_RETURN_MS,
   DISCOVERY_WAIT_MS,
   HOLD_BACK_MS,
-  WAKE_OTHERS_MS,
+  SHORT_BACKOFF_MS,
+  SMALL_STORAGE_BYTES,
 } from "./defaults.ts";
 import { drain } from "./drain.ts";
 import { Failures } from "./failures.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "./headers.ts";
 import type { Environment } from "./load-environment.ts";
-import { loadEnvironment } from "./load-environment.ts";
+import { loadEnvironment, missingSql } from "./load-environment.ts";
 import { ObjectAlarm } from "./object-alarm.ts";
+import type { ObjectIdentity } from "./object-identity.ts";
+import { identifyNode } from "./object-identity.ts";
 import { ObjectTransport, wholeBuffer } from "./peer-transport.ts";
 import type { ObjectState } from "./platform.ts";
 import type { ProgramRoutes, RunningNodeParts, RunningObjectNode } from "./running-node.ts";
 import { errorLine, openNode } from "./running-node.ts";
-
-/** A key in the object's key-value storage. While it is true, no call starts the node. */
-const STOPPED = "stopped";
-/** The same for a node that runs without its links to the others. */
-const CUT_OFF = "cut-off";
+import { within } from "./within.ts";
 
 /** For all objects in this isolate, which outlives them. A new isolate takes longer than a backoff. */
 const failures = new Failures();
@@ -47,9 +44,15 @@ export interface ObjectNodeOptions<Machine extends StateMachine> {
   readonly binding: string;
   readonly createMachine: () => Machine;
   readonly fetch: ProgramRoutes<Machine> | undefined;
+  /** Left out: the object is a node of the single cluster. May throw. */
+  readonly identify?: (environment: Environment, name: string) => ObjectIdentity;
+  /** Sees a client's request before the node, unless the object is absent. null: the node is to answer. May throw. */
+  readonly intercept?: (request: Request) => Promise<Response | null>;
+  /** The chaos routes have stopped the node. */
+  readonly onStopped?: () => void;
 }
 
-/** The node of a Durable Object. The object's name in its namespace is the node's id. */
+/** The node of a Durable Object, in the single cluster or in a group. */
 export class ObjectNode<Machine extends StateMachine> {
   readonly #state: ObjectState;
   readonly #options: ObjectNodeOptions<Machine>;
@@ -62,10 +65,14 @@ export class ObjectNode<Machine extends StateMachine> {
   #opening: Promise<void> | null = null;
   /** Settles when the node knows whether it has a slot in the cluster. */
   #discovery: Promise<void> | null = null;
-  #environment: Environment | null = null;
+  /** null: there is a mistake in the configuration, which stays as long as this object lives. */
+  #identity: ObjectIdentity | null = null;
+  /** A member of a group that has no tables. Its node is not opened before `found`. */
+  #isBlank = false;
   /** There before the first event is delivered. */
   #alarm!: ObjectAlarm;
-  #chaos: ((request: Request) => Promise<Response | null>) | null = null;
+  /** null without RAFT_CHAOS. A stored fault does not count then, because no route could end it. */
+  #chaos: ObjectChaos | null = null;
 
   constructor(state: ObjectState, env: object, options: ObjectNodeOptions<Machine>) {
     this.#state = state;
@@ -79,31 +86,79 @@ export class ObjectNode<Machine extends StateMachine> {
     this.#alarm = new ObjectAlarm(storage, await storage.getAlarm(), (error) => {
       if (this.#running !== null) this.#fail(error);
     });
-    const environment = missingSql(this.#state) ?? loadEnvironment(env, this.#options.binding);
-    if (environment instanceof RaftLiteError) {
-      this.#refusal = environment;
-      return;
-    }
-    this.#environment = environment;
-    const { config } = environment;
-    if (config.chaos) {
-      this.#chaos = chaosRoutes(config, {
+    const identity = this.#identify(env);
+    if (identity === null) return;
+    this.#identity = identity;
+    if (identity.config.chaos) {
+      this.#chaos = new ObjectChaos(this.#state, identity.config, this.#alarm, {
+        node: () => this.#running?.node ?? null,
         stop: () => this.#stop(),
-        start: () => this.#start(),
-        crash: () => this.#crash(),
-        cut: () => this.#cutOff(true),
-        reconnect: () => this.#cutOff(false),
-        state: () => ({ stopped: this.#has(STOPPED), cut: this.#has(CUT_OFF) }),
+        start: () => this.#state.blockConcurrencyWhile(() => this.#openSoon()),
+        forgetFailures: () => failures.forget(this.#key),
       });
     }
-    if (!this.#hasTables) failures.foundEmpty(this.#key);
-    const backoffMs = failures.reborn(this.#key, this.#failed(), Date.now());
+    const isEmpty = !this.#hasTables;
+    this.#isBlank = isEmpty && identity.group !== undefined;
+    if (isEmpty) failures.foundEmpty(this.#key);
+    const longestMs = storage.sql.databaseSize < SMALL_STORAGE_BYTES ? SHORT_BACKOFF_MS : undefined;
+    const backoffMs = failures.reborn(this.#key, this.#failed(), Date.now(), longestMs);
     if (backoffMs !== null) {
       const why = "the object died without a word, over opening its node or soon after: is its storage full?";
-      console.error(`[Node ${this.#id}] ${why} ${nextAttempt(backoffMs)}`);
+      this.#log("error", `${why} ${nextAttempt(backoffMs)}`);
     }
     // Without a pending alarm the node was quiet. If the alarm itself has just fired, `alarm` wakes the node.
     await this.#openSoon({ quiet: !this.#alarm.isPending, resumesTerm: true });
+  }
+
+  #identify(env: object): ObjectIdentity | null {
+    const { binding, identify = identifyNode } = this.#options;
+    try {
+      const environment = missingSql(this.#state) ?? loadEnvironment(env, binding);
+      if (environment instanceof RaftLiteError) throw environment;
+      return identify(environment, this.#state.id.name ?? "");
+    } catch (error) {
+      if (!(error instanceof RaftLiteError)) console.error(`raft-lite: ${errorLine(error)}`);
+      this.#refusal = publicError(error);
+      return null;
+    }
+  }
+
+  /** Throws the mistake in the configuration, if there is one. */
+  get identity(): ObjectIdentity {
+    if (this.#identity === null) throw this.#refusal;
+    return this.#identity;
+  }
+
+  get callDepth(): ObjectAlarm {
+    return this.#alarm;
+  }
+
+  get isBlank(): boolean {
+    return this.#isBlank;
+  }
+
+  get isCutOff(): boolean {
+    return this.#chaos?.isCutOff === true;
+  }
+
+  /** Why the object answers nothing at all: it is configured wrongly, or stopped. */
+  get absence(): RaftLiteError | null {
+    if (this.#identity === null) return this.#refusal;
+    return this.#chaos?.isStopped ? this.#stopped() : null;
+  }
+
+  /** Has a blank member write its tables and the group's first entry. */
+  async found(): Promise<void> {
+    if (!this.#isBlank) return;
+    this.#isBlank = false;
+    await this.#state.blockConcurrencyWhile(() => this.#openSoon({ quiet: true, resumesTerm: true }));
+  }
+
+  /** The node, which is opened again if its backoff is over. Throws the reason when it does not run. */
+  async running(): Promise<RunningObjectNode<Machine>> {
+    if (this.#running === null) await this.#wake();
+    if (this.#running === null) throw this.#refusal ?? this.#failed();
+    return this.#running;
   }
 
   get #hasTables(): boolean {
@@ -111,7 +166,11 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   get #id(): string {
-    return this.#state.id.name ?? "";
+    return this.#identity?.id ?? "";
+  }
+
+  #log(level: "log" | "error", line: string): void {
+    console[level](`[Node ${printable(this.#identity?.label ?? "")}] ${line}`);
   }
 
   /** Identifies the node in `failures`. Not its name, which is unique only within a namespace. */
@@ -121,16 +180,13 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /** Why the node must not run now; null when it may. */
   #obstacle(): RaftLiteError | null {
-    // A mistake in the configuration stays as long as this object lives.
-    if (this.#environment === null) return this.#refusal;
-    const { config } = this.#environment;
-    const id = this.#id;
+    if (this.#identity === null) return this.#refusal;
+    const { id, config } = this.#identity;
     const listed = config.nodes.find((node) => node.id === id);
     // A member stays one when RAFT_NODES no longer names it. An object that has never been a node has no tables.
     const isNode = listed === undefined ? this.#hasTables : listed.url === null;
     if (!isNode) return httpError(404, "unknown-node", `RAFT_NODES has no object of the name "${id}"`);
-    if (this.#has(STOPPED)) return this.#stopped();
-    return this.#removal ?? failures.refusal(this.#key, Date.now());
+    return this.absence ?? this.#removal ?? failures.refusal(this.#key, Date.now());
   }
 
   /**
@@ -138,12 +194,12 @@ export class ObjectNode<Machine extends StateMachine> {
    * or cannot run, or after `HOLD_BACK_MS`, so that callers get an answer.
    */
   async #openSoon(start: NodeStart = { quiet: false, resumesTerm: false }): Promise<void> {
-    if (this.#running !== null || this.#opening !== null || this.#environment === null) return;
+    if (this.#running !== null || this.#opening !== null || this.#identity === null || this.#isBlank) return;
     this.#refusal = this.#obstacle();
     if (this.#refusal !== null) return;
     this.#refusal = this.#unavailable("opening", "is reading its log; ask again in some seconds");
     failures.opening(this.#key, Date.now());
-    this.#opening = this.#open(this.#environment, start).finally(() => {
+    this.#opening = this.#open(this.#identity, start).finally(() => {
       this.#opening = null;
     });
     await within(HOLD_BACK_MS, this.#opening);
@@ -166,17 +222,13 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   /** Never rejects. */
-  async #open({ config, objects }: Environment, start: NodeStart): Promise<void> {
+  async #open(identity: ObjectIdentity, start: NodeStart): Promise<void> {
     const { createMachine, fetch } = this.#options;
+    const { config, stubOf } = identity;
     const addresses = new Addresses(config);
-    const stubOf = (id: string) => {
-      const locationHint = config.nodes.find((node) => node.id === id)?.location;
-      return objects.getByName(id, { retry: { maxRetries: 0 }, ...(locationHint && { locationHint }) });
-    };
     try {
       const running = await openNode({
-        id: this.#id,
-        config,
+        identity,
         addresses,
         storage: this.#state.storage,
         transport: new ObjectTransport({ addresses, secret: config.secret, stubOf }),
@@ -193,7 +245,7 @@ export class ObjectNode<Machine extends StateMachine> {
       if (this.#refusal !== null) return;
       this.#running = running;
       this.#noteLife();
-      running.node.cutOff(this.#has(CUT_OFF));
+      running.node.cutOff(this.isCutOff);
       running.start();
       this.#discover(running);
     } catch (error) {
@@ -214,7 +266,7 @@ export class ObjectNode<Machine extends StateMachine> {
     const why = "was removed from its cluster: take it out of RAFT_NODES. A new node needs a new name";
     this.#removal = this.#unavailable(NOT_A_MEMBER, why);
     failures.forget(this.#key);
-    console.log(`[Node ${this.#id}] ${this.#removal.message}`);
+    this.#log("log", `${this.#removal.message}`);
     return this.#removal;
   }
 
@@ -222,7 +274,7 @@ export class ObjectNode<Machine extends StateMachine> {
     if (error instanceof RaftLiteError && error.code === REMOVED) return this.#recordRemoval();
     const refusal = error instanceof RaftLiteError ? error : this.#failed();
     const backoffMs = failures.record(this.#key, refusal, Date.now());
-    console.error(`[Node ${this.#id}] ${errorLine(error)} ${nextAttempt(backoffMs)}`);
+    this.#log("error", `${errorLine(error)} ${nextAttempt(backoffMs)}`);
     return refusal;
   }
 
@@ -260,6 +312,7 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /** For the other objects. It cannot be called from outside. */
   async exchange(body: ExchangeBody): Promise<TransportReply | null> {
+    if (this.#isBlank && this.absence === null && !this.isCutOff) await this.found();
     if (this.#running === null) await this.#wake();
     if (this.#running === null) return null;
     const reply = await this.#running.node.exchange(body);
@@ -269,7 +322,7 @@ export class ObjectNode<Machine extends StateMachine> {
   /** Answers clients. The Worker in front calls this with the node's name taken off the path. */
   async fetch(request: Request): Promise<Response> {
     this.#alarm.recordRequest();
-    const reply = (await this.#chaos?.(request)) ?? (await this.#answer(request));
+    const reply = (await this.#chaos?.answer(request)) ?? (await this.#answer(request));
     await drain(request);
     const leader = this.#running?.node.leader ?? null;
     if (leader !== null) reply.headers.set(LEADER_HEADER, leader);
@@ -278,69 +331,34 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 
   async #answer(request: Request): Promise<Response> {
+    const { intercept } = this.#options;
+    if (intercept !== undefined && this.absence === null) {
+      const reply = await intercept(request).catch((error: unknown) => errorReply(webHost, request, error));
+      if (reply !== null) return reply;
+    }
     if (this.#running === null) await this.#wake();
     if (this.#discovery !== null) await this.#discovery;
     if (this.#running !== null) {
       return await this.#running.handle(request, request.headers.get(PATH_HEADER) ?? "");
     }
-    const reply = errorReply(webHost, request, this.#refusal ?? this.#failed());
+    const reply = errorReply(webHost, request, this.absence ?? this.#refusal ?? this.#failed());
     reply.headers.set(NOT_RUNNING_HEADER, "1");
     return reply;
   }
 
-  /** In a quiet cluster the other nodes would not react to the fault, so they are woken first. */
-  async #wakeOthers(): Promise<void> {
-    if (!this.#running?.node.isQuiet) return;
-    this.#running.node.wake();
-    await new Promise((resolve) => setTimeout(resolve, WAKE_OTHERS_MS));
-  }
-
-  async #stop(): Promise<void> {
-    await this.#wakeOthers();
-    this.#state.storage.kv.put(STOPPED, true);
-    if (this.#running !== null) console.log(`[Node ${this.#id}] Stopped`);
+  #stop(): void {
+    if (this.#running !== null) this.#log("log", "Stopped");
     this.#running?.node.halt();
     this.#running = null;
     this.#refusal = this.#stopped();
-    failures.forget(this.#key);
-    // A stopped node needs no alarm.
-    this.#alarm.clear();
-    await this.#state.storage.sync();
-  }
-
-  async #start(): Promise<void> {
-    this.#state.storage.kv.delete(STOPPED);
-    // The node is opened at once, also during a backoff.
-    failures.forget(this.#key);
-    await this.#state.blockConcurrencyWhile(() => this.#openSoon());
-    this.#running?.node.wake();
-    await this.#state.storage.sync();
-  }
-
-  async #crash(): Promise<void> {
-    await this.#wakeOthers();
-    if (this.#running !== null) this.#alarm.wakeWithin(CRASH_RETURN_MS);
-    await this.#state.storage.sync();
-    failures.forget(this.#key);
-    setTimeout(() => this.#state.abort("crashed as asked for by chaos/crash"), CRASH_DELAY_MS);
-  }
-
-  async #cutOff(isCutOff: boolean): Promise<void> {
-    await this.#wakeOthers();
-    this.#state.storage.kv.put(CUT_OFF, isCutOff);
-    this.#running?.node.cutOff(isCutOff);
-    await this.#state.storage.sync();
-  }
-
-  /** Without RAFT_CHAOS a stored fault does not count, because no route could end it. */
-  #has(fault: typeof STOPPED | typeof CUT_OFF): boolean {
-    return this.#chaos !== null && this.#state.storage.kv.get(fault) === true;
+    this.#options.onStopped?.();
   }
 
   #stopped(): RaftLiteError {
     // A page that finds all nodes stopped learns from this which ones it can start.
-    const nodes = this.#environment?.config.nodes.map(({ id }) => id);
-    return this.#unavailable("stopped", `is stopped, until POST /${this.#id}/chaos/start`, { nodes });
+    const nodes = this.#identity?.config.nodes.map(({ id }) => id);
+    const base = this.#identity?.group === undefined ? "" : "…";
+    return this.#unavailable("stopped", `is stopped, until POST ${base}/${this.#id}/chaos/start`, { nodes });
   }
 
   #failed(): RaftLiteError {
@@ -352,31 +370,6 @@ export class ObjectNode<Machine extends StateMachine> {
   }
 }
 
-/** The error for a class without SQL. Its objects have a storage too, but its methods throw. */
-function missingSql({ storage }: ObjectState): RaftLiteError | null {
-  try {
-    storage.sql.exec("SELECT 1").toArray();
-    return null;
-  } catch (error) {
-    // Any other error will come again when the log is opened.
-    if (!/SQL is not enabled/.test(String(error))) return null;
-    const problem = badConfiguration(
-      "the class of the objects has no SQL: name it in new_sqlite_classes under [[migrations]] in wrangler.toml, not in " +
-        "new_classes; one that was deployed without must be deployed under another name",
-    );
-    console.error(`raft-lite: ${problem.message}`);
-    return problem;
-  }
-}
-
 function nextAttempt(backoffMs: number): string {
   return `(next attempt in ${backoffMs / 1000} s)`;
-}
-
-/** Resolves when `work` has ended, or after `limitMs`. */
-async function within(limitMs: number, work: Promise<void>): Promise<void> {
-  const { promise: limit, resolve } = Promise.withResolvers<void>();
-  const timer = setTimeout(resolve, limitMs);
-  await Promise.race([work, limit]);
-  clearTimeout(timer);
 }

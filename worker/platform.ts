@@ -45,3 +45,22 @@ export interface StubOptions {
 export interface ObjectNamespace {
   getByName(name: string, options?: StubOptions): ObjectStub;
 }
+
+/** The namespace of groups' members. */
+export interface GroupNamespace extends ObjectNamespace {
+  /** The id's text has 64 hexadecimal digits. */
+  idFromName(name: string): { toString(): string };
+  jurisdiction(name: string): GroupNamespace;
+}
+
+/** The object's end of a WebSocket. */
+export interface ObjectSocket {
+  send(message: string): void;
+  close(code?: number, reason?: string): void;
+}
+
+/** The part of `DurableObjectState` for WebSockets that stay open while the object is evicted. */
+export interface SocketState {
+  acceptWebSocket(socket: ObjectSocket): void;
+  getWebSockets(): ObjectSocket[];
+}

@@ -11,7 +11,6 @@ import type { StateMachine } from "../shared/node/state-machine/state-machine.ts
 import type { DurableStorage } from "../shared/storage/port.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import type { Addresses } from "./addresses.ts";
-import type { Config } from "./config.ts";
 import {
   COMMIT_NOTICE_MS,
   EDGE_COMPACTION,
@@ -25,7 +24,8 @@ import {
 import { disagreements } from "./disagreements.ts";
 import { drainingHost } from "./drain.ts";
 import { objectHost } from "./object-host.ts";
-import { objectLog } from "./object-log.ts";
+import type { ObjectIdentity } from "./object-identity.ts";
+import { memberLog, objectLog } from "./object-log.ts";
 import { presented } from "./presented-node.ts";
 
 type ObjectHandler = (request: Request) => Promise<Response>;
@@ -40,8 +40,7 @@ export type ProgramRoutes<Machine extends StateMachine> = (
 ) => Response | undefined | Promise<Response | undefined>;
 
 export interface RunningNodeParts<Machine extends StateMachine> {
-  readonly id: string;
-  readonly config: Config;
+  readonly identity: Omit<ObjectIdentity, "stubOf">;
   readonly addresses: Addresses;
   readonly storage: DurableStorage;
   readonly transport: Transport;
@@ -75,8 +74,9 @@ export interface RunningObjectNode<Machine extends StateMachine> {
 export async function openNode<Machine extends StateMachine>(
   parts: RunningNodeParts<Machine>,
 ): Promise<RunningObjectNode<Machine>> {
-  const { id, config, addresses, storage, stateMachine, fetch } = parts;
-  const lines = objectLog(id, config);
+  const { identity, addresses, storage, stateMachine, fetch } = parts;
+  const { id, label, config, group } = identity;
+  const lines = group === undefined ? objectLog(label, config) : memberLog(label, config);
   const diskSpace = () => {
     const used = storage.sql.databaseSize;
     return { used, quota: config.quota, free: STORAGE_LIMIT_BYTES - used };
@@ -120,6 +120,7 @@ export async function openNode<Machine extends StateMachine>(
     snapshotAfterBytes: SNAPSHOT_AFTER_BYTES,
     compaction: EDGE_COMPACTION,
     whileOpening: turnAfter(PARTS_PER_TURN),
+    ...group,
   });
   const embedded = new EmbeddedNode(node, stateMachine);
   const differences = (raft: NodeStatus["raft"]) => disagreements(config.nodes, addresses, id, raft);
@@ -154,13 +155,14 @@ export async function openNode<Machine extends StateMachine>(
       token: config.token,
       onForbidden: (token, message) => reportRefusal(null, `token ${token}`, "forbidden", message),
       closesRaftRoutes: true,
+      clientsOnly: group !== undefined,
       // The Worker in front has applied the rules for web pages (front.ts).
       pages: false,
       host: drainingHost,
       facts: { chaos: config.chaos ? CHAOS_ACTIONS : [], workerPath },
       acceptText: stateMachine.acceptText && ((text) => stateMachine.acceptText!(text)),
       fetch: fetch && ((request) => fetch(request, embedded)),
-      onError: (error) => console.error(`[Node ${id}] ${errorLine(error)}`),
+      onError: (error) => console.error(`[Node ${label}] ${errorLine(error)}`),
     });
   }
 }

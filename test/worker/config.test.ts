@@ -12,6 +12,7 @@ describe("a configuration", () => {
       replacements: new Map(),
       timings: { heartbeatMs: 500, electionTimeoutMinMs: 2000, electionTimeoutMaxMs: 4000 },
       quiesceAfterMs: 10_000,
+      isQuiesceAfterSet: false,
       quota: 4.5e9,
       electionPriority: "normal",
       url: null,

@@ -28,8 +28,7 @@ it("others have their turn while a long log is verified", async () => {
     };
     setTimeout(others, 0);
     const running = await openNode({
-      id: "A",
-      config,
+      identity: { id: "A", label: "A", config },
       addresses: new Addresses(config),
       storage,
       transport: { post: () => Promise.reject(new Error("there is no peer")) },

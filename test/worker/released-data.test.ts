@@ -51,8 +51,7 @@ async function open(
 ): Promise<(path: string) => Promise<unknown>> {
   const config = readConfig({ RAFT_NODES: nodes });
   const running = await openNode({
-    id: "B",
-    config,
+    identity: { id: "B", label: "B", config },
     addresses: new Addresses(config),
     storage,
     transport: { post: () => Promise.reject(new Error("there is no peer")) },

@@ -8,7 +8,12 @@ const RETRIES_ONLY_500 = /^(Patroni|Go-http-client)\//;
  * Gives Patroni and Go clients 500 in place of 503, as Consul does when it has no leader. They try again after a 500. After
  * a 503 Patroni demotes its primary at once, and a Go client gives up its lock.
  */
+export function retryStatusOf({ headers }: Pick<HttpRequest, "headers">, status: number): number {
+  return status === 503 && RETRIES_ONLY_500.test(headers.get("user-agent") ?? "") ? 500 : status;
+}
+
+/** The error with the status of `retryStatusOf`. */
 export function withRetryStatus(request: HttpRequest, error: RaftLiteError): RaftLiteError {
-  if (error.status !== 503 || !RETRIES_ONLY_500.test(request.headers.get("user-agent") ?? "")) return error;
+  if (retryStatusOf(request, error.status) === error.status) return error;
   return new RaftLiteError(error.code, error.message, { status: 500, details: error.details });
 }

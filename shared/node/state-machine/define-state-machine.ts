@@ -27,6 +27,11 @@ export interface Moment {
  */
 export type CommandHandler<State> = (state: State, argument: never, at: Moment) => unknown;
 
+/** Answers from `state`, and must not change it. */
+export type ReadHandler<State> = (state: State, argument: never) => unknown;
+
+type NoReads = Record<never, never>;
+
 /** A command that a later version of the program has brought. */
 export interface NewerCommand<State> {
   /**
@@ -37,7 +42,7 @@ export interface NewerCommand<State> {
   readonly handle: CommandHandler<State>;
 }
 
-export interface StateMachineDefinition<State, Handlers> {
+export interface StateMachineDefinition<State, Handlers, Reads = NoReads> {
   /**
    * Makes the state of an empty log. What is made of JSON values, undefined, bigint, Map, Set, Date and Uint8Array is
    * stored now and then; with functions or objects of classes in it give `encode` and `decode`.
@@ -45,6 +50,8 @@ export interface StateMachineDefinition<State, Handlers> {
   readonly initial: () => State;
   /** By name, each a handler or a NewerCommand. A name holds no space. */
   readonly commands: Handlers;
+  /** By name, functions that answer from the state and change nothing. */
+  readonly reads?: Reads;
   /**
    * The state as bytes, for the storage. Must change nothing. Left out, with `decode`: the node's own form, which also
    * keeps one object at two places one object.
@@ -73,7 +80,16 @@ export type CommandMakers<Handlers> = {
   ) => TextCommand<ResultOf<HandlerOf<Handlers[Name]>>>;
 };
 
-export interface DefinedStateMachine<State, Handlers> {
+/** One function for each read, with the read's own argument. It returns what `node.read` takes. */
+export type ReadMakers<State, Reads> = {
+  readonly [Name in keyof Reads]: (
+    ...argument: ArgumentOf<Reads[Name]>
+  ) => (stateMachine: MemoryStateMachine<State>) => ResultOf<Reads[Name]>;
+};
+
+export interface DefinedStateMachine<State, Handlers, Reads = NoReads> {
+  /** Makes reads, to be given to `read` or `readStale`. */
+  readonly reads: ReadMakers<State, Reads>;
   /** Makes commands, to be given to `execute`. They throw `bad-argument` for what is no JSON. */
   readonly commands: CommandMakers<Handlers>;
   /** Makes the state machine of one node. */
@@ -104,7 +120,8 @@ export interface MemoryStateMachine<State> extends StateMachine {
 export function defineStateMachine<
   State,
   Handlers extends Record<string, CommandHandler<State> | NewerCommand<State>>,
->(definition: StateMachineDefinition<State, Handlers>): DefinedStateMachine<State, Handlers> {
+  Reads extends Record<string, ReadHandler<State>> = NoReads,
+>(definition: StateMachineDefinition<State, Handlers, Reads>): DefinedStateMachine<State, Handlers, Reads> {
   // Looked up by what a client has sent: "constructor" and its like must find nothing.
   const handlers = new Map<string, NewerCommand<State>>();
   for (const [name, command] of Object.entries(definition.commands)) {
@@ -127,7 +144,14 @@ export function defineStateMachine<
       ? { encode: (state) => [encodeState(state)], decode: decodeState }
       : ownForm(initial);
   const makers = [...handlers.keys()].map((name) => [name, (argument: unknown) => encode(name, argument)]);
+  const reads = Object.entries<ReadHandler<State>>(definition.reads ?? {}).map(([name, read]) => [
+    name,
+    (argument: never) =>
+      ({ state }: MemoryStateMachine<State>) =>
+        read(state, argument),
+  ]);
   return {
+    reads: Object.fromEntries(reads) as ReadMakers<State, Reads>,
     commands: Object.fromEntries(makers) as CommandMakers<Handlers>,
     create: () => new HandledStateMachine(initial, handlers, form),
   };

@@ -1,0 +1,73 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { guards } from "../../shared/http/access/auth.ts";
+import { rightRules } from "../../shared/http/access/rights.ts";
+import type { HttpContext, StoreReader } from "../../shared/http/context.ts";
+import { webHost } from "../../shared/http/host.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import { KV_PATH } from "../../shared/http/kv/key-path.ts";
+import { kvReadRoute } from "../../shared/http/kv/read-route.ts";
+import { Pacer } from "../../shared/http/pacer.ts";
+import { createRouter } from "../../shared/http/router.ts";
+import type { NodeApi } from "../../shared/node/api.ts";
+import { checkKey } from "../../shared/store/keys.ts";
+import type { Config } from "../config.ts";
+import { MEMBER_IDS } from "./places.ts";
+
+/** The answers for a group that has never been written. */
+
+export function noGroupError(): RaftLiteError {
+  // A page learns from this which members there will be.
+  return httpError(404, "no-group", "this group is empty: its first write creates it", { nodes: MEMBER_IDS });
+}
+
+function* noKeys(prefix: string): Generator<never, void> {
+  checkKey(prefix, true);
+}
+
+const EMPTY_STORE: StoreReader = {
+  get: (key) => {
+    checkKey(key, false);
+    return null;
+  },
+  scan: noKeys,
+  scanKeys: noKeys,
+  hasLocks: true,
+  lastChange: 0,
+  lastChangeOf: () => 0,
+  hasChangedUnder: () => false,
+  onChange: () => () => undefined,
+  onChangeUnder: () => () => undefined,
+};
+
+/** A read that is no blocking one needs no more of its node. The caller has made sure that nothing is committed. */
+const READ_POINT: Pick<NodeApi, "read"> = {
+  read: () => Promise.resolve({ ordinal: -1, term: 0, leader: "" }),
+};
+
+/** Answers a read of keys by the route that a node uses, over a store without keys. Throws `no-group` for other routes. */
+export async function readEmptyStore(request: Request, { secret, token }: Config): Promise<Response> {
+  const guard = guards({ secret, token });
+  const context: HttpContext = {
+    node: READ_POINT as NodeApi,
+    store: EMPTY_STORE,
+    host: webHost,
+    onPeerRequest: () => undefined,
+    accessOf: guard.client,
+    pacer: new Pacer(),
+  };
+  const route = {
+    methods: ["GET", "HEAD"],
+    path: "/v1/kv/KEY",
+    pattern: KV_PATH,
+    right: "named-keys",
+  } as const;
+  const router = createRouter(webHost, [{ ...route, handler: kvReadRoute(context) }], rightRules(guard, {}));
+  const reply = await router.dispatch(request);
+  if (reply === undefined) throw noGroupError();
+  return reply;
+}
+
+export function noAnswerError(): RaftLiteError {
+  const message = "this member has no data, and neither of the others answers whether the group has any";
+  return new RaftLiteError("no-leader", message, { status: 503, details: { outcome: "none" } });
+}

@@ -1,0 +1,184 @@
+import { refuseStrayCredentials } from "../../shared/config/stray-credentials.ts";
+import { usageError } from "../../shared/config/usage-error.ts";
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
+import { DELETION } from "../../shared/node/state-machine/deletion.ts";
+import { checkPath } from "../below.ts";
+import { CREDENTIALS_ADVICE } from "../config.ts";
+import { refuse } from "../drain.ts";
+import type { Environment } from "../load-environment.ts";
+import { checkBinding, loadEnvironment } from "../load-environment.ts";
+import type { DurableObjectBase, ObjectSocket, ObjectState, SocketState } from "../platform.ts";
+import { GROUPS_BINDING, GROUPS_PATH } from "./defaults.ts";
+import { Failover } from "./failover.ts";
+import type { AuthorizeGroup } from "./group-front.ts";
+import { GroupFront } from "./group-front.ts";
+import type { MemberOptions } from "./group-member.ts";
+import { GroupMember } from "./group-member.ts";
+import { checkGroupName } from "./group-name.ts";
+import type { GroupHandle, GroupMachine, GroupTarget } from "./handle.ts";
+import { checkMachine, createHandle, execute } from "./handle.ts";
+import type { MemberAnswer, MemberRequest, MemberRpc } from "./member-rpc.ts";
+import type { PlaceGroup } from "./places.ts";
+import { GroupObjects } from "./places.ts";
+
+export interface RaftGroupsOptions {
+  /** `env` of "cloudflare:workers". It is read at the first use. */
+  readonly env: object;
+  /** Name of the binding of `Member`'s class in wrangler.toml; `RAFT_GROUPS` unless given. */
+  readonly binding?: string | undefined;
+  /** Where a group's members live. Without it: as RAFT_LOCATIONS says of A, B and C, or else enam, wnam and weur. */
+  readonly place?: PlaceGroup | undefined;
+  /** The path under which `fetch` serves the groups; `/g` unless given. */
+  readonly path?: string | undefined;
+  /** Asked by `fetch` after the token was checked. false: 403 `forbidden`. Handles do not ask it. */
+  readonly authorize?: AuthorizeGroup | undefined;
+}
+
+/** The members that a group's object adds to those of its base. The platform and the other objects call them. */
+export interface RaftGroupMember {
+  fetch(request: Request): Promise<Response>;
+  /** An object has only one alarm, so a method that overrides this must call it first, and set no alarm. */
+  alarm(): Promise<void>;
+}
+
+/** Every name is a group of three Durable Objects, which is empty until it is written. */
+export interface RaftGroups<Base extends DurableObjectBase> {
+  /** The class of the objects, to be extended and exported. */
+  readonly Member: new (
+    ...args: ConstructorParameters<Base>
+  ) => RaftGroupMember & InstanceType<Base>;
+  /** Serves the routes under `path`. Never rejects: every error is answered with problem details. */
+  fetch(request: Request): Promise<Response>;
+  /** Empties the group, and erases its data. Rejects with `locks-held` 409 while a key is locked or in its lock-delay. */
+  delete(name: string): Promise<void>;
+}
+
+export interface RaftMachineGroups<Base extends DurableObjectBase, Machine extends GroupMachine>
+  extends RaftGroups<Base> {
+  /**
+   * The commands and reads of one group, as methods. Makes no call, and throws `bad-group-name`. A command takes effect
+   * once, and a read is linearizable. Both reject with RaftLiteErrors.
+   */
+  getByName(name: string): GroupHandle<Machine>;
+}
+
+/**
+ * Makes groups: every name has its own Raft cluster of three Durable Objects, which sleeps while it is unused. `base` is
+ * `DurableObject` of "cloudflare:workers". Each group runs `machine`, or without one the key-value store.
+ *
+ * Throws `wrong-usage` for wrong options. A mistake in `env` or wrangler.toml is a `bad-configuration` of each request.
+ *
+ * @example
+ * const shows = createRaftGroups(DurableObject, { env, binding: "SHOWS", machine: show });
+ * export class Show extends shows.Member {}
+ * await shows.getByName("friday").book({ seat: "1A", who: "ann" });
+ */
+export function createRaftGroups<Base extends DurableObjectBase, Machine extends GroupMachine>(
+  base: Base,
+  options: RaftGroupsOptions & { readonly machine: Machine },
+): RaftMachineGroups<Base, Machine>;
+export function createRaftGroups<Base extends DurableObjectBase>(
+  base: Base,
+  options: RaftGroupsOptions & { readonly machine?: undefined },
+): RaftGroups<Base>;
+export function createRaftGroups(
+  base: DurableObjectBase,
+  options: RaftGroupsOptions & { readonly machine?: GroupMachine | undefined },
+): RaftGroups<DurableObjectBase> {
+  checkOptions(base, options);
+  const { env, binding = GROUPS_BINDING, machine, place, path = GROUPS_PATH, authorize } = options;
+  const failover = new Failover();
+  let front: GroupFront | undefined;
+
+  function environment(): Environment {
+    const loaded = loadEnvironment(env, binding);
+    if (loaded instanceof RaftLiteError) throw loaded;
+    return loaded;
+  }
+
+  function targetOf(name: string): GroupTarget {
+    return { name, objects: new GroupObjects(environment(), name, place), failover };
+  }
+
+  return {
+    Member: createMemberClass(base, { binding, machine, place }),
+    async fetch(request) {
+      try {
+        front ??= new GroupFront(environment().config, { path, authorize, targetOf });
+      } catch (error) {
+        return await refuse(request, error);
+      }
+      return await front.handle(request);
+    },
+    async delete(name) {
+      await execute(targetOf(checkGroupName(name)), DELETION);
+    },
+    ...(machine && {
+      getByName(name: string) {
+        checkGroupName(name);
+        return createHandle(machine, () => targetOf(name));
+      },
+    }),
+  };
+}
+
+function checkOptions(
+  base: unknown,
+  options: RaftGroupsOptions & { readonly machine?: GroupMachine | undefined },
+): void {
+  if (typeof base !== "function")
+    throw usageError('createRaftGroups takes DurableObject, imported from "cloudflare:workers"');
+  if (typeof options?.env !== "object" || options.env === null)
+    throw usageError('createRaftGroups needs the option env: import { env } from "cloudflare:workers"');
+  refuseStrayCredentials(options, [], CREDENTIALS_ADVICE);
+  const { binding = GROUPS_BINDING, path = GROUPS_PATH, machine } = options;
+  checkBinding(binding);
+  checkPath(path);
+  if (machine !== undefined) checkMachine(machine);
+  for (const name of ["place", "authorize"] as const)
+    if (options[name] !== undefined && typeof options[name] !== "function")
+      throw usageError(`${name} must be a function`);
+}
+
+function createMemberClass(
+  base: DurableObjectBase,
+  options: MemberOptions,
+): RaftGroups<DurableObjectBase>["Member"] {
+  const Plain = base as unknown as new (state: ObjectState, env: object) => object;
+  return class Member extends Plain implements RaftGroupMember, MemberRpc {
+    readonly #member: GroupMember;
+
+    constructor(state: ObjectState & SocketState, env: object) {
+      super(state, env);
+      this.#member = new GroupMember(state, env, options);
+    }
+
+    fetch(request: Request): Promise<Response> {
+      return this.#member.node.fetch(request);
+    }
+
+    alarm(): Promise<void> {
+      return this.#member.node.alarm();
+    }
+
+    exchange(body: ExchangeBody): Promise<TransportReply | null> {
+      return this.#member.node.exchange(body);
+    }
+
+    raftAsk(request: MemberRequest, timeoutMs: number): Promise<MemberAnswer> {
+      return this.#member.ask(request, timeoutMs);
+    }
+
+    raftIsBlank(depth: number): Promise<boolean | null> {
+      return Promise.resolve(this.#member.isBlank(depth));
+    }
+
+    /** A client has nothing to say on a socket of changes. */
+    webSocketMessage(): void {}
+
+    webSocketClose(socket: ObjectSocket): void {
+      socket.close();
+    }
+  };
+}

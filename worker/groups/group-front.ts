@@ -1,0 +1,134 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { Guard } from "../../shared/http/access/auth.ts";
+import { guards } from "../../shared/http/access/auth.ts";
+import { behindPageRules } from "../../shared/http/browser/page-gate.ts";
+import { asksForPage, pageUnless } from "../../shared/http/browser/page-reply.ts";
+import { webHost } from "../../shared/http/host.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import { PAGE_HTML } from "../../shared/http/page-html.ts";
+import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
+import { jsonReply } from "../../shared/http/reply.ts";
+import { isPeerRouteSegment, isRouteSegment } from "../../shared/ids.ts";
+import { DELETION } from "../../shared/node/state-machine/deletion.ts";
+import type { Config } from "../config.ts";
+import { drain, refuse } from "../drain.ts";
+import { below } from "../below.ts";
+import { pageRulesOf } from "../page-rules.ts";
+import { errorLine } from "../running-node.ts";
+import { checkUpgrade } from "./change-sockets.ts";
+import { GROUP_TIMEOUT_MS } from "./defaults.ts";
+import { forwardToGroup, forwardToMember } from "./forward.ts";
+import { decodeGroupName } from "./group-name.ts";
+import type { GroupTarget } from "./handle.ts";
+import { execute } from "./handle.ts";
+import { MEMBER_IDS } from "./places.ts";
+import { isForChanges } from "./requests.ts";
+
+/** Decides whether a request may use the group of that name. It must not read the request's body. */
+export type AuthorizeGroup = (request: Request, name: string) => boolean | Promise<boolean>;
+
+export interface GroupFrontOptions {
+  readonly path: string;
+  readonly authorize: AuthorizeGroup | undefined;
+  readonly targetOf: (name: string) => GroupTarget;
+}
+
+/** A path below the groups' own: `/SEGMENT/MEMBER/ROUTE`, where the member may be left out. */
+interface GroupPath {
+  /** The name, as it was sent. */
+  readonly segment: string;
+  readonly member: string | undefined;
+  /** Empty, or begins with a slash. */
+  readonly route: string;
+}
+
+/** The Worker in front of all groups. It calls no object for a request that it can refuse by itself. */
+export class GroupFront {
+  readonly #config: Config;
+  readonly #options: GroupFrontOptions;
+  readonly #authenticate: Guard;
+  /** Answers a client. Never rejects. */
+  readonly handle: (request: Request) => Promise<Response>;
+
+  constructor(config: Config, options: GroupFrontOptions) {
+    this.#config = config;
+    this.#options = options;
+    this.#authenticate = guards({ secret: config.secret, token: config.token }).client;
+    this.handle = behindPageRules(webHost, pageRulesOf(config), (request) => this.#answer(request), refuse);
+  }
+
+  async #answer(request: Request): Promise<Response> {
+    const path = this.#parse(request);
+    try {
+      return await this.#route(request, path);
+    } catch (error) {
+      if (!(error instanceof RaftLiteError)) console.error(`raft-lite: ${errorLine(error)}`);
+      const reply = await refuse(request, error);
+      return path !== null && asksForPage(request, path.route)
+        ? pageUnless(reply, webHost, PAGE_HTML)
+        : reply;
+    }
+  }
+
+  /** null: the request is for another path. */
+  #parse({ url }: Request): GroupPath | null {
+    const { path } = this.#options;
+    const { pathname } = new URL(url);
+    if (!`${pathname}/`.startsWith(`${path}/`)) return null;
+    const [, segment = "", member, route = ""] =
+      /^\/([^/]*)(?:\/([ABC])(?=\/|$))?(.*)$/.exec(pathname.slice(path.length)) ?? [];
+    return { segment, member, route };
+  }
+
+  async #route(whole: Request, parsed: GroupPath | null): Promise<Response> {
+    const { path, authorize, targetOf } = this.#options;
+    if (parsed === null)
+      throw httpError(404, "unknown-route", `groups are served under ${path}, e.g. ${path}/NAME/status`);
+    const access = this.#authenticate(whole);
+    const { segment, member, route } = parsed;
+    const name = decodeGroupName(segment);
+    refuseClosedRoute(whole.method, route);
+    if (authorize !== undefined && !(await authorize(whole, name)))
+      throw httpError(403, "forbidden", "Permission denied: this request may not use this group");
+    // With a slash at its end the path may come from a key such as `..`, which the URL has resolved.
+    if (whole.method === "DELETE" && member === undefined && route === "") {
+      access.checkAll();
+      const limitMs = timeoutMs({ parameters: parametersOf(whole.url) }, GROUP_TIMEOUT_MS);
+      await drain(whole);
+      return jsonReply(webHost, await execute(targetOf(name), DELETION, limitMs));
+    }
+    const base = `${path}/${encodeURIComponent(name)}`;
+    this.#checkRoute(whole, parsed, base);
+    const request = below(
+      member === undefined ? `${path}/${segment}` : `${path}/${segment}/${member}`,
+      whole,
+    );
+    if (isForChanges(request)) checkUpgrade(request);
+    if (member === undefined) return await forwardToGroup(targetOf(name), request, base);
+    return await forwardToMember(targetOf(name), member, request, base);
+  }
+
+  /** Throws 404 for what no member would answer. The page is given in place of that error. */
+  #checkRoute(request: Request, { member, route }: GroupPath, base: string): void {
+    const [, first = ""] = route.split("/", 2);
+    if (asksForPage(request, route) || (first === "chaos" && !this.#config.chaos))
+      throw httpError(404, "unknown-route", "there is no such route");
+    if (member !== undefined || (first !== "chaos" && (first === "" || isRouteSegment(first)))) return;
+    const what =
+      first === "chaos"
+        ? `name the member: ${base}/A/chaos/stop`
+        : `there is no member and no route of the name "${first}"`;
+    throw httpError(404, "unknown-node", `${what}; the members are ${MEMBER_IDS.join(", ")}`, {
+      nodes: MEMBER_IDS,
+    });
+  }
+}
+
+/** The members of a group reach each other by RPC, and are always the same three. */
+function refuseClosedRoute(method: string, route: string): void {
+  const [first = "", second, third] = route.split("/").filter((segment) => segment !== "");
+  if (isPeerRouteSegment(first))
+    throw httpError(403, "raft-routes-closed", "the routes between nodes are closed in a group");
+  if (method === "DELETE" && first === "v1" && second === "members" && third !== undefined)
+    throw httpError(403, "members-fixed", "a group always has the members A, B and C");
+}

@@ -1,0 +1,198 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { httpError } from "../../shared/http/http-error.ts";
+import { publicError } from "../../shared/http/reply.ts";
+import { DELETED, DELETION_SCHEMA } from "../../shared/node/state-machine/deletion.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { isRefusal, refusalError } from "../../shared/refusal.ts";
+import { KeyValueStore } from "../../shared/store/key-value-store.ts";
+import type { Config } from "../config.ts";
+import { COMMIT_NOTICE_MS, EDGE_STORE_LIMITS } from "../defaults.ts";
+import { CALL_HEADER } from "../headers.ts";
+import type { Environment } from "../load-environment.ts";
+import type { ObjectIdentity } from "../object-identity.ts";
+import { ObjectNode } from "../object-node.ts";
+import type { ObjectState, SocketState } from "../platform.ts";
+import { errorLine } from "../running-node.ts";
+import { within } from "../within.ts";
+import { noAnswerError, noGroupError, readEmptyStore } from "./blank-reads.ts";
+import { ChangeSockets } from "./change-sockets.ts";
+import {
+  GROUP_QUIESCE_AFTER_MS,
+  MEMBER_CACHE_BYTES,
+  MEMBER_WAITING_BYTES,
+  MEMBER_WAITS,
+  SILENCE_MS,
+} from "./defaults.ts";
+import type { GroupMachine } from "./handle.ts";
+import type { MemberAnswer, MemberRequest } from "./member-rpc.ts";
+import { errorAnswer } from "./member-rpc.ts";
+import type { PlaceGroup } from "./places.ts";
+import { GroupObjects, MEMBER_IDS } from "./places.ts";
+import { isForChanges, isRead, waitOf } from "./requests.ts";
+
+export interface MemberOptions {
+  readonly binding: string;
+  readonly machine: GroupMachine | undefined;
+  readonly place: PlaceGroup | undefined;
+}
+
+/**
+ * One of the three objects of a group. It is the same node as in the single cluster, but for its founding.
+ *
+ * A member without tables is *blank*, and never becomes blank again. Whatever may change the group makes it write its
+ * tables. A read does not: if one other member is blank too, no majority has ever committed anything.
+ */
+export class GroupMember {
+  readonly node: ObjectNode<StateMachine>;
+  readonly #options: MemberOptions;
+  readonly #sockets: ChangeSockets;
+  /** There once the node has its identity. */
+  #objects!: GroupObjects;
+
+  constructor(state: ObjectState & SocketState, env: object, options: MemberOptions) {
+    const { binding, machine } = options;
+    this.#options = options;
+    this.#sockets = new ChangeSockets(state);
+    this.node = new ObjectNode(state, env, {
+      binding,
+      createMachine: () => machine?.create() ?? new KeyValueStore(EDGE_STORE_LIMITS),
+      fetch: undefined,
+      identify: (environment, name) => this.#identify(environment, name),
+      intercept: (request) => this.#intercept(request),
+      onStopped: () => this.#sockets.closeAll("this member is stopped"),
+    });
+  }
+
+  #identify(environment: Environment, objectName: string): ObjectIdentity {
+    const [, id, name] = /^([ABC])\/(.+)$/s.exec(objectName) ?? [];
+    if (id === undefined || name === undefined)
+      throw httpError(
+        404,
+        "unknown-node",
+        "this object is no member of a group: use what createRaftGroups returns",
+      );
+    const objects = new GroupObjects(environment, name, this.#options.place);
+    this.#objects = objects;
+    const config = memberConfig(environment.config, id);
+    const { quiesceAfterMs } = config;
+    return {
+      id,
+      label: objectName,
+      config,
+      stubOf: (peer) => objects.stubOf(peer),
+      group: {
+        // Most members of names that are only read never need it.
+        get founding() {
+          return objects.founding();
+        },
+        joins: undefined,
+        limits: {
+          commitNoticeMs: COMMIT_NOTICE_MS,
+          maxUncommittedBytes: 2 * MEMBER_WAITING_BYTES,
+          quiesceAfterMs,
+        },
+        maxWaitingBytes: MEMBER_WAITING_BYTES,
+        tailBytes: MEMBER_CACHE_BYTES,
+        maxWaits: MEMBER_WAITS,
+        onApplied: (index) => this.#sockets.announce(index),
+      },
+    };
+  }
+
+  /** Answers the requests that the node is not needed for. null: the node is to answer. */
+  async #intercept(request: Request): Promise<Response | null> {
+    if (isForChanges(request)) return this.#sockets.open(request, await this.#appliedIndex());
+    const [id, until] = request.headers.get(CALL_HEADER)?.split(" ") ?? [];
+    if (id !== undefined) Object.assign(request, { call: { id, until: Number(until) } });
+    if (!(await this.#isEmpty(!isRead(request) || waitOf(request) !== null))) return null;
+    if (this.#options.machine !== undefined) throw noGroupError();
+    return await readEmptyStore(request, this.node.identity.config);
+  }
+
+  async #appliedIndex(): Promise<number> {
+    if (this.node.isBlank) return 0;
+    const { raft } = (await this.node.running()).node.status(0);
+    // The member was evicted in the middle of a write, and would not hear of its commit.
+    if (raft.appliedIndex < raft.lastIndex) (await this.node.running()).node.wake();
+    return raft.appliedIndex;
+  }
+
+  /** Whether the group was empty when the request came. Otherwise this member has its tables afterwards. */
+  async #isEmpty(founds: boolean): Promise<boolean> {
+    if (!this.node.isBlank) return false;
+    if (!founds && (await this.#isAnotherBlank())) return true;
+    await this.node.found();
+    return false;
+  }
+
+  /** The first answer decides. Throws `no-leader` if there is none. */
+  async #isAnotherBlank(): Promise<boolean> {
+    const { identity, callDepth, isCutOff } = this.node;
+    const others = isCutOff ? [] : MEMBER_IDS.filter((id) => id !== identity.id);
+    const answers = others.map(async (id) => {
+      const isBlank = await this.#objects.stubOf(id).raftIsBlank(callDepth.next);
+      if (isBlank === null) throw noAnswerError();
+      return isBlank;
+    });
+    const answer = await within(
+      SILENCE_MS,
+      Promise.any(answers).catch(() => undefined),
+    );
+    if (answer === undefined) throw noAnswerError();
+    return answer;
+  }
+
+  /** See `MemberRpc`. */
+  isBlank(depth: number): boolean | null {
+    this.node.callDepth.record(depth);
+    return this.node.absence !== null || this.node.isCutOff ? null : this.node.isBlank;
+  }
+
+  /** See `MemberRpc`. */
+  async ask(request: MemberRequest, timeoutMs: number): Promise<MemberAnswer> {
+    this.node.callDepth.recordRequest();
+    try {
+      return { value: await this.#carryOut(request, timeoutMs) };
+    } catch (error) {
+      if (!(error instanceof RaftLiteError))
+        console.error(`[Node ${this.node.identity.label}] ${errorLine(error)}`);
+      return errorAnswer(publicError(error));
+    }
+  }
+
+  async #carryOut(request: MemberRequest, timeoutMs: number): Promise<unknown> {
+    const { absence } = this.node;
+    if (absence !== null) throw absence;
+    if ("read" in request) return await this.#read(request.read, request.argument, timeoutMs);
+    const { command, call } = request;
+    if (await this.#isEmpty(command.schema !== DELETION_SCHEMA)) return DELETED;
+    const { node } = await this.node.running();
+    const { result } = await node.execute(command.schema, command.bytes, { timeoutMs, forward: true, call });
+    if (isRefusal(result)) throw refusalError(result);
+    return result;
+  }
+
+  async #read(name: string, argument: unknown, timeoutMs: number): Promise<unknown> {
+    const { machine } = this.#options;
+    const read =
+      machine !== undefined && Object.hasOwn(machine.reads, name) ? machine.reads[name] : undefined;
+    // During a deployment the Worker may be newer than this member.
+    if (machine === undefined || read === undefined)
+      throw httpError(400, "unknown-command", `no read is called "${name}"`, { outcome: "none" });
+    const look = read(argument as never) as (stateMachine: StateMachine) => unknown;
+    if (await this.#isEmpty(false)) return look(machine.create());
+    return await (await this.node.running()).embedded.read(look, { timeoutMs });
+  }
+}
+
+/** The Worker's settings, as far as they count for a group. B and C have low priority, so leadership returns to A. */
+function memberConfig(config: Config, id: string): Config {
+  return {
+    ...config,
+    nodes: MEMBER_IDS.map((member) => ({ id: member, url: null, location: null })),
+    replacements: new Map(),
+    url: null,
+    electionPriority: id === "A" ? "normal" : "low",
+    quiesceAfterMs: config.isQuiesceAfterSet ? config.quiesceAfterMs : GROUP_QUIESCE_AFTER_MS,
+  };
+}

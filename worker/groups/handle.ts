@@ -1,0 +1,97 @@
+import { usageError } from "../../shared/config/usage-error.ts";
+import type { Command } from "../../shared/node/state-machine/command.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { GROUP_TIMEOUT_MS } from "./defaults.ts";
+import type { Failover } from "./failover.ts";
+import { createCall } from "./failover.ts";
+import type { MemberAnswer, MemberRequest } from "./member-rpc.ts";
+import { valueOf } from "./member-rpc.ts";
+import type { GroupObjects } from "./places.ts";
+
+/** What groups need of the result of `defineStateMachine`. */
+export interface GroupMachine {
+  readonly commands: Readonly<Record<string, (argument: never) => Command>>;
+  readonly reads: Readonly<Record<string, (argument: never) => (stateMachine: never) => unknown>>;
+  create(): StateMachine;
+}
+
+/** One group: a method for each command and each read of its state machine. */
+export type GroupHandle<Machine extends GroupMachine> = {
+  readonly [Name in keyof Machine["commands"]]: Machine["commands"][Name] extends (
+    ...argument: infer Argument
+  ) => Command<infer Result>
+    ? (...argument: Argument) => Promise<Result>
+    : never;
+} & {
+  readonly [Name in keyof Machine["reads"]]: Machine["reads"][Name] extends (
+    ...argument: infer Argument
+  ) => (stateMachine: never) => infer Result
+    ? (...argument: Argument) => Promise<Result>
+    : never;
+};
+
+/** One group as the Worker reaches it. */
+export interface GroupTarget {
+  readonly name: string;
+  readonly objects: GroupObjects;
+  readonly failover: Failover;
+}
+
+/** Throws `wrong-usage` for a machine that can have no handle. */
+export function checkMachine(machine: GroupMachine): void {
+  if (typeof machine?.create !== "function" || machine.commands === undefined || machine.reads === undefined)
+    throw usageError("machine must be what defineStateMachine returns");
+  for (const name of [...Object.keys(machine.commands), ...Object.keys(machine.reads)]) {
+    if (name === "then")
+      throw usageError('no command or read of a group can be called "then": `await` would call it');
+    if (Object.hasOwn(machine.commands, name) && Object.hasOwn(machine.reads, name))
+      throw usageError(
+        `"${name}" is both a command and a read: a group's handle has one method of each name`,
+      );
+  }
+}
+
+/** `target` is called by each method, because `env` may not be there yet. */
+export function createHandle<Machine extends GroupMachine>(
+  machine: Machine,
+  target: () => GroupTarget,
+): GroupHandle<Machine> {
+  const handle: Record<string, (argument: never) => Promise<unknown>> = Object.create(null);
+  for (const [name, encode] of Object.entries(machine.commands))
+    handle[name] = async (argument) => await execute(target(), encode(argument));
+  for (const [read, check] of Object.entries(machine.reads)) {
+    handle[read] = async (argument) => {
+      // It throws for an argument that could not reach a member.
+      check(argument);
+      return await ask(target(), { read, argument }, GROUP_TIMEOUT_MS);
+    };
+  }
+  return Object.freeze(handle) as GroupHandle<Machine>;
+}
+
+/** Carries out a command once. Rejects with RaftLiteErrors. */
+export function execute(
+  target: GroupTarget,
+  { schema, bytes }: Command,
+  timeoutMs = GROUP_TIMEOUT_MS,
+): Promise<unknown> {
+  return ask(target, { command: { schema, bytes }, call: createCall(timeoutMs) }, timeoutMs);
+}
+
+async function ask(
+  { name, objects, failover }: GroupTarget,
+  request: MemberRequest,
+  timeoutMs: number,
+): Promise<unknown> {
+  const answer = await failover.ask<MemberAnswer>({
+    name,
+    isWrite: "command" in request,
+    timeoutMs,
+    async send(attempt) {
+      const given = await objects.stubOf(attempt.member).raftAsk(request, attempt.timeoutMs);
+      const { error } = given;
+      return { answer: given, problem: error && { ...error, outcome: error.details.outcome } };
+    },
+  });
+  return valueOf(answer);
+}

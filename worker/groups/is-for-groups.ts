@@ -1,0 +1,16 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { DEFAULT_BINDING } from "../defaults.ts";
+import { loadEnvironment } from "../load-environment.ts";
+import { GROUPS_BINDING, GROUPS_PATH } from "./defaults.ts";
+
+/** Whether a Worker that also serves the single cluster gives this request to its groups. A node called `g` keeps its path. */
+export function isForGroups(request: Request, env: object): boolean {
+  if (!(GROUPS_BINDING in env) || !`${new URL(request.url).pathname}/`.startsWith(`${GROUPS_PATH}/`))
+    return false;
+  const single = DEFAULT_BINDING in env ? loadEnvironment(env, DEFAULT_BINDING) : null;
+  return (
+    single === null ||
+    single instanceof RaftLiteError ||
+    !single.config.nodes.some(({ id }) => `/${id}` === GROUPS_PATH)
+  );
+}

@@ -1,0 +1,82 @@
+import { members } from "../../shared/json.ts";
+import { OBJECT_BASE } from "../../shared/node/peers/discovery/object-addresses.ts";
+import { makeConfiguration } from "../../shared/raft/configuration.ts";
+import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
+import type { Configuration } from "../../shared/raft/types.ts";
+import type { Location } from "../config.ts";
+import { badConfiguration, LOCATIONS } from "../config.ts";
+import type { Environment } from "../load-environment.ts";
+import { NO_RETRY } from "../object-identity.ts";
+import type { GroupNamespace, ObjectStub } from "../platform.ts";
+import { DEFAULT_LOCATIONS } from "./defaults.ts";
+import type { MemberRpc } from "./member-rpc.ts";
+
+export const MEMBER_IDS = ["A", "B", "C"] as const;
+
+/** Where the members of a group live. */
+export interface GroupPlace {
+  /** The location hints of A, B and C. A leads whenever it can. */
+  readonly locations: readonly [Location, Location, Location];
+  /** Keeps all three within a jurisdiction of the platform, such as `eu`. Another jurisdiction is another group. */
+  readonly jurisdiction?: string | undefined;
+}
+
+/** It must depend on the name alone, because the platform takes a hint only at an object's first call. */
+export type PlaceGroup = (name: string) => GroupPlace;
+
+/** The three objects of one group. Member A of NAME is the object `A/NAME`. */
+export class GroupObjects {
+  readonly #name: string;
+  readonly #namespace: GroupNamespace;
+  readonly #locations: readonly Location[];
+
+  /** Throws `bad-configuration` for a wrong place, and what `place` throws. */
+  constructor({ config, objects }: Environment, name: string, place: PlaceGroup | undefined) {
+    const listed = (id: string) => config.nodes.find((node) => node.id === id)?.location;
+    const { locations, jurisdiction } =
+      place === undefined
+        ? {
+            locations: MEMBER_IDS.map((id, at) => listed(id) ?? DEFAULT_LOCATIONS[at]!),
+            jurisdiction: undefined,
+          }
+        : checked(place(name));
+    const namespace = objects as GroupNamespace;
+    this.#name = name;
+    this.#locations = locations;
+    this.#namespace = jurisdiction === undefined ? namespace : namespace.jurisdiction(jurisdiction);
+  }
+
+  /** A new stub. The platform does not repeat its calls. */
+  stubOf(id: string): ObjectStub & MemberRpc {
+    const locationHint = this.#locations[(MEMBER_IDS as readonly string[]).indexOf(id)]!;
+    const stub = this.#namespace.getByName(`${id}/${this.#name}`, { retry: NO_RETRY, locationHint });
+    return stub as ObjectStub & MemberRpc;
+  }
+
+  /**
+   * The group's first entry. Its bytes must never depend on a variable or a release, because a member may write it years
+   * after the others. The ids come from those of the objects, which differ between namespaces and jurisdictions.
+   */
+  founding(): Configuration {
+    const objectIds = MEMBER_IDS.map((id) => this.#namespace.idFromName(`${id}/${this.#name}`).toString());
+    return makeConfiguration({
+      clusterId: objectIds[0]!.slice(-32),
+      slots: MEMBER_IDS.map((id, at) => ({
+        id,
+        storeId: objectIds[at]!.slice(0, 32),
+        address: `${OBJECT_BASE}/${id}`,
+      })),
+      level: LEVEL_WITH_GROUPS,
+    });
+  }
+}
+
+function checked(place: GroupPlace): GroupPlace {
+  const { locations, jurisdiction } = members(place);
+  const areThree = Array.isArray(locations) && locations.length === MEMBER_IDS.length;
+  if (!areThree || !locations.every((one) => LOCATIONS.includes(one)))
+    throw badConfiguration(`place must return { locations: [a, b, c] }, each one of ${LOCATIONS.join(" ")}`);
+  if (jurisdiction !== undefined && typeof jurisdiction !== "string")
+    throw badConfiguration('the jurisdiction that place returns must be text, such as "eu"');
+  return place;
+}

@@ -1,0 +1,24 @@
+import { blocking } from "../../shared/http/kv/kv-parameters.ts";
+import { parametersOf } from "../../shared/http/parameters.ts";
+
+/** Kinds of requests that both the Worker and a member tell apart. A request's path begins at the member's routes. */
+
+export function isRead({ method }: Request): boolean {
+  return method === "GET" || method === "HEAD";
+}
+
+export function isForChanges(request: Request): boolean {
+  return /^\/v1\/changes\/?$/.test(new URL(request.url).pathname);
+}
+
+/** How long a blocking read may wait for a change. null: the request is none, also if its member will refuse it. */
+export function waitOf(request: Request): number | null {
+  if (!isRead(request) || !/^\/v1\/(kv|session)(\/|$)/.test(new URL(request.url).pathname)) return null;
+  try {
+    const wait = blocking({ parameters: parametersOf(request.url) });
+    // To Consul's clients index 0 means "do not wait".
+    return wait === null || wait.index === 0 ? null : wait.waitMs;
+  } catch {
+    return null;
+  }
+}
