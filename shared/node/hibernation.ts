@@ -1,6 +1,6 @@
 import { nodesOf } from "../raft/configuration.ts";
+import type { Raft } from "../raft/raft.ts";
 import type { Configuration } from "../raft/types.ts";
-import type { NodeContext } from "./node-context.ts";
 import type { AlarmReason, NodeOptions } from "./node-options.ts";
 
 /**
@@ -28,7 +28,7 @@ export function isHibernating(options: NodeOptions, configuration: Configuration
  * or has not woken yet, so the reason from its last quiet time stays.
  */
 export function alarmReason(
-  context: NodeContext,
+  context: { readonly hibernates: boolean; readonly raft: Raft },
   hasTimers: boolean,
   hasWoken: boolean,
 ): AlarmReason | undefined {

@@ -17,7 +17,7 @@ import {
   trace,
 } from "./core.ts";
 import { staysQuietFor } from "./hibernation.ts";
-import { wake } from "./quiescence.ts";
+import { onLeaderDoubted, wake } from "./quiescence.ts";
 import type { Votes } from "./quorum.ts";
 import { isMember, members, voteResult } from "./quorum.ts";
 import { becomeLeader } from "./replication.ts";
@@ -143,6 +143,7 @@ export function onRequestVote(core: Core, message: RequestVote): void {
   if (refusal === null && message.preVote && (isLeaderLost(core) || isEarlyPreCandidate(state.role)))
     giveWay(core);
   if (message.preVote && asksAgain(core, message.from, refusal)) state.electionDeadline = state.now;
+  if (message.preVote && refusal === "leader-alive") onLeaderDoubted(core);
   const about = { term: message.term, to: message.candidateId, preVote: message.preVote };
   if (refusal === null) trace(core, { type: "vote-granted", ...about });
   else trace(core, { type: "vote-refused", ...about, reason: refusal });

@@ -226,7 +226,26 @@ function askLeader(core: Core, leader: NodeId): void {
 /** The leader that this node asked cannot be reached, or says that it leads no more. */
 export function onLeaderAbsent(core: Core, peer: NodeId): void {
   const { state } = core;
-  if (state.leader === peer && state.now < state.leaderAskedUntil) standSoon(core);
+  if (state.leader === peer && (state.now < state.leaderAskedUntil || distrustsLeader(core))) standSoon(core);
+}
+
+/** This follower has refused a pre-vote because its leader was heard lately. */
+export function onLeaderDoubted(core: Core): void {
+  const { leader, leaderAskedUntil, now } = core.state;
+  if (distrustsLeader(core) && leader !== null && now >= leaderAskedUntil) askLeader(core, leader);
+}
+
+/**
+ * Both followers of a group have low priority, and so election timeouts that are longer than a client's patience. They
+ * act on the first sign that their leader is gone. The pre-vote protects a leader that is not.
+ */
+function distrustsLeader({ settings, state }: Core): boolean {
+  return (
+    settings.hibernates === true &&
+    settings.electionPriority === "low" &&
+    state.role.type === "follower" &&
+    !state.quiet
+  );
 }
 
 function standSoon(core: Core): void {

@@ -285,3 +285,29 @@ describe("a member that wakes and finds its leader gone", () => {
     expect(node.receive(behind).deadline).toBe(node.now);
   });
 });
+
+describe.each([
+  ["low", true],
+  ["normal", false],
+] as const)("an awake follower of %s priority", (electionPriority, isQuick) => {
+  const follower = () => {
+    const node = new Solo({ log: [1, 2, 2], commit: 3, settings: { ...hibernating, electionPriority } });
+    node.receive(append("A", 2, [3, 2]));
+    return node;
+  };
+
+  test(`${isQuick ? "gives up" : "keeps"} a leader that a call cannot reach`, () => {
+    const node = follower();
+    node.step({ type: "unreachable", peer: "A" });
+    expect(node.core.leader).toBe(isQuick ? null : "A");
+  });
+
+  test(`${isQuick ? "probes" : "trusts"} its leader when another member campaigns`, () => {
+    const node = follower();
+    const ask = () => node.receive(requestVote("B", 3, [3, 2], { preVote: true }));
+    const work = ask();
+    expect(sent(work, "RequestVoteResponse")).toMatchObject([{ voteGranted: false }]);
+    expect(sent(work, "ReadIndex")).toHaveLength(isQuick ? 1 : 0);
+    expect(sent(ask(), "ReadIndex")).toEqual([]);
+  });
+});
