@@ -118,7 +118,10 @@ function rollCall(core: Core, leader: LeaderState, left: readonly Member[]): Cha
   }
   const { round } = leader.rollCall;
   const hasAnswered = (id: NodeId) => leader.progress.some((one) => one.id === id && one.ackedRound >= round);
-  return isMajority(hasAnswered) ? null : "busy";
+  if (isMajority(hasAnswered)) return null;
+  // Each wake begins the wait for a silent voter anew, so a cluster that sleeps sooner would never end it.
+  if (core.settings.hibernates) recordActivity(core);
+  return "busy";
 }
 
 /** Called at each heartbeat: takes the next step of a change that has begun. */

@@ -311,3 +311,12 @@ describe.each([
     expect(sent(ask(), "ReadIndex")).toEqual([]);
   });
 });
+
+test("a removal that waits for a voter's answer keeps the cluster awake, so that the wait can end", () => {
+  const node = leader({ settings: hibernating, level: 5 });
+  node.step({ type: "remove", id: "A" });
+  node.sleep(20);
+  node.step({ type: "remove", id: "A" });
+  expect(node.result).toEqual({ accepted: false, reason: "busy" });
+  expect(node.work.deadline).toBe(node.now + 30);
+});
