@@ -11,7 +11,7 @@ import { sizeFaults } from "./query.ts";
 const NODES_LIMIT_BYTES = 16 * 1_048_576;
 const LONGEST_NAME = 256;
 /** That the cluster is at, and the highest that is known. */
-const LEVEL = 5;
+const LEVEL = 6;
 const SENDER = { RequestVote: "candidateId", AppendEntries: "leaderId", TimeoutNow: "leaderId" } as const;
 
 const BAD_MESSAGE = fault(400, "bad-message");

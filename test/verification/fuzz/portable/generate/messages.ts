@@ -107,11 +107,11 @@ const introduction = fc.record(
     ),
     version: fc.oneof(
       { weight: 9, arbitrary: fc.constant<unknown>(1) },
-      { weight: 1, arbitrary: fc.constantFrom<unknown>(5, 6, 0, "1", null) },
+      { weight: 1, arbitrary: fc.constantFrom<unknown>(6, 7, 0, "1", null) },
     ),
     level: fc.oneof(
-      { weight: 9, arbitrary: fc.constant<unknown>(5) },
-      { weight: 1, arbitrary: fc.constantFrom<unknown>(undefined, 4, 6, "5", null) },
+      { weight: 9, arbitrary: fc.constant<unknown>(6) },
+      { weight: 1, arbitrary: fc.constantFrom<unknown>(undefined, 5, 7, "6", null) },
     ),
     size: fc.constantFrom<unknown>(3, 2, "x"),
     storeId: fc.constantFrom<unknown>("{{store:other}}", "another", "{{store:self}}", 7),
