@@ -24,6 +24,12 @@ export interface Call {
 /** No node's id begins with it. */
 export const CALL_MARK = "#";
 
+/**
+ * Begins the origin of a command that a restore has moved, before the seed of its random numbers. No node's id begins with
+ * it. Such a command is never sent again, so it is not recorded as applied.
+ */
+export const RESTORED_MARK = "=";
+
 /** A call is its own origin, whichever member has accepted it. */
 export function originOfCall({ id, until }: Call): Origin {
   return { node: CALL_MARK + id, boot: until, sequence: 0, floor: 0 };
@@ -52,6 +58,8 @@ export interface LogEntry extends Entry {
    * the log alone, and is stored with the entry.
    */
   readonly ordinal: number;
+  /** The cluster whose log holds it. Set only for `StateMachine.apply`. */
+  readonly clusterId?: string | undefined;
 }
 
 /** An entry before the storage has given it an ordinal. */

@@ -1,5 +1,5 @@
 import type { LogEntry, Origin } from "../../storage/entry.ts";
-import { CALL_MARK, callOf } from "../../storage/entry.ts";
+import { CALL_MARK, callOf, RESTORED_MARK } from "../../storage/entry.ts";
 import { damaged, rowChecksum } from "../../storage/entry-row.ts";
 import { checksumsAreKept } from "../../storage/meta.ts";
 import type { DurableStorage } from "../../storage/port.ts";
@@ -79,7 +79,7 @@ export class CommandDedup {
     const { origin } = entry.data;
     const call = callOf(origin);
     if (call !== null) this.calls.add(call, entry, result);
-    else if (origin !== null) this.add(origin);
+    else if (origin !== null && origin.node[0] !== RESTORED_MARK) this.add(origin);
   }
 
   /** Whether a command of this origin has been applied, or is so old that it may have been. */
