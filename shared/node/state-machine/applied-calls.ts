@@ -134,7 +134,7 @@ export class AppliedCalls {
 function textOf(outcome: FirstOutcome): string | null {
   let text = "";
   try {
-    for (const part of stateToText(outcome)) {
+    for (const part of stateToText(outcome, true)) {
       text += part;
       if (text.length > MOST_RESULTS / 2) return null;
     }

@@ -16,10 +16,10 @@ import { StateWriter } from "./state-writer.ts";
 /**
  * The state in parts, each written when it is asked for. The state must not change until the last part is there. Throws a
  * TypeError that names the place of the first value that would not come back as it was: a function, an object of a class,
- * a getter.
+ * a getter. `takesBuffers`: a Buffer is written too, and comes back as a Uint8Array.
  */
-export function stateToText(state: unknown): Iterable<string> {
-  return new StateWriter().write(state);
+export function stateToText(state: unknown, takesBuffers = false): Iterable<string> {
+  return new StateWriter(takesBuffers).write(state);
 }
 
 /** What `stateToText` was given. An object that stands at two places of the state does so again. */

@@ -22,7 +22,12 @@ interface OpenObject {
 export class StateWriter {
   readonly #numbers = new Map<object, number>();
   readonly #open: OpenObject[] = [];
+  readonly #takesBuffers: boolean;
   #text = "";
+
+  constructor(takesBuffers: boolean) {
+    this.#takesBuffers = takesBuffers;
+  }
 
   *write(state: unknown): Generator<string, void> {
     this.#writeValue(state);
@@ -75,8 +80,9 @@ export class StateWriter {
     if (number !== undefined) return `{"$same":${number}}`;
     this.#numbers.set(value, this.#numbers.size);
     if (this.#open.length > DEEPEST_STATE) throw this.#refusal(`more than ${DEEPEST_STATE} levels deep`);
+    const isBytes = this.#takesBuffers && value instanceof Uint8Array;
     // The prototype itself is compared: an object of a derived class would come back as one of the class below it.
-    switch (Object.getPrototypeOf(value)) {
+    switch (isBytes ? Uint8Array.prototype : Object.getPrototypeOf(value)) {
       case Object.prototype:
         return this.#fieldsOf(value, "{", "}");
       case null:
