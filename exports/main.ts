@@ -11,11 +11,13 @@ export type {
   CommandMakers,
   DefinedStateMachine,
   MemoryStateMachine,
-  Moment,
   NewerCommand,
+  ReadHandler,
+  ReadMakers,
   StateMachineDefinition,
 } from "../shared/node/state-machine/define-state-machine.ts";
 export { defineStateMachine } from "../shared/node/state-machine/define-state-machine.ts";
+export type { CommandMoment, Moment } from "../shared/node/state-machine/deterministic-run.ts";
 export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
 export type { LogEntry } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";

@@ -4,6 +4,7 @@ import { KNOWN_LEVEL } from "../../raft/level.ts";
 import type { Configuration, LogIndex, NodeId } from "../../raft/types.ts";
 import { runSteps } from "../../run-steps.ts";
 import type { UncountedEntry } from "../../storage/entry.ts";
+import { RESTORED_MARK } from "../../storage/entry.ts";
 import { COMMAND_KIND, entryOf } from "../../storage/entry-row.ts";
 import { recordInstalledSnapshot } from "../../storage/install-snapshot.ts";
 import { rowsAfter } from "../../storage/log-pages.ts";
@@ -12,6 +13,7 @@ import { LogStore } from "../../storage/log-store.ts";
 import { writeHardState, writeMeta } from "../../storage/meta.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { Applier } from "../state-machine/applier.ts";
+import { seedOf } from "../state-machine/entry-random.ts";
 import { installSome } from "../state-machine/staged-tables.ts";
 import type { StateMachine } from "../state-machine/state-machine.ts";
 import { ownPayload } from "../wire/wire-entry.ts";
@@ -178,23 +180,23 @@ function found(storage: DurableStorage, old: LogStore, applier: Applier, cluster
     // With a state there is nothing to apply up to here, and a program that cannot read the state must not start.
     if (applier.replayFrom > 0) log.sweep(start.index, first, () => true);
   });
-  moveUnapplied(storage, log, old.lastIndex, applier, cluster.id);
+  moveUnapplied(storage, log, old.lastIndex, applier, former.clusterId);
 }
 
 /**
- * Gives new indexes to the commands that the program has yet to apply. Their origin becomes boot 0 of the new member,
- * which never existed. With their old origins, commands of the new cluster could count as applied.
+ * Gives new indexes to the commands that the program has yet to apply. With their old origins, commands of the new
+ * cluster could count as applied. The new origin holds the seed of the command's random numbers, which a client may have seen.
+ * `clusterId` is that of the old cluster.
  */
 function moveUnapplied(
   storage: DurableStorage,
   log: LogStore,
   upTo: LogIndex,
   { applied, dedup }: Applier,
-  node: NodeId,
+  clusterId: string,
 ): void {
   const { sql } = storage;
   const { term } = log.hardState;
-  let sequence = 0;
   for (let last = applied; last < upTo; ) {
     const entries = rowsAfter(sql, last, upTo, TOGETHER_BYTES).map(entryOf);
     if (entries.length === 0) break;
@@ -205,9 +207,8 @@ function moveUnapplied(
       if (dedup.skips(entry) !== null) continue;
       dedup.record(entry, undefined);
       const index = log.lastIndex + 1 + moved.length;
-      const own = { node, boot: 0, sequence, floor: sequence };
+      const own = { node: RESTORED_MARK + seedOf({ ...entry, clusterId }), boot: 0, sequence: 0, floor: 0 };
       moved.push({ index, term, kind, size, data: { ...data, origin: own } });
-      sequence++;
     }
     last = entries.at(-1)!.index;
     storage.transactionSync(() => log.append(moved));

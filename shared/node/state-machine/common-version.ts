@@ -59,7 +59,7 @@ export class CommonVersion {
   apply(entry: LogEntry): unknown {
     return isNewer(this.#stateMachine, entry.data, this.#configuration)
       ? refusal(unknownCommandError(this.#stateMachine, entry.data))
-      : this.#stateMachine.apply(entry);
+      : this.#stateMachine.apply({ ...entry, clusterId: this.#configuration?.clusterId });
   }
 }
 

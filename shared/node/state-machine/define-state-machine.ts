@@ -1,33 +1,39 @@
 import { RaftLiteError } from "../../errors.ts";
 import { joinBytes } from "../../join-bytes.ts";
-import { parseJson } from "../../json.ts";
-import type { LogIndex } from "../../raft/types.ts";
+import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_GROUPS } from "../../raft/level.ts";
 import { refusal } from "../../refusal.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import type { TextCommand } from "./command.ts";
+import {
+  copyArgument,
+  decodeArgument,
+  describeTyped,
+  encodeCommand,
+  partsOf,
+  TYPED_SCHEMA,
+} from "./command-text.ts";
 import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "./deletion.ts";
+import type { CommandMoment } from "./deterministic-run.ts";
+import { momentOf, runDeterministically } from "./deterministic-run.ts";
 import type { StateMachine } from "./state-machine.ts";
 import { stateFromText, stateToText } from "./state-text.ts";
-
-/** Where a command stands in the log: all that a handler may know beside state and argument. */
-export interface Moment {
-  /** Milliseconds since the epoch, at the leader that appended the command. Never decreases along the log. */
-  readonly time: number;
-  /** The Raft index of its entry: no other command has it. */
-  readonly index: LogIndex;
-}
+import { copyValue } from "./value-copy.ts";
 
 /**
  * Executes one command: changes `state` and returns the result. It must be deterministic in its three arguments: no
- * clock, no randomness, no I/O, no waiting. Argument and result are JSON.
+ * I/O, no waiting, no variables outside the state. While it runs, the global clocks and random numbers follow from its
+ * entry. Argument and result are made of JSON values, bigint, Date, Map, Set and Uint8Array.
  *
  * A RaftLiteError refuses the command; throw it before anything is changed. Any other error is a bug in the handler.
  * The command is then answered with `command-failed` 500, and its changes so far remain, on all nodes alike.
  */
-export type CommandHandler<State> = (state: State, argument: never, at: Moment) => unknown;
+export type CommandHandler<State> = (state: State, argument: never, at: CommandMoment) => unknown;
 
-/** Answers from `state`, and must not change it. */
+/**
+ * Answers from `state`, and must neither change it nor wait. Argument and result are copied, and may hold what those of a
+ * command may. An error that is no RaftLiteError becomes `read-failed` 500.
+ */
 export type ReadHandler<State> = (state: State, argument: never) => unknown;
 
 type NoReads = Record<never, never>;
@@ -45,13 +51,15 @@ export interface NewerCommand<State> {
 export interface StateMachineDefinition<State, Handlers, Reads = NoReads> {
   /**
    * Makes the state of an empty log. What is made of JSON values, undefined, bigint, Map, Set, Date and Uint8Array is
-   * stored now and then; with functions or objects of classes in it give `encode` and `decode`.
+   * stored now and then; with functions or objects of classes in it give `encode` and `decode`. It gives the same state
+   * whenever it runs: the clock says 0 in it, and random numbers are always the same.
    */
   readonly initial: () => State;
   /** By name, each a handler or a NewerCommand. A name holds no space. */
   readonly commands: Handlers;
+  // Without the second type the compiler would take the parameters' types from the default, which has no functions.
   /** By name, functions that answer from the state and change nothing. */
-  readonly reads?: Reads;
+  readonly reads?: Reads & Record<string, ReadHandler<State>>;
   /**
    * The state as bytes, for the storage. Must change nothing. Left out, with `decode`: the node's own form, which also
    * keeps one object at two places one object.
@@ -88,9 +96,9 @@ export type ReadMakers<State, Reads> = {
 };
 
 export interface DefinedStateMachine<State, Handlers, Reads = NoReads> {
-  /** Makes reads, to be given to `read` or `readStale`. */
+  /** Makes reads, to be given to `read` or `readStale`. They throw `bad-argument` as commands do. */
   readonly reads: ReadMakers<State, Reads>;
-  /** Makes commands, to be given to `execute`. They throw `bad-argument` for what is no JSON. */
+  /** Makes commands, to be given to `execute`. They throw `bad-argument` for a value that cannot be sent. */
   readonly commands: CommandMakers<Handlers>;
   /** Makes the state machine of one node. */
   create(): MemoryStateMachine<State>;
@@ -105,9 +113,9 @@ export interface MemoryStateMachine<State> extends StateMachine {
 
 /**
  * A state machine from plain functions, each of which carries out one kind of command on a state in memory. In the log
- * a command is the text `NAME ARGUMENT`, the argument as JSON.
+ * a command is the text `NAME ARGUMENT`, the argument as JSON where that can hold it.
  *
- * Throws `bad-command-name` for a name that holds a space or nothing.
+ * Throws `bad-command-name` for a name that holds a space or nothing, and `bad-definition`.
  *
  * @example
  * const counter = defineStateMachine({
@@ -133,9 +141,12 @@ export function defineStateMachine<
         "bad-definition",
         `since of command ${name} is ${since}; it must be a whole number from 1`,
       );
+    checkFunction(handle, `handle of command ${name}`);
     handlers.set(name, { since, handle });
   }
-  const { initial, encode: encodeState, decode: decodeState } = definition;
+  const { initial: makeState, encode: encodeState, decode: decodeState } = definition;
+  checkFunction(makeState, "initial");
+  const initial = () => runDeterministically(null, makeState);
   if ((encodeState === undefined) !== (decodeState === undefined)) {
     throw badRequest("bad-definition", "encode and decode belong together: give both or neither");
   }
@@ -143,12 +154,13 @@ export function defineStateMachine<
     encodeState && decodeState
       ? { encode: (state) => [encodeState(state)], decode: decodeState }
       : ownForm(initial);
-  const makers = [...handlers.keys()].map((name) => [name, (argument: unknown) => encode(name, argument)]);
+  const makers = [...handlers.keys()].map((name) => [
+    name,
+    (argument: unknown) => encodeCommand(name, argument),
+  ]);
   const reads = Object.entries<ReadHandler<State>>(definition.reads ?? {}).map(([name, read]) => [
     name,
-    (argument: never) =>
-      ({ state }: MemoryStateMachine<State>) =>
-        read(state, argument),
+    readMaker(name, read),
   ]);
   return {
     reads: Object.fromEntries(reads) as ReadMakers<State, Reads>,
@@ -157,8 +169,28 @@ export function defineStateMachine<
   };
 }
 
-/** No argument is so deep, and a deeper one could overflow the stack of code that walks through it. */
-const DEEPEST_ARGUMENT = 100;
+function checkFunction(value: unknown, what: string): void {
+  if (typeof value !== "function") throw badRequest("bad-definition", `${what} must be a function`);
+}
+
+function readMaker<State>(name: string, read: ReadHandler<State>): (argument: unknown) => unknown {
+  checkFunction(read, `read ${name}`);
+  return (given) => {
+    // The caller may change its argument while the read waits for the leader.
+    const argument = copyArgument(name, given).value;
+    return ({ state }: MemoryStateMachine<State>) => {
+      try {
+        return copyResult(name, read(state, argument as never));
+      } catch (cause) {
+        if (cause instanceof RaftLiteError) throw cause;
+        throw new RaftLiteError("read-failed", `the read ${name} failed: ${reasonOf(cause)}`, { cause });
+      }
+    };
+  };
+}
+
+/** Copying a deeper result could overflow the stack, which is smaller on some machines. */
+const DEEPEST_RESULT = 1000;
 /** Characters. It becomes part of an answer and of a line in a log. */
 const LONGEST_REASON = 500;
 
@@ -200,6 +232,8 @@ class HandledStateMachine<State> implements MemoryStateMachine<State> {
   readonly #handlers: ReadonlyMap<string, NewerCommand<State>>;
   readonly #form: StateForm<State>;
   readonly #initial: () => State;
+  /** A test that calls `apply` itself names no level. */
+  #level = KNOWN_LEVEL;
 
   constructor(
     initial: () => State,
@@ -235,28 +269,44 @@ class HandledStateMachine<State> implements MemoryStateMachine<State> {
 
   /** Bound to this object, because it is called on such objects too. */
   readonly since = (schema: number, bytes: Uint8Array): number | null => {
-    if (schema !== TEXT_SCHEMA) return 1;
+    if (!this.#knows(schema)) return 1;
     const [name] = partsOf(new TextDecoder().decode(bytes));
     return this.#handlers.get(name)?.since ?? null;
   };
 
-  apply({ index, data: { schema, bytes, time } }: LogEntry): unknown {
+  /** Bound for the same reason. */
+  readonly followLevel = (level: number): void => {
+    this.#level = level;
+  };
+
+  levelOf(schema: number): number {
+    return schema === TYPED_SCHEMA ? LEVEL_WITH_GROUPS : FIRST_LEVEL;
+  }
+
+  /** Below its level a typed command is refused as older releases refuse it. */
+  #knows(schema: number): boolean {
+    return schema === TEXT_SCHEMA || (schema === TYPED_SCHEMA && this.#level >= LEVEL_WITH_GROUPS);
+  }
+
+  apply(entry: LogEntry): unknown {
+    const { schema, bytes } = entry.data;
     if (schema === DELETION_SCHEMA) return DELETED;
     try {
-      if (schema !== TEXT_SCHEMA) throw badRequest("unknown-schema", `no command has schema ${schema}`);
-      const { name, handler, argument } = this.#parse(new TextDecoder().decode(bytes));
-      return asJson(name, handler(this.state, argument as never, { time, index }));
+      if (!this.#knows(schema)) throw badRequest("unknown-schema", `no command has schema ${schema}`);
+      const { name, handler, argument } = this.#parse(schema, new TextDecoder().decode(bytes));
+      return runDeterministically(entry, () =>
+        copyResult(name, handler(this.state, argument as never, momentOf(entry))),
+      );
     } catch (error) {
       if (error instanceof RaftLiteError) return refusal(error);
       // The stack's depth differs from one machine to the next: other nodes may have carried the command out.
       if (error instanceof RangeError && /call stack/i.test(error.message)) throw error;
-      const reason = error instanceof Error ? error.message : "what it threw is no error";
-      return refusal(new RaftLiteError("command-failed", reason.slice(0, LONGEST_REASON), { status: 500 }));
+      return refusal(new RaftLiteError("command-failed", reasonOf(error), { status: 500 }));
     }
   }
 
-  #parse(text: string): { name: string; handler: CommandHandler<State>; argument: unknown } {
-    const [name, json] = partsOf(text);
+  #parse(schema: number, text: string): { name: string; handler: CommandHandler<State>; argument: unknown } {
+    const [name, argument] = partsOf(text);
     const handler = this.#handlers.get(name)?.handle;
     if (handler === undefined) {
       const known = [...this.#handlers.keys()].join(", ");
@@ -265,71 +315,39 @@ class HandledStateMachine<State> implements MemoryStateMachine<State> {
         `no command is called "${name.slice(0, 100)}"; there are: ${known}`,
       );
     }
-    return { name, handler, argument: decodeArgument(name, json) };
+    return { name, handler, argument: decodeArgument(name, schema, argument) };
   }
 
   acceptText(text: string): Uint8Array {
-    this.#parse(text);
+    this.#parse(TEXT_SCHEMA, text);
     return new TextEncoder().encode(text.trim());
   }
 
   flush(): void {}
 
   describe(schema: number, bytes: Uint8Array): string {
-    return schema === DELETION_SCHEMA ? DELETION_TEXT : new TextDecoder().decode(bytes);
+    if (schema === DELETION_SCHEMA) return DELETION_TEXT;
+    const text = new TextDecoder().decode(bytes);
+    return schema === TYPED_SCHEMA ? describeTyped(text) : text;
   }
 }
 
-/** The name of a command and its argument as JSON. */
-function partsOf(text: string): [name: string, json: string] {
-  const [, name = "", json = ""] = /^\s*(\S*)\s*(.*)$/s.exec(text) ?? [];
-  return [name, json];
-}
-
-function encode(name: string, argument: unknown): TextCommand<never> {
-  let json: string | undefined;
-  try {
-    json = JSON.stringify(argument);
-  } catch (cause) {
-    throw badRequest("bad-argument", `the argument of ${name} cannot be written as JSON`, cause);
-  }
-  if (json === undefined && argument !== undefined) {
-    throw badRequest("bad-argument", `the argument of ${name} is a ${typeof argument} and not JSON`);
-  }
-  const text = json === undefined ? name : `${name} ${json}`;
-  return { name: text, schema: TEXT_SCHEMA, bytes: new TextEncoder().encode(text) };
-}
-
-function decodeArgument(name: string, json: string): unknown {
-  if (json.trim() === "") return undefined;
-  const argument = parseJson(json);
-  if (argument === undefined) {
-    throw badRequest("bad-argument", `the argument of ${name} is not JSON; send e.g. ${name} {"by":5}`);
-  }
-  if (isDeeper(argument, DEEPEST_ARGUMENT)) {
-    throw badRequest("bad-argument", `the argument of ${name} is nested too deeply`);
-  }
-  return argument;
-}
-
-function isDeeper(value: unknown, levels: number): boolean {
-  if (typeof value !== "object" || value === null) return false;
-  return levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1));
-}
-
-/** Copies a result: what a handler returns may be a part of the state, which goes on changing. */
-function asJson(name: string, result: unknown): unknown {
-  if (typeof result === "bigint" || typeof result === "function" || typeof result === "symbol") {
-    throw new TypeError(`the result of ${name} is a ${typeof result} and not JSON`);
-  }
-  if (typeof result !== "object" || result === null) return result;
+/**
+ * What a handler returns may be a part of the state, which goes on changing. A result is in no log, so it keeps its types
+ * at every level.
+ */
+function copyResult(name: string, result: unknown): unknown {
   if (result instanceof Promise) {
     result.catch(() => undefined);
     throw new TypeError(`${name} is asynchronous, and must not wait for anything`);
   }
-  return JSON.parse(JSON.stringify(result));
+  return copyValue(result, `the result of ${name}`, DEEPEST_RESULT).value;
 }
 
-function badRequest(code: string, message: string, cause?: unknown): RaftLiteError {
-  return new RaftLiteError(code, message, { status: 400, cause });
+function reasonOf(error: unknown): string {
+  return error instanceof Error ? error.message.slice(0, LONGEST_REASON) : "what it threw is no error";
+}
+
+function badRequest(code: string, message: string): RaftLiteError {
+  return new RaftLiteError(code, message, { status: 400 });
 }

@@ -34,7 +34,7 @@ const definition = defineStateMachine({
     waits: async () => {
       throw new Error("nobody hears this");
     },
-    big: () => 1n,
+    code: () => () => 1,
     deep: (_state, levels: number) => {
       const nest = (left: number): unknown => (left === 0 ? 0 : [nest(left - 1)]);
       return nest(levels);
@@ -136,7 +136,7 @@ describe("a fault of a handler fails its command and not the node", () => {
     ["an error that is none of ours", commands.fails(), "a fault of the handler"],
     ["something that is no error", commands.throwsText(), "no error"],
     ["a handler that waits", commands.waits(), "asynchronous"],
-    ["a result that is not JSON", commands.big(), "bigint"],
+    ["a result that is no data", commands.code(), "the result of code is a function"],
   ])("%s", (_what, command, message) => {
     const machine = definition.create();
     const result = machine.apply(entryOf(command));
@@ -167,11 +167,11 @@ describe("a text from outside", () => {
   });
 });
 
-test("what is no JSON is refused where the command is made", () => {
+test("what is no data is refused where the command is made", () => {
   const circle: unknown[] = [];
   circle.push(circle);
   const add = commands.add as unknown as (argument: unknown) => void;
-  for (const argument of [1n, circle, () => 1, Symbol("x")]) {
+  for (const argument of [circle, () => 1, Symbol("x")]) {
     expect(() => add(argument)).toThrow(expect.objectContaining({ code: "bad-argument" }));
   }
 });

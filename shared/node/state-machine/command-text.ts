@@ -1,0 +1,100 @@
+import { RaftLiteError } from "../../errors.ts";
+import { members, parseJson } from "../../json.ts";
+import { TEXT_SCHEMA } from "../../storage/entry.ts";
+import type { TextCommand } from "./command.ts";
+import { stateFromText, stateToText } from "./state-text.ts";
+import type { ValueCopy } from "./value-copy.ts";
+import { copyValue } from "./value-copy.ts";
+
+/**
+ * In the log a command of `defineStateMachine` is the text `NAME ARGUMENT`. With TEXT_SCHEMA the argument is JSON. With this
+ * schema it is written as a state is (state-text.ts), which needs level 6. It is far from the numbers that programs choose.
+ */
+export const TYPED_SCHEMA = 0x3e55_7e9d;
+
+/** No argument is so deep, and a deeper one could overflow the stack of code that walks through it. */
+const DEEPEST_ARGUMENT = 100;
+/** A Set takes two levels of the text. */
+const DEEPEST_TYPED_TEXT = 2 * DEEPEST_ARGUMENT + 1;
+
+/** The name of a command, and the text of its argument. */
+export function partsOf(text: string): [name: string, argument: string] {
+  const [, name = "", argument = ""] = /^\s*(\S*)\s*(.*)$/s.exec(text) ?? [];
+  return [name, argument];
+}
+
+/** The argument of the command or read `name`. Throws `bad-argument`. */
+export function copyArgument(name: string, argument: unknown): ValueCopy {
+  try {
+    return copyValue(argument, `the argument of ${name}`, DEEPEST_ARGUMENT);
+  } catch (cause) {
+    throw badArgument(
+      cause instanceof Error ? cause.message : `the argument of ${name} cannot be copied`,
+      cause,
+    );
+  }
+}
+
+/** Throws `bad-argument`. */
+export function encodeCommand(name: string, argument: unknown): TextCommand<never> {
+  const { value, isTyped } = copyArgument(name, argument);
+  const written = isTyped ? [...stateToText(value, true)].join("") : JSON.stringify(argument);
+  const text = value === undefined ? name : `${name} ${written}`;
+  const bytes = new TextEncoder().encode(text);
+  return isTyped
+    ? { name: describeTyped(text), schema: TYPED_SCHEMA, bytes }
+    : { name: text, schema: TEXT_SCHEMA, bytes };
+}
+
+/** Throws `bad-argument`. */
+export function decodeArgument(name: string, schema: number, text: string): unknown {
+  if (text.trim() === "") return undefined;
+  const json = parseJson(text);
+  if (json === undefined)
+    throw badArgument(`the argument of ${name} is not JSON; send e.g. ${name} {"by":5}`);
+  if (isDeeper(json, schema === TEXT_SCHEMA ? DEEPEST_ARGUMENT : DEEPEST_TYPED_TEXT))
+    throw badArgument(`the argument of ${name} is nested too deeply`);
+  if (schema === TEXT_SCHEMA) return json;
+  try {
+    return stateFromText(text);
+  } catch (cause) {
+    throw badArgument(`the argument of ${name} is malformed`, cause);
+  }
+}
+
+function isDeeper(value: unknown, levels: number): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  return levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1));
+}
+
+/** A command of TYPED_SCHEMA for people, as in `book {"at":Date(2026-01-01T00:00:00.000Z),"seats":Set(1,2)}`. */
+export function describeTyped(text: string): string {
+  const [name, argument] = partsOf(text);
+  const json = parseJson(argument);
+  return json === undefined || isDeeper(json, DEEPEST_TYPED_TEXT) ? text : `${name} ${show(json)}`;
+}
+
+/** Shows the written form and not the value, in which one object may stand at very many places. */
+function show(written: unknown): string {
+  if (typeof written !== "object" || written === null) return JSON.stringify(written);
+  if (Array.isArray(written)) return `[${written.map(show)}]`;
+  const fields = Object.entries(members(written));
+  const [tag, content] = fields[0] ?? [];
+  if (Array.isArray(content)) {
+    if (tag === "$set") return `Set(${content.map(show)})`;
+    if (tag === "$map")
+      return `Map(${content.map((part, at) => (at % 2 === 1 ? "=>" : at > 0 ? "," : "") + show(part)).join("")})`;
+  } else if (typeof content === "string") {
+    if (tag === "$bigint") return `${content}n`;
+    if (tag === "$number") return content;
+    if (tag === "$bytes") return `Bytes(${content})`;
+  }
+  if (tag === "$undefined") return "undefined";
+  if (tag === "$date")
+    return `Date(${new Date(typeof content === "number" ? content : Number.NaN).toJSON()})`;
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name.replace(/^\$\$/, ""))}:${show(field)}`)}}`;
+}
+
+function badArgument(message: string, cause?: unknown): RaftLiteError {
+  return new RaftLiteError("bad-argument", message, { status: 400, cause });
+}

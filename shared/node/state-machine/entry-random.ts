@@ -1,0 +1,83 @@
+import type { LogEntry } from "../../storage/entry.ts";
+import { RESTORED_MARK } from "../../storage/entry.ts";
+
+/**
+ * Random numbers that follow from an entry. Nodes compute them again at every replay, so all of this is a stored format
+ * and must never change. They are no secret.
+ */
+
+/**
+ * 32 hex digits that differ between any two commands, also of different clusters. A restore gives an entry another index,
+ * origin and cluster, so it writes the seed into the new origin.
+ */
+export function seedOf({ clusterId = "", index, data: { origin, time } }: LogEntry): string {
+  if (origin?.node[0] === RESTORED_MARK) return origin.node.slice(1);
+  const source = origin ? `${origin.node} ${origin.boot} ${origin.sequence}` : index;
+  return new SeededRandom(`${clusterId} ${source} ${time}`).hex();
+}
+
+/** A sponge of 128 bits over the quarter round of ChaCha (RFC 8439, section 2.1). */
+export class SeededRandom {
+  #a = 0;
+  #b = 0;
+  #c = 0;
+  #d = 0;
+
+  constructor(seed: string) {
+    for (let at = 0; at < seed.length; at++) {
+      this.#a ^= seed.charCodeAt(at);
+      this.#next();
+    }
+  }
+
+  /** 32 bits, unsigned. */
+  #next(): number {
+    // Without the constant, a state of zeros would stay so.
+    let a = (this.#a + 0x9e37_79b9) | 0;
+    let b = this.#b;
+    let c = this.#c;
+    let d = this.#d;
+    for (let round = 0; round < 3; round++) {
+      a = (a + b) | 0;
+      d = rotate(d ^ a, 16);
+      c = (c + d) | 0;
+      b = rotate(b ^ c, 12);
+      a = (a + b) | 0;
+      d = rotate(d ^ a, 8);
+      c = (c + d) | 0;
+      b = rotate(b ^ c, 7);
+    }
+    this.#a = a;
+    this.#b = b;
+    this.#c = c;
+    this.#d = d;
+    return b >>> 0;
+  }
+
+  /** From 0 up to, and without, 1, with 53 random bits. */
+  fraction(): number {
+    return ((this.#next() >>> 5) * 2 ** 26 + (this.#next() >>> 6)) / 2 ** 53;
+  }
+
+  fill(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.length; at++) bytes[at] = this.#next();
+  }
+
+  /** 32 digits. */
+  hex(): string {
+    let digits = "";
+    while (digits.length < 32) digits += (this.#next() >>> 16).toString(16).padStart(4, "0");
+    return digits;
+  }
+
+  /** Of version 4 (RFC 9562). */
+  uuid(): string {
+    const hex = this.hex();
+    const variant = "89ab"[Number.parseInt(hex[16]!, 16) & 3];
+    return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20)}`;
+  }
+}
+
+function rotate(word: number, bits: number): number {
+  return (word << bits) | (word >>> (32 - bits));
+}
