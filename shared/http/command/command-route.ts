@@ -1,4 +1,5 @@
 import type { ReadPoint } from "../../node/api.ts";
+import { resultToJson } from "../../node/state-machine/result-json.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import { showValue } from "../../store/commands/results.ts";
 import { acceptCommand } from "../../store/commands/text-commands.ts";
@@ -34,11 +35,14 @@ export function textCommandRoute(
   context: RouteContext,
   acceptText: (text: string) => Uint8Array,
 ): RouteHandler {
-  return textRoute(context, async (request) => {
+  const prepare = async (request: RoutedRequest) => {
     const { text, body } = await readCommand(context, request, '{"cmd":"..."}');
     refuseGuards(request, body);
     return acceptText(text);
-  });
+  };
+  return clientCommand(context, TEXT_SCHEMA, prepare, (outcome) =>
+    answer(context, { ...outcome, result: JSON.parse(resultToJson(outcome.result) ?? "null") }),
+  );
 }
 
 function parseCommand(

@@ -58,6 +58,14 @@ describe.each(FACES)("another state machine over %s", (_name, open) => {
       expect(JSON.parse(text)).toEqual({ ok: true, index: 3, term: 2, leader: "B", result: null });
     });
 
+    test("gives typed results a form in JSON", async () => {
+      const typed = [new Map([["a", new Set([2n])]]), new Date(0), Uint8Array.of(1, 2), Buffer.of(1)];
+      const { call } = await serve({ acceptText }, answering(typed));
+      const { text } = await call("POST", "/command", '{"cmd":"x"}');
+      const buffer = { type: "Buffer", data: [1] };
+      expect(JSON.parse(text).result).toEqual([[["a", ["2"]]], "1970-01-01T00:00:00.000Z", "AQI=", buffer]);
+    });
+
     test("answers with what the state machine refuses", async () => {
       const refused = { refused: "queue-full", message: "two are enough", status: 409 };
       const { call } = await serve({ acceptText }, answering(refused));
