@@ -1,3 +1,4 @@
+import { resultToJson } from "../../shared/node/state-machine/result-json.ts";
 import type { HistoryRecord } from "./history.ts";
 import type { Call, Model } from "./linearizability.ts";
 import { refute } from "./linearizability.ts";
@@ -13,7 +14,7 @@ export interface SequentialModel<State, Op> {
 /**
  * Why the history is not linearizable, that is, why its operations could not have happened one at a time, each between its
  * invocation and its answer; null when they could. An operation with unknown outcome may have happened or not. Results are
- * compared as JSON. For `Clients.judge`.
+ * compared as the JSON that POST /command makes of them. For `Clients.judge`.
  */
 export function refuteHistory<State, Op extends { readonly type: string; readonly name: string }>(
   model: SequentialModel<State, Op>,
@@ -50,5 +51,5 @@ function callsOf<Op extends { readonly type: string }>(
 }
 
 function asText(result: unknown): string {
-  return JSON.stringify(result) ?? "nothing";
+  return resultToJson(result) ?? "nothing";
 }

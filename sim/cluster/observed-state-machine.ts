@@ -4,6 +4,8 @@ import type { Witness } from "../invariants/monitor.ts";
 
 /** So often the whole state is compared with the other replicas': a difference is found near the entry that caused it. */
 const entriesPerDump = 16;
+/** A state in memory up to this length is compared after every command, so that the report names the one at fault. */
+const smallDumpCharacters = 4096;
 
 /** The state machine `inner`, which reports what is applied, with which result, and its whole state from time to time. */
 export function observeStateMachine(
@@ -14,6 +16,7 @@ export function observeStateMachine(
 ): StateMachine {
   const { volatile = false, version = 1, since, snapshot, restore } = inner;
   const { neededEntries, forgetSome, copy, close, stateTables } = inner;
+  let isSmall = volatile;
   return {
     volatile,
     version,
@@ -35,7 +38,11 @@ export function observeStateMachine(
     apply(entry) {
       const result = inner.apply(entry);
       witness.applied(id, entry, result);
-      if (entry.index % entriesPerDump === 0) witness.dumped(id, entry.index, dump());
+      if (isSmall || entry.index % entriesPerDump === 0) {
+        const text = dump();
+        isSmall = volatile && text.length <= smallDumpCharacters;
+        witness.dumped(id, entry.index, text);
+      }
       return result;
     },
     flush: () => inner.flush(),

@@ -1,4 +1,5 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
+import { resultToJson } from "../../shared/node/state-machine/result-json.ts";
 import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
 import type { LogEntry, Origin } from "../../shared/storage/entry.ts";
 import type { Report } from "./violation.ts";
@@ -66,7 +67,7 @@ export class EffectInvariants {
       index: entry.index,
       term: entry.term,
       command: `${schema} ${Buffer.from(bytes).toString("latin1")} ${origin ? originKey(origin) : ""}`,
-      result: JSON.stringify(result) ?? "",
+      result: resultToJson(result) ?? "",
     };
     const known = this.#effects[replica.effects];
     replica.effects++;
@@ -83,12 +84,16 @@ export class EffectInvariants {
     const known = getOrAdd(this.#dumps, index, () => dump);
     if (known === dump) return;
     const problem = `the state of ${id} after entry ${index} is ${dump}, another's ${known}`;
-    this.#report("state-machine-safety", problem);
+    const before =
+      this.#effects.findLast((one) => one.index < index && this.#dumps.has(one.index))?.index ?? 0;
+    const suspects = this.#effects.filter((one) => one.index > before && one.index <= index);
+    const commands = suspects.map(({ command }) => JSON.stringify(command.slice(0, 100))).join(", ");
+    this.#report("state-machine-safety", `${problem}; commands since the last comparison: ${commands}`);
   }
 
   answered(origin: OriginName, index: LogIndex, result: unknown): void {
     const effect = this.#byOrigin.get(originKey(origin));
-    const resultText = JSON.stringify(result) ?? "";
+    const resultText = resultToJson(result) ?? "";
     if (effect !== undefined && effect.index === index && effect.result === resultText) return;
     this.#report(
       "acknowledged-took-effect",
