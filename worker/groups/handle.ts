@@ -1,5 +1,6 @@
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { Command } from "../../shared/node/state-machine/command.ts";
+import { copyArgument } from "../../shared/node/state-machine/command-text.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { Failover } from "./failover.ts";
@@ -61,9 +62,9 @@ export function createHandle<Machine extends GroupMachine>(
     handle[name] = async (argument) => await execute(target(), encode(argument));
   for (const [read, check] of Object.entries(machine.reads)) {
     handle[read] = async (argument) => {
-      // It throws for an argument that could not reach a member.
+      // It throws for an argument that could not reach a member. RPC takes the copy, but no object of a class.
       check(argument);
-      return await ask(target(), { read, argument }, GROUP_TIMEOUT_MS);
+      return await ask(target(), { read, argument: copyArgument(read, argument).value }, GROUP_TIMEOUT_MS);
     };
   }
   return Object.freeze(handle) as GroupHandle<Machine>;
