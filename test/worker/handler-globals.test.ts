@@ -6,7 +6,7 @@ test("workerd lets a handler's clocks and random numbers follow from its entry, 
     initial: () => 0,
     commands: {
       run: () => [
-        [Date.now(), new Date().valueOf(), performance.now()],
+        [Date.now(), Date.parse(new Date().toISOString()), performance.now()],
         `${[Math.random(), crypto.randomUUID(), crypto.getRandomValues(new Uint8Array(3))]}`,
       ],
     },

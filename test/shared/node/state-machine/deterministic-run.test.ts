@@ -118,7 +118,9 @@ test.each(["real", "fake"])("%s clocks and spies are back after a handler that n
   const before = globals();
   const result = run(() => {
     run(clocks, { ...ENTRY, data: { ...ENTRY.data, time: 1 } });
-    throw new Error(`${[Date.now(), new Date().valueOf(), performance.now(), Math.random() === 0.5]}`);
+    throw new Error(
+      `${[Date.now(), Date.parse(new Date().toISOString()), performance.now(), Math.random() === 0.5]}`,
+    );
   });
   expect(result).toMatchObject({ message: `${[TIME, TIME, TIME, false]}` });
   for (const [at, found] of globals().entries()) expect(found).toBe(before[at]);
