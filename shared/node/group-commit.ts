@@ -24,6 +24,7 @@ export class GroupCommit {
   #queue: QueuedWrite[] = [];
   #startedAt: number | null = null;
   #groups = 0;
+  #isSyncDue = false;
 
   constructor(
     storage: DurableStorage,
@@ -68,12 +69,18 @@ export class GroupCommit {
     this.#queue.push(write);
   }
 
+  /** A transaction was written outside a group. The next `start` syncs it, even if nothing is queued. */
+  syncSoon(): void {
+    this.#isSyncDue = true;
+  }
+
   /**
    * Starts the next group unless one is in flight. `all`: flush all applied state. `isDue`: write even if no entry is
    * queued.
    */
   start(now: number, all = false, isDue = all): void {
-    if (this.#startedAt !== null || (this.#queue.length === 0 && !isDue)) return;
+    if (this.#startedAt !== null || (this.#queue.length === 0 && !isDue && !this.#isSyncDue)) return;
+    this.#isSyncDue = false;
     const group = this.#queue;
     this.#queue = [];
     this.#startedAt = now;

@@ -402,6 +402,8 @@ export class NodeLoop {
     this.backups.endOpen();
     this.#compaction.abandon();
     this.clients.timers.drop();
+    this.#groupCommit.syncSoon();
+    this.context.schedule();
     // A member that is away must erase too, even if this leader is evicted before it becomes quiet.
     if (raft.role === "Leader") this.context.options.onAlarmReason?.("member-behind");
   }
