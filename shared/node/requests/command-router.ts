@@ -2,7 +2,7 @@ import type { RaftLiteError } from "../../errors.ts";
 import { generationOf, hasNode } from "../../raft/configuration.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
 import type { Call, Origin, Payload } from "../../storage/entry.ts";
-import { callOf, originOfCall } from "../../storage/entry.ts";
+import { originOfCall } from "../../storage/entry.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Forward, ForwardResult } from "../wire/messages.ts";
@@ -85,7 +85,7 @@ export class CommandRouter {
     // applied.
     for (const entry of tail.range(Math.max(applier.passed, applier.reportedIndex) + 1, tail.lastIndex)) {
       const { origin } = entry.data;
-      if (origin !== null && callOf(origin) === null) this.#unapplied.add(origin, entry.index);
+      if (origin !== null) this.#unapplied.add(origin, entry.index);
     }
   }
 
@@ -179,22 +179,18 @@ export class CommandRouter {
   }
 
   /** Appends a command unless it is in the log already. */
-  #propose(origin: Origin, { schema, bytes, call }: ProposedCommand, now: number): Proposed {
+  #propose(from: Origin, { schema, bytes, call }: ProposedCommand, now: number): Proposed {
     const { raft, applier, tail, wallTime } = this.#context;
     if (this.#unapplied === null) return { outcome: "refused", reason: "not-leader" };
+    const origin = call === undefined ? from : originOfCall(call);
     const isApplied =
       call === undefined ? applier.dedup.has(origin) : applier.dedup.calls.indexOf(call.id) !== undefined;
     if (isApplied) return { outcome: "applied" };
     const known = this.#unapplied.indexOf(origin);
     if (known !== undefined) return { outcome: "appended", index: known, term: raft.term };
     if (!this.#reserveSpace(schema, bytes)) return { outcome: "refused", reason: STORAGE_FULL };
-    const data: Payload = {
-      time: tail.nextTime(wallTime),
-      origin: call === undefined ? origin : originOfCall(call),
-      schema,
-      bytes,
-    };
-    const awaitedBy = origin.node === raft.settings.id ? {} : { awaitedBy: origin.node };
+    const data: Payload = { time: tail.nextTime(wallTime), origin, schema, bytes };
+    const awaitedBy = from.node === raft.settings.id ? {} : { awaitedBy: from.node };
     const proposals = [{ size: bytes.length, data }];
     const result = raft.step({ type: "propose", proposals, ...awaitedBy }, now);
     if (!result.accepted) return { outcome: "refused", reason: result.reason };

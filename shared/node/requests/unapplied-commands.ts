@@ -1,5 +1,6 @@
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { Origin } from "../../storage/entry.ts";
+import { CALL_MARK } from "../../storage/entry.ts";
 import { SequenceMap } from "./sequence-map.ts";
 
 type Key = Pick<Origin, "node" | "boot" | "sequence">;
@@ -15,8 +16,14 @@ interface FromOneBoot {
 export class UnappliedCommands {
   /** About one for each node. A list, because a Map would need a string as key for each lookup. */
   #origins: FromOneBoot[] = [];
+  /** Each call is an origin of its own. They are in the order of the log. */
+  readonly #calls = new Map<string, LogIndex>();
 
   add(origin: Key, index: LogIndex): void {
+    if (origin.node[0] === CALL_MARK) {
+      this.#calls.set(origin.node, index);
+      return;
+    }
     let known = this.#of(origin);
     if (known === undefined) {
       known = { node: origin.node, boot: origin.boot, indexes: new SequenceMap() };
@@ -26,6 +33,7 @@ export class UnappliedCommands {
   }
 
   indexOf(origin: Key): LogIndex | undefined {
+    if (origin.node[0] === CALL_MARK) return this.#calls.get(origin.node);
     return this.#of(origin)?.indexes.get(origin.sequence);
   }
 
@@ -34,6 +42,10 @@ export class UnappliedCommands {
    * until those are applied too.
    */
   release(applied: LogIndex): void {
+    for (const [call, index] of this.#calls) {
+      if (index > applied) break;
+      this.#calls.delete(call);
+    }
     for (const { indexes } of this.#origins) {
       for (let lowest = indexes.lowest; lowest !== null; lowest = indexes.lowest) {
         if ((indexes.get(lowest) as LogIndex) > applied) break;
