@@ -26,8 +26,10 @@ export interface FirstOutcome {
 type StoredCall = readonly [id: string, index: LogIndex, until: number];
 
 const RESULTS_ROW = `${CALL_MARK}results`;
-/** In characters of their text. */
-const MOST_RESULTS = 256 << 10;
+/** Of their text and ids. */
+const MOST_RESULT_BYTES = 256 << 10;
+
+const encoder = new TextEncoder();
 
 export class AppliedCalls {
   readonly #calls = new Map<string, StoredCall>();
@@ -36,7 +38,7 @@ export class AppliedCalls {
   #unwritten: StoredCall[] = [];
   /** `FirstOutcome`s as text, the oldest first. */
   readonly #results = new Map<string, string>();
-  #resultsLength = 0;
+  #resultBytes = 0;
   #areResultsWritten = true;
 
   /** Takes a stored row, if it is one of this class's. */
@@ -75,11 +77,13 @@ export class AppliedCalls {
   }
 
   #addResult(id: string, text: string): void {
+    const bytes = sizeOf(id, text);
+    if (bytes > MOST_RESULT_BYTES) return;
     this.#results.set(id, text);
-    this.#resultsLength += id.length + text.length;
+    this.#resultBytes += bytes;
     this.#areResultsWritten = false;
     for (const oldest of this.#results.keys()) {
-      if (this.#resultsLength <= MOST_RESULTS) break;
+      if (this.#resultBytes <= MOST_RESULT_BYTES) break;
       this.#removeResult(oldest);
     }
   }
@@ -88,7 +92,7 @@ export class AppliedCalls {
     const text = this.#results.get(id);
     if (text === undefined) return;
     this.#results.delete(id);
-    this.#resultsLength -= id.length + text.length;
+    this.#resultBytes -= sizeOf(id, text);
     this.#areResultsWritten = false;
   }
 
@@ -130,13 +134,17 @@ export class AppliedCalls {
   }
 }
 
+function sizeOf(id: string, text: string): number {
+  return id.length + encoder.encode(text).length;
+}
+
 /** null: the result is too large to keep, or is not plain data. */
 function textOf(outcome: FirstOutcome): string | null {
   let text = "";
   try {
     for (const part of stateToText(outcome)) {
       text += part;
-      if (text.length > MOST_RESULTS / 2) return null;
+      if (text.length > MOST_RESULT_BYTES) return null;
     }
   } catch {
     return null;
