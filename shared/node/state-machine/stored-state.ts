@@ -69,6 +69,7 @@ type ChunkRow = { bytes: ArrayBuffer; checksum: number };
 export class StoredState {
   /** What was stored at the start. */
   readonly found: Description;
+  readonly #storage: DurableStorage;
   readonly #sql: SqlStorage;
   readonly #stateMachine: StateMachine;
   readonly #cannotStore: (reason: string) => void;
@@ -98,6 +99,7 @@ export class StoredState {
     cannotStore: (reason: string) => void,
     afterBytes: number = DEFAULT_AFTER_BYTES,
   ) {
+    this.#storage = storage;
     this.#sql = storage.sql;
     this.#stateMachine = stateMachine;
     this.#cannotStore = cannotStore;
@@ -112,6 +114,8 @@ export class StoredState {
   /** Hands the state that was found to the state machine. Throws `state-not-restored` when that cannot read it. */
   restore(): void {
     const { index, isInitial } = this.found;
+    // After a snapshot the state machine still holds its earlier state.
+    if (isInitial) this.#stateMachine.erase?.(this.#storage, index);
     if (index === 0 || isInitial) return;
     try {
       this.#stateMachine.restore?.(this.#readChunks());
