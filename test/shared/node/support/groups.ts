@@ -1,0 +1,100 @@
+import type { CommandOutcome } from "../../../../shared/node/api.ts";
+import type { NodeOptions } from "../../../../shared/node/node-options.ts";
+import type { Command } from "../../../../shared/node/state-machine/command.ts";
+import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
+import type { Call } from "../../../../shared/storage/entry.ts";
+import { foundingOf, MEMBER_IDS } from "../../../../sim/groups/founding.ts";
+import type { Registers } from "../../../../sim/groups/registers.ts";
+import type { Machine } from "./machine.ts";
+import { addressOf } from "./machine.ts";
+import { rest } from "./objects.ts";
+import { Waiting } from "./waiting.ts";
+import { World } from "./world.ts";
+
+/** The three members of a group, with registers in them. */
+export class Group extends World {
+  readonly A: Machine = this.machine("A");
+  readonly B: Machine = this.machine("B");
+  readonly C: Machine = this.machine("C");
+  readonly registers: Registers;
+  readonly #stateMachines = new Map<Machine, StateMachine>();
+  #calls = 0;
+
+  private constructor(registers: Registers) {
+    super(MEMBER_IDS, { limits: { quiesceAfterMs: 150 } });
+    this.registers = registers;
+  }
+
+  /** All have written their first entry, and nothing else. */
+  static async start(registers: Registers, options: Partial<NodeOptions> = {}): Promise<Group> {
+    const group = new Group(registers);
+    for (const machine of group.machines) {
+      machine.listsIds = true;
+      machine.disk = { used: 0, quota: 1e9, free: 1e9 };
+      machine.program = group.programOf(machine);
+      machine.options = {
+        founding: foundingOf(addressOf),
+        isDurableObject: () => true,
+        electionPriority: machine.id === "A" ? "normal" : "low",
+        flushEntries: 100,
+        flushAfterMs: 30_000,
+        ...options,
+      };
+      await machine.start();
+    }
+    return group;
+  }
+
+  programOf(machine: Machine): () => StateMachine {
+    return () => this.#stateMachines.set(machine, this.registers.create()).get(machine)!;
+  }
+
+  stateMachineOf(machine: Machine): StateMachine {
+    return this.#stateMachines.get(machine)!;
+  }
+
+  /** What the member has applied. */
+  stateOf(machine: Machine): Record<string, string> {
+    return this.registers.read(this.stateMachineOf(machine));
+  }
+
+  newCall(forMs = 600_000): Call {
+    return { id: `call-${++this.#calls}`, until: Math.floor(1_700_000_000_000 + this.now + forMs) };
+  }
+
+  send(
+    { schema, bytes }: Command,
+    at: Machine = this.A,
+    call: Call = this.newCall(),
+  ): Waiting<CommandOutcome> {
+    return new Waiting(at.node.execute(schema, bytes, { timeoutMs: 5000, forward: true, call }));
+  }
+
+  execute(command: Command, at?: Machine, call?: Call): Promise<CommandOutcome> {
+    return this.answer(this.send(command, at, call));
+  }
+
+  /** Resolves with the value before. */
+  async swap(key: string, value: string, at?: Machine, call?: Call): Promise<string> {
+    return this.registers.before((await this.execute(this.registers.swap(key, value), at, call)).result);
+  }
+
+  /** Waits until all that run have applied all, and are quiet. */
+  async settle(): Promise<void> {
+    for (const machine of this.machines) if (machine.isUp) await this.answer(machine.read());
+    await rest(this);
+  }
+
+  /** The members lose their memory, and what was not synced. */
+  async restart(machines: readonly Machine[] = this.machines): Promise<void> {
+    for (const machine of machines) {
+      machine.crash();
+      await machine.start();
+    }
+  }
+}
+
+/** How many entries in the member's table belong to the call. */
+export function entriesOf({ rows }: Machine, { id }: Call): number {
+  return rows.filter((row) => row.includes(`"#${id}"`)).length;
+}
