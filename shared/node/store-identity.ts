@@ -1,5 +1,5 @@
 import { findNode } from "../raft/configuration.ts";
-import type { StoreIdentity } from "../storage/log-store.ts";
+import type { StoreIdentity } from "../storage/log-opening.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { mintId } from "./ports.ts";
 import { ownPayload } from "./wire/wire-entry.ts";

@@ -5,36 +5,20 @@ import type { HardState, LogIndex, NodeId, Term, TermRun } from "../raft/types.t
 import { runSteps } from "../run-steps.ts";
 import type { LogEntry, UncountedEntry } from "./entry.ts";
 import { isListed } from "./entry.ts";
-import { bindEntry, bodyOf, damaged, ENTRY_COLUMN_COUNT, ENTRY_COLUMNS } from "./entry-row.ts";
-import { entryAt, pageOf, readPage, verifyLog } from "./log-pages.ts";
+import { bindEntry, bodyOf, ENTRY_COLUMN_COUNT, INSERT_ENTRIES, ROWS_PER_INSERT } from "./entry-row.ts";
+import type { StoreIdentity } from "./log-opening.ts";
+import { createLog, readIdentity, readState } from "./log-opening.ts";
+import { entryAt, pageOf, readPage } from "./log-pages.ts";
 import type { LogStart } from "./log-start.ts";
-import { parseLogStart } from "./log-start.ts";
 import type { LogSummary, PlacedConfiguration } from "./log-summary.ts";
 import type { NeededEntries } from "./log-sweep.ts";
 import { sweepStep } from "./log-sweep.ts";
 import type { Meta } from "./meta.ts";
-import { checksumsAreKept, readHardState, readMeta, writeHardState, writeMeta } from "./meta.ts";
+import { checksumsAreKept, writeHardState, writeMeta } from "./meta.ts";
 import type { DurableStorage, SqlBinding, SqlStorage } from "./port.ts";
-import { createTables, existingTables, SCHEMA_VERSION, schemaVersionOf } from "./schema.ts";
+import { existingTables, schemaVersionOf } from "./schema.ts";
 
-/** Rows of one INSERT: as many as fit into the port's 100 bindings. That is a quarter faster than row by row. */
-const ROWS_PER_INSERT = 8;
-
-const PLACES = `(${Array(ENTRY_COLUMN_COUNT).fill("?").join(", ")})`;
-/** By the number of rows. OR FAIL spares SQLite a journal for the statement: an error undoes the whole transaction anyway. */
-const INSERTS = Array.from(
-  { length: ROWS_PER_INSERT + 1 },
-  (_, rows) => `INSERT OR FAIL INTO entries (${ENTRY_COLUMNS}) VALUES ${Array(rows).fill(PLACES).join(", ")}`,
-);
-
-export interface StoreIdentity {
-  /** The name with which this node is started. */
-  readonly id: string;
-  /** Makes a random name for this storage. Called only when the storage is empty. */
-  readonly mintStoreId: () => string;
-  /** The configuration that empty storage begins with, as a committed entry. Left out: a leader writes the first entry. */
-  readonly firstEntry?: UncountedEntry | undefined;
-}
+export type { StoreIdentity };
 
 /**
  * The persistent state of one node (paper, Figure 2): log, term and vote, and the node's identity.
@@ -92,7 +76,7 @@ export class LogStore {
    */
   static *opening(storage: DurableStorage, identity: StoreIdentity): Generator<void, LogStore> {
     const { sql } = storage;
-    if (existingTables(sql).size === 0) create(storage, identity);
+    if (existingTables(sql).size === 0) createLog(storage, identity);
     const meta = readIdentity(sql);
     if (meta.id !== identity.id) {
       throw new RaftLiteError(
@@ -245,7 +229,7 @@ export class LogStore {
       counted.push(placed);
       const rows = bindings.length / ENTRY_COLUMN_COUNT;
       if (rows === ROWS_PER_INSERT || counted.length === entries.length) {
-        this.#sql.exec(INSERTS[rows]!, ...bindings);
+        this.#sql.exec(INSERT_ENTRIES[rows]!, ...bindings);
         bindings = [];
       }
     }
@@ -401,31 +385,6 @@ function leaderOf({ leader, boot }: Meta, term: Term): StoredLeader | undefined 
   return row?.term === term ? { id: row.id, starts: boot - row.boot } : undefined;
 }
 
-function readIdentity(sql: SqlStorage): Meta {
-  const tables = existingTables(sql);
-  if (tables.size < 3)
-    throw damaged("meta", "all rows", `of three tables only ${[...tables].join(", ")} exist`);
-  return readMeta(sql);
-}
-
-/** Verifies that log, term and applied index fit together. */
-function* readState(
-  sql: SqlStorage,
-  { logStart, applied, committed }: Meta,
-): Generator<void, { hardState: HardState; summary: LogSummary }> {
-  const hardState = readHardState(sql);
-  const summary = yield* verifyLog(sql, parseLogStart(logStart));
-  if (hardState.term < summary.lastTerm) {
-    const problem = `its term ${hardState.term} is below the log's last, ${summary.lastTerm}`;
-    throw damaged("hard_state", "id=1", problem);
-  }
-  for (const [key, index] of Object.entries({ applied, committed })) {
-    if (index > summary.lastIndex)
-      throw damaged("meta", `key=${key}`, `${index} is past the log's last index, ${summary.lastIndex}`);
-  }
-  return { hardState, summary };
-}
-
 /** The entry as it is stored. Nearly all entries have their ordinal and bytes already and are not copied. */
 function place(
   entry: UncountedEntry & { readonly ordinal?: number },
@@ -434,30 +393,4 @@ function place(
 ): LogEntry {
   if (entry.ordinal === ordinal && entry.data.bytes === bytes) return entry as LogEntry;
   return { ...entry, data: { ...entry.data, bytes }, ordinal };
-}
-
-function create(storage: DurableStorage, identity: StoreIdentity): void {
-  const { sql } = storage;
-  storage.transactionSync(() => {
-    createTables(sql);
-    writeMeta(sql, "schemaVersion", SCHEMA_VERSION);
-    writeMeta(sql, "id", identity.id);
-    writeMeta(sql, "storeId", identity.mintStoreId());
-    writeMeta(sql, "boot", 0);
-    writeMeta(sql, "checkedBoot", 0);
-    writeMeta(sql, "applied", 0);
-    writeHardState(sql, { term: 0, votedFor: null });
-    if (identity.firstEntry !== undefined) found(sql, identity.firstEntry);
-  });
-}
-
-function found(sql: SqlStorage, entry: UncountedEntry): void {
-  const { clusterId, level = FIRST_LEVEL } = entry.configuration!;
-  const row: SqlBinding[] = [];
-  bindEntry({ ...entry, ordinal: 0 }, bodyOf(entry), row);
-  sql.exec(INSERTS[1]!, ...row);
-  writeHardState(sql, { term: entry.term, votedFor: null });
-  writeMeta(sql, "schemaVersion", schemaVersionOf(level));
-  writeMeta(sql, "clusterId", clusterId);
-  writeMeta(sql, "applied", entry.index);
 }

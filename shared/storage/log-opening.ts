@@ -1,0 +1,73 @@
+import { FIRST_LEVEL } from "../raft/level.ts";
+import type { HardState } from "../raft/types.ts";
+import type { UncountedEntry } from "./entry.ts";
+import { bindEntry, bodyOf, damaged, INSERT_ENTRIES } from "./entry-row.ts";
+import { verifyLog } from "./log-pages.ts";
+import { parseLogStart } from "./log-start.ts";
+import type { LogSummary } from "./log-summary.ts";
+import type { Meta } from "./meta.ts";
+import { readHardState, readMeta, writeHardState, writeMeta } from "./meta.ts";
+import type { DurableStorage, SqlBinding, SqlStorage } from "./port.ts";
+import { createTables, existingTables, SCHEMA_VERSION, schemaVersionOf } from "./schema.ts";
+
+/** What `LogStore.open` does first: it fills empty storage, and reads and verifies what is stored. */
+
+export interface StoreIdentity {
+  /** The name with which this node is started. */
+  readonly id: string;
+  /** Makes a random name for this storage. Called only when the storage is empty. */
+  readonly mintStoreId: () => string;
+  /** The configuration that empty storage begins with, as a committed entry. Left out: a leader writes the first entry. */
+  readonly firstEntry?: UncountedEntry | undefined;
+}
+
+export function readIdentity(sql: SqlStorage): Meta {
+  const tables = existingTables(sql);
+  if (tables.size < 3)
+    throw damaged("meta", "all rows", `of three tables only ${[...tables].join(", ")} exist`);
+  return readMeta(sql);
+}
+
+/** Verifies that log, term and applied index fit together. */
+export function* readState(
+  sql: SqlStorage,
+  { logStart, applied, committed }: Meta,
+): Generator<void, { hardState: HardState; summary: LogSummary }> {
+  const hardState = readHardState(sql);
+  const summary = yield* verifyLog(sql, parseLogStart(logStart));
+  if (hardState.term < summary.lastTerm) {
+    const problem = `its term ${hardState.term} is below the log's last, ${summary.lastTerm}`;
+    throw damaged("hard_state", "id=1", problem);
+  }
+  for (const [key, index] of Object.entries({ applied, committed })) {
+    if (index > summary.lastIndex)
+      throw damaged("meta", `key=${key}`, `${index} is past the log's last index, ${summary.lastIndex}`);
+  }
+  return { hardState, summary };
+}
+
+export function createLog(storage: DurableStorage, identity: StoreIdentity): void {
+  const { sql } = storage;
+  storage.transactionSync(() => {
+    createTables(sql);
+    writeMeta(sql, "schemaVersion", SCHEMA_VERSION);
+    writeMeta(sql, "id", identity.id);
+    writeMeta(sql, "storeId", identity.mintStoreId());
+    writeMeta(sql, "boot", 0);
+    writeMeta(sql, "checkedBoot", 0);
+    writeMeta(sql, "applied", 0);
+    writeHardState(sql, { term: 0, votedFor: null });
+    if (identity.firstEntry !== undefined) found(sql, identity.firstEntry);
+  });
+}
+
+function found(sql: SqlStorage, entry: UncountedEntry): void {
+  const { clusterId, level = FIRST_LEVEL } = entry.configuration!;
+  const row: SqlBinding[] = [];
+  bindEntry({ ...entry, ordinal: 0 }, bodyOf(entry), row);
+  sql.exec(INSERT_ENTRIES[1]!, ...row);
+  writeHardState(sql, { term: entry.term, votedFor: null });
+  writeMeta(sql, "schemaVersion", schemaVersionOf(level));
+  writeMeta(sql, "clusterId", clusterId);
+  writeMeta(sql, "applied", entry.index);
+}
