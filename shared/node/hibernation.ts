@@ -23,15 +23,39 @@ export function isHibernating(options: NodeOptions, configuration: Configuration
   return [...peers, ...unlisted].every(({ address }) => isDurableObject(address));
 }
 
+interface AlarmContext {
+  readonly options: NodeOptions;
+  readonly hibernates: boolean;
+  readonly raft: Raft;
+}
+
+/** Tells the host when the reason for its alarm has changed. */
+export class AlarmReasons {
+  readonly #context: AlarmContext;
+  #hasWoken = false;
+  #reason: AlarmReason | undefined;
+
+  constructor(context: AlarmContext) {
+    this.#context = context;
+  }
+
+  /** Call it at the end of each turn. */
+  report(isOutside: boolean, timers: { readonly areAny: boolean }): void {
+    const { options, raft } = this.#context;
+    if (options.onAlarmReason === undefined) return;
+    this.#hasWoken ||= !raft.quiet;
+    const before = this.#reason;
+    const reason = isOutside ? "none" : alarmReason(this.#context, timers.areAny, this.#hasWoken);
+    this.#reason = reason;
+    if (reason !== undefined && reason !== before) options.onAlarmReason(reason);
+  }
+}
+
 /**
  * Why the host must start this node again if it is evicted. undefined: a hibernating node is in the middle of its work,
  * or has not woken yet, so the reason from its last quiet time stays.
  */
-export function alarmReason(
-  context: { readonly hibernates: boolean; readonly raft: Raft },
-  hasTimers: boolean,
-  hasWoken: boolean,
-): AlarmReason | undefined {
+function alarmReason(context: AlarmContext, hasTimers: boolean, hasWoken: boolean): AlarmReason | undefined {
   const { hibernates, raft } = context;
   if (!hibernates) return raft.quiet ? "none" : "awake";
   if (hasTimers) return "timers";

@@ -1,6 +1,5 @@
-import type { LogIndex, RaftTrace, Work } from "../raft/types.ts";
+import type { LogIndex } from "../raft/types.ts";
 import { runYielding } from "../run-steps.ts";
-import type { LogEntry } from "../storage/entry.ts";
 import { IncarnationHistory } from "../storage/incarnation-history.ts";
 import { LogStore } from "../storage/log-store.ts";
 import { Compaction } from "./compaction.ts";
@@ -9,9 +8,9 @@ import { EventDispatcher } from "./event-dispatcher.ts";
 import { FlushPolicy } from "./flush-policy.ts";
 import { GracefulShutdown } from "./graceful-shutdown.ts";
 import { GroupCommit } from "./group-commit.ts";
-import { alarmReason, isHibernating } from "./hibernation.ts";
+import { AlarmReasons, isHibernating } from "./hibernation.ts";
 import { NodeContext } from "./node-context.ts";
-import type { AlarmReason, NodeOptions } from "./node-options.ts";
+import type { NodeOptions } from "./node-options.ts";
 import { Peers } from "./peers/peers.ts";
 import { PersistAndSend } from "./persist-and-send.ts";
 import { mintId } from "./ports.ts";
@@ -20,8 +19,9 @@ import { notAMemberError, oldProgramError, unavailableError } from "./requests/r
 import { Backups } from "./snapshots/backups.ts";
 import { SnapshotReceiver } from "./snapshots/snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshots/snapshot-sender.ts";
-import { identityOf } from "./store-identity.ts";
 import { StatusReader } from "./status-reader.ts";
+import { identityOf } from "./store-identity.ts";
+import { WorkHandler } from "./work-handler.ts";
 
 /** Tells the node to end this loop, call `installSnapshot` in a transaction, and restart from its storage. */
 type StartFrom = (installSnapshot: () => void) => void;
@@ -48,10 +48,10 @@ export class NodeLoop {
   readonly #shutdown: GracefulShutdown;
   readonly #disk: DiskWatch;
   readonly #dispatcher: EventDispatcher;
+  readonly #workHandler: WorkHandler;
   readonly #flushPolicy: FlushPolicy;
+  readonly #alarmReasons: AlarmReasons;
   #deadline = 0;
-  #hasWoken = false;
-  #alarmReason: AlarmReason | undefined;
   #isTooOld = false;
   readonly #discoveryDone = Promise.withResolvers<void>();
 
@@ -86,7 +86,9 @@ export class NodeLoop {
     this.#flushPolicy = new FlushPolicy(context, this.#compaction);
     this.status = new StatusReader(context, this.peers, this.clients, this.#groupCommit);
     this.#shutdown = new GracefulShutdown(context, this.clients, this.#groupCommit);
+    this.#alarmReasons = new AlarmReasons(context);
     this.#disk = new DiskWatch(context, this.peers);
+    this.#workHandler = new WorkHandler(context, this.peers, this.clients, this.#persistAndSend);
     this.#dispatcher = new EventDispatcher(
       context,
       this.peers,
@@ -192,7 +194,7 @@ export class NodeLoop {
     if (!context.isRunning) return;
     this.#apply(now);
     this.#armTimer();
-    this.#reportAlarmReason();
+    this.#alarmReasons.report(this.isOutside, this.clients.timers);
     context.reporter.turnEnds();
     this.#shutdown.onTurnEnd();
   }
@@ -230,7 +232,9 @@ export class NodeLoop {
     // The cluster may have become quiet after a request came that still waits.
     if (raft.quiet && this.clients.waiting > 0) raft.step({ type: "wake" }, now);
     this.clients.router.route(now);
-    this.#handleWork(raft.takeWork());
+    const work = raft.takeWork();
+    this.#deadline = work.deadline;
+    this.#workHandler.handle(work);
   }
 
   /** Phase 3: sends the queued messages. It precedes the write, so that all nodes write in parallel (thesis 10.2.1). */
@@ -305,18 +309,6 @@ export class NodeLoop {
     options.host.timer.set(at, () => this.context.schedule());
   }
 
-  #reportAlarmReason(): void {
-    const { options, raft } = this.context;
-    if (options.onAlarmReason === undefined) return;
-    this.#hasWoken ||= !raft.quiet;
-    const before = this.#alarmReason;
-    const reason = this.isOutside
-      ? "none"
-      : alarmReason(this.context, this.clients.timers.areAny, this.#hasWoken);
-    this.#alarmReason = reason;
-    if (reason !== undefined && reason !== before) options.onAlarmReason(reason);
-  }
-
   /** A program that does not know all commands of the log could answer with wrong data. */
   #refuseIfProgramTooOld(): void {
     const { applier, reporter } = this.context;
@@ -330,48 +322,6 @@ export class NodeLoop {
   /** Whether this node has a cluster id that is not in its storage yet. */
   #isNewlyBound(): boolean {
     return this.context.log.clusterId === null && this.peers.directory.clusterId !== null;
-  }
-
-  #handleWork(work: Work): void {
-    const { raft, options } = this.context;
-    this.#deadline = work.deadline;
-    const staged = this.#persistAndSend.stage(work.persist);
-    options.recorder?.worked(work, staged?.entries ?? []);
-    this.#report(work.trace, staged?.entries ?? null);
-    this.#persistAndSend.dispatch(work, staged);
-    if (work.commit) this.#commit(work.commit.first, work.commit.last);
-    for (const { readId, readIndex } of work.reads) this.clients.reads.recordOutcome(readId, readIndex);
-    if (raft.hardStateIsDurable()) this.context.view = raft.view();
-  }
-
-  #report(traces: readonly RaftTrace[], appended: readonly LogEntry[] | null): void {
-    const { raft, reporter } = this.context;
-    const { directory, rollbackDetector } = this.peers;
-    const { role, term, configuration, configurationIndex } = raft;
-    for (const trace of traces) {
-      if (trace.type === "configuration" || trace.type === "truncated") {
-        directory.setConfiguration(configurationIndex === 0 ? null : configuration);
-        this.clients.versionGate.noticeConfiguration();
-        this.context.hibernates &&= isHibernating(this.context.options, configuration);
-      }
-      if (trace.type === "follower-lost-entries")
-        rollbackDetector.recordLoss(directory.storeIdOf(trace.peer), trace.index);
-      if (trace.type === "truncated") this.clients.undecidedCommands.replacedFrom(trace.from);
-      reporter.report(trace);
-    }
-    if (appended) reporter.appended(appended, role === "Leader" ? term : null);
-  }
-
-  #commit(first: LogIndex, last: LogIndex): void {
-    const { raft, applier, tail, reporter } = this.context;
-    const { directory } = this.peers;
-    applier.commitTo(last);
-    const { committedConfiguration: committed, configurationIndex, role } = raft;
-    if (committed && directory.clusterId === null) directory.bind(committed.clusterId);
-    if (committed && configurationIndex >= first) directory.setCommitted(committed);
-    const end = tail.ordinalAfter(last);
-    const commands = { count: end - tail.ordinalAfter(first - 1), ordinal: end - 1 };
-    reporter.committed(commands, role === "Leader", () => tail.range(first, last));
   }
 
   #applySome(now: number): void {
