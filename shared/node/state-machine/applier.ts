@@ -1,8 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
-import { LEVEL_WITH_GROUPS } from "../../raft/level.ts";
 import type { LogIndex, Term } from "../../raft/types.ts";
 import { isRefusal } from "../../refusal.ts";
-import { runSteps } from "../../run-steps.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
@@ -10,7 +8,7 @@ import type { DurableStorage } from "../../storage/port.ts";
 import type { LogTail } from "../log-tail.ts";
 import { CommandDedup } from "./command-dedup.ts";
 import { CommonVersion } from "./common-version.ts";
-import { DELETION_SCHEMA } from "./deletion.ts";
+import { Eraser } from "./eraser.ts";
 import { openStateMachine } from "./open-state-machine.ts";
 import type { StateCopy, StateMachine } from "./state-machine.ts";
 import { StoredState } from "./stored-state.ts";
@@ -71,9 +69,7 @@ export class Applier {
   /** null: the state machine names no tables. */
   readonly #tableCopies: TableCopies | null;
   readonly #cannotCopy: ApplierHooks["cannotCopy"];
-  readonly #erasing: ApplierHooks["erasing"];
-  /** The next entry, if it is a deletion that is not written yet. */
-  #unwrittenDeletion: LogEntry | null = null;
+  readonly #eraser: Eraser;
   #appliedTime = 0;
   #tablesProblem: string | null = null;
   readonly #flushEntries: number;
@@ -111,7 +107,6 @@ export class Applier {
     if (stateTables !== undefined && (volatile || copy !== undefined)) throw twoKindsError();
     this.#tableCopies = stateTables === undefined ? null : new TableCopies(storage.sql, stateTables);
     this.#cannotCopy = cannotCopy;
-    this.#erasing = erasing;
     const isStored = volatile && snapshot !== undefined && restore !== undefined;
     this.#storedState = isStored
       ? new StoredState(storage, stateMachine, cannotStore, limits.snapshotAfterBytes)
@@ -125,6 +120,8 @@ export class Applier {
     const placed = log.configurations.findLast((one) => one.index <= this.#applied);
     this.#version = new CommonVersion(stateMachine, placed?.configuration);
     this.dedup = CommandDedup.open(storage, volatile ? sessions : null);
+    const state = { storage, stateMachine, log, storedState: this.#storedState, dedup: this.dedup };
+    this.#eraser = new Eraser({ ...state, erasing, fail });
   }
 
   /** Opens the state machine, step by step. All steps must be done before anything else is called. `isOffline`: see `openStateMachine`. */
@@ -230,16 +227,8 @@ export class Applier {
 
   /** `applySome` has something to do. */
   get isBehind(): boolean {
-    if (this.problem !== null || this.#awaitsWrite) return false;
+    if (this.problem !== null || this.#eraser.awaitsWrite) return false;
     return this.#applied < this.#target || this.#storedState?.isDue === true;
-  }
-
-  /** An entry can be committed before this node has written it. A deletion is stored as applied at once, so it waits. */
-  get #awaitsWrite(): boolean {
-    const entry = this.#unwrittenDeletion;
-    return (
-      entry !== null && (entry.index > this.#log.lastIndex || this.#log.termAt(entry.index) !== entry.term)
-    );
   }
 
   /** Something is to be written: what was applied, or a volatile state machine's state. */
@@ -291,8 +280,7 @@ export class Applier {
       for (const entry of this.#tail.read(this.#applied + 1, last, bytesPerTurn - bytes)) {
         if (!this.#version.admits(entry)) return;
         if (entry.kind === "command" && this.#stateMachine.prepare?.(entry) === false) return;
-        this.#unwrittenDeletion = this.#isDeletion(entry) ? entry : null;
-        if (this.#awaitsWrite) return;
+        if (!this.#eraser.admits(entry, this.level)) return;
         bytes += entry.size;
         this.#unflushedBytes += entry.size;
         this.#apply(entry, each);
@@ -313,38 +301,11 @@ export class Applier {
     if (skipped === "expired") each(entry, CALL_EXPIRED);
     if (skipped !== null) return;
     const result = this.#version.apply(entry);
-    const erases = this.#isDeletion(entry) && !isRefusal(result);
-    if (erases) this.dedup.calls.eraseResults();
-    this.dedup.record(entry, result);
-    if (erases) this.#erase(entry);
+    if (this.#eraser.isDeletion(entry) && !isRefusal(result)) {
+      this.#eraser.erase(entry, result);
+      this.#unflushedBytes = 0;
+    } else this.dedup.record(entry, result);
     if (entry.index > this.reportedIndex) each(entry, result);
-  }
-
-  #isDeletion({ data }: LogEntry): boolean {
-    return (
-      data.schema === DELETION_SCHEMA && this.level >= LEVEL_WITH_GROUPS && "erase" in this.#stateMachine
-    );
-  }
-
-  /**
-   * Erases the state and all commands before this entry. It is one transaction, so a start finds all of them or none, and
-   * in the first case applies the entry again.
-   */
-  #erase({ index, term }: LogEntry): void {
-    const stateMachine = this.#stateMachine;
-    this.#erasing?.(index - 1);
-    this.#storedState?.takeInitial(index, term, this.dedup);
-    this.#storage.transactionSync(() => {
-      stateMachine.erase?.(this.#storage, index);
-      this.#storedState?.flush();
-      this.dedup.flush(this.#replayTime);
-      this.#log.saveApplied(Math.max(index, this.#log.applied));
-      for (let reached = 0; reached < index - 1; ) reached = this.#log.sweep(reached, index - 1, () => false);
-    });
-    this.#unflushedBytes = 0;
-    if (stateMachine.volatile) return;
-    stateMachine.close?.();
-    runSteps(openStateMachine(stateMachine, this.#storage, index, this.#fail, false));
   }
 
   /** The time of the entry `replayFrom`, once all that is applied is flushed. */

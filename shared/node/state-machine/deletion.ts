@@ -2,7 +2,7 @@ import type { Command } from "./command.ts";
 
 /**
  * The deletion of a group is one entry that empties the state. The cluster stays, so indexes and fencing tokens go on
- * rising. A node that applies the entry erases all that came before it, in one transaction (applier.ts).
+ * rising. A node that applies the entry erases all that came before it, in one transaction (eraser.ts).
  */
 
 /** It is far from the numbers that programs choose. */

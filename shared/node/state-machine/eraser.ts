@@ -1,0 +1,79 @@
+import { LEVEL_WITH_GROUPS } from "../../raft/level.ts";
+import type { LogIndex } from "../../raft/types.ts";
+import { runSteps } from "../../run-steps.ts";
+import type { LogEntry } from "../../storage/entry.ts";
+import type { LogStore } from "../../storage/log-store.ts";
+import type { DurableStorage } from "../../storage/port.ts";
+import type { CommandDedup } from "./command-dedup.ts";
+import { DELETION_SCHEMA } from "./deletion.ts";
+import { openStateMachine } from "./open-state-machine.ts";
+import type { StateMachine } from "./state-machine.ts";
+import type { StoredState } from "./stored-state.ts";
+
+interface EraserParts {
+  readonly storage: DurableStorage;
+  readonly stateMachine: StateMachine;
+  readonly log: LogStore;
+  readonly storedState: StoredState | null;
+  readonly dedup: CommandDedup;
+  /** See `ApplierHooks`. */
+  readonly erasing: ((index: LogIndex) => void) | undefined;
+  readonly fail: (error: unknown) => void;
+}
+
+/** Carries out the deletion of a group (deletion.ts) for the applier. */
+export class Eraser {
+  readonly #parts: EraserParts;
+  /** The entry that was last asked about, if it is a deletion. */
+  #deletion: LogEntry | null = null;
+
+  constructor(parts: EraserParts) {
+    this.#parts = parts;
+  }
+
+  /** Whether the next entry may be applied now. `level`: the cluster's, before that entry. */
+  admits(entry: LogEntry, level: number): boolean {
+    const isDeletion =
+      entry.data.schema === DELETION_SCHEMA &&
+      level >= LEVEL_WITH_GROUPS &&
+      "erase" in this.#parts.stateMachine;
+    this.#deletion = isDeletion ? entry : null;
+    return !this.awaitsWrite;
+  }
+
+  /** For the entry that was admitted last. */
+  isDeletion(entry: LogEntry): boolean {
+    return entry === this.#deletion;
+  }
+
+  /** An entry can be committed before this node has written it. A deletion is stored as applied at once, so it waits. */
+  get awaitsWrite(): boolean {
+    const entry = this.#deletion;
+    if (entry === null) return false;
+    const { log } = this.#parts;
+    return entry.index > log.lastIndex || log.termAt(entry.index) !== entry.term;
+  }
+
+  /**
+   * Erases the state and all commands and results before this entry. It is one transaction, so a start finds all of them
+   * or none, and in the first case applies the entry again.
+   */
+  erase(entry: LogEntry, result: unknown): void {
+    const { storage, stateMachine, log, storedState, dedup, erasing, fail } = this.#parts;
+    const { index, term, data } = entry;
+    dedup.calls.eraseResults();
+    dedup.record(entry, result);
+    erasing?.(index - 1);
+    storedState?.takeInitial(index, term, dedup);
+    storage.transactionSync(() => {
+      stateMachine.erase?.(storage, index);
+      storedState?.flush();
+      dedup.flush(data.time);
+      log.saveApplied(Math.max(index, log.applied));
+      for (let reached = 0; reached < index - 1; ) reached = log.sweep(reached, index - 1, () => false);
+    });
+    if (stateMachine.volatile) return;
+    stateMachine.close?.();
+    runSteps(openStateMachine(stateMachine, storage, index, fail, false));
+  }
+}
