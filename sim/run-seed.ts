@@ -1,5 +1,6 @@
 import type { LogEntry } from "../shared/storage/entry.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
+import { simulateGroup } from "./groups/simulate-group.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { Random } from "./random.ts";
 import type { SimulationOptions, SimulationReport } from "./simulate.ts";
@@ -32,6 +33,8 @@ export interface SeedResult {
 
 const shareOfMemberChanges = 0.4;
 const shareOfObjects = 0.25;
+/** Of the seeds with objects. */
+const shareOfGroups = 0.6;
 /** Each new leader starts all TTLs anew. At the full rate few leaders last long enough to end a session. */
 const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
@@ -58,19 +61,34 @@ interface SeedOptions extends Omit<SimulationOptions, "seed"> {
   readonly locks?: boolean;
   /** A second cluster is filled to its quota and emptied (space/). Left out: in every tenth seed. */
   readonly space?: boolean;
+  /** A group is simulated too (groups/). Left out: in some of the seeds with objects. */
+  readonly group?: boolean;
 }
 
 /** Simulates the key-value store. Never rejects. */
 export async function runSeed(
   seed: number,
-  { space = seed % 10 === 9, ...given }: SeedOptions = {},
+  { space = seed % 10 === 9, group, ...given }: SeedOptions = {},
 ): Promise<SeedResult> {
   const objects = given.recordings === undefined && new Random(seed, "objects").chance(shareOfObjects);
   const options = { objects, ...given };
-  const result = await runFaults(seed, options);
-  if (!space || result.failure !== null) return result;
-  const { counts, failure } = await runSpace(seed, options);
-  return { ...result, counts: [...result.counts, ...counts], failure };
+  const hasGroup = group ?? (options.objects && new Random(seed, "groups").chance(shareOfGroups));
+  let result = await runFaults(seed, options);
+  for (const run of [...(space ? [runSpace] : []), ...(hasGroup ? [runGroup] : [])]) {
+    if (result.failure !== null) break;
+    const { counts, failure } = await run(seed, options);
+    result = { ...result, counts: [...result.counts, ...counts], failure };
+  }
+  return result;
+}
+
+/**
+ * The run of a group alone. Never rejects.
+ *
+ * @internal
+ */
+export function runGroup(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
+  return resultOfSecond(seed, simulateGroup(seed, options));
 }
 
 /**
@@ -78,9 +96,14 @@ export async function runSeed(
  *
  * @internal
  */
-export async function runSpace(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
+export function runSpace(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
+  return resultOfSecond(seed, simulateSpace(seed, options));
+}
+
+/** A second cluster's history does not count in the seed's figures. */
+async function resultOfSecond(seed: number, report: ReturnType<typeof simulateSpace>): Promise<SeedResult> {
   try {
-    return resultOf(await simulateSpace(seed, options), [], figuresOf([], 0));
+    return resultOf(await report, [], figuresOf([], 0));
   } catch (error) {
     return noResult(seed, `the simulator failed: ${(error as Error)?.stack ?? error}`);
   }

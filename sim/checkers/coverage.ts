@@ -1,4 +1,5 @@
 import { Faults } from "../faults/faults.ts";
+import { mustOccurInGroups } from "../groups/simulate-group.ts";
 import { mustOccurWithQuota } from "../space/simulate-space.ts";
 import { mustOccurWithLocks } from "../workloads/locks/coverage.ts";
 import type { HistoryFigures } from "../workloads/store/figures.ts";
@@ -76,6 +77,7 @@ export const mustOccur: readonly string[] = [
   "objects: alarms",
   "objects: caught up by an alarm",
   "objects: rested as a minority",
+  ...mustOccurInGroups,
   "crashes with unsynced writes",
   "failed nodes",
   "elections",

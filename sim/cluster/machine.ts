@@ -8,7 +8,7 @@ import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import type { ElectionPriority, RaftLimits } from "../../shared/raft/core.ts";
-import type { NodeId } from "../../shared/raft/types.ts";
+import type { Configuration, NodeId } from "../../shared/raft/types.ts";
 import type { Witness } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
 import { keyWithoutValue, STORE_TABLES, storedState } from "../workloads/store/stored-state.ts";
@@ -33,6 +33,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly announces?: boolean;
   /** It is a Durable Object (simulated-object.ts). */
   readonly isObject?: boolean;
+  /** It is a member of a group, and blank until it is called. */
+  readonly founding?: Configuration;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;

@@ -13,7 +13,7 @@ export function observeStateMachine(
   witness: Witness,
 ): StateMachine {
   const { volatile = false, version = 1, since, snapshot, restore } = inner;
-  const { neededEntries, forgetSome, copy, close, stateTables } = inner;
+  const { neededEntries, forgetSome, copy, close, erase, stateTables } = inner;
   return {
     volatile,
     version,
@@ -44,6 +44,7 @@ export function observeStateMachine(
     ...(forgetSome && { forgetSome: (upTo) => forgetSome.call(inner, upTo) }),
     ...(copy && { copy: () => copy.call(inner) }),
     ...(close && { close: () => close.call(inner) }),
+    ...(erase && { erase: (storage, index) => erase.call(inner, storage, index) }),
     ...(restore && { restore: (parts) => restore.call(inner, parts) }),
     deletes: (schema, bytes) => inner.deletes?.(schema, bytes) ?? false,
     describe: (schema, bytes) => inner.describe(schema, bytes),

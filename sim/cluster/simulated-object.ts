@@ -58,11 +58,12 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
     return this.isDown ? super.port : "open";
   }
 
-  /** The object can be reached. One without a cluster also gets a request from the operator. */
+  /** The object can be reached. One that has yet to discover its cluster also gets a request from the operator. */
   override start(): void {
     if (this.isDown) this.#resumesTerm = !this.options.random.chance(shareOfFreshStarts);
     this.#isDown = false;
-    if (this.isKeptRunning || this.#world.monitor.logs.of(this.id).durable.clusterId === null) this.#boot();
+    const { clusterId } = this.#world.monitor.logs.of(this.id).durable;
+    if (this.isKeptRunning || (clusterId === null && this.options.founding === undefined)) this.#boot();
   }
 
   #boot(): void {

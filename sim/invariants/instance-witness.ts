@@ -65,7 +65,8 @@ export class InstanceWitness implements Witness {
   replace(): void {
     const id = this.#id;
     const { logs, log, effects } = this.#monitor;
-    const { durable, commit, leads } = logs.of(id);
+    const { durable, leads } = logs.of(id);
+    const commit = this.#monitor.knownCommitted(id);
     const name = `${id}~${log.runOf(id)}`;
     this.#replaced = { name, durable, commit, leads, electorate: logs.electorateAt(id) };
     effects.rename(id, name);

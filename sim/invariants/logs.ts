@@ -113,6 +113,12 @@ export class LogInvariants {
     const before = replica.written;
     replica.written = content;
     replica.dropped = Number.POSITIVE_INFINITY;
+    if (content.boot === 0 && content.log.length > 0) {
+      // A member of a group begins with the first entry, which counts as committed. Log matching compares them.
+      this.committedLog[0] ??= content.log[0]!;
+      this.#committedIn[0] ??= content.term;
+      replica.commit = 1;
+    }
     if (from <= before.log.length) this.#checkRemoval(replica, before, from);
     for (let index = from; index <= content.log.length; index++) this.#checkEntry(replica, index);
     this.#match(replica, from);

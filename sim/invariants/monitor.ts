@@ -73,8 +73,8 @@ export class Monitor {
   readonly #checkStatus: ReturnType<typeof statusCheck>;
   readonly #options: MonitorOptions;
   readonly #counts: Counts;
-  /** Where each state machine started last. */
-  readonly #opened = new Map<NodeId, LogIndex>();
+  /** Where each state machine started last, or what it has applied since. */
+  readonly #reached = new Map<NodeId, LogIndex>();
   #clusterId: string | null = null;
   /** A client was answered. */
   hasServed = false;
@@ -134,7 +134,7 @@ export class Monitor {
 
   /** The state machine of `id` starts at `applied`: less than the stored index where it stores nothing. */
   opened(id: NodeId, applied: LogIndex): void {
-    this.#opened.set(id, applied);
+    this.#reached.set(id, applied);
     this.effects.started(id, applied);
   }
 
@@ -181,7 +181,15 @@ export class Monitor {
     this.logs.synced(id, content);
   }
 
-  applied(id: NodeId, entry: LogEntry, result: unknown, commit = this.logs.of(id).commit): void {
+  /** A node that starts from a snapshot replays the entries after a volatile state before it reports the snapshot. */
+  knownCommitted(id: NodeId): LogIndex {
+    const { commit, written, durable } = this.logs.of(id);
+    const isStarting = written.boot > durable.boot;
+    return isStarting ? Math.max(commit, written.applied) : commit;
+  }
+
+  applied(id: NodeId, entry: LogEntry, result: unknown, commit = this.knownCommitted(id)): void {
+    this.#reached.set(id, entry.index);
     const origin = entry.data.origin && machineOrigin(entry.data.origin, this.logs.committedConfiguration);
     const named = origin === entry.data.origin ? entry : { ...entry, data: { ...entry.data, origin } };
     this.effects.applied(id, named, result, commit, this.logs.committedTerm(entry.index));
@@ -229,7 +237,7 @@ export class Monitor {
           this.#counts.add("snapshots taken in by learners");
         // The node has started again from its storage.
         this.started(id, this.logs.of(id).durable);
-        this.effects.started(id, this.#opened.get(id) ?? 0);
+        this.effects.started(id, this.#reached.get(id) ?? 0);
         break;
       case "committed":
         this.logs.committed(id, event.index, event.previous);

@@ -100,6 +100,8 @@ export const invariantNames = [
   "liveness",
   /** Clients are refused only when live data fills the quota, and deleted data gives its space back without further writes. */
   "space-follows-data",
+  /** After a group's deletion no table of any member holds an earlier key, value or result, without a further request. */
+  "deleted-data-is-gone",
   /** At the end all replicas have stored the same data. */
   "replicas-agree",
   /** A node that waits does not keep its processor busy. */

@@ -1,0 +1,131 @@
+import type { Outcome } from "../checkers/history.ts";
+import type { SimulatedMachine } from "../cluster/machine.ts";
+import { longestCatchUpMs } from "../cluster/simulated-alarm.ts";
+import { Counts } from "../counts.ts";
+import { evictObjects } from "../faults/evictions.ts";
+import { Faults } from "../faults/faults.ts";
+import { Violation } from "../invariants/violation.ts";
+import { Random } from "../random.ts";
+import type { SimulationReport } from "../simulate.ts";
+import { DATA_MARK, GroupClients } from "./group-clients.ts";
+import type { GroupOptions } from "./group-cluster.ts";
+import { createGroup } from "./group-cluster.ts";
+import { REGISTERS } from "./registers.ts";
+import { tablesHolding } from "./tables-holding.ts";
+
+/** The events that are reported. They are counted apart from those of the seed's first cluster. */
+const COUNTED = [
+  ...REGISTERS.map(({ name }) => `with ${name}`),
+  "founded late",
+  "calls answered twice",
+  "late repeats",
+  "result-lost",
+  "call-expired",
+  "deletions",
+  "erased by an alarm",
+  "snapshots taken in",
+  "leaders",
+  "objects: replaced instances",
+  "objects: evicted while quiet",
+  "objects: evicted while awake",
+];
+
+const inGroups = (what: string) => `groups: ${what.replace("objects: ", "")}`;
+
+export const mustOccurInGroups: readonly string[] = COUNTED.map(inGroups);
+
+/** Virtual milliseconds. */
+const faultsMs = { low: 8000, high: 16_000 };
+const restMs = 5000;
+const answerMs = 5000;
+const mostDeletions = 10;
+
+/**
+ * Runs a group through the faults of a cluster of objects, while clients repeat their calls and delete it. At the end it is
+ * deleted once more, while one member may be down, and nothing of its data may be left.
+ */
+export async function simulateGroup(
+  seed: number,
+  options: GroupOptions,
+): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
+  const random = new Random(seed, "group");
+  const registers = random.pick(REGISTERS);
+  const cluster = createGroup(random.fork("cluster"), registers, options);
+  const { scheduler, monitor, machines } = cluster;
+  const clients = new GroupClients(cluster, registers, random.fork("clients"));
+  cluster.counts.add(`with ${registers.name}`);
+  let violation: Violation | null = null;
+  try {
+    await runFaults();
+    await deleteAtLast();
+  } catch (error) {
+    if (!(error instanceof Violation)) throw error;
+    if (options.watched?.includes(error.invariant) !== false) violation = error;
+  }
+  const counts = new Counts();
+  for (const what of COUNTED) for (let n = cluster.counts.get(what); n > 0; n--) counts.add(inGroups(what));
+  return { seed, violation, counts, events: scheduler.events, virtualMs: scheduler.now };
+
+  async function runFaults(): Promise<void> {
+    const rate = random.pick([0.2, 0.5, 1]);
+    const faults = new Faults(cluster, random.fork("faults"), rate);
+    const late = random.chance(0.4) ? random.pick(machines) : null;
+    late?.crash(true);
+    scheduler.after(random.between(0, faultsMs.low), () => {
+      if (late !== null && monitor.logs.committedIndex > 1) cluster.counts.add("founded late");
+      late?.start();
+    });
+    faults.start();
+    evictObjects(random.uint32(), cluster, rate);
+    for (let client = random.int(2, 4); client > 0; client--) clients.start(client);
+    await run(random.between(faultsMs.low, faultsMs.high));
+    faults.end();
+    await run(clients.doneAt - scheduler.now);
+    const refutation = clients.refute();
+    if (refutation !== null) monitor.report("linearizability", refutation);
+  }
+
+  async function deleteAtLast(): Promise<void> {
+    await run(restMs);
+    const away = random.chance(0.5) ? random.pick(machines) : null;
+    away?.crash(true);
+    for (let tries = 0; !(await deletes()); tries++) {
+      if (tries === mostDeletions) throw new Violation("liveness", "the group is not deleted", scheduler.now);
+    }
+    await run(restMs);
+    for (const member of machines) member.evict();
+    const hadData = away !== null && tablesWithData(away).length > 0;
+    away?.start();
+    await run(longestCatchUpMs + restMs);
+    for (const member of machines) {
+      // Only what is durable counts.
+      member.crash(true);
+      const tables = tablesWithData(member);
+      if (tables.length > 0)
+        throw new Violation("deleted-data-is-gone", `${member.id} has data in ${tables}`, scheduler.now);
+    }
+    if (hadData) cluster.counts.add("erased by an alarm");
+  }
+
+  async function deletes(): Promise<boolean> {
+    const outcomes: Outcome[] = [];
+    clients.delete((outcome) => outcomes.push(outcome));
+    await run(answerMs);
+    return outcomes[0]?.type === "ok";
+  }
+
+  async function run(ms: number): Promise<void> {
+    let isOver = false;
+    scheduler.after(ms, () => {
+      isOver = true;
+    });
+    while (!isOver && (await scheduler.step())) if (monitor.violation !== null) throw monitor.violation;
+  }
+}
+
+function tablesWithData(member: SimulatedMachine): string[] {
+  const disk = member.copyDisk();
+  const tables = tablesHolding(disk.sql, DATA_MARK);
+  disk.close();
+  return tables;
+}
