@@ -1,4 +1,8 @@
 import { describe, expect, test } from "vitest";
+import { CommandDedup } from "../../../../shared/node/state-machine/command-dedup.ts";
+import type { LogEntry } from "../../../../shared/storage/entry.ts";
+import { originOfCall } from "../../../../shared/storage/entry.ts";
+import { CrashingStorage } from "../../../../sim/cluster/crashing-storage.ts";
 import { REGISTERS } from "../../../../sim/groups/registers.ts";
 import { tablesHolding } from "../../../../sim/groups/tables-holding.ts";
 import { entriesOf, Group } from "../support/groups.ts";
@@ -198,4 +202,16 @@ test("a cluster that is no group stores no row of calls", async () => {
   for (let n = 0; n < 120; n++) await world.answer(world.machine("B").execute(`SET x=${n}`));
   const rows = world.leader.storage.sql.exec("SELECT node FROM sessions ORDER BY node").toArray();
   expect(rows).toEqual([{ node: "A" }, { node: "B" }]);
+});
+
+test("a second entry of a call is skipped, and the first is not when it is replayed", () => {
+  const dedup = CommandDedup.open(new CrashingStorage());
+  const origin = originOfCall({ id: "call", until: 100 });
+  const entry = (index: number, time: number): LogEntry => {
+    const data = { time, origin, schema: 1, bytes: new Uint8Array(0) };
+    return { index, term: 1, kind: "command", size: 0, ordinal: index, data };
+  };
+  dedup.record(entry(5, 90), "result");
+  const entries = [entry(5, 90), entry(6, 100), entry(7, 101)];
+  expect(entries.map((one) => dedup.skips(one))).toEqual([null, "repeated", "expired"]);
 });
