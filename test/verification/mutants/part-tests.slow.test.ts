@@ -36,8 +36,13 @@ test.concurrent.each([
   ["node-leader-of-any-term", "test/shared/node/hibernation.test.ts", "leader of an earlier term"],
   ["core-vote-during-snapshot", "test/shared/raft/rules/members.test.ts", "votes by the log that it has"],
   ["core-request-confirms-in-any-term", "test/shared/raft/rules/hibernation.test.ts", "of another term"],
+  ["node-call-forgotten-early", "test/shared/node/groups/calls.test.ts", "an id is kept until its time"],
+  ["node-expired-call-applied", "test/shared/node/groups/calls.test.ts", "an entry past its time"],
+  ["store-deletion-ignores-lock", "test/shared/node/groups/deletion-locks.test.ts", "while a key is locked"],
+  ["node-snapshot-keeps-deleted-state", "test/shared/node/groups/deletion.test.ts", "erases by a snapshot"],
 ])("%s fails in %s", { timeout: 120_000 }, async (name, file, title) => {
   using faulty = mutant(name, [
+    "cli/backup",
     "test/shared/node",
     "test/shared/raft",
     "test/shared/store",
@@ -46,6 +51,9 @@ test.concurrent.each([
   ]);
   const vitest = join(faulty.directory, "node_modules/vitest/vitest.mjs");
   const env = { ...process.env, NO_COLOR: "1", FORCE_COLOR: "" };
-  const run = promisify(execFile)(process.execPath, [vitest, "run", file], { cwd: faulty.directory, env });
+  const run = promisify(execFile)(process.execPath, [vitest, "run", file], {
+    cwd: faulty.directory,
+    env,
+  });
   await expect(run).rejects.toMatchObject({ stdout: expect.stringMatching(new RegExp(`× .*${title}`)) });
 });
