@@ -51,7 +51,7 @@ export interface StateMachineDefinition<State, Handlers, Reads = NoReads> {
   /** By name, each a handler or a NewerCommand. A name holds no space. */
   readonly commands: Handlers;
   /** By name, functions that answer from the state and change nothing. */
-  readonly reads?: Reads;
+  readonly reads?: Reads & Record<string, ReadHandler<State>>;
   /**
    * The state as bytes, for the storage. Must change nothing. Left out, with `decode`: the node's own form, which also
    * keeps one object at two places one object.
