@@ -3,7 +3,7 @@ export interface Problem {
   readonly code?: string;
   readonly detail?: string;
   readonly outcome?: "none" | "unknown";
-  /** Of a stopped node: the ids of all nodes. */
+  /** Of a stopped node or an empty group: the ids of all nodes. */
   readonly nodes?: readonly string[];
   /** Of a stopped node of `npm start`: the base URLs of all nodes. */
   readonly addresses?: readonly string[];
@@ -40,8 +40,8 @@ function withStorage<Result>(use: (storage: Storage) => Result): Result | null {
   }
 }
 
-export function get<Body>(url: string): Promise<PageResponse<Body>> {
-  return ask(url, { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
+export function get<Body>(url: string, timeoutMs = READ_TIMEOUT_MS): Promise<PageResponse<Body>> {
+  return ask(url, { signal: AbortSignal.timeout(timeoutMs) });
 }
 
 /** `body`: a value, or its JSON. */

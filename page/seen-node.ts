@@ -7,8 +7,8 @@ export interface SeenNode {
   readonly id: string;
   /** Its base URL for this browser. */
   url: string;
-  /** `crashed`: down because a user asked for it. */
-  contact: "asking" | "up" | "down" | "crashed";
+  /** `crashed`: down because a user asked for it. `empty`: a member of a group that has never been written. */
+  contact: "asking" | "up" | "down" | "crashed" | "empty";
   /** This browser does not reach it, and asks through another node. */
   isRelayed: boolean;
   /** Its answer takes much longer than the last one did. A paused process is late before it counts as down. */
@@ -31,6 +31,7 @@ export function isCutOff(node: SeenNode): boolean {
 }
 
 export function roleOf(node: SeenNode): string {
+  if (node.contact === "empty") return "Empty";
   if (!isLive(node)) return node.contact === "asking" ? "No answer yet" : "Down";
   return node.report.observed?.learners.includes(node.id) ? "Learner" : node.report.state;
 }

@@ -128,12 +128,14 @@ function margin(
 
 function absence(node: SeenNode): string {
   if (isLive(node)) return isCutOff(node) ? "is cut off" : "hears no leader";
+  if (node.contact === "empty") return "is empty";
   return node.contact === "asking" ? "has not answered yet" : "is down";
 }
 
 /** What a node waits for, in a few words. */
 export function waitsFor(node: SeenNode): string {
   if (node.contact === "crashed") return "crashed; its disk is kept";
+  if (node.contact === "empty") return "waits for the first command";
   if (!isLive(node)) return node.refusal ?? "does not answer";
   if (node.isLate) return "its answer is late";
   const { state, leader, commitIndex, raft } = node.report;

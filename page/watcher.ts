@@ -17,6 +17,8 @@ const LATE_MS = 240;
 /** As long as a message and its reply travel in the picture (picture.css). */
 const MESSAGE_MS = 1800;
 const DIRECT_AGAIN_MS = 3000;
+/** A group's Worker tries its members for this long before it says that all are stopped. It passes a silent one after 2 s. */
+const FIND_MS = 3000;
 
 /** Polls every node, and keeps the responses. */
 export class Watcher {
@@ -47,6 +49,11 @@ export class Watcher {
       .sort((a, b) => delay(a) - delay(b));
   }
 
+  /** The page shows a group that has never been written. */
+  get isEmptyGroup(): boolean {
+    return this.homeProblem?.code === "no-group";
+  }
+
   giveToken(token: string): void {
     setToken(token);
     this.needsToken = false;
@@ -68,7 +75,7 @@ export class Watcher {
     let base = this.#home;
     let ports: string[] = [];
     for (await this.#pause(0); ; await this.#pause(QUIET_EVERY_MS)) {
-      const answer = await get<ObserveReply>(`${base}/v1/observe`);
+      const answer = await get<ObserveReply>(`${base}/v1/observe?timeout=${FIND_MS}ms`, FIND_MS + 1000);
       if (answer.ok) {
         this.#first = answer.body;
         this.homeProblem = null;
@@ -88,6 +95,9 @@ export class Watcher {
       // The page of a stopped object asks the Worker in front of it.
       const own = ids.find((id) => base.endsWith(`/${id}`));
       if (own !== undefined && base === this.#home) base = base.slice(0, -own.length - 1);
+      // The first command goes to `base`, which may be the group's URL or a member's.
+      else if (this.isEmptyGroup)
+        this.nodes = (answer.problem.nodes ?? []).map((id) => newNode(id, base, "empty"));
       else this.nodes = ids.map((id) => newNode(id, `${base}/${id}`, "crashed"));
       this.#onChange();
     }
@@ -203,6 +213,8 @@ export class Watcher {
     const { contact, report } = node;
     node.refusal = code === "node-unreachable" ? null : (detail ?? null);
     if (code === "stopped") node.contact = "crashed";
+    // The group's first command has not reached this member yet.
+    else if (code === "no-group") node.contact = "empty";
     else if (contact !== "crashed") {
       node.contact = "down";
       this.#onChange();

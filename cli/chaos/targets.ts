@@ -17,7 +17,7 @@ export interface ChaosTarget {
 
 interface ChaosCluster {
   readonly nodes: readonly ChaosTarget[];
-  /** The node that has answered; null: a stopped one. */
+  /** The node that has answered; null: a stopped one, or a member of an empty group. */
   readonly asked: string | null;
   /** As that node believes. */
   readonly leader: string | null;
@@ -25,12 +25,15 @@ interface ChaosCluster {
 
 /** The cluster of the node or Worker at `url`. `named` is taken for a member where a stopped node names none. */
 export async function findCluster(ask: Ask, url: string, named: string | undefined): Promise<ChaosCluster> {
-  const reply = await ask(`${url}/status?log=0`, { method: "GET" });
+  // A group's Worker tries its members until the timeout before it says that all are stopped.
+  const reply = await ask(`${url}/status?log=0&timeout=3s`, { method: "GET" });
   const { code, nodes, raft } = members(reply.body);
-  if (code === "stopped") {
+  if (code === "stopped" || code === "no-group") {
+    // The search for a leader would create the group.
+    if (code === "no-group" && named === "leader") throw failure(url, reply);
     const ids = Array.isArray(nodes) ? nodes.map(String) : [named ?? url.slice(url.lastIndexOf("/") + 1)];
     const own = ids.find((id) => url.endsWith(`/${id}`));
-    const base = own === undefined ? url : url.slice(0, -own.length - 1);
+    const base = own === undefined || (await isGroupUrl(ask, url)) ? url : url.slice(0, -own.length - 1);
     return { nodes: ids.map((id) => ({ id, urls: [`${base}/${id}`] })), asked: null, leader: null };
   }
   const status = readStatus(reply.body);
@@ -40,6 +43,11 @@ export async function findCluster(ask: Ask, url: string, named: string | undefin
     id === null ? [] : { id, urls: [address, `${url}/${id}`] },
   );
   return { nodes: targets.sort((a, b) => (a.id < b.id ? -1 : 1)), asked: status.node, leader: status.leader };
+}
+
+/** A group may have the name of a member. Its own URL has no chaos routes. */
+async function isGroupUrl(ask: Ask, url: string): Promise<boolean> {
+  return members((await ask(`${url}/chaos`, { method: "GET" })).body).code === "unknown-node";
 }
 
 /** Throws `no-leader` and `unknown-node`. */

@@ -9,8 +9,8 @@ import { readToken, TOKEN_FLAG } from "../support/secrets.ts";
 import { callingCommand, DEFAULT_URL, readNodeUrl } from "../support/trusted-ca.ts";
 import { withoutQuotes } from "../support/typed-words.ts";
 
-/** Longer than the 5 s that a node gives a command, because the node's own answer says more than a timeout here. */
-const TIMEOUT_MS = 10_000;
+/** Longer than the 5 s that a node gives a command and the 10 s of a group, because their answer says more than a timeout here. */
+const TIMEOUT_MS = 12_000;
 
 const PERHAPS_DONE = " (it may have been carried out, or still be)";
 

@@ -16,6 +16,9 @@ export interface ClusterView {
 /** Derives the cluster's state from the nodes' responses. */
 export function assessCluster(reports: readonly NodeReport[]): ClusterView {
   const answers = reports.flatMap(({ status }) => status ?? []);
+  // A member says so only when a second one has answered it, and two of three are a quorum.
+  if (answers.length === 0 && reports.some((report) => report.status === null && report.isEmptyGroup))
+    return { leader: null, quorum: true, summary: "the group is empty: its first write creates it" };
   const clusters = Map.groupBy(
     answers.filter(({ clusterId }) => clusterId !== undefined),
     ({ clusterId }) => clusterId,

@@ -2,6 +2,7 @@ import { TLS_REQUIRED } from "../../ec2-node/tls/tls-problem.ts";
 import type { DiskStatus } from "../../shared/disk-notice.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
+import { printable } from "../../shared/printable.ts";
 import { requestJson } from "./http-json.ts";
 
 /** The part of a node's /status that the command line uses. */
@@ -48,7 +49,8 @@ export type NodeReport =
       readonly healthy: boolean;
       readonly healthNote?: string;
     }
-  | { readonly url: string; readonly status: null; readonly reason: string };
+  /** `isEmptyGroup`: the URL is that of a group that has never been written, or of one of its members. */
+  | { readonly url: string; readonly status: null; readonly reason: string; readonly isEmptyGroup?: true };
 
 /** Asks the node at `url` for its status. Never rejects. */
 export async function reportOf(url: string, token: string | null, timeoutMs: number): Promise<NodeReport> {
@@ -64,6 +66,10 @@ export async function reportOf(url: string, token: string | null, timeoutMs: num
     if (reply.status === 401) {
       return { url, status: null, reason: "asks for a token: give it by --token-file" };
     }
+    const { code } = members(reply.body);
+    if (code === "no-group") return { url, status: null, reason: "empty", isEmptyGroup: true };
+    if (code === "forbidden" || code === "bad-group-name")
+      return { url, status: null, reason: printable(String(members(reply.body).detail)) };
     const status = reply.status === 200 ? readStatus(reply.body) : null;
     if (status === null) return { url, status: null, reason: `is no node of ours (HTTP ${reply.status})` };
     const { reason, warning } = members(health.body);

@@ -28,7 +28,8 @@ export function CommandBox({
   };
   const send = (event: Event) => {
     event.preventDefault();
-    const node = watcher.reached.find(({ id }) => target === "" || id === target);
+    const receivers = watcher.isEmptyGroup ? watcher.nodes : watcher.reached;
+    const node = receivers.find(({ id }) => target === "" || id === target);
     void show(
       node || target === ""
         ? sendCommand(node, command)
@@ -66,7 +67,7 @@ export function CommandBox({
         >
           <option value="">to any node</option>
           {watcher.nodes.map(({ id, isRelayed, contact }) => (
-            <option key={id} value={id} disabled={isRelayed && contact === "up"}>
+            <option key={id} value={id} disabled={watcher.isEmptyGroup || (isRelayed && contact === "up")}>
               to {id}
             </option>
           ))}

@@ -47,7 +47,9 @@ export function Disks({ notice: { writesRefused, title, lines } }: { readonly no
   );
 }
 
-export function Silence({ watcher: { nodes, homeProblem } }: { readonly watcher: Watcher }): VNode {
+export function Silence({ watcher }: { readonly watcher: Watcher }): VNode {
+  if (watcher.isEmptyGroup) return <EmptyGroup />;
+  const { nodes, homeProblem } = watcher;
   const last = Math.max(0, ...nodes.map(({ answeredAt }) => answeredAt));
   const since =
     last === 0
@@ -57,6 +59,15 @@ export function Silence({ watcher: { nodes, homeProblem } }: { readonly watcher:
     <div class="headline" aria-live="polite">
       <h1>{last === 0 && homeProblem === null ? "Asking the cluster." : "No node answers."}</h1>
       <p>{since}</p>
+    </div>
+  );
+}
+
+function EmptyGroup(): VNode {
+  return (
+    <div class="headline" aria-live="polite">
+      <h1>This group is empty.</h1>
+      <p>Its members store nothing yet. Send the first command, and they elect a leader.</p>
     </div>
   );
 }

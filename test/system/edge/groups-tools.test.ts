@@ -1,0 +1,89 @@
+import { describe, expect } from "vitest";
+import { ClusterPage } from "../../support/process/cluster-page.ts";
+import { crashes, keptToItself } from "../../support/process/page-script.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
+import { PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+
+/** The page and the command line, with a group's URL as their base. */
+
+const openEdge = (sandbox: Sandbox) =>
+  MiniflareEdge.open(sandbox, {
+    otherClasses: { RAFT_GROUPS: "RaftGroup" },
+    vars: { RAFT_ELECTION_TIMEOUT: "1000-2000" },
+  });
+
+describe.skipIf(CHROMIUM === null)("the page of a group", () => {
+  test("takes the first command, shows the members, and causes faults", async ({ sandbox }) => {
+    const [edge, browser] = await Promise.all([openEdge(sandbox), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, `${edge.url}/g/a%20room/`);
+    await seen.shows("This group is empty.");
+    for (const id of "ABC") await seen.shows("waits for the first command", `Node ${id}`);
+    await seen.send("SET x=5");
+    await seen.shows("committed SET x=5");
+    for (const id of "ABC") await seen.shows(/SET x=5/, `Node ${id}`);
+    await seen.shows("A leads a quiet cluster.");
+    await seen.shows("Any one node may fail.");
+
+    await seen.press("Try a partition");
+    await seen.shows(/cut off.*SET lost=1.*not committed/, "Node A");
+    await seen.send("SET kept=2");
+    await seen.shows("committed SET kept=2");
+    await seen.press("Reconnect A");
+    await seen.shows("SET kept=2", "Node A");
+    await seen.shows("A leads a quiet cluster.");
+    await crashes(seen);
+    keptToItself(seen, [edge.url]);
+  });
+
+  test.for(["/g/room/B/", "/g/A"])(
+    "at %s follows a first write from elsewhere",
+    async (path, { sandbox }) => {
+      const [edge, browser] = await Promise.all([openEdge(sandbox), openBrowser(sandbox)]);
+      const seen = await ClusterPage.open(browser, edge.url + path);
+      await seen.shows("This group is empty.");
+      await fetch(`${edge.url}/g/${path.split("/")[2]}/v1/kv/colour`, { method: "PUT", body: "red" });
+      await seen.shows("red", "Keys and values");
+      for (const id of "ABC") await seen.shows("colour", `Node ${id}`);
+    },
+  );
+});
+
+describe("the command line", () => {
+  const at =
+    (sandbox: Sandbox, url: string) =>
+    async (command: string, ...words: string[]) => {
+      const where = command === "status" ? [url] : ["--url", url];
+      const running = sandbox.raftLite(command, [command, ...where, ...words]);
+      const { code } = await running.ended();
+      return `${running.stdout}${running.stderr}exit ${code}`;
+    };
+
+  // The name is that of a member too.
+  test("says that a group is empty, and leaves it so", async ({ sandbox }) => {
+    const url = `${(await openEdge(sandbox)).url}/g/A`;
+    const cli = at(sandbox, url);
+    const refusal = "raft-lite: this group is empty: its first write creates it\nexit 1";
+    expect(await cli("backup", "empty.backup")).toBe(refusal);
+    expect(await cli("chaos", "stop", "leader")).toBe(refusal);
+    expect(await cli("chaos", "stop", "B")).toMatch(/^B has crashed.*exit 0$/s);
+    expect(await (await fetch(`${url}/B/chaos`)).json()).toMatchObject({ stopped: true });
+    expect(await at(sandbox, `${url}/C`)("chaos", "start")).toBe("B is started\nexit 0");
+    expect(await cli("status")).toMatch(/\(empty\)\nthe group is empty: its first write creates it\nexit 0$/);
+  });
+
+  test("locks, writes, causes faults and backs up in a group", async ({ sandbox }) => {
+    const url = `${(await openEdge(sandbox)).url}/g/a%20room`;
+    const cli = at(sandbox, url);
+    expect(await cli("lock", "job", "--", PINNED_NODE, "-p", "process.env.RAFT_LOCK_TOKEN")).toMatch(
+      /^\d+\nexit 0$/,
+    );
+    expect(await cli("status")).toMatch(/^A +Leader.*exit 0$/ms);
+    expect(await cli("chaos", "stop", "leader")).toMatch(/^A has crashed.*exit 0$/s);
+    expect(await cli("command", "SET x=5")).toMatch(/^OK\n.*leader [BC]\)\nexit 0$/);
+    for (const id of "BC") await fetch(`${url}/${id}/chaos/stop`, { method: "POST" });
+    expect(await cli("chaos", "start")).toBe("A is started\nB is started\nC is started\nexit 0");
+    expect(await cli("backup", "room.backup")).toMatch(/^room\.backup: \d keys?, .*exit 0$/s);
+  });
+});
