@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 import { ClusterPage } from "../../support/process/cluster-page.ts";
-import { crashes, keptToItself } from "../../support/process/page-script.ts";
+import { keptToItself } from "../../support/process/page-script.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
@@ -33,7 +33,19 @@ describe.skipIf(CHROMIUM === null)("the page of a group", () => {
     await seen.press("Reconnect A");
     await seen.shows("SET kept=2", "Node A");
     await seen.shows("A leads a quiet cluster.");
-    await crashes(seen);
+
+    // A quiet group may elect only at its next command.
+    await seen.press("Crash A");
+    await seen.shows("crashed", "Node A");
+    await seen.send("SET without=A");
+    for (const id of "BC") await seen.shows("SET without=A", `Node ${id}`);
+    await seen.shows("committed SET without=A");
+    for (const id of "BC") await seen.press(`Crash ${id}`);
+    await seen.shows("No node answers.");
+    await seen.page.reload();
+    for (const id of "BA") await seen.press(`Start ${id}`);
+    await seen.shows("SET without=A", "Node A");
+    await seen.shows("crashed", "Node C");
     keptToItself(seen, [edge.url]);
   });
 
