@@ -39,8 +39,7 @@ export class Project {
   }
 
   #prepare(): string {
-    run("npm", ["pack", "--pack-destination", this.home], CHECKOUT);
-    const tarball = join(this.home, readdirSync(this.home).find((name) => name.endsWith(".tgz"))!);
+    const tarball = pack(this.home);
     this.#install(this.directory, tarball, "--omit=optional");
     this.#runtimes.set(PINNED, { node: PINNED_NODE, options: [] });
     for (const version of VERSIONS) this.#runtimes.set(`Node ${version}`, this.#installNode(version));
@@ -95,6 +94,12 @@ export class Project {
       ],
     };
   }
+}
+
+/** Builds the package into a directory, and returns the archive's path. */
+export function pack(directory: string): string {
+  run("npm", ["pack", "--pack-destination", directory], CHECKOUT);
+  return join(directory, readdirSync(directory).find((name) => name.endsWith(".tgz"))!);
 }
 
 /** Runs a program to its end and gives its output. Throws with all it said when it fails. */

@@ -10,6 +10,7 @@ import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.
 import { until } from "../../support/process/until.ts";
 import { entryFiles } from "../support/public-api.ts";
 import { exerciseTally } from "../support/tally-cluster.ts";
+import { blocksOf } from "./blocks-of.ts";
 import { DeployedWorker } from "./deployed-worker.ts";
 import { Project, RUNTIME_NAMES, run } from "./project.ts";
 
@@ -420,14 +421,6 @@ describe.each(RUNTIME_NAMES)("under %s", (name) => {
     expect(said("npx", ["raft-lite", "--version"]).trim()).toBe(version);
   });
 });
-
-/** What a document shows in that language, piece by piece. */
-function blocksOf(document: string, language: string): string[] {
-  const text = readFileSync(join(CHECKOUT, document), "utf8");
-  return [...text.matchAll(/^```(\w+)\n(.*?)^```/gms)].flatMap(([, name, code]) =>
-    name === language ? [code!] : [],
-  );
-}
 
 /** It is a module of its own, for another runtime. */
 function isWorker(code: string): boolean {

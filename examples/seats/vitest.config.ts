@@ -1,0 +1,13 @@
+import { cloudflareTest } from "@cloudflare/vitest-plugin";
+import { defineConfig } from "vitest/config";
+
+export default defineConfig({
+  plugins: [
+    cloudflareTest({
+      wrangler: { configPath: "./wrangler.toml" },
+      miniflare: { bindings: { ADMIN_TOKEN: "test-token" } },
+    }),
+  ],
+  // Longer than the 10 s for which a call tries the members.
+  test: { testTimeout: 20_000 },
+});

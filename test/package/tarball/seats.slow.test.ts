@@ -1,0 +1,151 @@
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, dirname, join } from "node:path";
+import { afterAll, beforeAll, expect } from "vitest";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
+import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+import { blocksOf } from "./blocks-of.ts";
+import { pack, run } from "./project.ts";
+
+/** A new user's first minutes with groups: examples/seats and the guide, outside the checkout, with their own tools. */
+
+const GUIDE = "docs/guides/groups.md";
+const [firstWorker, storesWorker, onNode] = blocksOf(GUIDE, "ts") as [string, string, string];
+const [settings] = blocksOf(GUIDE, "toml") as [string];
+const TOKEN = "the-admins-token";
+
+const home = mkdtempSync(join(tmpdir(), "raft-lite-seats-"));
+const project = join(home, "seats");
+const elsewhere = (process.env.PATH ?? "").split(delimiter).filter((path) => !path.startsWith(CHECKOUT));
+const env = {
+  ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith("VITEST"))),
+  PATH: [join(project, "node_modules/.bin"), dirname(PINNED_NODE), ...elsewhere].join(delimiter),
+  NODE_OPTIONS: "",
+  NO_COLOR: "1",
+  XDG_CONFIG_HOME: join(home, "config"),
+  WRANGLER_SEND_METRICS: "false",
+  WRANGLER_HIDE_BANNER: "true",
+  CLOUDFLARE_CF_FETCH_ENABLED: "false",
+};
+const shell = (line: string, cwd = project) => run("sh", ["-ec", line], cwd, env);
+
+beforeAll(() => {
+  cpSync(join(CHECKOUT, "examples/seats"), project, { recursive: true });
+  pack(project);
+  shell("npm install --no-audit --no-fund --prefer-offline");
+  writeFileSync(join(project, "token"), TOKEN);
+});
+
+afterAll(() => rmSync(home, { recursive: true, force: true }));
+
+/** Resolves with the function that ends it, as CTRL+C does. */
+async function wranglerDev(sandbox: Sandbox, cwd: string, port: number): Promise<() => Promise<void>> {
+  const words = ["dev", "--ip", "127.0.0.1", "--port", String(port), "--inspector-port", "0"];
+  words.push("--persist-to", sandbox.folder("state"), "--var", `ADMIN_TOKEN:${TOKEN}`);
+  const running = sandbox.run("wrangler dev", "wrangler", words, { cwd, env });
+  await running.line(/Ready on /, 60_000);
+  return async () => {
+    running.signalGroup("SIGINT");
+    await running.ended();
+  };
+}
+
+/** A Worker of the guide in a folder of the project, checked against what `wrangler types` makes of it. */
+function guideProject(name: string, source: string, toml: string): string {
+  const folder = join(project, name);
+  mkdirSync(join(folder, "src"), { recursive: true });
+  writeFileSync(join(folder, "src/index.ts"), source);
+  writeFileSync(join(folder, "wrangler.toml"), toml);
+  cpSync(join(project, "tsconfig.json"), join(folder, "tsconfig.json"));
+  shell("wrangler types && tsc", folder);
+  return folder;
+}
+
+test("the example pins the tools that the repository is tested with", () => {
+  const [example, own] = [project, CHECKOUT].map(
+    (folder) => JSON.parse(readFileSync(join(folder, "package.json"), "utf8")).devDependencies,
+  );
+  expect(own).toMatchObject(example);
+});
+
+test("the example checks its types, passes its tests and bundles", () => {
+  shell("npm run check");
+  expect(shell("npm test")).toMatch(/Tests +5 passed/);
+  expect(shell("wrangler deploy --dry-run")).toMatch(/env\.SHOWS \(Show\)/);
+});
+
+test("a show that was booked under wrangler dev goes on under Node", async ({ sandbox }) => {
+  const [port] = await sandbox.ports(1);
+  const url = `http://127.0.0.1:${port}`;
+  const stop = await wranglerDev(sandbox, project, port!);
+  expect(shell(`curl -s ${url}/shows/friday -d '{"seat":"1A","who":"ann"}'`)).toBe('{"booked":1}');
+  expect(() => shell(`raft-lite backup friday.backup --url ${url}/g/friday`)).toThrow("Permission denied");
+  expect(() => shell(`raft-lite status ${url}/g/friday`)).toThrow("Permission denied");
+  expect(shell(`raft-lite status ${url}/g/friday --token-file token`)).toMatch(/^A +Leader/m);
+  shell(`raft-lite backup friday.backup --url ${url}/g/friday --token-file token`);
+  await stop();
+
+  shell("raft-lite restore friday.backup --id A --data-dir friday");
+  writeFileSync(join(project, "on-node.ts"), onNode);
+  expect(shell("node on-node.ts")).toBe("ann\n");
+});
+
+test.skipIf(CHROMIUM === null)(
+  "two tabs see each other's bookings, also after a restart",
+  async ({ sandbox }) => {
+    const [port] = await sandbox.ports(1);
+    const url = `http://127.0.0.1:${port}`;
+    const [stop, browser] = await Promise.all([wranglerDev(sandbox, project, port!), openBrowser(sandbox)]);
+    const [ann, bob] = [await browser.newPage(), await browser.newPage()];
+    await bob.clock.install();
+    for (const tab of [ann, bob]) {
+      await tab.goto(url);
+      await tab.getByText("Live").waitFor();
+    }
+    await ann.getByLabel("Your name").fill("<b>ann");
+    await ann.getByRole("button", { name: "2C" }).click();
+    await ann.getByText("2C is yours.").waitFor();
+    await bob.getByRole("button", { name: "2C <b>ann", disabled: true }).waitFor();
+
+    // Bob's timers stand still, so the next booking is made while he has no socket.
+    await bob.clock.pauseAt(Date.now() + 30_000);
+    await stop();
+    await bob.getByText("Reconnecting").waitFor();
+    await wranglerDev(sandbox, project, port!);
+    shell(`curl -fs ${url}/shows/friday -d '{"seat":"4F","who":"cy"}'`);
+    await until("bob has reconnected and read", async () => {
+      await bob.clock.runFor(1000);
+      return await bob.getByRole("button", { name: "4F cy" }).isVisible();
+    });
+    await bob.getByText("Live").waitFor();
+  },
+);
+
+test("the guide's first Worker books", async ({ sandbox }) => {
+  const [port] = await sandbox.ports(1);
+  const stop = await wranglerDev(sandbox, guideProject("first", firstWorker, settings), port!);
+  expect(shell(`curl -s http://127.0.0.1:${port}/ http://127.0.0.1:${port}/`)).toBe(
+    '{"booked":1}{"booked":2}',
+  );
+  await stop();
+});
+
+test("the guide's key-value group goes on under Node", async ({ sandbox }) => {
+  const [port, nodePort] = await sandbox.ports(2);
+  const toml = settings.replace('"SHOWS"', '"RAFT_GROUPS"').replaceAll('"Show"', '"Store"');
+  const stop = await wranglerDev(sandbox, guideProject("stores", storesWorker, toml), port!);
+  const group = `http://127.0.0.1:${port}/g/acme`;
+  shell(`raft-lite command "SET x=5" --url ${group}`);
+  expect(shell(`raft-lite backup acme.backup --url ${group}`)).toContain("1 key");
+  await stop();
+
+  const node = `http://127.0.0.1:${nodePort}`;
+  shell(`raft-lite restore acme.backup --id A --data-dir acme --advertise ${node}`);
+  const words = ["node", "--id", "A", "--data-dir", "acme", "--port", String(nodePort)];
+  sandbox.run("node", "raft-lite", words, { cwd: project, env });
+  await until("the node is healthy", async () => (await fetch(`${node}/health`)).ok);
+  expect(shell(`raft-lite command "CAS x 5 6" --url ${node}`)).toMatch(/^(OK|true)\n/);
+  expect(await (await fetch(`${node}/v1/kv/x?raw`)).text()).toBe("6");
+});
