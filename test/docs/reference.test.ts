@@ -130,7 +130,8 @@ const EXPLAINED: Explained = new Map<string, (source: string) => readonly string
   ["problem", (source) => matches(source, /"([a-z-]+)": \[\s*\d{3},/g)],
   // biome-ignore lint/suspicious/noTemplateCurlyInString: it is the text of a template
   ["`status-${status}`", () => ["status-N"]],
-  // These pass on a code that was made elsewhere: from a refusal, to a recording, to a metric.
+  // These pass on a code that was made elsewhere: from a refusal, from a group's member, to a recording, to a metric.
+  ["String(code)", () => []],
   ["refused", () => []],
   ["codeOf(error)", () => []],
   ["[code, value]", () => []],
