@@ -22,6 +22,7 @@ export function noGroupError(): RaftLiteError {
 
 function* noKeys(prefix: string): Generator<never, void> {
   checkKey(prefix, true);
+  yield* [];
 }
 
 const EMPTY_STORE: StoreReader = {

@@ -15,6 +15,9 @@ export const GROUP_TIMEOUT_MS = 10_000;
 /** After this time without an answer the Worker asks the next member too. */
 export const SILENCE_MS = 2000;
 
+/** How long a stale read waits for a member that was blank to get the group's data. It is less than a silence. */
+export const CATCH_UP_MS = 1500;
+
 /** A member gives up after this time, so that a new attempt can follow. */
 export const LONGEST_ATTEMPT_MS = 5000;
 

@@ -23,6 +23,8 @@ export interface MemberProblem {
   readonly status: number;
   /** `none`: this attempt has certainly changed nothing. */
   readonly outcome: unknown;
+  /** true: the error is the result of the command. */
+  readonly applied?: unknown;
 }
 
 export interface MemberReply<Answer> {
@@ -63,7 +65,7 @@ export function createCall(timeoutMs: number): Call {
  * Refusals by one member's state at one moment. They say that a write was not carried out, which holds only if no other
  * attempt may have carried it out. All other answers below 500 are the same for every attempt.
  */
-const PASSING_REFUSALS = ["overloaded", "storage-full", "not-leader", "unknown-command"];
+const PASSING_REFUSALS = ["overloaded", "storage-full", "not-leader", "unknown-command", "bad-configuration"];
 
 export class Failover {
   /** When a member has last failed, by group. The group with the oldest failure is first. */
@@ -73,7 +75,7 @@ export class Failover {
   async ask<Answer>(request: GroupRequest<Answer>): Promise<Answer> {
     const { name, timeoutMs, waitMs = 0, signal } = request;
     const waitUntil = Date.now() + waitMs;
-    const deadline = waitUntil + timeoutMs;
+    let deadline = Date.now() + timeoutMs;
     const attempts = new Attempts(request, (member) => this.#recordFailure(name, member));
     const order = this.#order(name);
     const hasTime = () => attempts.taken === null && Date.now() < deadline && signal?.aborted !== true;
@@ -82,14 +84,17 @@ export class Failover {
     try {
       for (let turn = 0; hasTime() && attempts.withoutResult === null; turn++) {
         const member = order[turn % order.length]!;
-        const leftToWait = Math.max(0, waitUntil - Date.now());
+        const startedAt = Date.now();
+        const leftToWait = Math.max(0, waitUntil - startedAt);
         if (!attempts.isOpenAt(member)) {
           const ended = attempts.start(
             member,
             Math.min(LONGEST_ATTEMPT_MS, timeoutMs, deadline - Date.now()),
             leftToWait,
           );
-          await attempts.wait(Math.min(leftToWait + SILENCE_MS, deadline - Date.now()), ended);
+          await attempts.wait(leftToWait + Math.min(SILENCE_MS, deadline - startedAt), ended);
+          // The time that a blocking read has waited for a change does not count against the limit.
+          if (!attempts.lacksLeader(member)) deadline += Math.min(leftToWait, Date.now() - startedAt);
           if (attempts.isOpenAt(member) && hasTime()) this.#recordFailure(name, member);
         }
         if (turn % order.length === order.length - 1 && hasTime())
@@ -133,6 +138,8 @@ class Attempts<Answer> {
   readonly #open = new Map<string, { readonly abort: AbortController; readonly ended: Promise<void> }>();
   /** Resolves when an answer is taken, or none is needed any more. */
   readonly #done = Promise.withResolvers<void>();
+  /** The members whose newest attempt has ended with `no-leader`. */
+  readonly #leaderless = new Set<string>();
   #isClosed = false;
   /** The newest error of an attempt that has changed nothing, and of one that may have. */
   #refused: MemberReply<Answer> | null = null;
@@ -150,6 +157,10 @@ class Attempts<Answer> {
     return this.#open.has(member);
   }
 
+  lacksLeader(member: string): boolean {
+    return this.#leaderless.has(member);
+  }
+
   /** Resolves when the attempt has ended. */
   start(member: string, timeoutMs: number, waitMs: number): Promise<void> {
     const abort = new AbortController();
@@ -162,6 +173,7 @@ class Attempts<Answer> {
       },
     );
     this.#open.set(member, { abort, ended });
+    this.#leaderless.delete(member);
     return ended;
   }
 
@@ -189,12 +201,13 @@ class Attempts<Answer> {
       this.#mayHaveWritten ||= isUnknown;
       if (isUnknown) this.#unknown = reply ?? this.#unknown;
       else this.#refused = reply;
+      if (reply?.problem?.code === "no-leader") this.#leaderless.add(member);
       this.#onFailure(member);
     }
   }
 
   #isFinal(problem: MemberProblem | undefined): boolean {
-    if (problem === undefined) return true;
+    if (problem === undefined || problem.applied === true) return true;
     // A new command waits until the leader has heard of all members' versions, or has given up on a silent one.
     if (problem.status === 503 || problem.code === "older-members") return false;
     return !PASSING_REFUSALS.includes(problem.code) || this.#hasNotWritten;

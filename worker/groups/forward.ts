@@ -1,7 +1,7 @@
 import { retryStatusOf } from "../../shared/http/consul/retry-status.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs as timeoutOf } from "../../shared/http/parameters.ts";
-import { PROBLEM_TYPE } from "../../shared/http/reply.ts";
+import { jsonText, PROBLEM_TYPE } from "../../shared/http/reply.ts";
 import { members, parseJson } from "../../shared/json.ts";
 import { drain, drainingHost } from "../drain.ts";
 import { CALL_HEADER, LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "../headers.ts";
@@ -16,15 +16,18 @@ import { isRead, waitOf } from "./requests.ts";
 
 /** To whichever member can serve it. */
 export async function forwardToGroup(target: GroupTarget, request: Request, base: string): Promise<Response> {
-  const timeoutMs = timeoutOf({ parameters: parametersOf(request.url) }, GROUP_TIMEOUT_MS);
+  const parameters = parametersOf(request.url);
+  const timeoutMs = timeoutOf({ parameters }, GROUP_TIMEOUT_MS);
+  // A member knows our own client by a timeout without a unit (`wantsStoreIndex` in kv-parameters.ts).
+  const unit = /^\d+$/.test(parameters.get("timeout") ?? "") ? "" : "ms";
   const waitMs = waitOf(request);
   const init = await repeatable(request, base, timeoutMs);
   // A member would give some clients 500 in place of 503 (retry-status.ts), and the Worker needs to see the 503.
   init.headers.delete("user-agent");
   const send = async ({ member, signal, ...limits }: Attempt) => {
     const url = withParameters(request.url, {
-      timeout: limits.timeoutMs,
-      ...(waitMs !== null && { wait: limits.waitMs }),
+      timeout: `${limits.timeoutMs}${unit}`,
+      ...(waitMs !== null && { wait: `${Math.max(1, limits.waitMs)}ms` }),
     });
     return await readReply(await target.objects.stubOf(member).fetch(new Request(url, { ...init, signal })));
   };
@@ -39,8 +42,19 @@ export async function forwardToGroup(target: GroupTarget, request: Request, base
     send,
     discard,
   });
-  const status = retryStatusOf(request, reply.status);
-  return status === reply.status ? reply : new Response(reply.body, { status, headers: reply.headers });
+  return await withStatus(reply, retryStatusOf(request, reply.status));
+}
+
+/** Problem details repeat the status in their body. */
+async function withStatus(reply: Response, status: number): Promise<Response> {
+  if (status === reply.status) return reply;
+  const { headers } = reply;
+  const text = await reply.text();
+  const isProblem = headers.get("content-type") === PROBLEM_TYPE && text !== "";
+  return new Response(isProblem ? jsonText({ ...members(parseJson(text)), status }) : text, {
+    status,
+    headers,
+  });
 }
 
 /** To one member alone. */
@@ -84,11 +98,11 @@ async function repeatable(
 }
 
 /** Replaces these parameters, and leaves all others as the client has written them. */
-function withParameters(address: string, times: Readonly<Record<string, number>>): string {
+function withParameters(address: string, times: Readonly<Record<string, string>>): string {
   const url = new URL(address);
   const isKept = (pair: string) =>
     pair !== "" && !Object.hasOwn(times, [...new URLSearchParams(pair).keys()][0] ?? "");
-  const added = Object.entries(times).map(([name, ms]) => `${name}=${Math.max(1, ms)}ms`);
+  const added = Object.entries(times).map(([name, time]) => `${name}=${time}`);
   url.search = [...url.search.slice(1).split("&").filter(isKept), ...added].join("&");
   return url.href;
 }
@@ -100,10 +114,12 @@ async function readReply(given: Response): Promise<MemberReply<Response>> {
   if (status < 400 || !(isProblem || status >= 500 || headers.get("content-type")?.startsWith("text/plain")))
     return { answer: bare(given) };
   const text = await given.text();
-  const { code = headers.get("raft-code"), outcome = headers.get("raft-outcome") } = members(
-    isProblem ? parseJson(text) : null,
-  );
-  return { answer: bare(given, text), problem: { code: String(code), status, outcome } };
+  const {
+    code = headers.get("raft-code"),
+    outcome = headers.get("raft-outcome"),
+    applied,
+  } = members(isProblem ? parseJson(text) : null);
+  return { answer: bare(given, text), problem: { code: String(code), status, outcome, applied } };
 }
 
 function bare(reply: Response, body: BodyInit | null = reply.body): Response {

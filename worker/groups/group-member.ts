@@ -1,5 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { httpError } from "../../shared/http/http-error.ts";
+import { parametersOf } from "../../shared/http/parameters.ts";
 import { publicError } from "../../shared/http/reply.ts";
 import { DELETED, DELETION_SCHEMA } from "../../shared/node/state-machine/deletion.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
@@ -17,6 +18,7 @@ import { within } from "../within.ts";
 import { noAnswerError, noGroupError, readEmptyStore } from "./blank-reads.ts";
 import { ChangeSockets } from "./change-sockets.ts";
 import {
+  CATCH_UP_MS,
   GROUP_QUIESCE_AFTER_MS,
   MEMBER_CACHE_BYTES,
   MEMBER_WAITING_BYTES,
@@ -104,9 +106,20 @@ export class GroupMember {
     if (isForChanges(request)) return this.#sockets.open(request, await this.#appliedIndex());
     const [id, until] = request.headers.get(CALL_HEADER)?.split(" ") ?? [];
     if (id !== undefined) Object.assign(request, { call: { id, until: Number(until) } });
-    if (!(await this.#isEmpty(!isRead(request) || waitOf(request) !== null))) return null;
-    if (this.#options.machine !== undefined) throw noGroupError();
-    return await readEmptyStore(request, this.node.identity.config);
+    const wasBlank = this.node.isBlank;
+    if (await this.#isEmpty(!isRead(request) || waitOf(request) !== null)) {
+      if (this.#options.machine !== undefined) throw noGroupError();
+      return await readEmptyStore(request, this.node.identity.config);
+    }
+    if (wasBlank && isRead(request) && parametersOf(request.url).has("stale")) await this.#catchUp();
+    return null;
+  }
+
+  /** A stale read wakes nobody, so a member that was blank would show an empty group until the leader's next call. */
+  async #catchUp(): Promise<void> {
+    const { node } = await this.node.running();
+    // A stale read is answered without a leader too.
+    await node.read({ timeoutMs: CATCH_UP_MS, forward: true }).catch(() => undefined);
   }
 
   async #appliedIndex(): Promise<number> {

@@ -5,7 +5,7 @@ import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { Failover } from "./failover.ts";
 import { createCall } from "./failover.ts";
 import type { MemberAnswer, MemberRequest } from "./member-rpc.ts";
-import { valueOf } from "./member-rpc.ts";
+import { valueOrThrow } from "./member-rpc.ts";
 import type { GroupObjects } from "./places.ts";
 
 /** What groups need of the result of `defineStateMachine`. */
@@ -90,8 +90,11 @@ async function ask(
     async send(attempt) {
       const given = await objects.stubOf(attempt.member).raftAsk(request, attempt.timeoutMs);
       const { error } = given;
-      return { answer: given, problem: error && { ...error, outcome: error.details.outcome } };
+      return {
+        answer: given,
+        problem: error && { ...error, outcome: error.details.outcome, applied: error.details.applied },
+      };
     },
   });
-  return valueOf(answer);
+  return valueOrThrow(answer);
 }

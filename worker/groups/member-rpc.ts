@@ -25,8 +25,7 @@ export function errorAnswer({ code, message, status, details }: RaftLiteError): 
   return { error: { code, message, status, details } };
 }
 
-/** Returns the value, or throws the error. */
-export function valueOf(answer: MemberAnswer): unknown {
+export function valueOrThrow(answer: MemberAnswer): unknown {
   if (answer.error === undefined) return answer.value;
   const { code, message, status, details } = answer.error;
   throw new RaftLiteError(code, message, { status, details });

@@ -1,13 +1,16 @@
+import { RaftLiteError } from "../../shared/errors.ts";
 import { members } from "../../shared/json.ts";
 import { OBJECT_BASE } from "../../shared/node/peers/discovery/object-addresses.ts";
+import { printable } from "../../shared/printable.ts";
 import { makeConfiguration } from "../../shared/raft/configuration.ts";
 import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration } from "../../shared/raft/types.ts";
-import type { Location } from "../config.ts";
+import type { Config, Location } from "../config.ts";
 import { badConfiguration, LOCATIONS } from "../config.ts";
 import type { Environment } from "../load-environment.ts";
 import { NO_RETRY } from "../object-identity.ts";
 import type { GroupNamespace, ObjectStub } from "../platform.ts";
+import { errorLine } from "../running-node.ts";
 import { DEFAULT_LOCATIONS } from "./defaults.ts";
 import type { MemberRpc } from "./member-rpc.ts";
 
@@ -30,20 +33,21 @@ export class GroupObjects {
   readonly #namespace: GroupNamespace;
   readonly #locations: readonly Location[];
 
-  /** Throws `bad-configuration` for a wrong place, and what `place` throws. */
+  /** Throws `bad-configuration` for a wrong place. A RaftLiteError that `place` throws passes. */
   constructor({ config, objects }: Environment, name: string, place: PlaceGroup | undefined) {
-    const listed = (id: string) => config.nodes.find((node) => node.id === id)?.location;
-    const { locations, jurisdiction } =
-      place === undefined
-        ? {
-            locations: MEMBER_IDS.map((id, at) => listed(id) ?? DEFAULT_LOCATIONS[at]!),
-            jurisdiction: undefined,
-          }
-        : checked(place(name));
     const namespace = objects as GroupNamespace;
     this.#name = name;
-    this.#locations = locations;
-    this.#namespace = jurisdiction === undefined ? namespace : namespace.jurisdiction(jurisdiction);
+    try {
+      const { locations, jurisdiction } = place === undefined ? defaultPlace(config) : checked(place(name));
+      this.#locations = locations;
+      this.#namespace = jurisdiction === undefined ? namespace : namespace.jurisdiction(jurisdiction);
+    } catch (error) {
+      if (error instanceof RaftLiteError) throw error;
+      console.error(`raft-lite: no place for the group ${printable(`"${name}": ${errorLine(error)}`)}`);
+      throw badConfiguration(
+        "place has thrown, or the platform lacks its jurisdiction; the Worker's log says more",
+      );
+    }
   }
 
   /** A new stub. The platform does not repeat its calls. */
@@ -69,6 +73,12 @@ export class GroupObjects {
       level: LEVEL_WITH_GROUPS,
     });
   }
+}
+
+function defaultPlace({ nodes }: Config): GroupPlace {
+  const listed = (id: string) => nodes.find((node) => node.id === id)?.location;
+  const [a, b, c] = DEFAULT_LOCATIONS;
+  return { locations: [listed("A") ?? a, listed("B") ?? b, listed("C") ?? c] };
 }
 
 function checked(place: GroupPlace): GroupPlace {
