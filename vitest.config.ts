@@ -116,6 +116,7 @@ export default defineConfig({
                 PLAIN: { className: "PlainObject", useSQLite: true },
                 FUZZED: { className: "FuzzedObject", useSQLite: true },
                 FAULTY: { className: "FaultyObject", useSQLite: true },
+                STAGED: { className: "StagedMember", useSQLite: true },
               },
             },
           }),

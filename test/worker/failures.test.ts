@@ -1,10 +1,11 @@
 import { abortAllDurableObjects, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { RaftLiteError } from "../../shared/errors.ts";
 import {
   FIRST_BACKOFF_MS,
   FORGET_FAILURES_MS,
   LONGEST_BACKOFF_MS,
+  SHORT_BACKOFF_MS,
   STABLE_AFTER_MS,
 } from "../../worker/defaults.ts";
 import { Failures } from "../../worker/failures.ts";
@@ -59,6 +60,17 @@ describe("a node that has failed", () => {
       now += backoff;
       expect(failures.refusal("A", now)).toBeNull();
     }
+  });
+
+  it("and died without a word backs off no longer than the given limit", () => {
+    const failures = new Failures();
+    const backoffs = Array.from({ length: 5 }, (_, now) => {
+      failures.running("A", now);
+      return failures.reborn("A", why, now, SHORT_BACKOFF_MS);
+    });
+    expect(backoffs).toEqual([null, ...Array(4).fill(SHORT_BACKOFF_MS)]);
+    expect(failures.refusal("A", 4 + SHORT_BACKOFF_MS - 1)).toBe(why);
+    expect(failures.refusal("A", 4 + SHORT_BACKOFF_MS)).toBeNull();
   });
 
   it("may lose its memory when it has run for a while", () => {
@@ -158,6 +170,21 @@ describe("an object", () => {
     expect(await refusal("killed")).toMatchObject({ code: "failed", outcome: "none" });
     faults.isKilledBySync = false;
     await answers("killed");
+  });
+
+  it.concurrent("that is killed silently and has a small storage backs off only for a short time", async () => {
+    const faults = faultsOf("small");
+    const logged = vi.spyOn(console, "error");
+    const backoffs = () =>
+      logged.mock.calls.flatMap(([line]) => /^\[Node small\].*next attempt in (\d+) s/.exec(line)?.[1] ?? []);
+    faults.isKilledBySync = true;
+    await until("it has backed off twice", async () => {
+      await put("small");
+      return backoffs().length >= 2 ? true : undefined;
+    });
+    faults.isKilledBySync = false;
+    expect(backoffs().map((seconds) => 1000 * Number(seconds))).toEqual([SHORT_BACKOFF_MS, SHORT_BACKOFF_MS]);
+    logged.mockRestore();
   });
 
   it.concurrent("that takes long to open says so, and may be stopped meanwhile", async () => {

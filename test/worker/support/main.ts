@@ -1,6 +1,7 @@
 import { DurableObject } from "cloudflare:workers";
-import { RaftObject as PlainRaftObject } from "../../../worker/main.ts";
+import { RaftGroup as PlainRaftGroup, RaftObject as PlainRaftObject } from "../../../worker/main.ts";
 import { settingsOf } from "./fuzzed-target.ts";
+import { StagedMember as PlainStagedMember } from "./staged-member.ts";
 import { withPlatformCalls } from "./object-calls.ts";
 
 export * from "../../../worker/main.ts";
@@ -8,6 +9,10 @@ export { default } from "../../../worker/main.ts";
 export { FaultyObject } from "./faulty-object.ts";
 
 export class RaftObject extends withPlatformCalls(PlainRaftObject) {}
+
+export class RaftGroup extends withPlatformCalls(PlainRaftGroup) {}
+
+export class StagedMember extends withPlatformCalls(PlainStagedMember) {}
 
 /** An object with nothing in it, for its storage. */
 export class PlainObject extends DurableObject {}

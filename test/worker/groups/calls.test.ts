@@ -1,0 +1,173 @@
+import { describe, expect, it } from "vitest";
+import type { Id } from "../support/cluster.ts";
+import { ids } from "../support/cluster.ts";
+import { counter, eventually, pause, Stage } from "../support/stage.ts";
+
+type AnyStage = Pick<Stage, "intercept" | "chaos" | "kill" | "broken">;
+
+const lost = () => Promise.reject(new Error("Network connection lost"));
+
+/** A carries out the Worker's next call. Then `trouble` gives the Worker's answer. */
+function afterCommitAtA(stage: AnyStage, trouble: (answer: unknown) => Promise<unknown>): void {
+  let isDone = false;
+  stage.intercept = async ({ from, to }, send) => {
+    if (isDone || from !== "Worker" || to !== "A") return await send();
+    isDone = true;
+    return await trouble(await send());
+  };
+}
+
+const TROUBLES: [string, (stage: AnyStage) => Promise<unknown>][] = [
+  ["its answer is lost", lost],
+  ["it stays silent", () => new Promise(() => undefined)],
+  ["it is stopped", (stage) => stage.chaos("stop", "A").then(lost)],
+  ["it crashes", (stage) => stage.kill("A").then(lost)],
+];
+
+describe.concurrent("a call that A has committed takes effect once", () => {
+  it.each(TROUBLES)("and gets its first result when %s", async (_, trouble) => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    await room.add(1);
+    stage.takeAsked();
+    afterCommitAtA(stage, () => trouble(stage));
+    expect(await room.add(10)).toBe(11);
+    expect(stage.takeAsked()).toMatch(/^A+B/);
+    expect(await room.count()).toBe(11);
+  });
+
+  it.each(TROUBLES)("by HTTP too when %s", async (_, trouble) => {
+    const stage = new Stage();
+    afterCommitAtA(stage, () => trouble(stage));
+    await stage.put("key?cas=0", "1");
+    expect(stage.takeAsked()).toMatch(/^A+B/);
+  });
+
+  it("and a session has the same id at each member", async () => {
+    const stage = new Stage();
+    let first: unknown;
+    afterCommitAtA(stage, async (answer) => {
+      first = await (answer as Response).json();
+      return await lost();
+    });
+    const second = (await stage.ask("/g/room/v1/session/create", { method: "PUT" })).json();
+    expect(second).toEqual(first);
+    expect((await stage.ask("/g/room/v1/session/list")).json()).toMatchObject([second]);
+  });
+
+  it("and is told so when its result is gone", async () => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    afterCommitAtA(stage, lost);
+    await expect(room.addLoudly()).rejects.toMatchObject({
+      code: "result-lost",
+      status: 500,
+      details: { applied: true },
+    });
+    expect(await room.count()).toBe(1);
+  });
+
+  it("and a repeated deletion leaves later writes alone", async () => {
+    const stage = new Stage();
+    await stage.put("old", "1");
+    afterCommitAtA(stage, () => stage.put("new", "2").then(lost));
+    await stage.groups.delete("room");
+    expect([await stage.get("old"), await stage.get("new")]).toEqual([null, "2"]);
+  });
+
+  it("also when all members were evicted before the repeat", async () => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    let repeat!: () => Promise<unknown>;
+    stage.intercept = ({ method }, send) => {
+      if (method === "raftAsk") repeat ??= send;
+      return send();
+    };
+    await room.add(1);
+    await stage.evict();
+    expect(await repeat()).toMatchObject({ value: 1 });
+    expect(await room.count()).toBe(1);
+  });
+
+  it("and a copy that comes after its time does nothing", async () => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    let late: unknown;
+    stage.intercept = async ({ method, args }, send) => {
+      if (method !== "raftAsk" || late !== undefined) return await send();
+      const request = args[0] as { call: object };
+      const { call } = request;
+      request.call = { id: crypto.randomUUID(), until: Date.now() - 1000 };
+      late = await send();
+      request.call = call;
+      return await send();
+    };
+    expect(await room.add(1)).toBe(1);
+    expect(late).toMatchObject({ error: { code: "call-expired" } });
+  });
+});
+
+describe.concurrent("with one member down and the default timings", () => {
+  const takeDown = async (stage: AnyStage, fault: string, id: Id) => {
+    if (fault !== "throw") return await stage.chaos(fault, id);
+    stage.broken.add(id);
+    await stage.kill(id);
+  };
+  const cases = ["stop", "cut", "throw"].flatMap((fault) => ids.map((id) => [fault, id] as const));
+
+  it.each(cases)("no call fails in a new group (%s %s)", async (fault, id) => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    await takeDown(stage, fault, id);
+    expect([await room.count(), await room.add(1), await room.add(1), await room.count()]).toEqual([
+      0, 1, 2, 2,
+    ]);
+  });
+
+  it.each(cases)("no call fails in a group that slept (%s %s)", async (fault, id) => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    await room.add(1);
+    await stage.evict();
+    await takeDown(stage, fault, id);
+    const [count, ...sums] = await Promise.all([room.count(), room.add(1), room.add(1)]);
+    expect([count > 0, sums.sort()]).toEqual([true, [2, 3]]);
+    await stage.groups.delete("room");
+    expect(await room.count()).toBe(0);
+  });
+
+  it("the next call asks it last, by HTTP and by a handle alike", async () => {
+    const stage = new Stage({ machine: counter });
+    await stage.chaos("stop", "A");
+    stage.takeAsked();
+    await stage.ask("/g/room/status");
+    await stage.groups.getByName("room").count();
+    expect(stage.takeAsked()).toBe("ABB");
+  });
+
+  it("leadership returns to A", async () => {
+    const stage = new Stage();
+    await stage.chaos("stop", "A");
+    await stage.put("key", "1");
+    expect((await stage.status("B")).leader).toMatch(/^[BC]$/);
+    await stage.chaos("start", "A");
+    await eventually("A leads", async () => {
+      await stage.put("key", "2");
+      return (await stage.status("B")).leader === "A";
+    });
+  });
+
+  it.each(["stop", "crash"])("a blocking read waits at A alone, and goes on at B (%s)", async (fault) => {
+    const stage = new Stage();
+    await stage.put("key", "1");
+    const index = (await stage.ask("/g/room/v1/kv/key")).headers.get("x-consul-index");
+    stage.takeAsked();
+    const waiting = stage.get(`key?index=${index}&wait=50s`);
+    await pause(2500);
+    expect(stage.takeAsked()).toBe("A");
+    await stage.chaos(fault, "A");
+    await eventually("B is asked", () => stage.takeAsked().includes("B"));
+    await stage.put("key", "2");
+    expect(await waiting).toBe("2");
+  });
+});

@@ -1,0 +1,179 @@
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import type { Attempt, GroupRequest, MemberReply } from "../../../worker/groups/failover.ts";
+import { createCall, Failover } from "../../../worker/groups/failover.ts";
+
+type Behaviour = (attempt: Attempt) => Promise<MemberReply<string>>;
+
+const answers: Behaviour = async ({ member }) => ({ answer: member });
+const silent: Behaviour = () => new Promise(() => undefined);
+const breaks: Behaviour = () => Promise.reject(new Error("Network connection lost"));
+const says =
+  (status: number, code: string, outcome = "none", applied?: true): Behaviour =>
+  async () => ({ answer: `${code} ${outcome}`, problem: { status, code, outcome, applied } });
+const stopped = says(503, "stopped");
+const after =
+  (ms: number, then: Behaviour): Behaviour =>
+  async (attempt) => {
+    await new Promise((resolve) => setTimeout(resolve, ms));
+    return await then(attempt);
+  };
+const leaderless: Behaviour = (attempt) => after(attempt.timeoutMs, says(503, "no-leader"))(attempt);
+
+let failover: Failover;
+
+beforeEach(() => {
+  vi.useFakeTimers();
+  failover = new Failover();
+});
+afterEach(() => void vi.useRealTimers());
+
+/** One request in virtual time. `asked` has each attempt's member and time. */
+async function run(members: readonly Behaviour[], more: Partial<GroupRequest<string>> = {}) {
+  const start = Date.now();
+  const asked: string[] = [];
+  const attempts: Attempt[] = [];
+  const send = (attempt: Attempt) => {
+    asked.push(`${attempt.member}@${Date.now() - start}`);
+    attempts.push(attempt);
+    return members["ABC".indexOf(attempt.member)]!(attempt);
+  };
+  const ended = failover
+    .ask({ name: "room", isWrite: true, timeoutMs: 10_000, send, ...more })
+    .catch((error) => `${error.code} ${error.details.outcome}`)
+    .then((answer) => ({ answer, tookMs: Date.now() - start, timers: vi.getTimerCount() }));
+  await vi.runAllTimersAsync();
+  return { ...(await ended), asked, attempts };
+}
+
+describe("the Worker", () => {
+  it("asks A alone if it answers, and leaves no timer", async () => {
+    expect(await run([answers])).toMatchObject({ answer: "A", asked: ["A@0"], tookMs: 0, timers: 0 });
+  });
+
+  it("goes on at once after an error of the platform and after a 503", async () => {
+    const asked = ["A@0", "B@0", "C@0"];
+    expect(await run([breaks, stopped, answers])).toMatchObject({ answer: "C", asked, timers: 0 });
+  });
+
+  it("goes on after two seconds of silence, and then aborts the silent attempts", async () => {
+    const { attempts, ...rest } = await run([silent, silent, answers]);
+    expect(rest).toMatchObject({ answer: "C", asked: ["A@0", "B@2000", "C@4000"], timers: 0 });
+    expect(attempts.map(({ signal }) => signal.aborted)).toEqual([true, true, false]);
+  });
+
+  it("takes the answer of an earlier attempt, and frees a later one", async () => {
+    const discard = vi.fn();
+    const result = await run([after(2500, answers), after(1000, answers)], { discard });
+    expect(result).toMatchObject({ answer: "A", tookMs: 2500 });
+    expect(discard.mock.calls).toEqual([["B"]]);
+  });
+
+  it("goes round again until its limit", async () => {
+    const { asked, ...rest } = await run([stopped, stopped, stopped], { timeoutMs: 300 });
+    expect(asked).toEqual(["A@0", "B@0", "C@0", "A@200", "B@200", "C@200"]);
+    expect(rest).toMatchObject({ answer: "stopped none", tookMs: 300, timers: 0 });
+  });
+
+  it.each([
+    [404, "no-group"],
+    [409, "locks-held"],
+    [429, "overloaded"],
+    [500, "internal"],
+  ])("takes %d %s for the answer", async (status, code) => {
+    expect(await run([says(status, code)])).toMatchObject({ answer: `${code} none`, asked: ["A@0"] });
+  });
+
+  it("takes a command's own 503 for the answer", async () => {
+    expect((await run([says(503, "sold-out", "unknown", true), answers])).asked).toEqual(["A@0"]);
+  });
+
+  it("stops when the client goes away, which is no failure of the member", async () => {
+    const client = new AbortController();
+    setTimeout(() => client.abort(), 100);
+    const { attempts, ...rest } = await run([silent], { signal: client.signal });
+    expect(rest).toMatchObject({ asked: ["A@0"], tookMs: 100, timers: 0 });
+    expect(attempts[0]!.signal.aborted).toBe(true);
+    expect((await run([answers, answers])).answer).toBe("A");
+  });
+
+  it("gives a call a new id, and 10 s more than its limit", () => {
+    expect(createCall(3000).until).toBe(Date.now() + 13_000);
+    expect(createCall(1).id).not.toBe(createCall(1).id);
+  });
+});
+
+describe("the outcome of a write is not `none`", () => {
+  it.each<[string, Behaviour]>([
+    ["broke", breaks],
+    ["is silent", silent],
+    ["does not know", says(503, "no-leader", "unknown")],
+  ])("if one attempt %s", async (_, first) => {
+    for (const other of [stopped, says(429, "overloaded"), says(500, "bad-configuration")]) {
+      failover = new Failover();
+      expect((await run([first, other, other])).answer).toMatch(/ unknown$/);
+    }
+  });
+
+  it("but that of a read is", async () => {
+    expect((await run([breaks, silent, breaks], { isWrite: false })).answer).toBe("node-unreachable none");
+  });
+});
+
+describe("a lost result", () => {
+  const lost = says(500, "result-lost", "unknown", true);
+
+  it("ends the attempts", async () => {
+    expect(await run([breaks, lost])).toMatchObject({ answer: "result-lost unknown", tookMs: 0 });
+  });
+
+  it("gives way to the result that an earlier attempt brings", async () => {
+    expect(await run([after(3000, answers), lost])).toMatchObject({ answer: "A", asked: ["A@0", "B@2000"] });
+  });
+});
+
+describe("a member that has failed", () => {
+  it.each([breaks, stopped, silent])("is asked last for 10 s, in that group (%#)", async (failure) => {
+    await run([failure, answers]);
+    vi.advanceTimersByTime(9999);
+    expect((await run([answers, answers], { name: "other" })).answer).toBe("A");
+    expect((await run([answers, stopped, stopped])).asked).toEqual(["B@0", "C@0", "A@0"]);
+    vi.advanceTimersByTime(10_000);
+    expect((await run([answers, answers])).answer).toBe("A");
+  });
+
+  it("is remembered for the newest 1,000 names", async () => {
+    const ask = (name: string, atA: Behaviour) =>
+      failover.ask({
+        name,
+        isWrite: true,
+        timeoutMs: 1000,
+        send: (attempt) => (attempt.member === "A" ? atA : answers)(attempt),
+      });
+    for (let name = 0; name <= 1000; name++) await ask(String(name), stopped);
+    expect([await ask("0", answers), await ask("1", answers)]).toEqual(["A", "B"]);
+  });
+});
+
+describe("a blocking read", () => {
+  const blocking = { isWrite: false, waitMs: 300_000 };
+
+  it("is not silent while it waits", async () => {
+    expect(await run([after(300_000, answers)], blocking)).toMatchObject({ answer: "A", asked: ["A@0"] });
+  });
+
+  it("is silent two seconds after its wait", async () => {
+    expect((await run([silent, answers], blocking)).asked).toEqual(["A@0", "B@302000"]);
+  });
+
+  it.each([breaks, stopped])("goes on at the next member with the rest of its wait (%#)", async (failure) => {
+    const { answer, attempts } = await run([after(100_000, failure), answers], blocking);
+    expect([answer, attempts[1]!.waitMs]).toEqual(["B", 200_000]);
+  });
+
+  it.each([breaks, stopped, leaderless])(
+    "is given up after 10 s if no member serves it (%#)",
+    async (all) => {
+      expect((await run([all, all, all], blocking)).tookMs).toBe(10_000);
+    },
+  );
+});

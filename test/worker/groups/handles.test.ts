@@ -1,0 +1,173 @@
+import { reset } from "cloudflare:test";
+import { DurableObject } from "cloudflare:workers";
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
+import type { Settings } from "../../../worker/settings.ts";
+import { ids } from "../support/cluster.ts";
+import { counter, eventually, pause, problemOf, Stage } from "../support/stage.ts";
+
+afterEach(async () => {
+  vi.restoreAllMocks();
+  await reset();
+});
+
+describe("createRaftGroups", () => {
+  const initial = () => 0;
+  const named = (name: string) => ({ [name]: initial });
+
+  it.each<object>([
+    { machine: defineStateMachine({ initial, commands: named("then") }) },
+    {
+      machine: defineStateMachine({ initial, commands: {}, reads: named("then") }),
+    },
+    { machine: defineStateMachine({ initial, commands: { both: initial }, reads: { both: initial } }) },
+    { machine: counter.create() },
+    { env: undefined },
+    { binding: "" },
+    { path: "g/" },
+    { place: "weur" },
+    { authorize: true },
+    { token: "secret" },
+  ])("throws for a wrong option (%#)", (options) => {
+    expect(() => createRaftGroups(DurableObject, { env: {}, ...options })).toThrow(
+      expect.objectContaining({ code: "wrong-usage" }),
+    );
+  });
+
+  it("reads env at the first use, and reports a missing binding then", async () => {
+    const ownKeys = vi.fn(() => []);
+    const get = vi.fn();
+    const groups = createRaftGroups(DurableObject, {
+      env: new Proxy({}, { ownKeys, get }),
+      machine: counter,
+    });
+    const room = groups.getByName("room");
+    expect([ownKeys.mock.calls, get.mock.calls]).toEqual([[], []]);
+    await expect(room.count()).rejects.toThrow(/^RAFT_GROUPS is bound to no class/);
+    expect((await groups.fetch(new Request("http://edge.example/g/room/status"))).status).toBe(500);
+  });
+
+  it("gives no getByName without a machine", () => {
+    expect(createRaftGroups(DurableObject, { env: {} })).not.toHaveProperty("getByName");
+  });
+});
+
+describe("a handle", () => {
+  it("has the commands and reads and nothing else, and is made without a call", async () => {
+    const stage = new Stage({ machine: counter });
+    const room = await Promise.resolve(stage.groups.getByName("room"));
+    expect(Reflect.ownKeys(room)).toEqual([...Object.keys(counter.commands), ...Object.keys(counter.reads)]);
+    expect("toString" in room).toBe(false);
+    expect(() => stage.groups.getByName("..")).toThrow(expect.objectContaining({ code: "bad-group-name" }));
+    expect(stage.calls).toEqual([]);
+  });
+
+  it("reads initial() of an unknown name, which stores nothing, and of a deleted group", async () => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    expect(await room.count()).toBe(0);
+    await stage.groups.delete("room");
+    expect(problemOf(await stage.ask("/g/room/status"))).toBe("404 no-group");
+    for (const id of ids) expect(await stage.stored(id)).toEqual([]);
+    expect([await room.add(2), await room.count(), await stage.groups.getByName("other").count()]).toEqual([
+      2, 2, 0,
+    ]);
+    await stage.groups.delete("room");
+    expect([await room.count(), await room.add(1)]).toEqual([0, 1]);
+    await stage.evict();
+    expect(await room.count()).toBe(1);
+  });
+
+  it("rejects with RaftLiteErrors, after one attempt", async () => {
+    const stage = new Stage({ machine: counter });
+    const room = stage.groups.getByName("room");
+    const failures: [() => Promise<unknown>, object][] = [
+      [() => room.secret(), { code: "private", status: 403 }],
+      [() => room.refuse(409), { code: "taken", status: 409, message: "1A is taken" }],
+      [() => room.refuse(503), { code: "taken", status: 503 }],
+      [() => room.fail(), { code: "command-failed", status: 500 }],
+      [() => room.secret(), { code: "private", status: 403 }],
+      [() => room.add("x".repeat(3 << 20) as never), { code: "command-too-large", status: 413 }],
+    ];
+    for (const [call, expected] of failures) {
+      const error = await call().catch((thrown) => thrown);
+      expect(error).toBeInstanceOf(RaftLiteError);
+      expect(error).toMatchObject(expected);
+      expect(stage.takeAsked()).toBe("A");
+    }
+    await expect(room.add(Symbol() as never)).rejects.toMatchObject({ code: "bad-argument" });
+  });
+
+  it.each([[[]], [["C"]]] as const)(
+    "takes a command of version 2 in a new group, with %j stopped",
+    async (away) => {
+      const stage = new Stage({ machine: counter });
+      await stage.chaos("stop", ...away);
+      expect(await stage.groups.getByName("room").double()).toBe(0);
+    },
+  );
+
+  it("starts afresh after each reset(), also one in the middle of the members' work", async () => {
+    const room = new Stage({ machine: counter }).groups.getByName("room");
+    for (let round = 0; round < 8; round++) {
+      expect([round, await room.count(), await room.add(1)]).toEqual([round, 0, 1]);
+      await reset();
+    }
+  });
+});
+
+describe("a group", () => {
+  it("goes quiet soon, unless RAFT_QUIESCE_AFTER is off", async () => {
+    const [sleepy, awake] = [new Stage(), new Stage({ settings: { RAFT_QUIESCE_AFTER: "off" } })];
+    await Promise.all([sleepy.put("key", "1"), awake.put("key", "1")]);
+    const start = Date.now();
+    await sleepy.silence();
+    expect(Date.now() - start).toBeLessThan(9000);
+    for (const stage of [sleepy, awake]) stage.calls.length = 0;
+    await eventually("heartbeats go on", () => awake.calls.length >= 4);
+    expect(sleepy.calls).toEqual([]);
+    for (const id of ids) expect(await sleepy.stored(id)).not.toContain("alarm");
+  });
+
+  async function linesOf(settings: Settings): Promise<{ founding: string[]; later: string[] }> {
+    const lines: string[] = [];
+    for (const level of ["log", "warn", "error"] as const)
+      vi.spyOn(console, level).mockImplementation((line) => void lines.push(line));
+    const stage = new Stage({ settings });
+    await stage.put("private", "1");
+    await stage.evict();
+    const founding = lines.splice(0);
+    await stage.put("private", "2");
+    await stage.get("private");
+    await pause(400);
+    return { founding, later: lines };
+  }
+
+  it("logs its elections with its name, and nothing of its work, even with RAFT_CHAOS", async () => {
+    const { founding, later } = await linesOf({});
+    expect(founding.join("\n")).toMatch(/A\/room.*leader/i);
+    expect(founding.filter((line) => !/[ABC]\/room\].*(candidate|vote|leader|follows)/i.test(line))).toEqual(
+      [],
+    );
+    expect(later).toEqual([]);
+  });
+
+  it("logs its commands with RAFT_LOG=verbose", async () => {
+    expect((await linesOf({ RAFT_LOG: "verbose" })).later.join("\n")).toMatch(/A\/room.*private/);
+  });
+
+  it("logs a member's failure with its name", async () => {
+    const logged = vi.spyOn(console, "error");
+    const stage = new Stage();
+    await stage.put("key", "1");
+    await stage.silence();
+    await stage.inside("C", ({ storage }) => void storage.sql.exec("UPDATE entries SET checksum = 0"));
+    await stage.kill("C");
+    await stage.put("key", "2");
+    await eventually("C has logged", () =>
+      logged.mock.calls.some(([line]) => line.startsWith("[Node C/room]")),
+    );
+  });
+});

@@ -1,0 +1,223 @@
+import { evictDurableObject, runInDurableObject } from "cloudflare:test";
+import { env } from "cloudflare:workers";
+import { expect } from "vitest";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import type { NodeStatus } from "../../../shared/node/api.ts";
+import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import type { RaftGroupsOptions, RaftMachineGroups } from "../../../worker/groups/create-raft-groups.ts";
+import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
+import type { GroupMachine } from "../../../worker/groups/handle.ts";
+import type { Settings } from "../../../worker/settings.ts";
+import type { Id, Reply } from "./cluster.ts";
+import { ids, ORIGIN, until } from "./cluster.ts";
+import type { StagedMember } from "./staged-member.ts";
+import { memberMakers } from "./staged-member.ts";
+
+const { STAGED } = env as unknown as { STAGED: DurableObjectNamespace<StagedMember> };
+
+/** A call to a member, as the namespace has seen it. */
+export interface SeenCall {
+  /** `Worker`, or the id of a member. */
+  readonly from: string;
+  readonly to: Id;
+  readonly object: string;
+  readonly method: string;
+  readonly args: readonly unknown[];
+  readonly locationHint: string | undefined;
+  readonly jurisdiction: string;
+}
+
+export interface StageOptions<Machine> extends Pick<RaftGroupsOptions, "place" | "path" | "authorize"> {
+  readonly machine?: Machine;
+  /** Beside RAFT_CHAOS=1. The timings are the defaults. */
+  readonly settings?: Settings;
+  /** In place of the platform's ids of objects. */
+  readonly idOf?: (object: string) => string;
+}
+
+class Base {}
+
+/**
+ * Groups with settings and objects of their own, behind a stand-in for the namespace. It has jurisdictions, records all
+ * calls, and lets a test disturb them. Methods that take no name are about the group `room`.
+ */
+export class Stage<Machine extends GroupMachine = never> {
+  readonly groups: RaftMachineGroups<typeof Base, Machine>;
+  readonly calls: SeenCall[] = [];
+  /** The members whose constructor throws. */
+  readonly broken = new Set<string>();
+  /** Makes each call. */
+  intercept: (call: SeenCall, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
+  readonly #prefix = crypto.randomUUID();
+  readonly #options: StageOptions<Machine>;
+
+  constructor(options: StageOptions<Machine> = {}) {
+    this.#options = options;
+    const { settings: _, idOf: __, ...own } = options;
+    this.groups = createRaftGroups(Base, { ...own, machine: own.machine!, env: this.#env("Worker") });
+  }
+
+  async ask(path: string, init?: RequestInit): Promise<Reply> {
+    const response = await this.groups.fetch(new Request(`${ORIGIN}${path}`, init));
+    const text = new TextDecoder().decode(await response.arrayBuffer());
+    const { status, headers } = response;
+    return { status, headers, text, json: <Body>() => JSON.parse(text) as Body };
+  }
+
+  /** Expects the write to succeed. */
+  async put(key: string, body: string, base = "/g/room"): Promise<void> {
+    const reply = await this.ask(`${base}/v1/kv/${key}`, { method: "PUT", body });
+    expect(`${reply.status} ${reply.text.trim()}`).toBe("200 true");
+  }
+
+  /** The value; null for an absent key. Expects no other answer. */
+  async get(key: string, base = "/g/room"): Promise<string | null> {
+    const { status, text } = await this.ask(`${base}/v1/kv/${key}${key.includes("?") ? "&" : "?"}raw`);
+    if (status === 200) return text;
+    expect([status, JSON.parse(text).code]).toEqual([404, "key-not-found"]);
+    return null;
+  }
+
+  async chaos(action: string, ...members: Id[]): Promise<void> {
+    for (const id of members)
+      expect((await this.ask(`/g/room/${id}/chaos/${action}`, { method: "POST" })).status).toBe(200);
+  }
+
+  async status(id: Id): Promise<NodeStatus> {
+    return (await this.ask(`/g/room/${id}/status`)).json<NodeStatus>();
+  }
+
+  /** The members that the Worker has asked since the last call of this, in order. */
+  takeAsked(): string {
+    return this.calls.splice(0).reduce((asked, { from, to }) => (from === "Worker" ? asked + to : asked), "");
+  }
+
+  /** Runs inside the member's object. */
+  inside<Result>(id: Id, work: (state: DurableObjectState) => Result | Promise<Result>): Promise<Result> {
+    return runInDurableObject(this.#stub("", `${id}/room`), (_, state) => work(state));
+  }
+
+  /** The names of the member's tables, and `alarm` if it has one. */
+  stored(id: Id): Promise<string[]> {
+    return this.inside(id, async ({ storage }) => {
+      const tables = storage.sql.exec<{ name: string }>("SELECT name FROM sqlite_master").toArray();
+      return [...tables.map(({ name }) => name), ...((await storage.getAlarm()) === null ? [] : ["alarm"])];
+    });
+  }
+
+  async founded(): Promise<Id[]> {
+    const stored = await Promise.all(ids.map((id) => this.stored(id)));
+    return ids.filter((_, at) => stored[at]!.includes("entries"));
+  }
+
+  /** Ends the member's object at once. */
+  async kill(id: Id): Promise<void> {
+    await expect(this.inside(id, (state) => state.abort("killed by the test"))).rejects.toThrow();
+  }
+
+  /** Waits until no member has called another for a while. */
+  async silence(): Promise<void> {
+    await until("the members are silent", async () => {
+      const before = this.calls.length;
+      await pause(700);
+      return this.calls.length === before ? true : undefined;
+    });
+  }
+
+  async evict(): Promise<void> {
+    await this.silence();
+    for (const id of ids) {
+      // Only an object that runs can be evicted.
+      await this.inside(id, () => undefined);
+      await evictDurableObject(this.#stub("", `${id}/room`));
+    }
+  }
+
+  #env(from: string): object {
+    return { RAFT_CHAOS: "1", ...this.#options.settings, RAFT_GROUPS: this.#namespace(from, "") };
+  }
+
+  #namespace(from: string, jurisdiction: string): object {
+    return {
+      jurisdiction: (name: string) => this.#namespace(from, name),
+      idFromName: (object: string) =>
+        this.#options.idOf?.(object) ?? STAGED.idFromName(this.#realName(jurisdiction, object)),
+      getByName: (object: string, { locationHint }: { locationHint?: string }) => {
+        const stub = this.#stub(jurisdiction, object) as unknown as Record<
+          string,
+          (...args: unknown[]) => Promise<unknown>
+        >;
+        const methods = ["fetch", "exchange", "raftAsk", "raftIsBlank"].map((method) => [
+          method,
+          (...args: unknown[]) => {
+            const call = { from, to: object[0] as Id, object, method, args, locationHint, jurisdiction };
+            this.calls.push(call);
+            return this.intercept(call, () => stub[method]!(...args));
+          },
+        ]);
+        return Object.fromEntries(methods);
+      },
+    };
+  }
+
+  #realName(jurisdiction: string, object: string): string {
+    return `${this.#prefix} ${jurisdiction} ${object}`;
+  }
+
+  #stub(jurisdiction: string, object: string): DurableObjectStub<StagedMember> {
+    const realName = this.#realName(jurisdiction, object);
+    memberMakers.set(realName, (ctx) => {
+      const id = object[0]!;
+      if (this.broken.has(id)) throw new Error(`the constructor of ${id} throws`);
+      const Member = this.groups.Member as new (state: object, env: object) => object;
+      return new Member(named(ctx, object), this.#env(id));
+    });
+    return STAGED.getByName(realName);
+  }
+}
+
+function named(ctx: DurableObjectState, name: string): object {
+  const id = { name, toString: () => ctx.id.toString() };
+  return new Proxy(ctx, {
+    get(_, key) {
+      const member = key === "id" ? id : Reflect.get(ctx, key);
+      return typeof member === "function" ? member.bind(ctx) : member;
+    },
+  });
+}
+
+export const counter = defineStateMachine({
+  initial: () => ({ count: 0 }),
+  commands: {
+    add: (state, by: number) => (state.count += by),
+    /** Its result is too long to be kept for a repeat. */
+    addLoudly: (state) => "!".repeat(300_000 * ++state.count),
+    refuse(_, status: number) {
+      throw new RaftLiteError("taken", "1A is taken", { status });
+    },
+    fail() {
+      throw new TypeError("a bug");
+    },
+    double: { since: 2, handle: (state: { count: number }) => (state.count *= 2) },
+  },
+  reads: {
+    count: (state) => state.count,
+    secret() {
+      throw new RaftLiteError("private", "not for you", { status: 403 });
+    },
+  },
+});
+
+/** The status and the code of an error, as in `404 no-group`. */
+export function problemOf({ status, headers, json }: Reply): string {
+  return `${status} ${headers.get("raft-code") ?? json().code}`;
+}
+
+export function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+/** Waits until the condition holds. */
+export function eventually(what: string, holds: () => boolean | Promise<boolean>): Promise<true> {
+  return until(what, async () => ((await holds()) ? true : undefined));
+}
