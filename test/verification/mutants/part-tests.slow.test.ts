@@ -4,6 +4,9 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { mutant } from "./mutant.ts";
 
+/** What a test inside workerd needs. */
+const WORKER_PARTS = ["worker", "scripts", "test", "vitest.config.ts", "wrangler.toml"];
+
 /** Faults that the simulator meets too seldom. The tests of a part find them, run in a copy of the sources with the fault. */
 test.concurrent.each([
   [
@@ -36,6 +39,7 @@ test.concurrent.each([
   ["node-leader-of-any-term", "test/shared/node/hibernation.test.ts", "leader of an earlier term"],
   ["core-vote-during-snapshot", "test/shared/raft/rules/members.test.ts", "votes by the log that it has"],
   ["core-request-confirms-in-any-term", "test/shared/raft/rules/hibernation.test.ts", "of another term"],
+  ["worker-blank-answers-alone", "test/worker/groups/founding.test.ts", "does not answer alone"],
 ])("%s fails in %s", { timeout: 120_000 }, async (name, file, title) => {
   using faulty = mutant(name, [
     "test/shared/node",
@@ -43,6 +47,7 @@ test.concurrent.each([
     "test/shared/store",
     "test/support",
     "tsconfig.base.json",
+    ...(file.startsWith("test/worker/") ? WORKER_PARTS : []),
   ]);
   const vitest = join(faulty.directory, "node_modules/vitest/vitest.mjs");
   const env = { ...process.env, NO_COLOR: "1", FORCE_COLOR: "" };
