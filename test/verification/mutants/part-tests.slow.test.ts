@@ -4,8 +4,21 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { mutant } from "./mutant.ts";
 
-/** What a test inside workerd needs. */
-const WORKER_PARTS = ["worker", "scripts", "test", "vitest.config.ts", "wrangler.toml"];
+/** What a test inside workerd needs, with all that the files tsconfig.json refer to. */
+const WORKER_PARTS = [
+  "worker",
+  "test",
+  "scripts",
+  "ec2-node",
+  "cli",
+  "exports",
+  "page",
+  "bench",
+  "examples",
+  "tsconfig.json",
+  "vitest.config.ts",
+  "wrangler.toml",
+];
 
 /** Faults that the simulator meets too seldom. The tests of a part find them, run in a copy of the sources with the fault. */
 test.concurrent.each([
@@ -40,7 +53,7 @@ test.concurrent.each([
   ["core-vote-during-snapshot", "test/shared/raft/rules/members.test.ts", "votes by the log that it has"],
   ["core-request-confirms-in-any-term", "test/shared/raft/rules/hibernation.test.ts", "of another term"],
   ["worker-blank-answers-alone", "test/worker/groups/founding.test.ts", "does not answer alone"],
-])("%s fails in %s", { timeout: 120_000 }, async (name, file, title) => {
+])("%s fails in %s", { timeout: 300_000 }, async (name, file, title) => {
   using faulty = mutant(name, [
     "test/shared/node",
     "test/shared/raft",

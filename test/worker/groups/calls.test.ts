@@ -9,11 +9,13 @@ const lost = () => Promise.reject(new Error("Network connection lost"));
 
 /** A carries out the Worker's next call. Then `trouble` gives the Worker's answer. */
 function afterCommitAtA(stage: AnyStage, trouble: (answer: unknown) => Promise<unknown>): void {
-  let isDone = false;
-  stage.intercept = async ({ from, to }, send) => {
-    if (isDone || from !== "Worker" || to !== "A") return await send();
-    isDone = true;
-    return await trouble(await send());
+  let atA: Promise<unknown> | undefined;
+  stage.intercept = async ({ from }, send) => {
+    if (from !== "Worker") return await send();
+    // On a busy machine the Worker asks B before A has answered.
+    if (atA !== undefined) return await atA.then(send);
+    atA = send();
+    return await trouble(await atA);
   };
 }
 
@@ -28,12 +30,10 @@ describe.concurrent("a call that A has committed takes effect once", () => {
   it.each(TROUBLES)("and gets its first result when %s", async (_, trouble) => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
-    await room.add(1);
-    stage.takeAsked();
     afterCommitAtA(stage, () => trouble(stage));
-    expect(await room.add(10)).toBe(11);
+    expect(await room.add(10)).toBe(10);
     expect(stage.takeAsked()).toMatch(/^A+B/);
-    expect(await room.count()).toBe(11);
+    expect(await room.count()).toBe(10);
   });
 
   it.each(TROUBLES)("by HTTP too when %s", async (_, trouble) => {
@@ -59,6 +59,16 @@ describe.concurrent("a call that A has committed takes effect once", () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     afterCommitAtA(stage, lost);
+    const { intercept } = stage;
+    // A member that applies the first entry while the repeat waits there still has the result.
+    stage.intercept = async (call, send) => {
+      if (call.method === "raftAsk" && call.to !== "A")
+        await eventually("it has applied the entry", async () => {
+          const states = await Promise.all(ids.map((id) => stage.status(id)));
+          return states.every(({ commitIndex }) => commitIndex >= 0);
+        });
+      return await intercept(call, send);
+    };
     await expect(room.addLoudly()).rejects.toMatchObject({
       code: "result-lost",
       status: 500,
@@ -69,7 +79,7 @@ describe.concurrent("a call that A has committed takes effect once", () => {
 
   it("and a repeated deletion leaves later writes alone", async () => {
     const stage = new Stage();
-    await stage.put("old", "1");
+    await stage.put("old", "1", "/g/room/A");
     afterCommitAtA(stage, () => stage.put("new", "2").then(lost));
     await stage.groups.delete("room");
     expect([await stage.get("old"), await stage.get("new")]).toEqual([null, "2"]);
@@ -159,8 +169,8 @@ describe.concurrent("with one member down and the default timings", () => {
 
   it.each(["stop", "crash"])("a blocking read waits at A alone, and goes on at B (%s)", async (fault) => {
     const stage = new Stage();
-    await stage.put("key", "1");
-    const index = (await stage.ask("/g/room/v1/kv/key")).headers.get("x-consul-index");
+    await stage.put("key", "1", "/g/room/A");
+    const index = (await stage.ask("/g/room/A/v1/kv/key")).headers.get("x-consul-index");
     stage.takeAsked();
     const waiting = stage.get(`key?index=${index}&wait=50s`);
     await pause(2500);

@@ -11,13 +11,13 @@ const says =
   (status: number, code: string, outcome = "none", applied?: true): Behaviour =>
   async () => ({ answer: `${code} ${outcome}`, problem: { status, code, outcome, applied } });
 const stopped = says(503, "stopped");
-const after =
+const delayed =
   (ms: number, then: Behaviour): Behaviour =>
   async (attempt) => {
     await new Promise((resolve) => setTimeout(resolve, ms));
     return await then(attempt);
   };
-const leaderless: Behaviour = (attempt) => after(attempt.timeoutMs, says(503, "no-leader"))(attempt);
+const leaderless: Behaviour = (attempt) => delayed(attempt.timeoutMs, says(503, "no-leader"))(attempt);
 
 let failover: Failover;
 
@@ -63,7 +63,7 @@ describe("the Worker", () => {
 
   it("takes the answer of an earlier attempt, and frees a later one", async () => {
     const discard = vi.fn();
-    const result = await run([after(2500, answers), after(1000, answers)], { discard });
+    const result = await run([delayed(2500, answers), delayed(1000, answers)], { discard });
     expect(result).toMatchObject({ answer: "A", tookMs: 2500 });
     expect(discard.mock.calls).toEqual([["B"]]);
   });
@@ -127,7 +127,10 @@ describe("a lost result", () => {
   });
 
   it("gives way to the result that an earlier attempt brings", async () => {
-    expect(await run([after(3000, answers), lost])).toMatchObject({ answer: "A", asked: ["A@0", "B@2000"] });
+    expect(await run([delayed(3000, answers), lost])).toMatchObject({
+      answer: "A",
+      asked: ["A@0", "B@2000"],
+    });
   });
 });
 
@@ -158,7 +161,7 @@ describe("a blocking read", () => {
   const blocking = { isWrite: false, waitMs: 300_000 };
 
   it("is not silent while it waits", async () => {
-    expect(await run([after(300_000, answers)], blocking)).toMatchObject({ answer: "A", asked: ["A@0"] });
+    expect(await run([delayed(300_000, answers)], blocking)).toMatchObject({ answer: "A", asked: ["A@0"] });
   });
 
   it("is silent two seconds after its wait", async () => {
@@ -166,7 +169,7 @@ describe("a blocking read", () => {
   });
 
   it.each([breaks, stopped])("goes on at the next member with the rest of its wait (%#)", async (failure) => {
-    const { answer, attempts } = await run([after(100_000, failure), answers], blocking);
+    const { answer, attempts } = await run([delayed(100_000, failure), answers], blocking);
     expect([answer, attempts[1]!.waitMs]).toEqual(["B", 200_000]);
   });
 

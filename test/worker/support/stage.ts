@@ -198,10 +198,10 @@ export const counter = defineStateMachine({
     fail() {
       throw new TypeError("a bug");
     },
-    double: { since: 2, handle: (state: { count: number }) => (state.count *= 2) },
+    double: { since: 2, handle: (state) => (state.count *= 2) },
   },
   reads: {
-    count: (state) => state.count,
+    count: (state: { count: number }) => state.count,
     secret() {
       throw new RaftLiteError("private", "not for you", { status: 403 });
     },
