@@ -4,6 +4,22 @@ import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { mutant } from "./mutant.ts";
 
+/** What a test inside workerd needs, with all that the files tsconfig.json refer to. */
+const WORKER_PARTS = [
+  "worker",
+  "test",
+  "scripts",
+  "ec2-node",
+  "cli",
+  "exports",
+  "page",
+  "bench",
+  "examples",
+  "tsconfig.json",
+  "vitest.config.ts",
+  "wrangler.toml",
+];
+
 /** Faults that the simulator meets too seldom. The tests of a part find them, run in a copy of the sources with the fault. */
 test.concurrent.each([
   [
@@ -40,7 +56,8 @@ test.concurrent.each([
   ["node-expired-call-applied", "test/shared/node/groups/calls.test.ts", "an entry past its time"],
   ["store-deletion-ignores-lock", "test/shared/node/groups/deletion-locks.test.ts", "while a key is locked"],
   ["node-snapshot-keeps-deleted-state", "test/shared/node/groups/deletion.test.ts", "erases by a snapshot"],
-])("%s fails in %s", { timeout: 120_000 }, async (name, file, title) => {
+  ["worker-blank-answers-alone", "test/worker/groups/founding.test.ts", "does not answer alone"],
+])("%s fails in %s", { timeout: 300_000 }, async (name, file, title) => {
   using faulty = mutant(name, [
     "cli/backup",
     "test/shared/node",
@@ -48,6 +65,7 @@ test.concurrent.each([
     "test/shared/store",
     "test/support",
     "tsconfig.base.json",
+    ...(file.startsWith("test/worker/") ? WORKER_PARTS : []),
   ]);
   const vitest = join(faulty.directory, "node_modules/vitest/vitest.mjs");
   const env = { ...process.env, NO_COLOR: "1", FORCE_COLOR: "" };
