@@ -15,7 +15,7 @@ const STOPPED = "stopped";
 const CUT_OFF = "cut-off";
 
 /** The object whose faults these are. */
-interface ChaosTarget {
+interface FaultTarget {
   /** null: it does not run. */
   node(): RaftNode | null;
   stop(): void;
@@ -28,7 +28,7 @@ interface ChaosTarget {
 export class ObjectChaos {
   readonly #state: ObjectState;
   readonly #alarm: ObjectAlarm;
-  readonly #target: ChaosTarget;
+  readonly #target: FaultTarget;
   readonly #authenticate: Guard;
   /** No call starts the node. */
   isStopped: boolean;
@@ -39,7 +39,7 @@ export class ObjectChaos {
     state: ObjectState,
     config: Pick<Config, "secret" | "token">,
     alarm: ObjectAlarm,
-    target: ChaosTarget,
+    target: FaultTarget,
   ) {
     this.#state = state;
     this.#alarm = alarm;

@@ -1,5 +1,5 @@
 import type { NodeApi } from "../node/api.ts";
-import type { Call } from "../storage/entry.ts";
+import type { CallId } from "../storage/entry.ts";
 import type { KeyValueStore } from "../store/key-value-store.ts";
 import type { Access } from "./access/access.ts";
 import type { HttpHost } from "./host.ts";
@@ -66,7 +66,7 @@ export interface RoutedRequest extends HttpRequest {
   /** Of the query, decoded. */
   readonly parameters: URLSearchParams;
   /** Put on the request by the member of a group. No header can set it. */
-  readonly call?: Call | undefined;
+  readonly call?: CallId | undefined;
   /** The named parts of the path, as they were sent. */
   readonly params: Readonly<Record<string, string | undefined>>;
 }

@@ -1,6 +1,6 @@
 import type { DiskStatus } from "../disk-notice.ts";
 import type { LogIndex, NodeId, RoleName, Term } from "../raft/types.ts";
-import type { Call, LogEntry } from "../storage/entry.ts";
+import type { CallId, LogEntry } from "../storage/entry.ts";
 import type { Metric, MetricFamily } from "./observe/metrics.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { ExchangeBody } from "./ports.ts";
@@ -20,7 +20,7 @@ export interface RequestOptions {
   /** false: answer `not-leader` (403, with `leader` and `leaderUrl`) instead of forwarding the request to the leader. */
   readonly forward: boolean;
   /** In a group: the command takes effect once, however many members are given this call. */
-  readonly call?: Call | undefined;
+  readonly call?: CallId | undefined;
 }
 
 export interface CommandOutcome<Result = unknown> {

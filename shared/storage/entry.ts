@@ -16,7 +16,7 @@ export interface Origin {
  * A client's command that may be sent to several members, and takes effect once. `until`: in milliseconds since the epoch.
  * An entry of the call with a later time does nothing.
  */
-export interface Call {
+export interface CallId {
   readonly id: string;
   readonly until: number;
 }
@@ -31,11 +31,11 @@ export const CALL_MARK = "#";
 export const RESTORED_MARK = "=";
 
 /** A call is its own origin, whichever member has accepted it. */
-export function originOfCall({ id, until }: Call): Origin {
+export function originOfCall({ id, until }: CallId): Origin {
   return { node: CALL_MARK + id, boot: until, sequence: 0, floor: 0 };
 }
 
-export function callOf(origin: Origin | null): Call | null {
+export function callOf(origin: Origin | null): CallId | null {
   return origin?.node[0] === CALL_MARK ? { id: origin.node.slice(1), until: origin.boot } : null;
 }
 

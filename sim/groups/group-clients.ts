@@ -1,9 +1,9 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { Command } from "../../shared/node/state-machine/command.ts";
-import { DELETION } from "../../shared/node/state-machine/deletion.ts";
+import { DELETION } from "../../shared/storage/deletion.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
-import type { Call } from "../../shared/storage/entry.ts";
+import type { CallId } from "../../shared/storage/entry.ts";
 import { originOfCall } from "../../shared/storage/entry.ts";
 import type { Outcome } from "../checkers/history.ts";
 import { History } from "../checkers/history.ts";
@@ -102,14 +102,14 @@ export class GroupClients {
     return { type: "command", name: `the swap of ${key} for ${value}`, key, value };
   }
 
-  #reading({ key }: GroupOperation): Attempt {
+  #reading({ key }: GroupOperation): MemberCall {
     return async (node, machine) => {
       await node.read({ timeoutMs: attemptMs, forward: true });
       return { type: "ok", result: this.#registers.read(machine)[key!] ?? "", index: null };
     };
   }
 
-  #writing({ key, value }: GroupOperation): Attempt {
+  #writing({ key, value }: GroupOperation): MemberCall {
     const { scheduler, counts, machines } = this.#cluster;
     const [random, registers] = [this.#random, this.#registers];
     const call = this.#newCall(random.pick(callTimesMs));
@@ -127,7 +127,7 @@ export class GroupClients {
   }
 
   /** Faults set clocks forward and back, and the log's time never falls. So the time is counted from the latest clock. */
-  #newCall(forMs: number): Call {
+  #newCall(forMs: number): CallId {
     const { machines, monitor } = this.#cluster;
     const clocks = machines.map(({ options }) => options.clock.ofProcess().wallTime());
     const now = Math.max(monitor.logs.committedLog.at(-1)?.time ?? 0, ...clocks);
@@ -135,7 +135,7 @@ export class GroupClients {
   }
 
   /** Every answer, also a late one, must be that of the call's one effect. */
-  #calling({ schema, bytes }: Command, call: Call, shown: (result: unknown) => unknown): Attempt {
+  #calling({ schema, bytes }: Command, call: CallId, shown: (result: unknown) => unknown): MemberCall {
     const { monitor, counts } = this.#cluster;
     let answers = 0;
     return async (node) => {
@@ -152,7 +152,7 @@ export class GroupClients {
   }
 
   /** Asks the members in turn. The first answer counts. */
-  #failOver(attempt: Attempt, answer: (outcome: Outcome) => void): void {
+  #failOver(attempt: MemberCall, answer: (outcome: Outcome) => void): void {
     const { scheduler, machines } = this.#cluster;
     const end = scheduler.now + giveUpMs;
     let isOver = false;
@@ -171,7 +171,7 @@ export class GroupClients {
   }
 
   /** `answer` is not called if the attempt fails in a way that another one may not. */
-  #send(member: SimulatedMachine, attempt: Attempt, answer: (outcome: Outcome) => void): void {
+  #send(member: SimulatedMachine, attempt: MemberCall, answer: (outcome: Outcome) => void): void {
     const { monitor, counts } = this.#cluster;
     member.reach(() => {
       const { process } = member;
@@ -189,4 +189,4 @@ export class GroupClients {
   }
 }
 
-type Attempt = (node: RaftNode, machine: StateMachine) => Promise<Outcome>;
+type MemberCall = (node: RaftNode, machine: StateMachine) => Promise<Outcome>;

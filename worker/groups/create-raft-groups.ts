@@ -2,7 +2,7 @@ import { refuseStrayCredentials } from "../../shared/config/stray-credentials.ts
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
-import { DELETION } from "../../shared/node/state-machine/deletion.ts";
+import { DELETION } from "../../shared/storage/deletion.ts";
 import { checkPath } from "../below.ts";
 import { CREDENTIALS_ADVICE } from "../config.ts";
 import { refuse } from "../drain.ts";
@@ -18,7 +18,7 @@ import { GroupMember } from "./group-member.ts";
 import { checkGroupName } from "./group-name.ts";
 import type { GroupHandle, GroupMachine, GroupTarget } from "./handle.ts";
 import { checkMachine, createHandle, execute } from "./handle.ts";
-import type { MemberAnswer, MemberRequest, MemberRpc } from "./member-rpc.ts";
+import type { MemberAnswer, HandleRequest, MemberRpc } from "./member-rpc.ts";
 import type { PlaceGroup } from "./places.ts";
 import { GroupObjects } from "./places.ts";
 
@@ -166,7 +166,7 @@ function createMemberClass(
       return this.#member.node.exchange(body);
     }
 
-    raftAsk(request: MemberRequest, timeoutMs: number): Promise<MemberAnswer> {
+    raftAsk(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer> {
       return this.#member.ask(request, timeoutMs);
     }
 

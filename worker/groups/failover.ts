@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
-import type { Call } from "../../shared/storage/entry.ts";
+import type { CallId } from "../../shared/storage/entry.ts";
 import { within } from "../within.ts";
 import {
   ASKED_LAST_MS,
@@ -33,7 +33,7 @@ export interface MemberReply<Answer> {
   readonly problem?: MemberProblem | undefined;
 }
 
-export interface Attempt {
+export interface MemberAttempt {
   readonly member: string;
   readonly timeoutMs: number;
   /** What is left of a blocking read's wait. */
@@ -51,13 +51,13 @@ export interface GroupRequest<Answer> {
   /** The client's. */
   readonly signal?: AbortSignal;
   /** Rejects for an error of the platform. */
-  send(attempt: Attempt): Promise<MemberReply<Answer>>;
+  send(attempt: MemberAttempt): Promise<MemberReply<Answer>>;
   /** Frees an answer that came after another one was taken. */
   discard?(answer: Answer): void;
 }
 
 /** A write that the Worker gives up after `timeoutMs`. */
-export function createCall(timeoutMs: number): Call {
+export function createCall(timeoutMs: number): CallId {
   return { id: crypto.randomUUID(), until: Date.now() + timeoutMs + CALL_MARGIN_MS };
 }
 

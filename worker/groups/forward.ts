@@ -7,7 +7,7 @@ import { drain, drainingHost } from "../drain.ts";
 import { CALL_HEADER, LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "../headers.ts";
 import type { ObjectSocket } from "../platform.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
-import type { Attempt, MemberReply } from "./failover.ts";
+import type { MemberAttempt, MemberReply } from "./failover.ts";
 import { createCall, unansweredError } from "./failover.ts";
 import type { GroupTarget } from "./handle.ts";
 import { isRead, waitOf } from "./requests.ts";
@@ -24,7 +24,7 @@ export async function forwardToGroup(target: GroupTarget, request: Request, base
   const init = await repeatable(request, base, timeoutMs);
   // A member would give some clients 500 in place of 503 (retry-status.ts), and the Worker needs to see the 503.
   init.headers.delete("user-agent");
-  const send = async ({ member, signal, ...limits }: Attempt) => {
+  const send = async ({ member, signal, ...limits }: MemberAttempt) => {
     const url = withParameters(request.url, {
       timeout: `${limits.timeoutMs}${unit}`,
       ...(waitMs !== null && { wait: `${Math.max(1, limits.waitMs)}ms` }),

@@ -9,7 +9,7 @@ import { PAGE_HTML } from "../../shared/http/page-html.ts";
 import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
 import { jsonReply } from "../../shared/http/reply.ts";
 import { isPeerRouteSegment, isRouteSegment } from "../../shared/ids.ts";
-import { DELETION } from "../../shared/node/state-machine/deletion.ts";
+import { DELETION } from "../../shared/storage/deletion.ts";
 import type { Config } from "../config.ts";
 import { drain, refuse } from "../drain.ts";
 import { below } from "../below.ts";

@@ -2,7 +2,7 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { parametersOf } from "../../shared/http/parameters.ts";
 import { publicError } from "../../shared/http/reply.ts";
-import { DELETED, DELETION_SCHEMA } from "../../shared/node/state-machine/deletion.ts";
+import { DELETED, DELETION_SCHEMA } from "../../shared/storage/deletion.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { isRefusal, refusalError } from "../../shared/refusal.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
@@ -26,7 +26,7 @@ import {
   SILENCE_MS,
 } from "./defaults.ts";
 import type { GroupMachine } from "./handle.ts";
-import type { MemberAnswer, MemberRequest } from "./member-rpc.ts";
+import type { MemberAnswer, HandleRequest } from "./member-rpc.ts";
 import { errorAnswer } from "./member-rpc.ts";
 import type { PlaceGroup } from "./places.ts";
 import { GroupObjects, MEMBER_IDS } from "./places.ts";
@@ -162,7 +162,7 @@ export class GroupMember {
   }
 
   /** See `MemberRpc`. */
-  async ask(request: MemberRequest, timeoutMs: number): Promise<MemberAnswer> {
+  async ask(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer> {
     this.node.callDepth.recordRequest();
     try {
       return { value: await this.#carryOut(request, timeoutMs) };
@@ -173,7 +173,7 @@ export class GroupMember {
     }
   }
 
-  async #carryOut(request: MemberRequest, timeoutMs: number): Promise<unknown> {
+  async #carryOut(request: HandleRequest, timeoutMs: number): Promise<unknown> {
     const { absence } = this.node;
     if (absence !== null) throw absence;
     if ("read" in request) return await this.#read(request.read, request.argument, timeoutMs);

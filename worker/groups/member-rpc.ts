@@ -1,11 +1,11 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { Command } from "../../shared/node/state-machine/command.ts";
-import type { Call } from "../../shared/storage/entry.ts";
+import type { CallId } from "../../shared/storage/entry.ts";
 
 /** What the Worker and the other members ask a member by RPC. None of it can be called from outside. */
 
-export type MemberRequest =
-  | { readonly command: Command; readonly call: Call }
+export type HandleRequest =
+  | { readonly command: Command; readonly call: CallId }
   /** A read of the program's state machine, by its name. */
   | { readonly read: string; readonly argument: unknown };
 
@@ -16,7 +16,7 @@ export type MemberAnswer =
 
 export interface MemberRpc {
   /** Rejects only when the platform fails. */
-  raftAsk(request: MemberRequest, timeoutMs: number): Promise<MemberAnswer>;
+  raftAsk(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer>;
   /** Whether the member has no tables. null: it is stopped or cut off. `depth`: how deep this call is nested. */
   raftIsBlank(depth: number): Promise<boolean | null>;
 }

@@ -1,7 +1,7 @@
 import type { RaftLiteError } from "../../errors.ts";
 import { generationOf, hasNode } from "../../raft/configuration.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
-import type { Call, Origin, Payload } from "../../storage/entry.ts";
+import type { CallId, Origin, Payload } from "../../storage/entry.ts";
 import { originOfCall } from "../../storage/entry.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
@@ -22,7 +22,7 @@ interface WaitingClients {
   readonly blockingQueries: BlockingQueries;
 }
 
-type ProposedCommand = Pick<Payload, "schema" | "bytes"> & { readonly call?: Call | undefined };
+type ProposedCommand = Pick<Payload, "schema" | "bytes"> & { readonly call?: CallId | undefined };
 
 type Proposed =
   | { readonly outcome: "appended"; readonly index: LogIndex; readonly term: number }

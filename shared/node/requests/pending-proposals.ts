@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
-import type { Call, LogEntry, Origin } from "../../storage/entry.ts";
+import type { CallId, LogEntry, Origin } from "../../storage/entry.ts";
 import { callOf } from "../../storage/entry.ts";
 import type { CommandOutcome } from "../api.ts";
 import { CALL_EXPIRED } from "../state-machine/applier.ts";
@@ -30,7 +30,7 @@ export interface PendingCommand {
   readonly deadline: number;
   /** false: the command is never forwarded. Only this node may append it, as leader. */
   readonly forward: boolean;
-  readonly call?: Call | undefined;
+  readonly call?: CallId | undefined;
   attempt: ProposalAttempt;
   /** Calls that may have brought it into a log, or may yet. */
   openCalls: readonly OpenCall[];

@@ -1,5 +1,5 @@
 import type { LogIndex, Term } from "../../raft/types.ts";
-import type { Call, LogEntry } from "../../storage/entry.ts";
+import type { CallId, LogEntry } from "../../storage/entry.ts";
 import { CALL_MARK } from "../../storage/entry.ts";
 import { stateFromText, stateToText } from "./state-text.ts";
 
@@ -66,7 +66,7 @@ export class AppliedCalls {
     return text === undefined ? null : (stateFromText(text) as FirstOutcome);
   }
 
-  add({ id, until }: Call, { index, ordinal, term }: LogEntry, result: unknown): void {
+  add({ id, until }: CallId, { index, ordinal, term }: LogEntry, result: unknown): void {
     // A volatile state machine is given its entries again at a start.
     if (this.#calls.has(id)) return;
     const call: StoredCall = [id, index, until];

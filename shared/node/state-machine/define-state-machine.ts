@@ -13,7 +13,7 @@ import {
   partsOf,
   TYPED_SCHEMA,
 } from "./command-text.ts";
-import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "./deletion.ts";
+import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "../../storage/deletion.ts";
 import type { CommandMoment } from "./deterministic-run.ts";
 import { momentOf, runDeterministically } from "./deterministic-run.ts";
 import type { StateMachine } from "./state-machine.ts";

@@ -79,7 +79,7 @@ type Method = (...given: never[]) => unknown;
  * Replaces one global function while a run lasts. It puts back what it found, so fake timers and spies survive. A
  * library may keep the replacement, which therefore calls the original outside a run.
  */
-class Replacement {
+class ReplacedGlobal {
   readonly #name: string;
   readonly #make: (original: Method) => Method;
   #holder: Record<string, Method> | null = null;
@@ -114,8 +114,8 @@ class Replacement {
   }
 }
 
-function method(name: string, inRun: (run: Run, argument: never) => unknown): Replacement {
-  return new Replacement(
+function method(name: string, inRun: (run: Run, argument: never) => unknown): ReplacedGlobal {
+  return new ReplacedGlobal(
     name,
     (original) =>
       function (this: unknown, ...given) {
@@ -157,9 +157,9 @@ const randomValues = method("getRandomValues", (run, array: ArrayBufferView) => 
   run.ofGlobals.fill(new Uint8Array(array.buffer, array.byteOffset, array.byteLength));
   return array;
 });
-const dateClass = new Replacement("Date", proxyOfDate);
+const dateClass = new ReplacedGlobal("Date", proxyOfDate);
 /** Keeps `date.constructor === Date` true. */
-const dateConstructor = new Replacement("constructor", proxyOfDate);
+const dateConstructor = new ReplacedGlobal("constructor", proxyOfDate);
 const REPLACEMENTS = [
   dateNow,
   performanceNow,

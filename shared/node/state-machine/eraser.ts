@@ -5,7 +5,7 @@ import type { LogEntry } from "../../storage/entry.ts";
 import type { LogStore } from "../../storage/log-store.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { CommandDedup } from "./command-dedup.ts";
-import { DELETION_SCHEMA } from "./deletion.ts";
+import { DELETION_SCHEMA } from "../../storage/deletion.ts";
 import { openStateMachine } from "./open-state-machine.ts";
 import type { StateMachine } from "./state-machine.ts";
 import type { StoredState } from "./stored-state.ts";
@@ -21,7 +21,7 @@ interface EraserParts {
   readonly fail: (error: unknown) => void;
 }
 
-/** Carries out the deletion of a group (deletion.ts) for the applier. */
+/** Carries out the deletion of a group (storage/deletion.ts) for the applier. */
 export class Eraser {
   readonly #parts: EraserParts;
   /** The entry that was last asked about, if it is a deletion. */

@@ -83,7 +83,7 @@ export interface StateMachine {
   /** The state comes from a backup, and a new cluster begins with entry `index`. Writes in the caller's transaction. */
   beginAnew?(index: number): void;
   /**
-   * `apply` has accepted the deletion of a group (deletion.ts) in entry `index`. Empties the state, and its tables in the
+   * `apply` has accepted the deletion of a group (storage/deletion.ts) in entry `index`. Empties the state, and its tables in the
    * caller's transaction. A state machine with tables is then closed and opened again. Left out: it serves no group.
    */
   erase?(storage: DurableStorage, index: number): void;

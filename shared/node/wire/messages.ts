@@ -1,5 +1,5 @@
 import type { LogIndex, Message, NodeId, RoleName, Term } from "../../raft/types.ts";
-import type { Call, Payload } from "../../storage/entry.ts";
+import type { CallId, Payload } from "../../storage/entry.ts";
 import type { KnownStore } from "../../storage/peer-records.ts";
 
 /**
@@ -14,7 +14,7 @@ export interface ForwardedCommand extends Pick<Payload, "schema" | "bytes"> {
   readonly sequence: number;
   readonly floor: number;
   /** In a group: it becomes the entry's origin. */
-  readonly call?: Call;
+  readonly call?: CallId;
 }
 
 export interface Forward extends Addressed {

@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
-import { DELETED, DELETION_TEXT } from "../../node/state-machine/deletion.ts";
+import { DELETED, DELETION_TEXT } from "../../storage/deletion.ts";
 import { LEVEL_WITH_GROUPS } from "../../raft/level.ts";
 import type { CommandFormat } from "./command-format.ts";
 import { ALL_KEYS } from "./command-format.ts";

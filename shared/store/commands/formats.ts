@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
-import { DELETION_SCHEMA } from "../../node/state-machine/deletion.ts";
+import { DELETION_SCHEMA } from "../../storage/deletion.ts";
 import { SESSION_SCHEMA, TEXT_SCHEMA } from "../../storage/entry.ts";
 import { TRANSACTION_SCHEMA } from "../locks/transaction.ts";
 import type { CommandFormat } from "./command-format.ts";

@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import type { Attempt, GroupRequest, MemberReply } from "../../../worker/groups/failover.ts";
+import type { MemberAttempt, GroupRequest, MemberReply } from "../../../worker/groups/failover.ts";
 import { createCall, Failover } from "../../../worker/groups/failover.ts";
 
-type Behaviour = (attempt: Attempt) => Promise<MemberReply<string>>;
+type Behaviour = (attempt: MemberAttempt) => Promise<MemberReply<string>>;
 
 const answers: Behaviour = async ({ member }) => ({ answer: member });
 const silent: Behaviour = () => new Promise(() => undefined);
@@ -31,8 +31,8 @@ afterEach(() => void vi.useRealTimers());
 async function run(members: readonly Behaviour[], more: Partial<GroupRequest<string>> = {}) {
   const start = Date.now();
   const asked: string[] = [];
-  const attempts: Attempt[] = [];
-  const send = (attempt: Attempt) => {
+  const attempts: MemberAttempt[] = [];
+  const send = (attempt: MemberAttempt) => {
     asked.push(`${attempt.member}@${Date.now() - start}`);
     attempts.push(attempt);
     return members["ABC".indexOf(attempt.member)]!(attempt);

@@ -1,6 +1,6 @@
 import type { LogIndex } from "../../../raft/types.ts";
+import type { LogEntry } from "../../../storage/entry.ts";
 import type { LogStore } from "../../../storage/log-store.ts";
-import type { LogTail } from "../../log-tail.ts";
 import type { ResumedTerm } from "../../wire/messages.ts";
 
 /**
@@ -17,8 +17,14 @@ export function describeResumption(log: LogStore, wallTime: number): ResumedTerm
   return { term: log.hardState.term, index, time, since: Math.max(wallTime, time + 1) };
 }
 
+/** Reads the log, with the entries that are not written yet. */
+interface ReadableLog {
+  readonly lastIndex: LogIndex;
+  range(first: LogIndex, last: LogIndex): Iterable<LogEntry>;
+}
+
 /** An entry of this log that the resumed leader has lost. null: there is none. */
-export function findLostEntry(log: LogStore, tail: LogTail, resumed: ResumedTerm): LogIndex | null {
+export function findLostEntry(log: LogStore, tail: ReadableLog, resumed: ResumedTerm): LogIndex | null {
   const first = Math.max(resumed.index, log.start.index + 1);
   for (const { index, term, data } of tail.range(first, Math.min(first + 1, tail.lastIndex))) {
     // The leader's last entry differs if an earlier start from that storage has appended it.

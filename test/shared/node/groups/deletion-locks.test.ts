@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { DELETED, DELETION } from "../../../../shared/node/state-machine/deletion.ts";
+import { DELETED, DELETION } from "../../../../shared/storage/deletion.ts";
 import type { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
 import type { TransactionResult } from "../../../../shared/store/locks/transaction.ts";
 import { REGISTERS } from "../../../../sim/groups/registers.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { DELETED, DELETION } from "../../../../shared/node/state-machine/deletion.ts";
+import { DELETED, DELETION } from "../../../../shared/storage/deletion.ts";
 import { REGISTERS } from "../../../../sim/groups/registers.ts";
 import { holds, tablesHolding } from "../../../../sim/groups/tables-holding.ts";
 import { begin, partsOf, restored } from "../support/backups.ts";

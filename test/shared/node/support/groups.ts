@@ -2,7 +2,7 @@ import type { CommandOutcome } from "../../../../shared/node/api.ts";
 import type { NodeOptions } from "../../../../shared/node/node-options.ts";
 import type { Command } from "../../../../shared/node/state-machine/command.ts";
 import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
-import type { Call } from "../../../../shared/storage/entry.ts";
+import type { CallId } from "../../../../shared/storage/entry.ts";
 import { foundingOf, MEMBER_IDS } from "../../../../sim/groups/founding.ts";
 import type { Registers } from "../../../../sim/groups/registers.ts";
 import type { Machine } from "./machine.ts";
@@ -58,24 +58,24 @@ export class Group extends World {
     return this.registers.read(this.stateMachineOf(machine));
   }
 
-  newCall(forMs = 600_000): Call {
+  newCall(forMs = 600_000): CallId {
     return { id: `call-${++this.#calls}`, until: Math.floor(1_700_000_000_000 + this.now + forMs) };
   }
 
   send(
     { schema, bytes }: Command,
     at: Machine = this.A,
-    call: Call = this.newCall(),
+    call: CallId = this.newCall(),
   ): Waiting<CommandOutcome> {
     return new Waiting(at.node.execute(schema, bytes, { timeoutMs: 5000, forward: true, call }));
   }
 
-  execute(command: Command, at?: Machine, call?: Call): Promise<CommandOutcome> {
+  execute(command: Command, at?: Machine, call?: CallId): Promise<CommandOutcome> {
     return this.answer(this.send(command, at, call));
   }
 
   /** Resolves with the value before. */
-  async swap(key: string, value: string, at?: Machine, call?: Call): Promise<string> {
+  async swap(key: string, value: string, at?: Machine, call?: CallId): Promise<string> {
     return this.registers.before((await this.execute(this.registers.swap(key, value), at, call)).result);
   }
 
@@ -95,6 +95,6 @@ export class Group extends World {
 }
 
 /** How many entries in the member's table belong to the call. */
-export function entriesOf({ rows }: Machine, { id }: Call): number {
+export function entriesOf({ rows }: Machine, { id }: CallId): number {
   return rows.filter((row) => row.includes(`"#${id}"`)).length;
 }

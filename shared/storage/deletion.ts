@@ -1,14 +1,17 @@
-import type { Command } from "./command.ts";
+import type { Payload } from "./entry.ts";
 
 /**
  * The deletion of a group is one entry that empties the state. The cluster stays, so indexes and fencing tokens go on
- * rising. A node that applies the entry erases all that came before it, in one transaction (eraser.ts).
+ * rising. A node that applies the entry erases all that came before it, in one transaction (node/state-machine/eraser.ts).
  */
 
 /** It is far from the numbers that programs choose. */
 export const DELETION_SCHEMA = 0x3e55_de1e;
 
-export const DELETION: Command = { schema: DELETION_SCHEMA, bytes: new Uint8Array(0) };
+export const DELETION: Pick<Payload, "schema" | "bytes"> = {
+  schema: DELETION_SCHEMA,
+  bytes: new Uint8Array(0),
+};
 
 /** Its result, and its line in /status. */
 export const DELETED = { deleted: true } as const;
