@@ -88,7 +88,10 @@ function withParameters(address: string, times: Readonly<Record<string, number>>
   const url = new URL(address);
   const isKept = (pair: string) =>
     pair !== "" && !Object.hasOwn(times, [...new URLSearchParams(pair).keys()][0] ?? "");
-  const added = Object.entries(times).map(([name, ms]) => `${name}=${Math.max(1, ms)}ms`);
+  // A timeout without a unit also asks for the whole store's index (`wantsStoreIndex`), so it stays without one.
+  const unitOf = (name: string) =>
+    name === "timeout" && /^\d+$/.test(url.searchParams.get(name) ?? "") ? "" : "ms";
+  const added = Object.entries(times).map(([name, ms]) => `${name}=${Math.max(1, ms)}${unitOf(name)}`);
   url.search = [...url.search.slice(1).split("&").filter(isKept), ...added].join("&");
   return url.href;
 }
