@@ -127,7 +127,7 @@ export class KeySpace {
     const { tables, written, deletions } = storage.transactionSync(() => {
       ChangeLog.create(sql);
       const deletions = new RangeTombstones(sql);
-      return { tables: new KeyTables(sql), written: new KeysWritten(sql), deletions };
+      return { tables: new KeyTables(sql, limits.cachedBytes), written: new KeysWritten(sql), deletions };
     });
     const { segment, forgotten, sums } = written.read(checksumsAreKept(sql));
     const log = new ChangeLog(sql, sums?.lastSegment ?? null);

@@ -49,7 +49,7 @@ export class KeyValueStore implements StateMachine {
   #preparing = 0;
   #fail: (error: unknown) => void = () => undefined;
 
-  /** `limits`: when the table of keys is written. */
+  /** `limits`: when the table of keys is written, and how much is cached. */
   constructor(limits?: Partial<KeySpaceLimits>) {
     this.#limits = limits;
   }
@@ -160,6 +160,10 @@ export class KeyValueStore implements StateMachine {
   flush(): void {
     this.#space.flush();
     this.#locks.sessions.table.flush();
+  }
+
+  dropCaches(): void {
+    this.#opened?.space.values.dropCache();
   }
 
   neededEntries(upTo = 0): Generator<void, NeededEntries> {

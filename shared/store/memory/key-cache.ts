@@ -36,6 +36,8 @@ export interface KeySpaceLimits {
   readonly deletionsWaiting: number;
   /** A smaller entry is not trimmed to its live values. Left out: 256. */
   readonly trimmedBytes?: number;
+  /** The size of the cache of values (entry-values.ts). Left out: 8 MiB. */
+  readonly cachedBytes?: number;
 }
 
 export const DEFAULT_LIMITS: KeySpaceLimits = {
@@ -51,6 +53,10 @@ export const DEFAULT_LIMITS: KeySpaceLimits = {
 
 /** Reading this many takes a few milliseconds. */
 const CHANGES_PER_STEP = 1024;
+
+/** The hashes of the keys of `locate`, and the key of `held`. No call leaves anything in them, so all caches share them. */
+const locatedHashes = new Int32Array(MAX_OPERATIONS);
+const heldKey = new Uint8Array(MAX_KEY_BYTES);
 
 /** The places of up to MAX_OPERATIONS keys in one byte string. */
 export interface KeyPlaces {
@@ -77,10 +83,6 @@ export class KeyCache {
   /** The keys that were changed in the generation before. All dirty keys are in one of the two. */
   #old = new KeyIndex();
   readonly #hash = new KeyHash();
-  /** Used by `locate`: the hashes of all its keys. */
-  readonly #hashes = new Int32Array(MAX_OPERATIONS);
-  /** Used by `held`: the bytes of its key. */
-  readonly #text = new Uint8Array(MAX_KEY_BYTES);
   #generation = 1;
   /** The keys that were changed since the last round began. */
   readonly #dirty = new DirtyKeys();
@@ -124,7 +126,7 @@ export class KeyCache {
 
   /** The record of a key, if it is in memory. */
   held(key: string): KeyRecord | undefined {
-    const bytes = this.#text;
+    const bytes = heldKey;
     const { length } = key;
     if (length > bytes.length) return this.#heldAt(encodeKey(key));
     for (let at = 0; at < length; at++) {
@@ -140,7 +142,7 @@ export class KeyCache {
    * MAX_KEY_BYTES bytes. Throws like `decodeKey` for a key that is not UTF-8.
    */
   locate(bytes: Uint8Array, { keyOffsets, keyLengths, length: count }: KeyPlaces): (KeyRecord | string)[] {
-    const hashes = this.#hashes;
+    const hashes = locatedHashes;
     for (let at = 0; at < count; at++) hashes[at] = this.#hash.of(bytes, keyOffsets[at]!, keyLengths[at]!);
     this.#young.prefetch(hashes, count);
     const located: (KeyRecord | string)[] = [];

@@ -1,7 +1,8 @@
 import type { KeyRecord } from "./key-record.ts";
 
 /** A power of two. */
-const FIRST_SLOTS = 256;
+const FIRST_SLOTS = 16;
+/** Chunks double up to this size, because thousands of small stores may share a process. */
 const CHUNK_BYTES = 16 * 1024;
 
 /**
@@ -16,7 +17,7 @@ export class KeyIndex {
   #hashes = new Int32Array(FIRST_SLOTS);
   #records = freeSlots(FIRST_SLOTS);
   #size = 0;
-  #chunk: Uint8Array = new Uint8Array(CHUNK_BYTES);
+  #chunk: Uint8Array = new Uint8Array(0);
   #chunkEnd = 0;
   /** The result of `prefetch`. Without it the engine would leave the reads out, because they have no effect. */
   prefetched = 0;
@@ -82,8 +83,8 @@ export class KeyIndex {
 
   #moveKey(record: KeyRecord): void {
     const { keys, keyOffset, keyLength } = record;
-    if (keyLength > CHUNK_BYTES - this.#chunkEnd) {
-      this.#chunk = new Uint8Array(CHUNK_BYTES);
+    if (keyLength > this.#chunk.length - this.#chunkEnd) {
+      this.#chunk = new Uint8Array(Math.min(CHUNK_BYTES, 2 * (this.#chunk.length + keyLength)));
       this.#chunkEnd = 0;
     }
     record.keys = this.#chunk;

@@ -15,8 +15,9 @@ export interface Segment {
 
 /** A segment with this many bytes is full. That is large enough to make the cost of its row small. */
 const SEGMENT_BYTES = 4096;
-/** A key, its extra, and nine numbers of up to 2^53-1. */
-const LARGEST_CHANGE = MAX_KEY_BYTES + MAX_EXTRA_BYTES + 9 * 8;
+/** Nine numbers of up to 2^53-1. */
+const NUMBERS_BYTES = 9 * 8;
+const LARGEST_CHANGE = MAX_KEY_BYTES + MAX_EXTRA_BYTES + NUMBERS_BYTES;
 /** Above every length of a key. */
 const HAS_EXTRA = 1024;
 const ASCII = /^[ -~]*$/;
@@ -32,7 +33,8 @@ const ASCII = /^[ -~]*$/;
  *     extra  = length in bytes, ASCII
  */
 export class SegmentWriter {
-  readonly #bytes = new Uint8Array(SEGMENT_BYTES + LARGEST_CHANGE);
+  /** It grows on demand, because thousands of small stores may share a process. */
+  #bytes = new Uint8Array(0);
   #length = 0;
   #first = 0;
   #last = 0;
@@ -52,6 +54,8 @@ export class SegmentWriter {
       this.#first = revision;
       this.#last = 0;
     }
+    const room = this.#length + change.keyLength + (extra?.length ?? 0) + NUMBERS_BYTES;
+    if (room > this.#bytes.length) this.#grow(room);
     const bytes = this.#bytes;
     let end = putVarint(bytes, this.#length, revision - this.#last);
     end = putVarint(bytes, end, change.keyLength + (extra === null ? 0 : HAS_EXTRA));
@@ -70,6 +74,12 @@ export class SegmentWriter {
     }
     this.#last = revision;
     this.#length = end;
+  }
+
+  #grow(room: number): void {
+    const grown = new Uint8Array(Math.min(2 * room, SEGMENT_BYTES + LARGEST_CHANGE));
+    grown.set(this.#bytes);
+    this.#bytes = grown;
   }
 
   /** Returns the changes since the last call. There must be at least one. */

@@ -6,8 +6,8 @@ import { partOf } from "../../storage/trimmed-entry.ts";
 import type { KeyState, KeyValue } from "../key-state.ts";
 import { valueEntry } from "./key-extra.ts";
 
-/** The size of a generation of kept bodies, and the memory that each body takes in addition to its bytes. */
-const GENERATION_BYTES = 4 << 20;
+const DEFAULT_CACHED_BYTES = 8 << 20;
+/** The memory that a kept body takes in addition to its bytes. */
 const OVERHEAD_BYTES = 256;
 /** `readEach` reads values together until they have this size. */
 const TOGETHER_BYTES = 64 << 10;
@@ -29,14 +29,23 @@ type EntrySize = { readonly index: number; readonly size: number };
  */
 export class EntryValues {
   readonly #sql: SqlStorage;
+  readonly #generationBytes: number;
   /** Bodies by revision, in two generations. A body that is not used for a whole generation is dropped. */
   #young = new Map<number, EntryBody>();
   #old = new Map<number, EntryBody>();
   #youngBytes = 0;
   #readBytes = 0;
 
-  constructor(sql: SqlStorage) {
+  /** `cachedBytes`: of both generations. A body above half of that is a generation by itself, or a list would read it for each key. */
+  constructor(sql: SqlStorage, cachedBytes = DEFAULT_CACHED_BYTES) {
     this.#sql = sql;
+    this.#generationBytes = cachedBytes / 2;
+  }
+
+  dropCache(): void {
+    this.#young.clear();
+    this.#old.clear();
+    this.#youngBytes = 0;
   }
 
   /** A copy of the value. Throws `storage-damaged` if the entry is not as it was written. */
@@ -127,13 +136,14 @@ export class EntryValues {
   }
 
   #keep(revision: number, body: EntryBody): void {
-    if (this.#youngBytes > GENERATION_BYTES) {
+    const bytes = body.bytes.length + OVERHEAD_BYTES;
+    if (this.#youngBytes + bytes > this.#generationBytes) {
       this.#old = this.#young;
       this.#young = new Map();
       this.#youngBytes = 0;
     }
     this.#young.set(revision, body);
-    this.#youngBytes += body.bytes.length + OVERHEAD_BYTES;
+    this.#youngBytes += bytes;
   }
 }
 

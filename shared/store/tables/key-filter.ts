@@ -4,11 +4,13 @@ import { KeyHash } from "./key-hash.ts";
 const BITS_PER_KEY = 16;
 /** How many bits each key sets. */
 const BITS_SET = 4;
-const LEAST_KEYS = 4096;
+/** The first part may be small, because thousands of small stores may share a process. Each part adds false positives. */
+const LEAST_FIRST_KEYS = 256;
+const LEAST_LATER_KEYS = 8192;
 
 /**
  * A Bloom filter (1970): it rules out most keys that have no row, so that the table need not be searched. About two in a
- * thousand are false positives. It has several parts. When the last one is full, a new one of twice the size is added.
+ * thousand are false positives. It has several parts. When the last one is full, one of at least twice the size is added.
  */
 export class KeyFilter {
   readonly #hash = new KeyHash();
@@ -19,7 +21,7 @@ export class KeyFilter {
 
   /** `expected`: the number of keys that the first part must hold. */
   constructor(expected: number) {
-    this.#nextSize = Math.max(LEAST_KEYS, 2 ** Math.ceil(Math.log2(expected + 1)));
+    this.#nextSize = Math.max(LEAST_FIRST_KEYS, 2 ** Math.ceil(Math.log2(expected + 1)));
   }
 
   add({ keys, keyOffset, keyLength }: KeyPlace): void {
@@ -38,7 +40,7 @@ export class KeyFilter {
   #grow(): void {
     this.#parts.push(new Int32Array((this.#nextSize * BITS_PER_KEY) / 32));
     this.#capacityLeft = this.#nextSize;
-    this.#nextSize *= 2;
+    this.#nextSize = Math.max(LEAST_LATER_KEYS, 2 * this.#nextSize);
   }
 }
 

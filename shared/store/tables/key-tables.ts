@@ -87,9 +87,9 @@ export class KeyTables {
   #nextFilter: KeyFilter | null = null;
 
   /** Creates the table if it is missing, in the caller's transaction. Call `verifyKeys` before all other methods. */
-  constructor(sql: SqlStorage) {
+  constructor(sql: SqlStorage, cachedBytes?: number) {
     this.#sql = sql;
-    this.values = new EntryValues(sql);
+    this.values = new EntryValues(sql, cachedBytes);
     this.blocks = new KeyBlocks(sql);
     sql.exec(TABLE);
     const { sql: definition } = sql.exec<{ sql: string }>(DEFINITION).one();

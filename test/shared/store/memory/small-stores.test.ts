@@ -1,0 +1,47 @@
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { expect, test, vi } from "vitest";
+import { Bench } from "../support.ts";
+
+/** Thousands of stores share an isolate when each belongs to a member of a group. */
+
+setFlagsFromString("--expose-gc");
+const collectGarbage = runInNewContext("gc") as () => void;
+
+function bufferBytes(): number {
+  // Buffers are freed in the background, which the next collection waits for.
+  collectGarbage();
+  collectGarbage();
+  return process.memoryUsage().arrayBuffers;
+}
+
+test("a store with one key has few bytes of buffers", () => {
+  const before = bufferBytes();
+  const benches = Array.from({ length: 100 }, () => {
+    const bench = new Bench();
+    bench.command("SET key=value");
+    bench.flush();
+    return bench;
+  });
+  expect((bufferBytes() - before) / benches.length).toBeLessThan(8000);
+});
+
+test("the cache of values keeps to its limit, and is empty after dropCaches", () => {
+  const bench = new Bench({ cachedBytes: 256 << 10 });
+  const keys = Array.from({ length: 40 }, (_, number) => `key${number}`);
+  for (const key of keys) bench.command(`SET ${key}=${"v".repeat(50_000)}`);
+  bench.flush();
+  const exec = vi.spyOn(bench.storage.sql, "exec");
+  const isCached = (key: string) => {
+    exec.mockClear();
+    expect(bench.store.get(key)?.value).toHaveLength(50_000);
+    return exec.mock.calls.length === 0;
+  };
+  expect(keys.filter(isCached)).toEqual([]);
+  expect(isCached("key39")).toBe(true);
+  // Six values are more than the limit.
+  expect(isCached("key34")).toBe(false);
+  expect(isCached("key34")).toBe(true);
+  bench.store.dropCaches();
+  expect(isCached("key34")).toBe(false);
+});
