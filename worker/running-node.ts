@@ -85,6 +85,8 @@ export async function openNode<Machine extends StateMachine>(
   const host = objectHost(links, (now) => lines.poll(now), diskSpace, parts.callDepth);
   const address = addresses.of(id);
   const replaces = config.replacements.get(id);
+  /** By the URL under which the Worker serves the cluster. */
+  const handlers = new Map<string, ObjectHandler>();
   const node: RaftNode = await RaftNode.open({
     id,
     peers: addresses.peersOf(id),
@@ -101,6 +103,7 @@ export async function openNode<Machine extends StateMachine>(
       lines.report(event);
       const { type } = event.trace;
       if (type === "quiet" || type === "gave-up" || type === "awake") parts.onQuiet();
+      if (group?.dropsCachesWhenQuiet && (type === "quiet" || type === "gave-up")) handlers.clear();
     },
     countEntries: lines.count.bind(lines),
     onFatal: parts.onFatal,
@@ -124,8 +127,6 @@ export async function openNode<Machine extends StateMachine>(
   });
   const embedded = new EmbeddedNode(node, stateMachine);
   const differences = (raft: NodeStatus["raft"]) => disagreements(config.nodes, addresses, id, raft);
-  /** By the URL under which the Worker serves the cluster. */
-  const handlers = new Map<string, ObjectHandler>();
   return {
     node,
     embedded,

@@ -187,6 +187,15 @@ export class LogTail {
     this.#gone = 0;
   }
 
+  /** Evicts all entries up to `needed`. */
+  evictAll(needed: LogIndex): void {
+    const count = Math.max(0, Math.min(needed, this.lastIndex) - this.#first + 1);
+    this.#entries = this.#entries.slice(this.#gone + count);
+    this.#gone = 0;
+    this.#first += count;
+    this.#bytes = this.#entries.reduce((bytes, { size }) => bytes + size, 0);
+  }
+
   /** The index of the command with that ordinal. It is at most `last`. */
   #indexOf(ordinal: number, last: LogIndex): LogIndex {
     const isStored = this.#first > last || this.#at(this.#first).ordinal > ordinal;

@@ -285,7 +285,15 @@ export class NodeLoop {
     // The time spent on applying must not count as disk latency.
     this.#groupCommit.excludeBusyTime(clock.now() - appliesAt);
     catchUp.poll(now);
-    tail.evict(Math.min(raft.durableIndex, applier.passed), raft.replicatedIndex);
+    const needed = Math.min(raft.durableIndex, applier.passed);
+    tail.evict(needed, raft.replicatedIndex);
+    if (raft.quiet && this.context.options.dropsCachesWhenQuiet) this.#dropCaches(needed);
+  }
+
+  #dropCaches(needed: LogIndex): void {
+    this.context.tail.evictAll(needed);
+    this.context.options.stateMachine.dropCaches?.();
+    this.peers.rpc.dropCaches();
   }
 
   /** Phase 6: schedules a turn for the earliest deadline. */

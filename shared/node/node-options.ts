@@ -71,6 +71,8 @@ export interface NodeOptions {
   readonly compaction?: Partial<CompactionLimits> | undefined;
   /** Bytes of applied entries that stay in memory for followers that are behind. Default: 2 MiB. */
   readonly tailBytes?: number | undefined;
+  /** For a node that shares its memory with many others: while it is quiet, it keeps nothing that it can read again. */
+  readonly dropsCachesWhenQuiet?: boolean | undefined;
   /** Called at the end of a turn that has applied entries, and after a snapshot, with the applied index. */
   readonly onApplied?: ((index: LogIndex) => void) | undefined;
   /** Clients that may wait for a change at a time (`NodeApi.wait`); DEFAULT_MAX_WAITS unless given. */

@@ -55,7 +55,8 @@ export class GroupMember {
     this.#sockets = new ChangeSockets(state);
     this.node = new ObjectNode(state, env, {
       binding,
-      createMachine: () => machine?.create() ?? new KeyValueStore(EDGE_STORE_LIMITS),
+      createMachine: () =>
+        machine?.create() ?? new KeyValueStore({ ...EDGE_STORE_LIMITS, cachedBytes: MEMBER_CACHE_BYTES }),
       fetch: undefined,
       identify: (environment, name) => this.#identify(environment, name),
       intercept: (request) => this.#intercept(request),
@@ -93,6 +94,7 @@ export class GroupMember {
         },
         maxWaitingBytes: MEMBER_WAITING_BYTES,
         tailBytes: MEMBER_CACHE_BYTES,
+        dropsCachesWhenQuiet: true,
         maxWaits: MEMBER_WAITS,
         onApplied: (index) => this.#sockets.announce(index),
       },

@@ -141,6 +141,8 @@ export interface StateMachine {
    * without.
    */
   neededEntries?(upTo?: number): Generator<void, NeededEntries>;
+  /** The node is quiet, and shares its memory with many others. Frees what can be read from storage again. */
+  dropCaches?(): void;
   /** Read after `open`. Left out: the log is compacted when it has grown, or when the disk fills up. */
   readonly reclaimer?: Reclaimer | undefined;
   /**

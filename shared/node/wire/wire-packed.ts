@@ -99,6 +99,10 @@ export class KnownHeads {
     if (bytes.length > longestKnownHead) return;
     if (this.#heads.unshift({ bytes: bytes.slice(), head }) > mostKnownHeads) this.#heads.pop();
   }
+
+  clear(): void {
+    this.#heads.length = 0;
+  }
 }
 
 /** As many as a cluster has nodes, and some that come and go. */

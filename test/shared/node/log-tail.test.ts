@@ -43,6 +43,18 @@ function large(stored: number, last: number): LogTail {
   return tail;
 }
 
+test("evictAll keeps only the entries that are still needed in memory", () => {
+  const tail = new LogTail(store);
+  inBoth(tail, 5, 999);
+  tail.evictAll(3);
+  tail.evictAll(2);
+  const read = span(1, 5).flatMap((index) => tail.read(index, index, everything));
+  expect(read.map(({ size }) => size === 999)).toEqual([false, false, false, true, true]);
+  tail.evictAll(9);
+  expect(tail.lastIndex).toBe(5);
+  expect(tail.stage(commandEntry(6), 5)).toMatchObject({ index: 6, ordinal: 5 });
+});
+
 describe("entries that the core hands over", () => {
   test("are there at once, with their time and their ordinal", () => {
     save(noopEntry(1), commandEntry(2, { ordinal: 0 }));

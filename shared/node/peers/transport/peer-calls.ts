@@ -79,6 +79,10 @@ export class PeerCalls {
     }
   }
 
+  dropCaches(): void {
+    this.#knownReplies.clear();
+  }
+
   /** Calls that fail from now on say nothing about their peers. */
   close(): void {
     this.#closed = true;

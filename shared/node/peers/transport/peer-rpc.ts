@@ -446,6 +446,11 @@ export class PeerRpc {
     }
   }
 
+  dropCaches(): void {
+    this.#knownRequests.clear();
+    this.#calls.dropCaches();
+  }
+
   /** Ends all exchanges: open replies leave empty, and nothing is sent any more. */
   close(): void {
     this.#closed = true;
