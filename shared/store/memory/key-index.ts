@@ -2,7 +2,8 @@ import type { KeyRecord } from "./key-record.ts";
 
 /** A power of two. */
 const FIRST_SLOTS = 16;
-/** Chunks double up to this size, because thousands of small stores may share a process. */
+/** The first chunks are small, because thousands of small stores may share a process. Each has room for the longest key. */
+const FIRST_CHUNK_BYTES = 1024;
 const CHUNK_BYTES = 16 * 1024;
 
 /**
@@ -84,7 +85,7 @@ export class KeyIndex {
   #moveKey(record: KeyRecord): void {
     const { keys, keyOffset, keyLength } = record;
     if (keyLength > this.#chunk.length - this.#chunkEnd) {
-      this.#chunk = new Uint8Array(Math.min(CHUNK_BYTES, 2 * (this.#chunk.length + keyLength)));
+      this.#chunk = new Uint8Array(Math.min(CHUNK_BYTES, 4 * this.#chunk.length || FIRST_CHUNK_BYTES));
       this.#chunkEnd = 0;
     }
     record.keys = this.#chunk;
