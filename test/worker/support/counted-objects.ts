@@ -58,6 +58,7 @@ export function counted<Class extends ObjectClass>(className: string, Plain: Cla
           count.alarmAt = null;
           count.alarmsRung++;
         } else if (method === "exchange") countExchange(count, name, args[0] as ExchangeBody);
+        else if (method === "raftIsBlank") count.calls++;
         else count.requests++;
         return life.during(async () => await work(args));
       },

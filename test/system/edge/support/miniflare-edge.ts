@@ -50,14 +50,15 @@ export class MiniflareEdge implements EdgeHost {
   readonly url: string;
   readonly lines: string[] = [];
   readonly cluster: Cluster<EdgeNode>;
-  readonly #directory: string;
+  /** Where the objects are stored. */
+  readonly directory: string;
   #options: EdgeOptions;
   #miniflare: Miniflare | null = null;
   #checkedLines = 0;
 
   private constructor(port: number, directory: string, options: EdgeOptions) {
     this.url = `http://127.0.0.1:${port}${options.path}`;
-    this.#directory = directory;
+    this.directory = directory;
     this.#options = options;
     const ids = (options.vars.RAFT_NODES ?? "")
       .split(",")
@@ -110,7 +111,7 @@ export class MiniflareEdge implements EdgeHost {
     const { date, flags } = compatibility();
     const code = bundles.get(key) ?? bundle(entry, wrapped);
     bundles.set(key, code);
-    this.#miniflare = await startMiniflare(this.url, this.#directory, {
+    this.#miniflare = await startMiniflare(this.url, this.directory, {
       name: "raft-lite",
       ...(inspectorPort !== null && { inspectorPort }),
       modules: true,
@@ -150,9 +151,14 @@ export class MiniflareEdge implements EdgeHost {
   /** Takes idle objects out of memory, as the platform does after some seconds. The isolate and alarms stay. */
   async evict(names: Iterable<string>, className = this.className): Promise<void> {
     if (this.#miniflare === null) throw new Error("the runtime does not run");
+    const miniflare = this.#miniflare;
+    const evict = (name: string) => miniflare.unsafeEvictDurableObject("raft-lite", className, { name });
     for (const name of names) {
       try {
-        await this.#miniflare.unsafeEvictDurableObject("raft-lite", className, { name });
+        // On a busy machine Miniflare's own connection to the runtime can break.
+        await evict(name).catch((error) =>
+          /fetch failed/.test(String(error)) ? evict(name) : Promise.reject(error),
+        );
       } catch (error) {
         if (!/not currently running/.test(String(error))) throw error;
       }

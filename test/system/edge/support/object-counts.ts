@@ -59,12 +59,12 @@ export function difference(
   after: Map<string, ObjectCounts>,
   before: Map<string, ObjectCounts>,
 ): Map<string, ObjectCounts> {
-  const pairs = [...after].map(([id, now]): [string, ObjectCounts] => {
-    const was = before.get(id);
-    const names = Object.keys(now) as (keyof ObjectCounts)[];
-    return [id, Object.fromEntries(names.map((name) => [name, now[name] - (was?.[name] ?? 0)])) as never];
-  });
-  return new Map(pairs);
+  return new Map([...after].map(([id, now]) => [id, minus(now, before.get(id))]));
+}
+
+export function minus(after: ObjectCounts, before: ObjectCounts | undefined): ObjectCounts {
+  const names = Object.keys(after) as (keyof ObjectCounts)[];
+  return Object.fromEntries(names.map((name) => [name, after[name] - (before?.[name] ?? 0)])) as never;
 }
 
 /** Of all objects together. */

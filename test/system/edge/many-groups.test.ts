@@ -1,0 +1,48 @@
+import { expect } from "vitest";
+import { call } from "../../support/process/http.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { CountedGroups } from "./support/counted-groups.ts";
+import { ManyGroups } from "./support/many-groups.ts";
+import { minus } from "./support/object-counts.ts";
+
+/** `npm run edge:cost -- --only scale` does the first of these with thousands of groups. */
+
+test("evicted groups cost nothing and keep their data, and unknown names leave no table", async ({
+  sandbox,
+}) => {
+  const groups = await CountedGroups.open(sandbox);
+  const many = new ManyGroups(groups, 20);
+  await many.write();
+  // Longer than an election timeout.
+  expect(Object.entries(await many.idle(4500)).filter(([, count]) => count !== 0)).toEqual([]);
+  expect(await many.readBack()).toMatchObject({ constructions: 60 });
+  expect(await many.readUnknown(10)).toMatchObject({ constructions: 30, rowsWritten: 0, alarmsSet: 0 });
+  expect(await groups.stopAndWeigh()).toHaveLength(60);
+});
+
+test("a member that has gone quiet reads its values and its log from storage again", async ({ sandbox }) => {
+  const groups = await CountedGroups.open(sandbox);
+  const rowsOf = async (route: string) => {
+    const before = await groups.quiet();
+    expect((await call(`${groups.urlOf("room")}/A/${route}`)).status).toBe(200);
+    return minus(await groups.quiet(), before).rowsRead;
+  };
+  // A value of this size is flushed at once, and then read through the cache.
+  await groups.put("room", "v".repeat(300_000));
+  await rowsOf("v1/kv/key?stale");
+  const cached = await rowsOf("v1/kv/key?stale");
+  for (let put = 0; put < 20; put++) await groups.put("room", String(put), "other");
+  expect(await rowsOf("v1/kv/key?stale")).toBeGreaterThan(cached);
+  expect(await rowsOf("status?log=20")).toBeGreaterThanOrEqual(20);
+});
+
+test("a timeout without a unit gets the whole store's index, as at a node", async ({ sandbox }) => {
+  const groups = await CountedGroups.open(sandbox);
+  await groups.put("room", "older");
+  await groups.put("room", "newer", "other");
+  const indexOf = async (route: string) =>
+    Number((await call(`${groups.urlOf("room")}/v1/kv/${route}`)).headers["x-consul-index"]);
+  const newest = await indexOf("other");
+  expect(await indexOf("key?timeout=10000")).toBe(newest);
+  expect(await indexOf("key?timeout=10s")).toBeLessThan(newest);
+});
