@@ -3,7 +3,6 @@ import { join, relative } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { describe, expect } from "vitest";
 import { call } from "../../support/process/http.ts";
-import type { Sandbox } from "../../support/process/sandbox.ts";
 import { CHECKOUT } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { MiniflareEdge } from "../edge/support/miniflare-edge.ts";
@@ -12,11 +11,6 @@ import { firstReleaseMissing, unpackRelease } from "./support/release.ts";
 
 const TIMING = { RAFT_HEARTBEAT: "500", RAFT_ELECTION_TIMEOUT: "2000-4000" };
 const KEYS = 40;
-
-/** Where `MiniflareEdge` keeps its objects. */
-function storageOf(sandbox: Sandbox, { url }: MiniflareEdge): string {
-  return join(sandbox.directory, `edge-${new URL(url).port}`);
-}
 
 /** How many objects of a stopped runtime have an alarm. workerd keeps it in a table that it hides from SQL. */
 function alarmsIn(directory: string): number {
@@ -72,14 +66,15 @@ describe.skipIf(firstReleaseMissing !== null).each([
     expect(content.sessions).toHaveLength(hasSessions ? 1 : 0);
     const { clusterId } = (await oldLeader.status()).raft;
     await old.stop();
-    expect(alarmsIn(storageOf(sandbox, old))).toBe(3);
+    expect(alarmsIn(old.directory)).toBe(3);
 
     const edge = await MiniflareEdge.open(sandbox, {
       entry: "test/worker/support/counting-worker.ts",
+      otherClasses: { RAFT_GROUPS: "RaftGroup" },
       vars: { ...TIMING, RAFT_QUIESCE_AFTER: "150" },
     });
     await edge.stop();
-    cpSync(storageOf(sandbox, old), storageOf(sandbox, edge), { recursive: true });
+    cpSync(old.directory, edge.directory, { recursive: true });
     await edge.start();
     const { nodes } = edge.cluster;
     await nodes[0]!.insist("SET new=first");
@@ -106,6 +101,13 @@ describe.skipIf(firstReleaseMissing !== null).each([
     expect(await runs()).toEqual(firstRuns);
     await evictAll(edge);
     await edge.stop();
-    expect(alarmsIn(storageOf(sandbox, edge))).toBe(0);
+    expect(alarmsIn(edge.directory)).toBe(0);
+
+    // A group beside the cluster has keys of its own.
+    await edge.start();
+    expect((await call(`${edge.url}/g/room/v1/kv/old/1`)).status).toBe(404);
+    await send("PUT", `${edge.url}/g/room/v1/kv/old/1`, "of the group");
+    expect((await call(`${edge.url}/g/room/v1/kv/old/1?raw`)).text).toBe("of the group");
+    expect(await contentAt(edge.url, hasSessions)).toEqual(content);
   });
 });
