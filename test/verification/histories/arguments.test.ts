@@ -9,6 +9,7 @@ test.each([
   ["--count 2 --seed 2147483646", { type: "run", first: 2_147_483_646, count: 2, jobs: 2, host: "process" }],
   ["--edge --seed 7 --count 2", { type: "run", first: 7, count: 2, jobs: 2, host: "edge" }],
   ["--mixed --seed 7 --count 2", { type: "run", first: 7, count: 2, jobs: 2, host: "mixed" }],
+  ["--groups --count 3", { type: "run", count: 3, host: "groups" }],
   ["--edge --members", { type: "run", host: "edge", members: true }],
   ["--judge failed-histories/history-7.json", { type: "judge", file: "failed-histories/history-7.json" }],
 ])("npm run histories -- %s", (line, expected) => {
@@ -34,6 +35,9 @@ describe("is refused with one line", () => {
     ["--judge x --mixed", "--judge FILE stands alone"],
     ["--edge --mixed", "--edge or --mixed, not both"],
     ["--members --mixed", "--members or --mixed, not both"],
+    ["--groups --edge", "--groups goes with none of"],
+    ["--groups --members", "--groups goes with none of"],
+    ["--judge x --groups", "--judge FILE stands alone"],
     ["--judge=", "--judge takes a file"],
     ["--frobnicate", "--frobnicate"],
   ])("npm run histories -- %s", (line, says) => {

@@ -10,7 +10,7 @@ export type Arguments =
       readonly count: number;
       /** Histories at a time. */
       readonly jobs: number;
-      readonly host: HistoryHost;
+      readonly host: HistoryHost | "groups";
       /** Members change in every history. */
       readonly members: boolean;
     }
@@ -21,13 +21,14 @@ export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-export const usage = `usage: npm run histories [-- --count N --seed S --jobs J --edge|--mixed --members] | -- --judge FILE
+export const usage = `usage: npm run histories [-- --count N --seed S --jobs J --edge|--mixed|--groups --members] | -- --judge FILE
   --count N     so many histories, of seeds S to S+N-1 (10 unless given)
   --seed S      TEST_SEED, or 1, unless given
   --jobs J      so many at a time (2)
   --edge        of Durable Objects in workerd, not of processes
   --mixed       of both kinds in one cluster
-  --members     members join, are replaced and removed in every history, not in every fourth (not with --mixed)
+  --groups      of twenty groups, with evictions, deletions, lost answers and a member down; no call may fail
+  --members     members join, are replaced and removed in every history, not in every fourth (not with --mixed or --groups)
   --judge FILE  judges a recorded history, and runs none
 Seeds are whole numbers from 0 to 2147483647.`;
 
@@ -35,9 +36,17 @@ const mostSeeds = 2 ** 31;
 
 /** Throws UsageError. */
 export function parseArguments(args: readonly string[]): Arguments {
-  const { count, seed, jobs, judge, edge, mixed, members = false } = flags(args);
+  const { count, seed, jobs, judge, edge, mixed, groups, members = false } = flags(args);
   if (judge !== undefined) {
-    if (count !== undefined || seed !== undefined || jobs !== undefined || edge || mixed || members) {
+    if (
+      count !== undefined ||
+      seed !== undefined ||
+      jobs !== undefined ||
+      edge ||
+      mixed ||
+      groups ||
+      members
+    ) {
       throw new UsageError("--judge FILE stands alone");
     }
     if (judge === "") throw new UsageError("--judge takes a file");
@@ -45,6 +54,8 @@ export function parseArguments(args: readonly string[]): Arguments {
   }
   if (edge && mixed) throw new UsageError("--edge or --mixed, not both");
   if (members && mixed) throw new UsageError("--members or --mixed, not both");
+  if (groups && (edge || mixed || members))
+    throw new UsageError("--groups goes with none of --edge, --mixed and --members");
   const histories = count === undefined ? 10 : wholeNumber("--count", count, 1, 10_000);
   const last = mostSeeds - histories;
   const first = seed === undefined ? testSeed() : wholeNumber("--seed", seed, 0, last);
@@ -53,7 +64,7 @@ export function parseArguments(args: readonly string[]): Arguments {
     first,
     count: histories,
     jobs: jobs === undefined ? 2 : wholeNumber("--jobs", jobs, 1, 16),
-    host: edge ? "edge" : mixed ? "mixed" : "process",
+    host: groups ? "groups" : edge ? "edge" : mixed ? "mixed" : "process",
     members,
   };
 }
@@ -65,6 +76,7 @@ interface Flags {
   readonly judge?: string;
   readonly edge?: boolean;
   readonly mixed?: boolean;
+  readonly groups?: boolean;
   readonly members?: boolean;
 }
 
@@ -78,6 +90,7 @@ function flags(args: readonly string[]): Flags {
     judge: option,
     edge: flag,
     mixed: flag,
+    groups: flag,
     members: flag,
   };
   try {

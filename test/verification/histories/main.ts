@@ -22,8 +22,9 @@ async function main(args: readonly string[]): Promise<number> {
   const { first, count, jobs, host, members } = parsed;
   let next = first;
   let failed = 0;
+  const runOne = (seed: number) => (host === "groups" ? runOfGroups(seed) : run(seed, host, members));
   const work = async () => {
-    while (next < first + count) if (!(await run(next++, host, members))) failed++;
+    while (next < first + count) if (!(await runOne(next++))) failed++;
   };
   await Promise.all(Array.from({ length: Math.min(jobs, count) }, work));
   console.log(`\nhistories passed: ${count - failed}\nhistories failed: ${failed}`);
@@ -48,6 +49,21 @@ async function run(seed: number, host: HistoryHost, members: boolean): Promise<b
   const flags = `${host === "process" ? "" : ` --${host}`}${members ? " --members" : ""}`;
   console.log(`replay: npm run histories -- --seed ${seed} --count 1${flags}`);
   console.log(`judge it again: npm run histories -- --judge ${file}`);
+  return false;
+}
+
+/** Returns whether it passed. */
+async function runOfGroups(seed: number): Promise<boolean> {
+  const { runGroups } = await import("./run-groups.ts");
+  const { summary, problems, failed, transcript } = await runGroups(seed);
+  console.log(problems.length === 0 ? `${summary}, no call failed, linearizable` : summary);
+  if (problems.length === 0) return true;
+  for (const problem of problems) console.log(`FAILED: ${problem}`);
+  mkdirSync(folder, { recursive: true });
+  const base = join(folder, `groups-history-${seed}`);
+  writeFileSync(`${base}.log`, transcript);
+  for (const [name, history] of failed) writeFileSync(`${base}-${name}.json`, historyText(history));
+  console.log(`replay: npm run histories -- --seed ${seed} --count 1 --groups`);
   return false;
 }
 

@@ -1,0 +1,86 @@
+import { CALL_HEADER } from "../../../worker/headers.ts";
+import { SILENCE_MS } from "../../../worker/groups/defaults.ts";
+import type { MemberRequest } from "../../../worker/groups/member-rpc.ts";
+import worker, { RaftGroup as PlainRaftGroup } from "../../../worker/main.ts";
+import { observed } from "./object-events.ts";
+
+/**
+ * The Worker, with members of groups whose answers get lost or come late, so that the Worker repeats its calls. That befalls
+ * deletions, and requests with the header `x-test-unreliable`. `/down/A/NAME` makes all calls to that member throw, until
+ * `/up/A/NAME`. `/mishaps` counts what has happened. The Worker and its objects share an isolate under Miniflare.
+ */
+
+export { RaftObject } from "../../../worker/main.ts";
+
+const LATE_MS = SILENCE_MS + 200;
+/** Of the attempts at all members. The numbers are primes, so that the three kinds seldom meet. */
+const LOST_EVERY = 11;
+const LATE_ANSWER_EVERY = 149;
+const LATE_REQUEST_EVERY = 151;
+
+const mishaps = { lostAnswers: 0, lateAnswers: 0, lateRequests: 0, repeatedWrites: 0, restarts: 0 };
+const down = new Set<string>();
+const started = new Set<string>();
+const callIds = new Set<string>();
+let attempts = 0;
+
+export const RaftGroup = observed(PlainRaftGroup, (ctx) => {
+  const name = ctx.id.name ?? "";
+  const endIfDown = () => {
+    if (down.has(name)) ctx.abort("this place is down");
+  };
+  endIfDown();
+  if (started.has(name)) mishaps.restarts++;
+  started.add(name);
+  return {
+    construct: (work) => work(),
+    method(method, args, work) {
+      endIfDown();
+      if (method === "raftAsk") {
+        const asked = args[0] as MemberRequest;
+        return unreliably("call" in asked ? asked.call.id : null, () => work(args));
+      }
+      const request = args[0] as Request;
+      if (method !== "fetch" || !request.headers.has("x-test-unreliable")) return work(args);
+      return detached(request).then((own) => unreliably(request.headers.get(CALL_HEADER), () => work([own])));
+    },
+  };
+});
+
+/** A late request is carried out although the Worker has given it up. */
+async function detached(request: Request): Promise<Request> {
+  const { url, method, headers } = request;
+  return new Request(url, { method, headers, body: method === "GET" ? null : await request.arrayBuffer() });
+}
+
+async function unreliably(callId: string | null, work: () => unknown): Promise<unknown> {
+  const attempt = ++attempts;
+  if (attempt % LATE_REQUEST_EVERY === 0) {
+    mishaps.lateRequests++;
+    await scheduler.wait(LATE_MS);
+  }
+  if (callId !== null && callIds.has(callId)) mishaps.repeatedWrites++;
+  if (callId !== null) callIds.add(callId);
+  const answer = await work();
+  if (attempt % LOST_EVERY === 0) {
+    mishaps.lostAnswers++;
+    throw new Error("Network connection lost.");
+  }
+  if (attempt % LATE_ANSWER_EVERY === 0) {
+    mishaps.lateAnswers++;
+    await scheduler.wait(LATE_MS);
+  }
+  return answer;
+}
+
+export default {
+  async fetch(request: Request, env: object): Promise<Response> {
+    const [, action, name = ""] = /^\/(down|up|mishaps)\/?(.*)$/.exec(new URL(request.url).pathname) ?? [];
+    if (action === undefined) return await worker.fetch(request, env);
+    if (action === "down") down.add(name);
+    if (action === "up") down.delete(name);
+    // Its next start is not the result of an eviction.
+    started.delete(name);
+    return Response.json(mishaps);
+  },
+};
