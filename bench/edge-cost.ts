@@ -6,6 +6,9 @@ import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
 import { quietCounts } from "../test/system/edge/support/object-counts.ts";
 import type { Usage } from "./edge-bill.ts";
 import { billOf, monthOf, monthOfCycles } from "./edge-bill.ts";
+import { groupsTable } from "./edge-groups.ts";
+import { neighboursTable } from "./edge-neighbours.ts";
+import { scaleTable } from "./edge-scale.ts";
 import type { Measured, Rows } from "./edge-usage.ts";
 import { measureCycle, measureIdle, measureLoad, measureRows } from "./edge-usage.ts";
 import { wakeTables } from "./edge-wake.ts";
@@ -13,25 +16,34 @@ import { median, whole } from "./figures.ts";
 import { readFlags, refuse } from "./flags.ts";
 import { printTable } from "./tables.ts";
 
-const USAGE = `npm run edge:cost -- [--only month|wake] [--quick] [--idle 90] [--cycles 5] [--load 30]
+const USAGE = `npm run edge:cost -- [--only month|wake|groups|neighbours|scale] [--quick] [--idle 90] [--cycles 5] [--load 30]
+                     [--groups 2000]
 
 What three Durable Objects with the default settings cost a month: measured under Miniflare, times Cloudflare's prices.
 --idle: seconds without requests. --load: seconds with ten commands a second. --cycles: how often a quiet cluster is woken by one
 command. --quick: less of everything, in about a minute.
 --only month: the usage and the bill of a month. --only wake: round trips, calls, rows and object-seconds of one request to an
-evicted cluster.`;
+evicted cluster. --only groups: the same for groups, with their bill and memory, and then the neighbours. --only neighbours: how
+much a group under full load slows another.
+--only scale, which runs only when it is named: --groups groups are written, evicted, left idle and read back, and half as many
+unknown names are read. It needs about 3,000 open files, and exits with 1 if an idle group or an unknown name costs anything.`;
 
 const COMMANDS_A_SECOND = 10;
+const PARTS = ["month", "wake", "groups", "neighbours", "scale"];
 
 const quick = process.argv.includes("--quick");
-const defaults = quick ? { idle: 10, cycles: 1, load: 5 } : { idle: 90, cycles: 5, load: 30 };
+const defaults = quick
+  ? { idle: 10, cycles: 1, load: 5, groups: 200 }
+  : { idle: 90, cycles: 5, load: 30, groups: 2000 };
 const {
   only,
   idle,
   cycles: cycleCount,
   load: loadSeconds,
+  groups,
 } = readFlags(USAGE, { only: "", quick, ...defaults });
-if (!["", "month", "wake"].includes(only)) refuse(`--only takes month or wake, not ${only}`, USAGE);
+if (only !== "" && !PARTS.includes(only))
+  refuse(`--only takes one of ${PARTS.join(", ")}, not ${only}`, USAGE);
 /** Many, because keys are written to the store's tables 1,024 entries at a time. */
 const rowCommands = quick ? 1024 : 4096;
 
@@ -140,11 +152,15 @@ function versionOf(name: string): string {
 
 const loadBefore = loadavg()[0]!;
 await using sandbox = new Sandbox();
-if (only !== "wake") print(await measure());
-if (only !== "month") for (const table of await wakeTables(sandbox, progress)) printTable(table);
+const runs = (part: string) => only === "" || only === part;
+if (runs("month")) print(await measure());
+if (runs("wake")) for (const table of await wakeTables(sandbox, progress)) printTable(table);
+if (runs("groups")) printTable(await groupsTable(sandbox, quick, progress));
+if (runs("groups") || runs("neighbours")) printTable(await neighboursTable(sandbox, quick ? 3 : 7, progress));
+if (only === "scale") printTable(await scaleTable(sandbox, groups, idle, progress));
 console.log(
   `workerd ${versionOf("workerd")}, Miniflare ${versionOf("miniflare")}, Node ${process.version}, ` +
     `${cpus().length} × ${cpus()[0]?.model.trim()}; load average ${loadBefore.toFixed(1)} before, ` +
     `${loadavg()[0]!.toFixed(1)} after`,
 );
-if (quick && only !== "wake") console.log("--quick: too short to have the right share of alarms");
+if (quick && runs("month")) console.log("--quick: too short to have the right share of alarms");

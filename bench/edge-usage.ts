@@ -83,7 +83,10 @@ export function measured(
   startedAt: number,
   workerRequests: number,
 ): Measured {
-  const spent = total(difference(after, before));
+  return usageOf(total(difference(after, before)), startedAt, workerRequests);
+}
+
+export function usageOf(spent: ObjectCounts, startedAt: number, workerRequests: number): Measured {
   return {
     workerRequests,
     objectRequests: spent.requests + spent.calls + spent.alarmsRung,

@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import type { Profiler } from "node:inspector";
 import { setTimeout as sleep } from "node:timers/promises";
+import { until } from "../test/support/process/until.ts";
 import { median } from "./figures.ts";
 
 interface HeapUsage {
@@ -50,6 +51,20 @@ export class Isolate implements Disposable {
     const socket = new WebSocket(target.webSocketDebuggerUrl);
     await once(socket, "open");
     return new Isolate(socket);
+  }
+
+  /** The memory in bytes without garbage. `poke` makes the isolate run, without which it collects nothing. */
+  async liveMemory(poke: () => Promise<unknown>): Promise<number> {
+    // The first collection frees the runtime's own objects, and the second what they have held.
+    for (let round = 0; round < 2; round++) {
+      let isCollected = false;
+      void this.#call("HeapProfiler.collectGarbage").then(() => {
+        isCollected = true;
+      });
+      await until("the garbage is collected", () => poke().then(() => isCollected));
+    }
+    const { usedSize, backingStorageSize = 0 } = await this.#call<HeapUsage>("Runtime.getHeapUsage");
+    return usedSize + backingStorageSize;
   }
 
   /** The largest memory in bytes while `work` runs. */

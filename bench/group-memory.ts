@@ -1,0 +1,44 @@
+import type { Sandbox } from "../test/support/process/sandbox.ts";
+import { CountedGroups, eachAtOnce, MEMBERS } from "../test/system/edge/support/counted-groups.ts";
+import { Isolate } from "./isolate.ts";
+
+/** workerd evicts an object by itself after this time without an event. */
+const EVICTED_AFTER_MS = 10_000;
+
+/** Counted groups whose isolate can be weighed. The figures include the counters, which outlive an eviction. */
+export class WeighedGroups {
+  readonly groups: CountedGroups;
+  readonly #inspectorPort: number;
+
+  private constructor(groups: CountedGroups, inspectorPort: number) {
+    this.groups = groups;
+    this.#inspectorPort = inspectorPort;
+  }
+
+  static async open(sandbox: Sandbox, wrapsCalls: boolean): Promise<WeighedGroups> {
+    const [inspectorPort] = await sandbox.ports(1);
+    const groups = await CountedGroups.open(sandbox, { inspectorPort: inspectorPort!, wrapsCalls });
+    return new WeighedGroups(groups, inspectorPort!);
+  }
+
+  /** The isolate's heap and buffers. SQLite's pages lie outside of it. */
+  async bytes(): Promise<number> {
+    using isolate = await Isolate.attach(this.#inspectorPort);
+    return await isolate.liveMemory(() => this.groups.totals());
+  }
+
+  /**
+   * The memory that an eviction frees of a member, when these groups have each taken a put and are quiet again. NaN: the
+   * machine is so busy that some may have been evicted before they were weighed.
+   */
+  async bytesOfIdleMember(names: readonly string[]): Promise<number> {
+    await this.groups.evict(names);
+    const startedAt = performance.now();
+    await eachAtOnce(names, 8, (name) => this.groups.put(name, "again", "other"));
+    await this.groups.quiet();
+    const inMemory = await this.bytes();
+    if (performance.now() - startedAt > EVICTED_AFTER_MS) return Number.NaN;
+    await this.groups.evict(names);
+    return (inMemory - (await this.bytes())) / (MEMBERS.length * names.length);
+  }
+}
