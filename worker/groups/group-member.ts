@@ -57,7 +57,8 @@ export class GroupMember {
     this.#sockets = new ChangeSockets(state);
     this.node = new ObjectNode(state, env, {
       binding,
-      createMachine: () => machine?.create() ?? new KeyValueStore(EDGE_STORE_LIMITS),
+      createMachine: () =>
+        machine?.create() ?? new KeyValueStore({ ...EDGE_STORE_LIMITS, cachedBytes: MEMBER_CACHE_BYTES }),
       fetch: undefined,
       identify: (environment, name) => this.#identify(environment, name),
       intercept: (request) => this.#intercept(request),
@@ -95,6 +96,7 @@ export class GroupMember {
         },
         maxWaitingBytes: MEMBER_WAITING_BYTES,
         tailBytes: MEMBER_CACHE_BYTES,
+        dropsCachesWhenQuiet: true,
         maxWaits: MEMBER_WAITS,
         onApplied: (index) => this.#sockets.announce(index),
       },
