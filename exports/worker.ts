@@ -8,8 +8,6 @@ export type { RaftObject, RaftObjectClass, RaftObjectOptions } from "../worker/c
 export { createRaftObject } from "../worker/create-raft-object.ts";
 export type { MethodOptions, RaftWorker, RaftWorkerOptions } from "../worker/create-raft-worker.ts";
 export { createRaftWorker } from "../worker/create-raft-worker.ts";
-export type { DurableObjectBase } from "../worker/platform.ts";
-export type { Settings } from "../worker/settings.ts";
 export type {
   RaftGroupMember,
   RaftGroups,
@@ -19,3 +17,5 @@ export type {
 export { createRaftGroups } from "../worker/groups/create-raft-groups.ts";
 export type { GroupHandle, GroupMachine } from "../worker/groups/handle.ts";
 export type { GroupPlace } from "../worker/groups/places.ts";
+export type { DurableObjectBase } from "../worker/platform.ts";
+export type { Settings } from "../worker/settings.ts";

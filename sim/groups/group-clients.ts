@@ -1,8 +1,8 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { Command } from "../../shared/node/state-machine/command.ts";
-import { DELETION } from "../../shared/storage/deletion.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { DELETION } from "../../shared/storage/deletion.ts";
 import type { CallId } from "../../shared/storage/entry.ts";
 import { originOfCall } from "../../shared/storage/entry.ts";
 import type { Outcome } from "../checkers/history.ts";

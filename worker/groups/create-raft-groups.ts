@@ -18,7 +18,7 @@ import { GroupMember } from "./group-member.ts";
 import { checkGroupName } from "./group-name.ts";
 import type { GroupHandle, GroupMachine, GroupTarget } from "./handle.ts";
 import { checkMachine, createHandle, execute } from "./handle.ts";
-import type { MemberAnswer, HandleRequest, MemberRpc } from "./member-rpc.ts";
+import type { HandleRequest, MemberAnswer, MemberRpc } from "./member-rpc.ts";
 import type { PlaceGroup } from "./places.ts";
 import { GroupObjects } from "./places.ts";
 

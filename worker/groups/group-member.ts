@@ -2,9 +2,9 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { parametersOf } from "../../shared/http/parameters.ts";
 import { publicError } from "../../shared/http/reply.ts";
-import { DELETED, DELETION_SCHEMA } from "../../shared/storage/deletion.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { isRefusal, refusalError } from "../../shared/refusal.ts";
+import { DELETED, DELETION_SCHEMA } from "../../shared/storage/deletion.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { Config } from "../config.ts";
 import { COMMIT_NOTICE_MS, EDGE_STORE_LIMITS } from "../defaults.ts";
@@ -26,7 +26,7 @@ import {
   SILENCE_MS,
 } from "./defaults.ts";
 import type { GroupMachine } from "./handle.ts";
-import type { MemberAnswer, HandleRequest } from "./member-rpc.ts";
+import type { HandleRequest, MemberAnswer } from "./member-rpc.ts";
 import { errorAnswer } from "./member-rpc.ts";
 import type { PlaceGroup } from "./places.ts";
 import { GroupObjects, MEMBER_IDS } from "./places.ts";

@@ -5,7 +5,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { Failover } from "./failover.ts";
 import { createCall } from "./failover.ts";
-import type { MemberAnswer, HandleRequest } from "./member-rpc.ts";
+import type { HandleRequest, MemberAnswer } from "./member-rpc.ts";
 import { valueOrThrow } from "./member-rpc.ts";
 import type { GroupObjects } from "./places.ts";
 

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import { joinBytes } from "../../join-bytes.ts";
 import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_GROUPS } from "../../raft/level.ts";
 import { refusal } from "../../refusal.ts";
+import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "../../storage/deletion.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import type { TextCommand } from "./command.ts";
@@ -13,7 +14,6 @@ import {
   partsOf,
   TYPED_SCHEMA,
 } from "./command-text.ts";
-import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "../../storage/deletion.ts";
 import type { CommandMoment } from "./deterministic-run.ts";
 import { momentOf, runDeterministically } from "./deterministic-run.ts";
 import type { StateMachine } from "./state-machine.ts";

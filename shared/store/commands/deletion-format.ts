@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
-import { DELETED, DELETION_TEXT } from "../../storage/deletion.ts";
 import { LEVEL_WITH_GROUPS } from "../../raft/level.ts";
+import { DELETED, DELETION_TEXT } from "../../storage/deletion.ts";
 import type { CommandFormat } from "./command-format.ts";
 import { ALL_KEYS } from "./command-format.ts";
 

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import type { MemberAttempt, GroupRequest, MemberReply } from "../../../worker/groups/failover.ts";
+import type { GroupRequest, MemberAttempt, MemberReply } from "../../../worker/groups/failover.ts";
 import { createCall, Failover } from "../../../worker/groups/failover.ts";
 
 type Behaviour = (attempt: MemberAttempt) => Promise<MemberReply<string>>;

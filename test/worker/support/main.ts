@@ -1,8 +1,8 @@
 import { DurableObject } from "cloudflare:workers";
 import { RaftGroup as PlainRaftGroup, RaftObject as PlainRaftObject } from "../../../worker/main.ts";
 import { settingsOf } from "./fuzzed-target.ts";
-import { StagedMember as PlainStagedMember } from "./staged-member.ts";
 import { withPlatformCalls } from "./object-calls.ts";
+import { StagedMember as PlainStagedMember } from "./staged-member.ts";
 
 export * from "../../../worker/main.ts";
 export { default } from "../../../worker/main.ts";

@@ -1,6 +1,6 @@
-import { CALL_HEADER } from "../../../worker/headers.ts";
 import { SILENCE_MS } from "../../../worker/groups/defaults.ts";
 import type { MemberRequest } from "../../../worker/groups/member-rpc.ts";
+import { CALL_HEADER } from "../../../worker/headers.ts";
 import worker, { RaftGroup as PlainRaftGroup } from "../../../worker/main.ts";
 import { observed } from "./object-events.ts";
 
