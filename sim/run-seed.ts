@@ -87,7 +87,7 @@ export async function runSeed(
  *
  * @internal
  */
-export function runGroup(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
+function runGroup(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
   return resultOfSecond(seed, simulateGroup(seed, options));
 }
 

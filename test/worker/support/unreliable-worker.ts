@@ -1,5 +1,5 @@
 import { SILENCE_MS } from "../../../worker/groups/defaults.ts";
-import type { MemberRequest } from "../../../worker/groups/member-rpc.ts";
+import type { HandleRequest } from "../../../worker/groups/member-rpc.ts";
 import { CALL_HEADER } from "../../../worker/headers.ts";
 import worker, { RaftGroup as PlainRaftGroup } from "../../../worker/main.ts";
 import { observed } from "./object-events.ts";
@@ -37,7 +37,7 @@ export const RaftGroup = observed(PlainRaftGroup, (ctx) => {
     method(method, args, work) {
       endIfDown();
       if (method === "raftAsk") {
-        const asked = args[0] as MemberRequest;
+        const asked = args[0] as HandleRequest;
         return unreliably("call" in asked ? asked.call.id : null, () => work(args));
       }
       const request = args[0] as Request;
