@@ -3,7 +3,7 @@
  * Raft Lite uses; SqliteStorage is most of an adapter to any synchronous SQLite.
  */
 export type { LogEntry, Origin, Payload, UncountedEntry } from "../shared/storage/entry.ts";
-export type { StoreIdentity } from "../shared/storage/log-store.ts";
+export type { StoreIdentity } from "../shared/storage/log-opening.ts";
 export { LogStore } from "../shared/storage/log-store.ts";
 export type { PlacedConfiguration } from "../shared/storage/log-summary.ts";
 export type { DurableStorage, SqlBinding, SqlCursor, SqlStorage, SqlValue } from "../shared/storage/port.ts";

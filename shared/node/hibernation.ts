@@ -7,7 +7,8 @@ import type { AlarmReason, NodeOptions } from "./node-options.ts";
  * A cluster of Durable Objects alone hibernates: its members are evicted when they are quiet, and each start must be
  * quick and write little. The core's rules are in raft/hibernation.ts. The node adds these:
  *
- * - It starts quiet, and replays the entries up to its stored commit index. Becoming quiet stores only that index.
+ * - It starts quiet, and replays the entries up to its stored commit index. Becoming quiet stores only that index. With
+ *   entries behind that index it was evicted in the middle of its work, and wakes to finish it.
  * - It keeps one incarnation id for ever, and neither dials its members nor asks them back. The platform runs one
  *   instance of an object, and delivers a call at most once.
  * - It needs an alarm only for a reason (`alarmReason`).

@@ -125,6 +125,8 @@ export class NodeLoop {
     if (this.context.state !== "new") return;
     this.context.state = "running";
     this.context.schedule();
+    const { hibernates, applier, log } = this.context;
+    if (hibernates && applier.applied < log.lastIndex) this.context.wake();
   }
 
   /** See `RaftNode.isQuiet`. */

@@ -18,8 +18,6 @@ import { checksumsAreKept, writeHardState, writeMeta } from "./meta.ts";
 import type { DurableStorage, SqlBinding, SqlStorage } from "./port.ts";
 import { existingTables, schemaVersionOf } from "./schema.ts";
 
-export type { StoreIdentity };
-
 /**
  * The persistent state of one node (paper, Figure 2): log, term and vote, and the node's identity.
  *

@@ -16,6 +16,23 @@ const valueAt = ({ store }: Machine, key: string) => new TextDecoder().decode(st
 const runsAt = ({ storage }: Machine) => storage.sql.exec("SELECT * FROM raft_runs").toArray().length;
 const refusalsIn = (world: World) => world.machines.flatMap((machine) => machine.eventsOf("refused"));
 
+test.each(["leader", "follower"])(
+  "a %s that was evicted before it stored the commit index learns it without a client",
+  async (role) => {
+    const world = await objectCluster();
+    const { leader } = world;
+    const machine = role === "leader" ? leader : world.machines.find((one) => one !== leader)!;
+    const { index } = await world.answer(leader.execute("SET x=1"));
+    await world.run(20);
+    expect(stored(machine, "committed")).toBeLessThan(index);
+    await evict(...world.machines);
+    await world.run(1000);
+    expect(valueAt(machine, "x")).toBe("1");
+    await rest(world);
+    expect(stored(machine, "committed")).toBe(index);
+  },
+);
+
 describe("what is written", () => {
   test("a start writes at most two rows, and keeps the incarnation", async () => {
     const world = await objectCluster();
