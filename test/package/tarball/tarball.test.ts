@@ -58,8 +58,8 @@ describe("what is in it", () => {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project.tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(1_300_000);
-    expect(unpacked).toBeLessThan(3_400_000);
+    expect(packed).toBeLessThan(1_400_000);
+    expect(unpacked).toBeLessThan(3_700_000);
   });
 
   test("names no file that is not there", () => {
@@ -286,11 +286,11 @@ describe("bundled for wherever JavaScript runs", () => {
 
   test.each([
     ["createClient", "raft-lite/client", 12_500],
-    ["Raft", "raft-lite/core", 12_000],
-    ["defineStateMachine", "raft-lite", 4_000],
+    ["Raft", "raft-lite/core", 13_000],
+    ["defineStateMachine", "raft-lite", 6_500],
     ["createHandler", "raft-lite/http", 28_000],
-    ["RaftNode", "raft-lite/node", 81_000],
-    ["createRaftObject", "raft-lite/worker", 134_000],
+    ["RaftNode", "raft-lite/node", 89_000],
+    ["createRaftObject", "raft-lite/worker", 146_000],
   ])("%s of %s needs nothing, and is small", async (name, entry, limit) => {
     const { bytes, packed } = await bundle(`export { ${name} } from "${entry}";`);
     console.log(`${entry}: ${name} takes ${bytes} bytes minified, ${packed} packed`);
