@@ -52,11 +52,7 @@ export const DEEPEST_CALL = 8;
  */
 export const COMMIT_NOTICE_MS = 50;
 
-/**
- * Applied changes are written to the tables after so many entries, or so long awake. Each write is billed by its rows,
- * and each start applies the unwritten entries again.
- */
-export const FLUSH_ENTRIES = 100;
+/** Applied changes are written to the tables after so long awake, at the latest. Each write is billed by its rows. */
 export const FLUSH_AFTER_MS = 30_000;
 
 /**

@@ -1,6 +1,9 @@
 import type { Compaction } from "./compaction.ts";
 import type { NodeContext } from "./node-context.ts";
 
+/** A hibernating node goes to sleep with fewer unflushed entries, because each start applies them again. */
+const MOST_REPLAYED = 100;
+
 /**
  * Decides when applied changes are flushed. A node that becomes quiet stores what it has applied, because an evicted
  * Durable Object serves reads from storage alone.
@@ -32,8 +35,9 @@ export class FlushPolicy {
    * frees the space of deleted data. So it flushes all the same on a full disk, and after a deletion from much data.
    */
   get defers(): boolean {
-    const { hibernates, raft, diskQuota } = this.#context;
+    const { hibernates, raft, diskQuota, applier, log } = this.#context;
     if (!hibernates || !raft.quiet || diskQuota.isFull) return false;
+    if (applier.applied - log.applied >= MOST_REPLAYED) return false;
     return !(this.#compaction.hasMuchData && this.#hasUnflushedDeletion());
   }
 

@@ -73,6 +73,16 @@ describe("what is written", () => {
     expect(stored(leader, "applied") - flushed).toBeOneOf([100, 101]);
   });
 
+  test("a busy node puts that flush off until it becomes quiet", async () => {
+    const world = await objectCluster();
+    const { leader } = world;
+    const flushed = stored(leader, "applied");
+    for (let count = 0; count < 150; count++) await world.answer(leader.execute("SET x=1"));
+    expect(stored(leader, "applied")).toBe(flushed);
+    await rest(world);
+    expect(stored(leader, "applied")).toBe(leader.raft.lastIndex);
+  });
+
   test("applied changes are flushed after 30 s awake; time asleep does not count", async () => {
     const world = await objectCluster();
     const { leader } = world;

@@ -17,7 +17,6 @@ export async function objectCluster(timings?: Timings): Promise<World> {
     machine.disk = { used: 0, quota: 1e9, free: 1e9 };
     machine.options = {
       isDurableObject: (address) => ids.map(addressOf).includes(address),
-      flushEntries: 100,
       flushAfterMs: 30_000,
     };
     await machine.start();
