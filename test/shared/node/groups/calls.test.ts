@@ -6,7 +6,7 @@ import { CrashingStorage } from "../../../../sim/cluster/crashing-storage.ts";
 import { REGISTERS } from "../../../../sim/groups/registers.ts";
 import { tablesHolding } from "../../../../sim/groups/tables-holding.ts";
 import { entriesOf, Group } from "../support/groups.ts";
-import { objectCluster, stored } from "../support/objects.ts";
+import { objectCluster, rest, stored } from "../support/objects.ts";
 import { compaction } from "../support/short-logs.ts";
 
 const RESULT_LOST = { code: "result-lost", status: 500, details: { applied: true } };
@@ -200,6 +200,7 @@ describe.for(REGISTERS)("with $name", (registers) => {
 test("a cluster that is no group stores no row of calls", async () => {
   const world = await objectCluster();
   for (let n = 0; n < 120; n++) await world.answer(world.machine("B").execute(`SET x=${n}`));
+  await rest(world);
   const rows = world.leader.storage.sql.exec("SELECT node FROM sessions ORDER BY node").toArray();
   expect(rows).toEqual([{ node: "A" }, { node: "B" }]);
 });
