@@ -17,7 +17,7 @@ interface LabFlags extends Omit<LabOptions, "patienceMs"> {
 export function labCommand(): Command {
   return new Command("lab")
     .description(
-      "run the lab's scenarios on three fresh nodes and write the report; exit code 1 when one fails",
+      "run the lab's scenarios on three fresh nodes and write the report; exit code 1: failed, 3: not judged",
     )
     .addOption(new Option("--edge", "on Durable Objects").conflicts("cmd"))
     .option("--out <dir>", "where report.html and report.md go", "lab-report")
@@ -25,6 +25,7 @@ export function labCommand(): Command {
       "--cmd <template>",
       `judge another program, e.g. "${EXAMPLE_TEMPLATE}"; also {dir}, {addresses}, {named-peers}`,
     )
+    .option("--command-route <path>", "where the program takes commands, if the lab does not find it")
     .option("--in-memory", "the program need not keep anything over a restart")
     .option("--patience <seconds>", "how long the program gets at least to elect, commit or catch up", "12")
     .option("--json", "print the result as JSON")
@@ -35,18 +36,27 @@ async function runFlags({ patience, json, ...flags }: LabFlags): Promise<void> {
   const { out } = flags;
   if (out === "") throw usageError("--out is empty");
   const patienceMs = 1000 * wholeNumber("--patience", patience, 1, 600);
+  const commandRoute = flags.commandRoute === undefined ? undefined : readRoute(flags.commandRoute);
   if (flags.cmd === undefined) dropVariables(nodeCommand(), "lab");
   // Loaded now, so that the other commands start without it.
   const { runLab } = await import("../lab/run-lab.ts");
   const { failureParts } = await import("../lab/report/blocks.ts");
   // The report is written also when the output is no longer read, as by `head`.
   process.stdout.on("error", () => undefined);
-  const result = await runLab({ ...flags, patienceMs }, (scenario, number) => {
+  const result = await runLab({ ...flags, commandRoute, patienceMs }, (scenario, number) => {
     if (json || scenario.result === "not run") return;
     const lines = [...scenario.sentences, ...failureParts(scenario.failure).map((part) => part.join(": "))];
     print([`${number}. ${scenario.title}: ${scenario.result}`, ...lines.map((line) => `   ${line}`), ""]);
   });
   const report = `The report: ${join(out, "report.html")} and ${join(out, "report.md")}`;
   print(json ? [JSON.stringify(result)] : [...result.notes, result.summary, report]);
-  process.exitCode = result.ok ? 0 : 1;
+  process.exitCode = { passed: 0, failed: 1, "not judged": 3 }[result.verdict];
+}
+
+/** The slash may be left out, because Git Bash turns a word that begins with one into a path of Windows. */
+function readRoute(route: string): string {
+  if (/^\/?[\w.~-][\w.~/-]*$/.test(route) || route === "/") return route.replace(/^\/?/, "/");
+  throw usageError(
+    `--command-route ${JSON.stringify(route)} is not a path: write e.g. submit or /client/command`,
+  );
 }

@@ -1,13 +1,15 @@
 import { randomInt } from "node:crypto";
 import type { CommandAnswer } from "./command-sender.ts";
-import { CommandSender } from "./command-sender.ts";
+import { differenceOf, leaderOf } from "./convergence.ts";
+import { Findings } from "./findings.ts";
 import type { LabHarness } from "./harness/harness.ts";
 import { IDS } from "./harness/harness.ts";
 import type { Observer } from "./observer.ts";
+import type { RuleName } from "./rules.ts";
 import { LabViolation, LeftOut } from "./rules.ts";
 import type { Sample } from "./status.ts";
-import { entriesOf, indexOf, lacks, logEnd } from "./status.ts";
-import { entryText, inTerm, logText, rolesText, seconds } from "./words.ts";
+import { indexOf } from "./status.ts";
+import { rolesText, seconds } from "./words.ts";
 
 export interface LabWrite {
   readonly command: string;
@@ -23,23 +25,34 @@ const PATIENCE_IN_ELECTIONS = 6;
 export class LabCluster {
   readonly harness: LabHarness;
   readonly observer: Observer;
-  /** What the reader of the report should know, above all what could not be checked. */
-  readonly notes = new Set<string>();
-  /** How long the program has taken to elect a leader. Scenarios that wait for a time-out go by it. */
-  electionMs = 0;
-  /** A node that was cut off has kept its term. */
-  hasPreVote = false;
+  readonly findings: Findings;
+  readonly writes: LabWrite[] = [];
   /** The first loss of entries or of a term that a restart has shown. */
   loss: LabViolation | null = null;
-  readonly #sender = new CommandSender();
-  readonly #written: LabWrite[] = [];
+  /** The last term in which all connected nodes have followed a leader. */
+  settledTerm = 0;
+  /** A scenario has failed on it. */
+  isDamaged = false;
   #isolated: readonly string[] = [];
+  #networkChangedMs = -1;
   /** Distinguishes this run's keys from those of an earlier one that the program has kept. */
   #keySuffix = "";
 
-  constructor(harness: LabHarness, observer: Observer) {
+  constructor(harness: LabHarness, observer: Observer, findings = new Findings()) {
     this.harness = harness;
     this.observer = observer;
+    this.findings = findings;
+  }
+
+  get takesWrites(): boolean {
+    return this.findings.sender.obstacle === null;
+  }
+
+  /** The nodes that run, and are not cut off. */
+  get connectedIds(): string[] {
+    return IDS.filter(
+      (id) => !this.#isolated.includes(id) && this.observer.journal.phaseOf(id).state !== "Down",
+    );
   }
 
   get now(): number {
@@ -54,19 +67,43 @@ export class LabCluster {
   /** Starts these nodes, and resolves with their first answers. */
   async start(ids: readonly string[]): Promise<readonly Sample[]> {
     this.did(`starts ${ids.join(", ")}`);
-    await Promise.all(ids.map((id) => this.harness.start(id)));
-    for (const id of ids) this.observer.watch(id, this.harness.urlOf(id));
+    const { harness, observer } = this;
+    for (const id of ids) {
+      observer.traffic.started(id);
+      observer.inference.started(id);
+    }
+    await Promise.all(ids.map((id) => harness.start(id)));
+    for (const id of ids) observer.watch(id, harness.urlOf(id), () => harness.admit?.(id));
     return (await this.observer.until((samples) => samples.filter(({ id }) => ids.includes(id))))!;
   }
 
   /** Fits the lab's waits to the program's timeouts. */
   electionTook(ms: number): void {
-    this.electionMs = Math.max(0, ms);
+    this.findings.electionMs = Math.max(0, ms);
     this.observer.patienceMs = Math.max(this.observer.patienceMs, PATIENCE_IN_ELECTIONS * ms);
   }
 
-  useOwnKeys(): void {
-    this.#keySuffix = String(randomInt(1000, 10_000));
+  /** A wait that has run out once is shorter from then on, because the same fault would use it up in every scenario. */
+  #patienceFor(rule: RuleName): number {
+    const { patienceMs } = this.observer;
+    const { timedOut, electionMs } = this.findings;
+    const shortMs = Math.max(patienceMs / 3, PATIENCE_IN_ELECTIONS * electionMs);
+    return timedOut.has(rule) ? Math.min(patienceMs, shortMs) : patienceMs;
+  }
+
+  /** Starts all nodes for the first time. Resolves with the first leader. `meanwhile` gets the nodes' first answers. */
+  async found(meanwhile?: (first: readonly Sample[]) => Promise<void>): Promise<Sample> {
+    const first = await this.start(IDS);
+    await meanwhile?.(first);
+    const leader = await this.leader(2 * this.#patienceFor("elects-leader"));
+    const hasEntries = first.some(({ log }) => log?.some(({ cmd }) => /\bSET\b/i.test(cmd)));
+    if (hasEntries || (leader.isLogInferred && this.observer.inference.hasOldLogs)) {
+      this.#keySuffix = String(randomInt(1000, 10_000));
+      this.findings.notes.add(
+        "Nodes began with entries of an earlier cluster, and with any damage in them. For a fresh start remove the program's files, and run it in an empty folder: begin the command with cd {dir}.",
+      );
+    }
+    return leader;
   }
 
   async crash(id: string): Promise<void> {
@@ -76,37 +113,11 @@ export class LabCluster {
     this.observer.journal.change(id, { state: "Down" });
   }
 
-  /** The nodes are cut off until their first answer, so it shows what they have on their own disks. */
-  async restart(ids: readonly string[]): Promise<void> {
-    const before = new Map(this.observer.last);
-    await this.harness.isolate(ids);
-    for (const after of await this.start(ids)) this.loss ??= this.#lossOf(before.get(after.id)!, after);
-    await this.harness.isolate([]);
-  }
-
-  #lossOf(before: Sample, after: Sample): LabViolation | null {
-    const back = `in a restart: ${after.id} came back at ${seconds(after.atMs)}`;
-    const isLost = ({ command }: LabWrite) =>
-      (indexOf(before, command) ?? -1) >= after.logStart && indexOf(after, command) === null;
-    const lost = this.#written.find(isLost);
-    if (lost !== undefined) {
-      const how = lost.leader.id === after.id ? "taken as the leader" : "received as a follower";
-      return new LabViolation(
-        "survives-restart",
-        `committed entries lost ${back} without ${lost.command}, which it had ${how}. Its log is ${logText(after.log ?? [])}`,
-      );
-    }
-    // A term in /status may still be on its way to the disk. The term of a committed write is on it.
-    const term = Math.min(before.term ?? 0, this.#written.at(-1)?.leader.term ?? 0);
-    if ((after.term ?? 0) >= term) return null;
-    const evidence = `term lost ${back}${inTerm(after.term)}, and was${inTerm(before.term)}`;
-    return new LabViolation("survives-restart", evidence);
-  }
-
   async isolate(ids: readonly string[]): Promise<void> {
     this.did(ids.length === 0 ? "connects all nodes" : `cuts ${ids.join(", ")} off`);
     await this.harness.isolate(ids);
     this.#isolated = ids;
+    this.#networkChangedMs = this.now;
     for (const id of IDS) this.observer.journal.change(id, { isCutOff: ids.includes(id) });
   }
 
@@ -123,13 +134,17 @@ export class LabCluster {
   }
 
   /** Waits until the connected nodes have one leader, and the others are followers in its term. */
-  async leader(limitMs = this.observer.patienceMs): Promise<Sample> {
+  async leader(limitMs = this.#patienceFor("elects-leader")): Promise<Sample> {
     let seen: readonly Sample[] = [];
     const leader = await this.observer.until((samples) => {
       seen = this.#connected(samples);
-      return leaderOf(seen);
+      return this.#leaderOf(seen);
     }, limitMs);
-    if (leader !== null) return leader;
+    if (leader !== null) {
+      this.settledTerm = leader.term ?? 0;
+      return leader;
+    }
+    this.findings.timedOut.add("elects-leader");
     this.#checkPrintedLeaders(seen[0]?.term ?? null);
     const hasLeader = seen.some(({ role }) => role === "Leader");
     const what = hasLeader ? "no leader that the others follow" : "no leader";
@@ -139,10 +154,16 @@ export class LabCluster {
     );
   }
 
+  /** An inferred role counts only if the node was heard after the network last changed. */
+  #leaderOf(samples: readonly Sample[]): Sample | undefined {
+    return samples.every(({ askedMs }) => askedMs >= this.#networkChangedMs) ? leaderOf(samples) : undefined;
+  }
+
   /** Two leaders of a term can make each other followers before the lab sees them. Then only their log lines show it. */
   #checkPrintedLeaders(term: number | null): void {
     const claim = new RegExp(`(became|>|→) leader\\b.*\\bterm\\W*${term}\\b`, "i");
-    const lines = this.observer.journal.lines.filter(({ text }) => claim.test(text));
+    const sinceMs = Math.min(...IDS.map((id) => this.observer.traffic.startedAt(id)));
+    const lines = this.observer.journal.lines.filter(({ text, atMs }) => atMs >= sinceMs && claim.test(text));
     const claims = IDS.flatMap(
       (id) => lines.find((line) => line.id === id && line.text.startsWith(`[Node ${id}]`)) ?? [],
     );
@@ -161,28 +182,38 @@ export class LabCluster {
 
   /** One attempt at one node. */
   async send(id: string, command: string, query = ""): Promise<CommandAnswer> {
-    this.did(`sends ${command} to ${id}`);
-    return await this.#sender.send(this.harness.urlOf(id), command, this.observer.patienceMs / 2, query);
+    const { observer, findings, harness } = this;
+    const action = `sends ${command} to ${id}`;
+    this.did(action);
+    observer.inference.expect(command);
+    const answer = await findings.sender.send(harness.urlOf(id), command, observer.patienceMs / 2, query);
+    if (answer.outcome === "no-route") observer.journal.retract(action);
+    else if (answer.outcome !== "failed") observer.inference.took(id, command);
+    return answer;
   }
 
   /** Has the leader commit a write, or the next leader after a change. null: the program has no route for commands. */
   async write(key: string, value: number): Promise<LabWrite | null> {
+    if (!this.takesWrites) return null;
     const command = this.command(key, value);
-    const { patienceMs } = this.observer;
+    const patienceMs = this.#patienceFor("serves");
     for (const endMs = this.now + patienceMs; ; await this.observer.watchFor(RETRY_MS)) {
       const leader = await this.leader();
       const sentMs = this.now;
       const { outcome, text } = await this.send(leader.id, command);
       if (outcome === "no-route") {
-        this.notes.add(`Writes were left out, because the program takes no commands: ${text}.`);
+        this.findings.notes.add(
+          `The lab could make no write: ${text}. --command-route PATH names another route.`,
+        );
         return null;
       }
       if (outcome === "acknowledged" || (outcome === "taken" && (await this.#isCommitted(leader, command)))) {
         const write = { command, leader, tookMs: this.now - sentMs };
-        this.#written.push(write);
+        this.writes.push(write);
         return write;
       }
       if (this.now < endMs) continue;
+      this.findings.timedOut.add("serves");
       const roles = await this.observer.until((samples) => rolesText(this.#connected(samples)));
       throw new LabViolation(
         "serves",
@@ -194,7 +225,7 @@ export class LabCluster {
   /** As `write`, but leaves the scenario out where the program takes no commands. */
   async neededWrite(key: string, value: number): Promise<LabWrite> {
     const write = await this.write(key, value);
-    if (write === null) throw new LeftOut("the program takes no commands");
+    if (write === null) throw new LeftOut("the lab found no way to send a command");
     return write;
   }
 
@@ -204,7 +235,7 @@ export class LabCluster {
       const copies = samples.filter((sample) => sample.log === null || indexOf(sample, command) !== null);
       if (own.term !== term) return "deposed";
       return copies.length > 1 && this.callsCommitted(own, command) !== false && "committed";
-    });
+    }, this.#patienceFor("serves"));
     return end === "committed";
   }
 
@@ -218,73 +249,41 @@ export class LabCluster {
   async converge(): Promise<Sample> {
     for (let attempt = 1; ; attempt++) {
       await this.leader();
+      const patienceMs = this.#patienceFor("catches-up");
       let violation: LabViolation | null = null;
       const leader = await this.observer.until((samples) => {
         const nodes = this.#connected(samples);
-        const found = leaderOf(nodes);
+        const found = this.#leaderOf(nodes);
         if (found === undefined) return false;
-        violation = this.#difference(found, nodes);
+        violation = differenceOf(this, found, nodes, patienceMs);
         return (violation === null || (attempt < 5 && this.#needsOwnEntry(found))) && found;
-      });
-      if (leader === null)
+      }, patienceMs);
+      if (leader === null) {
+        this.findings.timedOut.add("catches-up");
         throw (
           violation ??
           new LabViolation("elects-leader", `no leader stays in office until ${seconds(this.now)}`)
         );
-      if (violation === null) return leader;
-      await this.write("more", this.#written.length);
+      }
+      if (violation === null) return this.#converged(leader);
+      await this.write("more", this.writes.length);
     }
+  }
+
+  #converged(leader: Sample): Sample {
+    for (const { command } of leader.log === null ? [] : this.writes)
+      this.observer.safety.replicated(command, leader);
+    this.findings.hasJudgedWrite ||=
+      this.writes.length > 0 && (leader.log !== null || (leader.logLength ?? 0) > 0);
+    return leader;
   }
 
   /** A new leader cannot commit older entries before one of its own term (§5.4.2), and need not make one by itself. */
   #needsOwnEntry(leader: Sample): boolean {
-    const last = this.#written.at(-1);
+    const last = this.writes.at(-1);
     if (last === undefined || last.leader.term === leader.term) return false;
+    if (leader.isRoleInferred) return false;
     const leadingMs = this.now - this.observer.journal.phaseOf(leader.id).atMs;
     return this.callsCommitted(leader, last.command) !== true && leadingMs > RETRY_MS;
   }
-
-  /** What is wrong if things stay as they are. */
-  #difference(leader: Sample, nodes: readonly Sample[]): LabViolation | null {
-    const late = `after ${seconds(this.observer.patienceMs)}, at ${seconds(this.now)},`;
-    const leaders = `leader ${leader.id} has ${logText(leader.log ?? [])}`;
-    for (const { command, leader: by } of leader.log === null ? [] : this.#written) {
-      if (indexOf(leader, command) === null) {
-        return new LabViolation(
-          "keeps-committed",
-          `acknowledged write lost: ${by.id} took ${command} at ${seconds(by.atMs)}, but ${late} ${leaders}`,
-        );
-      }
-    }
-    for (const node of nodes) {
-      // A longer log is no fault: what a deposed leader took stays until an entry replaces it.
-      const missing = entriesOf(leader).find((one) => lacks(node, ...one));
-      if (missing === undefined) continue;
-      const how = missing[0] < logEnd(node) ? "has another entry in the place of" : "lacks";
-      return new LabViolation(
-        "catches-up",
-        `${node.id} does not catch up: ${late} it ${how} ${entryText(missing[1])}. It has ${logText(node.log ?? [])}, ${leaders}`,
-      );
-    }
-    const last = this.#written.at(-1)?.command;
-    if (last !== undefined && this.callsCommitted(leader, last) === false) {
-      return new LabViolation(
-        "serves",
-        `${last} is not committed: ${late} ${leaders} and commitIndex ${leader.commitIndex}`,
-      );
-    }
-    const behind = nodes.find(({ commitIndex }) => (commitIndex ?? 0) < (leader.commitIndex ?? 0));
-    if (behind === undefined) return null;
-    return new LabViolation(
-      "catches-up",
-      `${behind.id} does not catch up: ${late} its commitIndex is ${behind.commitIndex}, that of leader ${leader.id} ${leader.commitIndex}`,
-    );
-  }
-}
-
-function leaderOf(samples: readonly Sample[]): Sample | undefined {
-  const leader = samples.find(({ role }) => role === "Leader");
-  return samples.every((one) => one === leader || (one.role === "Follower" && one.term === leader?.term))
-    ? leader
-    : undefined;
 }

@@ -11,35 +11,86 @@ export interface CommandAnswer {
   readonly result?: unknown;
 }
 
+const ROUTES = [
+  ...["/command", "/client", "/client_command", "/submit", "/client_cmd", "/cmd", "/client_request"],
+  ...[
+    "/submit_command",
+    "/client-command",
+    "/clientCommand",
+    "/client/command",
+    "/propose",
+    "/execute",
+    "/set",
+  ],
+];
 /** Both names first: a program that reads only the other one may append an empty command without complaint. */
-const DIALECTS = ["/command", "/client", "/client_command"].flatMap((path) =>
-  [["cmd", "command"], ["cmd"], ["command"]].map((fields) => ({ path, fields })),
-);
+const FIELDS = [["cmd", "command"], ["cmd"], ["command"], ["key", "value"]];
+const UNKNOWN_ROUTE = "/no-such-route";
 const NO_ROUTE = [404, 405, 501];
 const OTHER_FIELDS = [400, 422];
 const NOT_YET = /append|accept|receiv|pending|queued|uncommitted|replicating|submitted|proposed/i;
 
-/** Sends commands, by the route and the field that the program turns out to take. */
+type ReplyOrReason = JsonReply | string;
+
+/** Sends commands, by the route and the fields that the program turns out to take. */
 export class CommandSender {
-  #dialects = DIALECTS;
+  /** null: no command was taken yet. */
+  route: string | null = null;
+  /** Why no command can be sent. null: that is not known. */
+  obstacle: string | null = null;
+  readonly #routes: readonly string[];
+  #fields = FIELDS;
+  /** The program's reaction to a route that it cannot have. */
+  #toUnknownRoute: string | undefined;
+
+  constructor(route?: string) {
+    this.#routes = route === undefined ? ROUTES : [route];
+  }
 
   /** Never rejects. */
   async send(url: string, command: string, timeoutMs: number, query = ""): Promise<CommandAnswer> {
-    let refusal: CommandAnswer = {
-      outcome: "no-route",
-      text: "it has none of POST /command, /client and /client_command",
-    };
-    for (const dialect of this.#dialects) {
-      const body = Object.fromEntries(dialect.fields.map((field) => [field, command]));
-      const reply = await replyOrReason(url + dialect.path + query, { body, timeoutMs });
-      if (typeof reply === "string") return { outcome: "failed", text: reply };
-      if (NO_ROUTE.includes(reply.status) && this.#dialects === DIALECTS) continue;
-      const answer = readAnswer(reply);
-      if (answer.outcome !== "failed") this.#dialects = [dialect];
-      if (!OTHER_FIELDS.includes(reply.status)) return answer;
-      refusal = answer;
+    const [, key, value] = command.split(/[ =]/);
+    const values: Record<string, unknown> = { cmd: command, command, key, value };
+    let obstacle = `it found no route for commands among POST ${this.#routes.join(", ")}`;
+    for (const route of this.route === null ? this.#routes : [this.route]) {
+      for (const fields of this.#fields) {
+        const body = Object.fromEntries(fields.map((field) => [field, values[field]]));
+        const reply = await replyOrReason(url + route + query, { body, timeoutMs });
+        const answer: CommandAnswer =
+          typeof reply === "string" ? { outcome: "failed", text: reply } : readAnswer(reply);
+        if (this.route !== null) return answer;
+        if (await this.#isAbsent(url, route, reply, answer, timeoutMs)) break;
+        if (answer.outcome !== "failed") [this.route, this.#fields] = [route, [fields]];
+        const wantsOtherFields = typeof reply !== "string" && OTHER_FIELDS.includes(reply.status);
+        if (!wantsOtherFields || /leader/i.test(answer.text)) return answer;
+        obstacle = `POST ${route} took none of the fields "cmd", "command", and "key" with "value" (${answer.text})`;
+      }
     }
-    return refusal;
+    this.obstacle = obstacle;
+    return { outcome: "no-route", text: obstacle };
+  }
+
+  /** Programs on http.server often close the connection at an unknown route, or answer 200. */
+  async #isAbsent(
+    url: string,
+    route: string,
+    reply: ReplyOrReason,
+    answer: CommandAnswer,
+    timeoutMs: number,
+  ): Promise<boolean> {
+    if (typeof reply !== "string") {
+      if (/leader/i.test(answer.text)) return false;
+      if (NO_ROUTE.includes(reply.status)) return true;
+      if (answer.outcome !== "failed" && Object.keys(members(reply.body)).length > 0) return false;
+    }
+    const reaction = (given: ReplyOrReason, to: string) => JSON.stringify(given).replaceAll(to, "");
+    this.#toUnknownRoute ??= reaction(
+      await replyOrReason(url + UNKNOWN_ROUTE, { body: {}, timeoutMs }),
+      UNKNOWN_ROUTE,
+    );
+    // A node that hangs, or has ended, treats all routes alike too.
+    const isSilent = typeof reply === "string" && !/hang up|reset/i.test(reply);
+    return !isSilent && reaction(reply, route) === this.#toUnknownRoute;
   }
 }
 

@@ -11,13 +11,17 @@ export function electedAt({ observer }: LabCluster, { id, term }: Sample): numbe
   return (observer.safety.leaders.get(term ?? -1) ?? observer.journal.phaseOf(id)).atMs;
 }
 
-/** Which node won, why, and by which votes. Cause and votes come from the course's log lines, if the program prints them. */
+/** Which node won, why, and by which votes. They come from its calls, or from the course's log lines. */
 export async function electionStory(
   { observer }: LabCluster,
   { id, term }: Sample,
   away?: string,
 ): Promise<string> {
-  const lines = await observer.until(() => candidacy(observer.journal.printedBy(id), term), LINES_WITHIN_MS);
+  const granted = observer.traffic.votesFor(id, term).map(({ to }) => to);
+  const lines =
+    granted.length > 0
+      ? null
+      : await observer.until(() => candidacy(observer.journal.printedBy(id), term), LINES_WITHIN_MS);
   const why = lines?.some((line) => line.includes("is gone: its port refuses"))
     ? "It found the old leader's port closed, and asked for votes without waiting for its election timeout."
     : "It heard no heartbeat for its election timeout. That is random, so that one node asks for votes before the others.";
@@ -25,10 +29,13 @@ export async function electionStory(
   const voters =
     others.length === 1
       ? others
-      : others.filter((other) => lines?.some((line) => line.endsWith(`Vote received from ${other}`)));
+      : others.filter(
+          (other) =>
+            granted.includes(other) || lines?.some((line) => line.endsWith(`Vote received from ${other}`)),
+        );
   const votes =
     voters.length === 0
-      ? `It needed the vote of ${others.join(" or ")} beside its own; the program does not print whose it got.`
+      ? `It needed the vote of ${others.join(" or ")} beside its own; the lab could not see whose it got.`
       : `The vote of ${voters.join(" and ")} and its own made a majority of the ${IDS.length} nodes.`;
   return `${id} won the election${inTerm(term)}. ${why} ${votes}`;
 }

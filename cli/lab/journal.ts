@@ -22,7 +22,7 @@ export interface Line {
 const MOST_LINES = 20_000;
 const LINE_LENGTH = 300;
 /** Web servers print one for each heartbeat and each question of the lab. */
-const ACCESS_LINE = /"(GET|POST) \S+ HTTP\/[\d.]+" 200/;
+const ACCESS_LINE = /"(GET|POST) \S+ HTTP\/[\d.]+" 200|"GET \/status HTTP|code (404|501), message/;
 
 /** What happened in a lab, by the lab's clock. */
 export class Journal {
@@ -52,6 +52,12 @@ export class Journal {
     const text = printable(stripVTControlCharacters(shortened(line, LINE_LENGTH)));
     if (text.trim() === "" || ACCESS_LINE.test(text)) return;
     if (this.lines.push({ id, atMs: this.now, text }) > MOST_LINES) this.lines.splice(0, MOST_LINES / 2);
+  }
+
+  /** Removes the line of an action that turned out to be impossible. */
+  retract(text: string): void {
+    const at = this.lines.findLastIndex((line) => line.id === null && line.text === text);
+    if (at >= 0) this.lines.splice(at, 1);
   }
 
   printedBy(id: string): string[] {

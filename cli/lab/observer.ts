@@ -1,12 +1,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { replyOrReason } from "../support/http-json.ts";
+import type { HttpMessage } from "./calls/http-reader.ts";
+import { Inference } from "./calls/inference.ts";
+import type { EndedCall } from "./calls/traffic.ts";
+import { Traffic } from "./calls/traffic.ts";
 import type { HarnessEvents } from "./harness/harness.ts";
 import { Journal } from "./journal.ts";
 import { LabViolation } from "./rules.ts";
 import { SafetyChecker } from "./safety.ts";
 import type { Sample, Status } from "./status.ts";
 import { readLabStatus } from "./status.ts";
-import { seconds, shortened } from "./words.ts";
+import { inTerm, seconds, shortened } from "./words.ts";
 
 export const ASK_EVERY_MS = 50;
 const ASK_TIMEOUT_MS = 3000;
@@ -22,20 +26,64 @@ interface NodeWatch {
   problem: string;
 }
 
-/** Polls the status of the running nodes, and has each response checked. */
+/** A vote that was granted, with both nodes as they were last seen before it. */
+interface SeenVote {
+  readonly call: EndedCall;
+  readonly voter: Sample;
+  readonly candidate: Sample;
+}
+
+/** Why a request for /status brought none. */
+interface NoStatus {
+  readonly problem: string;
+  /** The node runs, and has no such route or no role in it. */
+  readonly isAbsent: boolean;
+}
+
+/** Polls the status of the running nodes, completes it from their calls, and has each sample checked. */
 export class Observer implements HarnessEvents {
-  readonly journal = new Journal();
+  readonly journal: Journal;
+  readonly inference = new Inference();
+  readonly traffic: Traffic;
+  readonly votes: SeenVote[] = [];
   readonly safety = new SafetyChecker();
   /** Each node's last answer, also of one that is down. */
   readonly last = new Map<string, Sample>();
   /** How long a program gets for anything that it must do. */
   patienceMs: number;
+  /** A node has ended by itself. */
+  hasExit = false;
+  readonly #mayInfer: boolean;
   readonly #watches = new Map<string, NodeWatch>();
   /** The first reason to end the lab. */
   #failure: unknown = null;
 
-  constructor(patienceMs: number) {
+  /** `mayInfer`: the program need not have a /status. */
+  constructor(patienceMs: number, journal = new Journal(), mayInfer = false) {
     this.patienceMs = patienceMs;
+    this.journal = journal;
+    this.#mayInfer = mayInfer;
+    this.traffic = new Traffic(() => journal.now, {
+      began: (call) => {
+        this.inference.began(call);
+        this.#inferNow(call.from);
+      },
+      ended: (call) => {
+        const [voter, candidate] = [this.last.get(call.to), this.last.get(call.from)];
+        if (call.request.type === "vote" && call.reply?.isYes && voter && candidate)
+          this.votes.push({ call, voter, candidate });
+        this.inference.ended(call);
+        this.#inferNow(call.to);
+      },
+    });
+  }
+
+  connected(): void {
+    this.traffic.isAny = true;
+  }
+
+  called(from: string, to: string, request: HttpMessage): (reply: HttpMessage | null) => void {
+    return this.traffic.record(from, to, request);
   }
 
   printed(id: string, line: string): void {
@@ -44,6 +92,7 @@ export class Observer implements HarnessEvents {
 
   ended(id: string, how: string): void {
     const atMs = this.journal.now;
+    this.hasExit = true;
     this.journal.change(id, { state: "Down" });
     // Its last lines may still be in the pipe.
     setTimeout(() => {
@@ -59,35 +108,78 @@ export class Observer implements HarnessEvents {
     this.#failure ??= error;
   }
 
-  /** From now on the node has to answer. */
-  watch(id: string, url: string): void {
+  /** From now on the node has to answer. `onAnswer` is awaited before its first answer counts. */
+  watch(id: string, url: string, onAnswer?: () => Promise<void> | undefined): void {
     const sinceMs = this.journal.now;
     const watch = { url: `${url}/status`, sinceMs, sample: null, askedMs: -1, problem: "no answer" };
     this.#watches.set(id, watch);
-    this.#follow(id, watch).catch((error) => this.fail(error));
+    this.#follow(id, watch, onAnswer).catch((error) => this.fail(error));
   }
 
   forget(id: string): void {
     this.#watches.delete(id);
   }
 
-  async #follow(id: string, watch: NodeWatch): Promise<void> {
-    while (this.#watches.get(id) === watch) {
+  async #follow(id: string, watch: NodeWatch, onAnswer?: () => Promise<void> | undefined): Promise<void> {
+    const isWatched = () => this.#watches.get(id) === watch && this.#failure === null;
+    for (; isWatched(); await sleep(ASK_EVERY_MS)) {
       const askedMs = this.journal.now;
       const status = await askStatus(watch.url);
-      if (this.#watches.get(id) !== watch || this.#failure !== null) return;
-      if (typeof status === "string") {
-        watch.problem = status;
+      if (!isWatched()) return;
+      const hasShownRole = this.last.has(id) && !this.last.get(id)?.isRoleInferred;
+      if ("problem" in status && !(status.isAbsent && this.#mayInfer && !hasShownRole)) {
+        watch.problem = status.problem;
         if (watch.sample !== null) this.journal.change(id, { state: "No answer" });
-      } else {
-        const sample = { ...status, id, atMs: this.journal.now };
-        this.last.set(id, sample);
-        this.journal.change(id, { state: sample.role, term: sample.term });
-        this.safety.check(sample, watch.sample);
-        Object.assign(watch, { sample, askedMs });
+        continue;
       }
-      await sleep(ASK_EVERY_MS);
+      if (watch.sample === null) await onAnswer?.();
+      const atMs = this.journal.now;
+      this.#take(
+        watch,
+        "problem" in status ? this.#inferred(id, atMs) : this.#withLog({ ...status, id, atMs, askedMs }),
+      );
+      watch.askedMs = askedMs;
     }
+  }
+
+  #inferred(id: string, atMs: number): Sample {
+    const { role, term, heardMs: askedMs, leaderCommit: commitIndex } = this.inference.roleOf(id);
+    const noLog = { log: null, logStart: 0, logLength: null };
+    return this.#withLog({ id, role, term, commitIndex, ...noLog, atMs, askedMs, isRoleInferred: true });
+  }
+
+  #withLog(sample: Sample): Sample {
+    if (sample.log !== null || !this.#mayInfer) return sample;
+    return { ...sample, log: this.inference.logOf(sample.id), isLogInferred: true };
+  }
+
+  /** A role that the calls show may be over before the next poll. */
+  #inferNow(id: string): void {
+    const watch = this.#watches.get(id);
+    const { role, term } = this.inference.roleOf(id);
+    const last = watch?.sample;
+    if (
+      !watch ||
+      !last?.isRoleInferred ||
+      (last.role === role && last.term === term) ||
+      this.#failure !== null
+    )
+      return;
+    try {
+      this.#take(watch, this.#inferred(id, this.journal.now));
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  /** Throws a Violation. */
+  #take(watch: NodeWatch, sample: Sample): void {
+    this.last.set(sample.id, sample);
+    this.journal.change(sample.id, { state: sample.role, term: sample.term });
+    this.safety.check(sample, watch.sample);
+    if (sample.isLogInferred && this.inference.violation !== null) throw this.inference.violation;
+    if (sample.role === "Candidate" && !sample.isRoleInferred) checkYields(this.traffic, sample);
+    watch.sample = sample;
   }
 
   /**
@@ -137,12 +229,35 @@ export class Observer implements HarnessEvents {
   }
 }
 
-/** The status, or why there is none. */
-async function askStatus(url: string): Promise<Status | string> {
+/** A candidate that has answered the leader of its own term is a follower until the next term. */
+function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample): void {
+  const hasStood = traffic.ofType("vote").some(({ from, request }) => from === id && request.term === term);
+  // With pre-vote, a node may be a candidate again in the same term.
+  if (!hasStood || traffic.ofType("pre-vote").length > 0) return;
+  const call = traffic
+    .appendsTo(id, askedMs)
+    .find(({ request, reply }) => request.term === term && (reply?.term ?? reply?.isYes ?? null) !== null);
+  if (call === undefined) return;
+  throw new LabViolation(
+    "elects-leader",
+    `${id} does not follow the leader of its own term: at ${seconds(atMs)} it is still Candidate${inTerm(term)}`,
+    {
+      text: `At ${seconds(call.endMs)} ${id} had answered AppendEntries of leader ${call.from}${inTerm(term)}.`,
+      hint: `In the handler of ${call.request.route}, a candidate must become a follower when the leader's term equals its own, not only when it is higher.`,
+    },
+  );
+}
+
+async function askStatus(url: string): Promise<Status | NoStatus> {
   const reply = await replyOrReason(url, { timeoutMs: ASK_TIMEOUT_MS });
-  if (typeof reply === "string") return reply;
-  if (reply.status !== 200) return `HTTP ${reply.status}`;
-  if (reply.body === undefined) return "the answer is not JSON";
-  const shown = () => shortened(JSON.stringify(reply.body), 120);
-  return readLabStatus(reply.body) ?? `no "state" is Follower, Candidate or Leader in ${shown()}`;
+  if (typeof reply === "string") return { problem: reply, isAbsent: false };
+  const { status, body } = reply;
+  if (status !== 200) return { problem: `HTTP ${status}`, isAbsent: status < 500 || status === 501 };
+  const shown = () => shortened(JSON.stringify(body) ?? "an answer that is not JSON", 120);
+  return (
+    readLabStatus(body) ?? {
+      problem: `no "state" is Follower, Candidate or Leader in ${shown()}`,
+      isAbsent: true,
+    }
+  );
 }

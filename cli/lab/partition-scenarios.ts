@@ -8,7 +8,7 @@ import type { Sample } from "./status.ts";
 import { indexOf } from "./status.ts";
 import { duration, inTerm, seconds } from "./words.ts";
 
-/** Calls over a cut link fail at once, so a candidate has soon counted its votes. */
+/** Calls over a cut link are refused at once, so a candidate has soon counted its votes. */
 const COUNTED_WITHIN_MS = 400;
 
 export const partitionedFollower: Scenario = {
@@ -21,8 +21,10 @@ export const partitionedFollower: Scenario = {
     await cluster.isolate([id]);
     yield `The follower ${id} was cut off from both other nodes.`;
     const write = await cluster.write("p", 1);
-    cluster.hasPreVote = !(await passesTerm(cluster, id, leader.term, timeoutMs(cluster)));
-    if (!cluster.hasPreVote) await cluster.observer.watchFor(COUNTED_WITHIN_MS);
+    if (write) await cluster.converge();
+    const hasStood = await passesTerm(cluster, id, leader.term, timeoutMs(cluster));
+    cluster.findings.hasPreVote = !hasStood && !leader.isRoleInferred;
+    if (hasStood) await cluster.observer.watchFor(COUNTED_WITHIN_MS);
     const alone = cluster.observer.last.get(id)!;
     if (write) {
       checkPartition([alone], write.command);
@@ -38,29 +40,47 @@ export const partitionedFollower: Scenario = {
         `leader without a majority: ${id} leads${inTerm(alone.term)} at ${seconds(alone.atMs)}, although it reaches no other node`,
       );
     }
-    yield alone.role === "Follower" && alone.term === leader.term
-      ? `${id} started no election, and stayed a follower${inTerm(alone.term)}. That is what pre-vote does: a node raises its term only if a majority would vote for it.`
-      : `${id} heard no heartbeat and started elections, the last${inTerm(alone.term)}. It won none: its own vote is no majority.`;
+    if (!alone.isRoleInferred)
+      yield alone.role === "Follower" && alone.term === leader.term
+        ? `${id} started no election, and stayed a follower${inTerm(alone.term)}. That is what pre-vote does: a node raises its term only if a majority would vote for it.`
+        : `${id} heard no heartbeat and started elections, the last${inTerm(alone.term)}. It won none: its own vote is no majority.`;
     const after = await heal(cluster);
+    if (alone.isRoleInferred) checkElected(cluster, id);
+    const healed = `When the partition healed, ${id} ${write ? "caught up" : "took part again"}.`;
     yield after.term === leader.term && after.id === leader.id
-      ? `When the partition healed, ${id} caught up. ${leader.id} stayed the leader${inTerm(after.term)}.`
-      : `When the partition healed, ${id} caught up. A higher term had made ${leader.id} step down, and ${after.id} was elected${inTerm(after.term)}.`;
+      ? `${healed} ${leader.id} stayed the leader${inTerm(after.term)}.`
+      : `${healed} A higher term had made ${leader.id} step down, and ${after.id} was elected${inTerm(after.term)}.`;
   },
 };
+
+/** A node without /status shows only after the partition whether it has elected itself. */
+function checkElected({ observer: { safety, traffic } }: LabCluster, id: string): void {
+  if (traffic.votes.length === 0) return;
+  for (const [term, leader] of safety.leaders) {
+    if (leader.id !== id || traffic.votesFor(id, term).length > 0) continue;
+    throw new LabViolation(
+      "one-leader",
+      `leader without a majority: ${id} leads${inTerm(term)} at ${seconds(leader.atMs)} without the vote of another node`,
+    );
+  }
+}
 
 export const partitionedLeader: Scenario = {
   title: "Partitioned leader",
   question:
     "The leader is cut off, and a client sends it a write. What becomes of the write, and of the leader?",
+  withoutWrites: "The leader is cut off. Who leads then, and what becomes of the old leader?",
   async *run(cluster, { isOwn }) {
     const { leader: old, cutMs } = await cluster.isolateLeader();
     const command = cluster.command("lost", 1);
     let answer: CommandAnswer | undefined;
+    const { takesWrites } = cluster;
     // Raft Lite would hand the command to the next leader for as long as its client waits.
-    void cluster.send(old.id, command, isOwn ? "?timeout=500ms" : "").then((given) => {
+    const sending = takesWrites ? cluster.send(old.id, command, isOwn ? "?timeout=500ms" : "") : null;
+    void sending?.then((given) => {
       answer = given;
     });
-    yield `The leader ${old.id} was cut off from both other nodes, and was sent ${command}.`;
+    yield `The leader ${old.id} was cut off from both other nodes${takesWrites ? `, and was sent ${command}` : ""}.`;
     const check = () => checkUncommitted(cluster, old, command, answer);
     await cluster.observer.until(
       (samples) => check() || samples.some(({ id, role }) => id !== old.id && role === "Leader"),
@@ -68,7 +88,7 @@ export const partitionedLeader: Scenario = {
     const leader = await cluster.leader();
     yield `The others had no leader for ${duration(Math.max(0, electedAt(cluster, leader) - cutMs))}. ${await electionStory(cluster, leader, old.id)}`;
     // A leader may give up waiting for its followers after a while, and commit all the same.
-    await cluster.observer.until(() => check() || answer !== undefined);
+    await cluster.observer.until(() => check() || !takesWrites || answer !== undefined);
     const write = await cluster.write("kept", 2);
     await cluster.observer.until(() => check() || true);
     const alone = cluster.observer.last.get(old.id)!;
@@ -76,15 +96,16 @@ export const partitionedLeader: Scenario = {
     if (write) {
       yield `${old.id} ${hasTaken ? "had its write in its log, but could not commit it" : "did not commit its write"}: one node of three is no majority. Meanwhile ${write.leader.id} committed ${write.command}.`;
     }
-    yield alone.role === "Leader"
-      ? `${old.id} still took itself for the leader${inTerm(alone.term)}. That does no harm, as it commits nothing.`
-      : `${old.id} stepped down, because no majority answered its heartbeats.`;
+    if (!alone.isRoleInferred)
+      yield alone.role === "Leader"
+        ? `${old.id} still took itself for the leader${inTerm(alone.term)}. That does no harm, as it reaches no majority.`
+        : `${old.id} stepped down, because no majority answered its heartbeats.`;
     const after = await heal(cluster);
     const dropped =
       hasTaken && indexOf(after, command) === null
         ? ` ${command} was replaced; it had never been committed.`
         : "";
-    yield `When the partition healed, ${old.id} saw the higher term and took over the log of the majority.${dropped}`;
+    yield `When the partition healed, ${old.id} saw the higher term and ${write ? "took over the log of the majority" : "became a follower"}.${dropped}`;
   },
 };
 

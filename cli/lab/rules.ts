@@ -1,7 +1,7 @@
 /** What a program is held to. Sections are those of the extended Raft paper (Ongaro and Ousterhout, 2014). */
 export const RULES = {
   starts: {
-    rule: "A node starts, and answers GET /status with JSON that has its state.",
+    rule: "A node starts, and answers HTTP on its port.",
     section: "§5.1 (a server is a follower, a candidate or a leader)",
     hint: "Run the command by hand. It has to stay in the foreground, and listen on the given port of 127.0.0.1.",
   },
@@ -59,15 +59,28 @@ export const RULES = {
 
 export type RuleName = keyof typeof RULES;
 
+/** What a node did that led to a broken rule. `rule` and `hint` replace those of the symptom. */
+export interface Cause {
+  readonly text: string;
+  readonly rule?: RuleName;
+  readonly hint?: string;
+}
+
 /** The program has broken a rule. The message is the evidence. */
 export class LabViolation extends Error {
   readonly rule: RuleName;
+  /** Left out: causes.ts looks for it. */
+  readonly found: Cause | undefined;
 
-  constructor(rule: RuleName, evidence: string) {
+  constructor(rule: RuleName, evidence: string, found?: Cause) {
     super(evidence);
     this.rule = rule;
+    this.found = found;
   }
 }
 
 /** A scenario cannot be checked with this program. The message says why. */
 export class LeftOut extends Error {}
+
+/** The nodes do not call each other, or not in a way that the lab can read. No scenario can be checked. */
+export class NoCalls extends LeftOut {}

@@ -6,14 +6,11 @@ import { makeDirectory } from "../../ec2-node/disk/make-directory.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { quoted } from "../support/shell-text.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
-import { LabCluster } from "./cluster.ts";
-import { openEdgeHarness } from "./harness/edge-harness.ts";
-import type { LabHarness } from "./harness/harness.ts";
-import { IDS } from "./harness/harness.ts";
-import { openProcessHarness } from "./harness/process-harness.ts";
+import type { NodeSource } from "./clusters.ts";
+import { Clusters } from "./clusters.ts";
+import { Findings } from "./findings.ts";
 import type { NodePlace } from "./harness/template.ts";
 import { readTemplate, templateNotes } from "./harness/template.ts";
-import { Observer } from "./observer.ts";
 import { reportBlocks } from "./report/blocks.ts";
 import { toHtml, toMarkdown } from "./report/formats.ts";
 import type { LabResult, ScenarioResult } from "./report/result.ts";
@@ -22,6 +19,8 @@ import { runScenarios } from "./run-scenarios.ts";
 export interface LabOptions {
   /** The command line of a node of another program; undefined: Raft Lite's own. */
   readonly cmd?: string;
+  /** Left out: the lab looks for it. */
+  readonly commandRoute?: string | undefined;
   readonly edge?: boolean;
   readonly inMemory?: boolean;
   readonly patienceMs: number;
@@ -32,30 +31,28 @@ export interface LabOptions {
 /** Below `out`: what the flight recorders of Raft Lite's own processes have written. */
 const RECORDINGS = "lab-recordings";
 
-/** Runs the lab on a fresh cluster and writes the report. Throws RaftLiteErrors when the lab itself cannot go on. */
+/** Runs the lab on fresh clusters and writes the report. Throws RaftLiteErrors when the lab itself cannot go on. */
 export async function runLab(
   options: LabOptions,
   onScenario: (result: ScenarioResult, number: number) => void,
 ): Promise<LabResult> {
   const { cmd, edge, inMemory: isInMemory = false, out } = options;
-  const commandOf = cmd === undefined ? ownCommand(out) : readTemplate(cmd);
+  if (cmd !== undefined) readTemplate(cmd);
+  const own: NodeSource = edge ? { type: "edge" } : { type: "own", commandOf: ownCommand(out) };
   clearReport(out);
-  const observer = new Observer(options.patienceMs);
-  onStopSignals(() =>
-    observer.fail(new RaftLiteError("interrupted", "the lab was interrupted, so there is no report")),
-  );
   const scratch = mkdtempSync(join(tmpdir(), "raft-lite-lab-"));
-  let harness: LabHarness | undefined;
+  const findings = new Findings(options.commandRoute);
+  const source: NodeSource = cmd === undefined ? own : { type: "template", template: cmd };
+  const clusters = new Clusters(source, findings, scratch, options.patienceMs);
+  onStopSignals(() =>
+    clusters.interrupt(new RaftLiteError("interrupted", "the lab was interrupted, so there is no report")),
+  );
   try {
-    harness = await (edge
-      ? openEdgeHarness(scratch, observer)
-      : openProcessHarness(commandOf, scratch, observer));
-    const cluster = new LabCluster(harness, observer);
     const scenarios: ScenarioResult[] = [];
-    for await (const scenario of runScenarios(cluster, { isOwn: cmd === undefined, isInMemory })) {
+    for await (const scenario of runScenarios(clusters, { isOwn: cmd === undefined, isInMemory })) {
       onScenario(scenario, scenarios.push(scenario));
     }
-    const result = resultOf(options, cluster, scenarios);
+    const result = resultOf(options, clusters, findings, scenarios);
     const blocks = reportBlocks(result);
     inReportDirectory(out, () => {
       writeFileSync(join(out, "report.html"), toHtml(blocks));
@@ -63,18 +60,20 @@ export async function runLab(
     });
     return result;
   } finally {
-    for (const id of IDS) observer.forget(id);
-    await harness?.close();
+    await clusters.close();
     rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
   }
 }
 
-function ownCommand(out: string): (place: NodePlace) => string {
+function ownCommand(out: string): (place: NodePlace, cluster: number) => string {
   const program = [process.execPath, ...process.execArgv, process.argv[1] ?? ""].map(quoted).join(" ");
   const flags = readTemplate(
     `node --id {id} --host ${LOCAL_HOST} --port {port} --peers {named-peers} --data-dir {dir}`,
   );
-  return (place) => `${program} ${flags(place)} --trace ${quoted(join(out, RECORDINGS, place.id))}`;
+  return (place, cluster) => {
+    const recording = join(out, RECORDINGS, cluster === 1 ? place.id : `${place.id}-${cluster}`);
+    return `${program} ${flags(place)} --trace ${quoted(recording)}`;
+  };
 }
 
 /** Checks before the run that the report can be written. Removes an earlier one, which could be taken for this run's. */
@@ -104,20 +103,31 @@ function inReportDirectory(out: string, write: () => void): void {
 
 function resultOf(
   { cmd, edge }: LabOptions,
-  { observer, notes }: LabCluster,
+  clusters: Clusters,
+  { notes, hasJudgedWrite }: Findings,
   scenarios: readonly ScenarioResult[],
 ): LabResult {
-  const failed = scenarios.find(({ failure }) => failure !== null);
+  const [failed, ...others] = scenarios.filter(({ failure }) => failure !== null);
   const count = (result: ScenarioResult["result"]) => scenarios.filter((one) => one.result === result).length;
-  const held = `${count("held")} of ${scenarios.length} scenarios held${count("left out") > 0 ? `, ${count("left out")} left out` : ""}.`;
+  const verdict = failed !== undefined ? "failed" : hasJudgedWrite ? "passed" : "not judged";
+  const summary = [
+    `${count("held")} of ${scenarios.length} scenarios held${count("left out") > 0 ? `, ${count("left out")} left out` : ""}.`,
+    verdict === "not judged" &&
+      "Not judged: nothing failed, but the lab could not follow a write to the nodes.",
+    others.length > 0 && `${others.length + 1} failed.`,
+    failed && `"${failed.title}" failed: ${failed.failure?.evidence}`,
+  ];
   return {
-    ok: failed === undefined,
+    ok: verdict === "passed",
+    verdict,
     program: cmd ?? `Raft Lite, three ${edge ? "Durable Objects" : "processes"}`,
     date: new Date().toISOString(),
-    summary: failed === undefined ? held : `${held} "${failed.title}" failed: ${failed.failure?.evidence}`,
+    summary: summary.filter(Boolean).join(" "),
     notes: [...(cmd === undefined ? [] : templateNotes(cmd)), ...notes],
-    leaders: [...observer.safety.leaders].map(([term, { id, atMs }]) => ({ term, node: id, atMs })),
+    leaders: clusters.all.flatMap(({ observer }) =>
+      [...observer.safety.leaders].map(([term, { id, atMs }]) => ({ term, node: id, atMs })),
+    ),
     scenarios,
-    timeline: [...observer.journal.phases],
+    timeline: [...clusters.journal.phases],
   };
 }

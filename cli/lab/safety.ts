@@ -1,7 +1,7 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import { LabViolation } from "./rules.ts";
-import type { LabEntry, Sample, Status } from "./status.ts";
-import { entriesOf, lacks, logEnd } from "./status.ts";
+import type { LabEntry, Sample } from "./status.ts";
+import { entriesOf, indexOf, lacks, logEnd } from "./status.ts";
 import { entryText, inTerm, logText, seconds } from "./words.ts";
 
 /**
@@ -17,6 +17,12 @@ export class SafetyChecker {
   /** What the program's commitIndex calls the first entry: 0 or 1. More: it also counts entries that the log does not show. */
   #firstIndex = 0;
   #checksCommits = false;
+  /** By its command, the leader under which a write was first seen at a majority. */
+  readonly #replicated = new Map<string, Sample>();
+
+  replicated(command: string, leader: Sample): void {
+    getOrAdd(this.#replicated, command, () => leader);
+  }
 
   /** To be called after a first commit, which shows how the program counts. */
   checkCommits(): void {
@@ -24,15 +30,17 @@ export class SafetyChecker {
   }
 
   /** The index after the last entry that a node calls committed; null: unknown. */
-  committedEnd(status: Status): number | null {
-    if (status.commitIndex === null || status.log === null || this.#firstIndex > 1) return null;
+  committedEnd(status: Sample): number | null {
+    if (status.commitIndex === null || status.log === null || status.isLogInferred || this.#firstIndex > 1)
+      return null;
     return Math.min(logEnd(status), status.commitIndex + 1 - this.#firstIndex);
   }
 
   /** Throws a Violation. `before`: the node's last sample, unless it was restarted since. */
   check(sample: Sample, before: Sample | null): void {
     // A /status that takes no lock can show a leader that steps down with its new term and its old role. The next response decides.
-    if (sample.role === "Leader" && before?.role === "Leader" && before.term !== sample.term) return;
+    const mayBeTorn = sample.role === "Leader" && before?.role === "Leader" && before.term !== sample.term;
+    if (mayBeTorn && !sample.isRoleInferred) return;
     if (
       sample.commitIndex !== null &&
       (sample.role === "Leader" || (before === null && !this.#checksCommits))
@@ -40,8 +48,21 @@ export class SafetyChecker {
       this.#firstIndex = Math.max(this.#firstIndex, sample.commitIndex + 1 - logEnd(sample));
     }
     this.#checkLeader(sample);
-    this.#checkMatch(sample);
+    if (!sample.isLogInferred) this.#checkMatch(sample);
     if (this.#checksCommits) this.#checkCommitted(sample, before);
+    this.#checkComplete(sample);
+  }
+
+  /** Leader Completeness for programs that show no commitIndex. */
+  #checkComplete(sample: Sample): void {
+    if (sample.role !== "Leader" || sample.log === null || sample.logStart > 0) return;
+    for (const [command, by] of this.#replicated) {
+      if ((sample.term ?? 0) <= (by.term ?? 0) || indexOf(sample, command) !== null) continue;
+      throw new LabViolation(
+        "leader-is-complete",
+        `committed entry lost: a majority had ${command} from ${when(by)}, but ${when(sample)} leads${inTerm(sample.term)} with ${logText(sample.log)}`,
+      );
+    }
   }
 
   #checkLeader(sample: Sample): void {

@@ -5,6 +5,8 @@ export interface Scenario {
   readonly title: string;
   /** The question that it answers. */
   readonly question: string;
+  /** The question for a program to which the lab can send no write. */
+  readonly withoutWrites?: string;
   /** Gives what happened and why, in sentences, as it goes on. Throws a Violation or LeftOut. */
   run(cluster: LabCluster, program: Program): AsyncGenerator<string, void>;
 }
@@ -22,7 +24,7 @@ export function othersThan(id: string): readonly [string, string] {
 
 /** Long enough for a node to notice that it hears no leader. The measured election shows only the shorter of two timeouts. */
 export function timeoutMs(cluster: LabCluster): number {
-  return Math.max(1200, 3 * cluster.electionMs);
+  return Math.max(1200, 3 * cluster.findings.electionMs);
 }
 
 /** Waits until a node has a term above `term`. false: it has not raised its term in that time. */

@@ -13,6 +13,8 @@ export interface Status {
   readonly log: readonly LabEntry[] | null;
   /** The index of the first entry of `log`. */
   readonly logStart: number;
+  /** Of a program that reports it in place of the log. */
+  readonly logLength: number | null;
   readonly commitIndex: number | null;
 }
 
@@ -20,7 +22,14 @@ export interface Status {
 export interface Sample extends Status {
   readonly id: string;
   readonly atMs: number;
+  /** It shows all that happened before this time. */
+  readonly askedMs: number;
+  /** /status lacks these parts, so they come from the calls (calls/inference.ts). */
+  readonly isRoleInferred?: boolean;
+  readonly isLogInferred?: boolean;
 }
+
+export const NO_COMMAND = "(no command)";
 
 const ROLES: readonly RoleName[] = ["Leader", "Candidate", "Follower"];
 
@@ -30,7 +39,8 @@ export function readLabStatus(body: unknown): Status | null {
   const said = [field("state"), field("role")]
     .filter((one) => typeof one === "string")
     .join()
-    .toLowerCase();
+    .toLowerCase()
+    .replace(/pre.?candidate/, "follower");
   const role = ROLES.find((name) => said.includes(name.toLowerCase()));
   if (role === undefined) return null;
   const log = field("log");
@@ -39,11 +49,12 @@ export function readLabStatus(body: unknown): Status | null {
     term: whole(field("term") ?? field("currentterm")),
     log: Array.isArray(log) ? log.map(readEntry) : null,
     logStart: whole(field("logstart")) ?? 0,
+    logLength: Array.isArray(log) ? null : whole(field("loglength") ?? field("loglen") ?? field("logsize")),
     commitIndex: whole(field("commitindex")),
   };
 }
 
-function readEntry(entry: unknown): LabEntry {
+export function readEntry(entry: unknown): LabEntry {
   if (typeof entry === "string") return { term: null, cmd: entry };
   const field = fieldsOf(entry);
   const pair = field("key") === undefined ? null : `SET ${field("key")}=${field("value")}`;
@@ -56,17 +67,17 @@ function readEntry(entry: unknown): LabEntry {
   const [term, cmd] = Array.isArray(entry) ? [entry.at(-2), entry.at(-1)] : [field("term"), named];
   return {
     term: whole(term),
-    cmd: typeof cmd === "string" ? cmd : cmd ? JSON.stringify(cmd) : "(no command)",
+    cmd: typeof cmd === "string" ? cmd : cmd ? JSON.stringify(cmd) : NO_COMMAND,
   };
 }
 
 /** Finds `commitIndex` and `commit_index` as `commitindex`. */
-function fieldsOf(value: unknown): (name: string) => unknown {
+export function fieldsOf(value: unknown): (name: string) => unknown {
   const fields = Object.entries(members(value));
   return (name) => fields.find(([key]) => key.replaceAll("_", "").toLowerCase() === name)?.[1];
 }
 
-function whole(value: unknown): number | null {
+export function whole(value: unknown): number | null {
   return Number.isSafeInteger(value) ? (value as number) : null;
 }
 
@@ -85,9 +96,13 @@ export function lacks({ log, logStart }: Status, index: number, entry: LabEntry)
   return log !== null && index >= logStart && (own?.term !== entry.term || own.cmd !== entry.cmd);
 }
 
-/** The index of the lab's `SET key=value` in a log, in any form that the program gives it; null: it is not there. */
-export function indexOf(status: Status, command: string): number | null {
+/** Whether an entry is the lab's `SET key=value`, in any form that the program gives it. */
+export function isCommand({ cmd }: LabEntry, command: string): boolean {
   const [, key, value] = command.split(/[ =]/);
-  const pattern = new RegExp(`\\b${key}\\b.*\\b${value}\\b`, "i");
-  return entriesOf(status).find(([, { cmd }]) => pattern.test(cmd))?.[0] ?? null;
+  return new RegExp(`\\b${key}\\b.*\\b${value}\\b`, "i").test(cmd);
+}
+
+/** The index of a write of the lab in a log; null: it is not there. */
+export function indexOf(status: Status, command: string): number | null {
+  return entriesOf(status).find(([, entry]) => isCommand(entry, command))?.[0] ?? null;
 }

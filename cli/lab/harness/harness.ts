@@ -1,10 +1,20 @@
+import type { HttpMessage } from "../calls/http-reader.ts";
+
 /** The three nodes of a lab. */
 export const IDS: readonly string[] = ["A", "B", "C"];
 
 /** The calls of one node to another, with their replies. */
 export type CallDirection = readonly [from: string, to: string];
 
+export const WAYS: readonly CallDirection[] = IDS.flatMap((from) =>
+  IDS.filter((to) => to !== from).map((to) => [from, to] as const),
+);
+
 export interface HarnessEvents {
+  /** A node has connected to a peer. */
+  connected(): void;
+  /** Returns what is to be called with the reply, or with null if the connection ends without one. */
+  called(from: string, to: string, request: HttpMessage): (reply: HttpMessage | null) => void;
   printed(id: string, line: string): void;
   /** A node has ended that the lab did not crash. `how`: its exit code or signal. */
   ended(id: string, how: string): void;
@@ -15,9 +25,13 @@ export interface LabHarness {
   urlOf(id: string): string;
   /** Does not wait until the node answers. */
   start(id: string): Promise<void>;
+  /** The node answers. Until then its peers' connections are refused. */
+  admit?(id: string): Promise<void>;
   crash(id: string): Promise<void>;
   /** From now on these nodes are cut off from all others, and the rest is connected. */
   isolate(ids: readonly string[]): Promise<void>;
+  /** Until the next `isolate`, calls pass on these ways alone. */
+  openOnly?(ways: readonly CallDirection[]): Promise<void>;
   /** Absent where the host does not allow it. */
   readonly steering?: Steering | undefined;
   close(): Promise<void>;
@@ -25,8 +39,6 @@ export interface LabHarness {
 
 /** Lets the lab decide the order of events in an election. */
 export interface Steering {
-  /** Until the next `isolate`, calls pass on these ways alone. */
-  openOnly(ways: readonly CallDirection[]): void;
   /** Blocks further calls in a direction once a reply has come back in it, and reports that moment. */
   closeAfterReply(way: CallDirection, onReply: () => void): void;
   /** Stops a node's processes, or lets them go on. */

@@ -1,67 +1,154 @@
 import { once } from "node:events";
-import type { Socket } from "node:net";
+import type { Server, Socket } from "node:net";
 import { connect, createServer } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
+import type { HttpMessage } from "../calls/http-reader.ts";
+import { HttpReader } from "../calls/http-reader.ts";
 
-/** The port by which one node calls another. It passes bytes on without reading them, so nodes may speak any protocol over TCP. */
+export interface LinkEvents {
+  connected(): void;
+  /** Returns what is to be called with the reply. Left out: the link reads nothing, and waits for no call. */
+  readonly called?: ((request: HttpMessage) => (reply: HttpMessage | null) => void) | undefined;
+}
+
+/** `silent`: connections are accepted, and nothing passes. */
+export type LinkState = "open" | "refusing" | "silent";
+
+const CALL_ENDS_WITHIN_MS = 2000;
+
+/**
+ * The port by which one node calls another, with any protocol over TCP. It breaks no HTTP call off: Python's urllib
+ * reports a refused connection as `URLError`, but not a broken one, and many programs catch nothing else.
+ */
 export class Link {
   readonly port: number;
   readonly #target: number;
-  readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#passOn(socket));
-  readonly #sockets = new Set<Socket>();
-  #isOpen = true;
+  readonly #events: LinkEvents;
+  readonly #connections = new Set<LinkConnection>();
+  readonly #silenced = new Set<Socket>();
+  #server: Server | null = null;
+  #state: LinkState = "refusing";
   #onReply: (() => void) | null = null;
 
-  constructor(port: number, target: number) {
+  constructor(port: number, target: number, events: LinkEvents) {
     this.port = port;
     this.#target = target;
+    this.#events = events;
   }
 
-  async listen(): Promise<void> {
-    await once(this.#server.listen(this.port, LOCAL_HOST), "listening");
+  get state(): LinkState {
+    return this.#state;
   }
 
-  /** Refuses connections until `listen`, as the port of a dead process does. */
-  refuse(): void {
-    this.#server.close();
-    this.#drop();
-  }
-
-  /** A link that is not open breaks every connection off. */
-  setOpen(isOpen: boolean): void {
-    this.#isOpen = isOpen;
+  /** New connections get the state at once. Resolves when the calls under way have ended too. */
+  async set(state: LinkState): Promise<void> {
     this.#onReply = null;
-    if (!isOpen) this.#drop();
+    if (state === this.#state) return;
+    this.#state = state;
+    for (const socket of this.#silenced) socket.destroy();
+    const ending = state === "open" ? [] : [...this.#connections].map((connection) => connection.finish());
+    if (state === "refusing") {
+      this.#server?.close();
+      this.#server = null;
+    } else if (this.#server === null) {
+      const options = { allowHalfOpen: true, noDelay: true };
+      this.#server = createServer(options, (socket) => this.#accept(socket));
+      await once(this.#server.listen(this.port, LOCAL_HOST), "listening");
+    }
+    await Promise.all(ending);
   }
 
+  /** Refuses from the next reply on, before the caller has that reply. */
   closeAfterReply(onReply: () => void): void {
     this.#onReply = onReply;
   }
 
-  #drop(): void {
-    for (const socket of this.#sockets) socket.destroy();
-  }
-
-  #passOn(caller: Socket): void {
-    if (!this.#isOpen) {
-      caller.destroy();
+  #accept(caller: Socket): void {
+    this.#events.connected();
+    if (this.#state === "silent") {
+      this.#silenced.add(caller);
+      caller.on("error", () => undefined).on("close", () => this.#silenced.delete(caller));
       return;
     }
     const called = connect({ host: LOCAL_HOST, port: this.#target, allowHalfOpen: true, noDelay: true });
-    const drop = () => {
-      caller.destroy();
-      called.destroy();
-    };
-    for (const socket of [caller, called]) {
-      this.#sockets.add(socket);
-      socket.on("error", drop).on("close", () => this.#sockets.delete(socket));
-    }
-    caller.on("data", () => this.#isOpen || drop());
-    called.on("data", () => {
-      if (this.#onReply === null || !this.#isOpen) return;
-      this.#isOpen = false;
-      this.#onReply();
+    const connection = new LinkConnection(caller, called, this.#events);
+    this.#connections.add(connection);
+    caller.on("close", () => this.#connections.delete(connection));
+    called.prependListener("data", () => {
+      const onReply = this.#onReply;
+      if (onReply === null) return;
+      // This reply must still pass, also on a connection that the link cannot read.
+      connection.finishAfterData();
+      void this.set("refusing");
+      onReply();
     });
+  }
+}
+
+/** Passes bytes on in both directions, and reads them on the way. */
+class LinkConnection {
+  readonly #caller: Socket;
+  readonly #called: Socket;
+  readonly #awaited: ((reply: HttpMessage | null) => void)[] = [];
+  readonly #requests: HttpReader | undefined;
+  readonly #replies = new HttpReader((reply) => this.#awaited.shift()?.(reply));
+  readonly #ended = Promise.withResolvers<void>();
+  #isFinishing = false;
+  #awaitsData = false;
+
+  constructor(caller: Socket, called: Socket, { called: onCall }: LinkEvents) {
+    this.#caller = caller;
+    this.#called = called;
+    this.#requests = onCall && new HttpReader((request) => this.#awaited.push(onCall(request)));
+    // A message is recorded before its receiver can act on it.
+    if (this.#requests !== undefined) {
+      caller.on("data", (chunk: Buffer) => this.#requests?.push(chunk));
+      called.on("data", (chunk: Buffer) => this.#replies.push(chunk)).on("end", () => this.#replies.end());
+    }
     caller.pipe(called).pipe(caller);
+    for (const socket of [caller, called]) socket.on("error", () => this.#break());
+    caller.on("data", () => this.#hangUpIfDone());
+    called.on("data", () => {
+      this.#awaitsData = false;
+      this.#hangUpIfDone();
+    });
+    called.on("end", () => this.#end());
+  }
+
+  /** Ends the connection after the call under way. */
+  async finish(): Promise<void> {
+    this.#isFinishing = true;
+    this.#hangUpIfDone();
+    const late = sleep(CALL_ENDS_WITHIN_MS, "late", { ref: false });
+    if ((await Promise.race([this.#ended.promise, late])) === "late") this.#break();
+  }
+
+  finishAfterData(): void {
+    this.#awaitsData = true;
+  }
+
+  get #isInCall(): boolean {
+    const requests = this.#requests;
+    if (requests === undefined || requests.hasGivenUp || this.#replies.hasGivenUp) return false;
+    return this.#caller.bytesRead === 0 || requests.isInMessage || this.#awaited.length > 0;
+  }
+
+  #hangUpIfDone(): void {
+    if (!this.#isFinishing || this.#awaitsData || this.#isInCall) return;
+    this.#caller.unpipe().resume().end();
+    this.#called.destroy();
+    this.#end();
+  }
+
+  #break(): void {
+    this.#caller.destroy();
+    this.#called.destroy();
+    this.#end();
+  }
+
+  #end(): void {
+    for (const onReply of this.#awaited.splice(0)) onReply(null);
+    this.#ended.resolve();
   }
 }

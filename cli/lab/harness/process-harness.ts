@@ -1,75 +1,122 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
-import type { CallDirection, HarnessEvents, LabHarness, Steering } from "./harness.ts";
-import { IDS } from "./harness.ts";
+import type { CallDirection, HarnessEvents, LabHarness } from "./harness.ts";
+import { IDS, WAYS } from "./harness.ts";
+import type { LinkState } from "./link.ts";
 import { Link } from "./link.ts";
 import { reservePorts } from "./ports.ts";
 import type { ShellRun } from "./shell-run.ts";
-import { HAS_SIGNALS, runInShell } from "./shell-run.ts";
+import { HAS_SIGNALS, runNode } from "./shell-run.ts";
 import type { NodePlace } from "./template.ts";
 
-/** Python buffers what it prints into a pipe unless it is told otherwise. No call between nodes may go to a proxy. */
-const ENVIRONMENT = {
-  PYTHONUNBUFFERED: "1",
-  PYTHONIOENCODING: "utf-8",
-  NO_PROXY: LOCAL_HOST,
-  no_proxy: LOCAL_HOST,
-};
+/** For a signal to stop a process, and for the lab to accept what that process had connected. */
+const STOPPED_WITHIN_MS = 5;
+
+export interface ProcessProgram {
+  readonly commandOf: (place: NodePlace) => string;
+  /** Raft Lite takes a refused connection for a crash. So its partitions are silent, and show the election timeout. */
+  readonly isOwn: boolean;
+}
 
 /** Nodes as processes of any program. Each calls each other one through a link that the lab can cut. */
 export async function openProcessHarness(
-  commandOf: (place: NodePlace) => string,
+  { commandOf, isOwn }: ProcessProgram,
   scratch: string,
   events: HarnessEvents,
 ): Promise<LabHarness> {
-  const { ports, release } = await reservePorts(IDS.length ** 2);
+  const { ports, release } = await reservePorts(IDS.length + WAYS.length);
   const portOf = (id: string) => ports[IDS.indexOf(id)]!;
-  const pairs = IDS.flatMap((from) => IDS.filter((to) => to !== from).map((to) => ({ from, to })));
-  const links = pairs.map((way, at) => ({ ...way, link: new Link(ports[IDS.length + at]!, portOf(way.to)) }));
-  const linkOf = (way: CallDirection) => links.find(({ from, to }) => from === way[0] && to === way[1])!.link;
+  const links = WAYS.map(([from, to], at) => {
+    const link = new Link(ports[IDS.length + at]!, portOf(to), {
+      connected: () => events.connected(),
+      called: isOwn ? undefined : (request) => events.called(from, to, request),
+    });
+    return { from, to, link };
+  });
   const running = new Map<string, ShellRun>();
+  const listening = new Set<string>();
+  const paused = new Set<string>();
+  let openWays = WAYS;
+
+  function stateOf(from: string, to: string): LinkState {
+    if (!listening.has(to)) return "refusing";
+    if (openWays.some((way) => way[0] === from && way[1] === to)) return "open";
+    return isOwn ? "silent" : "refusing";
+  }
+
+  /** A port that closes resets the connections that it has not accepted yet. So their callers are stopped for that moment. */
+  async function setLinks(): Promise<void> {
+    const closing = links.filter(
+      ({ from, to, link }) => link.state === "open" && stateOf(from, to) !== "open",
+    );
+    const callers = IDS.filter((id) => listening.has(id) && closing.some(({ from }) => from === id));
+    const stopped = HAS_SIGNALS && !isOwn ? callers.filter((id) => !paused.has(id)) : [];
+    for (const id of stopped) running.get(id)?.signal("SIGSTOP");
+    // The loop polls its sockets between two timers.
+    if (stopped.length > 0) await sleep(STOPPED_WITHIN_MS).then(() => sleep(1));
+    const settings = links.map(({ from, to, link }) => link.set(stateOf(from, to)));
+    for (const id of stopped) running.get(id)?.signal("SIGCONT");
+    await Promise.all(settings);
+  }
 
   async function start(id: string): Promise<void> {
     const directory = join(scratch, id);
     mkdirSync(directory, { recursive: true });
-    for (const { to, link } of links) if (to === id) await link.listen();
     const peers = links
       .filter(({ from }) => from === id)
       .map(({ to, link }) => ({ id: to, address: `${LOCAL_HOST}:${link.port}` }));
-    const line = commandOf({ id, port: portOf(id), directory, peers });
-    const env = { ...process.env, ...ENVIRONMENT };
-    const tree = runInShell(line, { env }, (text) => events.printed(id, text));
+    const tree = runNode(commandOf({ id, port: portOf(id), directory, peers }), (text) =>
+      events.printed(id, text),
+    );
     running.set(id, tree);
     void tree.ended.then((how) => running.get(id) === tree && events.ended(id, how));
   }
 
-  async function crash(id: string): Promise<void> {
-    const tree = running.get(id);
-    running.delete(id);
-    tree?.signal("SIGKILL");
-    for (const { to, link } of links) if (to === id) link.refuse();
-    await tree?.ended;
+  async function crash(ids: readonly string[]): Promise<void> {
+    for (const id of ids) listening.delete(id);
+    if (!isOwn) await setLinks();
+    const trees = ids.flatMap((id) => running.get(id) ?? []);
+    for (const id of ids) running.delete(id);
+    for (const tree of trees) tree.signal("SIGKILL");
+    await Promise.all([setLinks(), ...trees.map(({ ended }) => ended)]);
   }
 
-  const steering: Steering = {
-    openOnly(ways) {
-      for (const { link } of links) link.setOpen(ways.map(linkOf).includes(link));
-    },
-    closeAfterReply: (way, onReply) => linkOf(way).closeAfterReply(onReply),
-    pause: (id, isPaused) => running.get(id)?.signal(isPaused ? "SIGSTOP" : "SIGCONT"),
-  };
+  async function openOnly(ways: readonly CallDirection[]): Promise<void> {
+    openWays = ways;
+    await setLinks();
+  }
+
+  function pause(id: string, isPaused: boolean): void {
+    paused[isPaused ? "add" : "delete"](id);
+    running.get(id)?.signal(isPaused ? "SIGSTOP" : "SIGCONT");
+  }
 
   return {
     urlOf: (id) => `http://${LOCAL_HOST}:${portOf(id)}`,
     start,
-    crash,
-    async isolate(ids) {
-      for (const { from, to, link } of links) link.setOpen(!ids.includes(from) && !ids.includes(to));
+    async admit(id) {
+      listening.add(id);
+      await setLinks();
     },
-    steering: HAS_SIGNALS ? steering : undefined,
+    crash: (id) => crash([id]),
+    isolate: (ids) => openOnly(WAYS.filter((way) => !way.some((id) => ids.includes(id)))),
+    openOnly,
+    steering: HAS_SIGNALS
+      ? {
+          closeAfterReply: (way, onReply) =>
+            links.find(({ from, to }) => from === way[0] && to === way[1])!.link.closeAfterReply(onReply),
+          pause,
+        }
+      : undefined,
     async close() {
-      await Promise.all(IDS.map(crash));
+      // A call to a node that hangs need not be waited for.
+      const trees = [...running.values()];
+      running.clear();
+      listening.clear();
+      for (const tree of trees) tree.signal("SIGKILL");
+      await Promise.all([setLinks(), ...trees.map(({ ended }) => ended)]);
       release();
     },
   };

@@ -1,6 +1,7 @@
 import type { ChildProcess, SpawnOptions, StdioOptions } from "node:child_process";
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
 import { endOf, ProcessTree } from "../../support/process-tree.ts";
 import { killWindowsTree } from "../../support/windows-processes.ts";
 
@@ -14,6 +15,18 @@ export interface ShellRun {
   /** Resolves with the exit code or signal of the command, for people. */
   readonly ended: Promise<string>;
   signal(signal: "SIGKILL" | "SIGSTOP" | "SIGCONT"): void;
+}
+
+/** Python buffers what it prints into a pipe unless it is told otherwise. No call between nodes may go to a proxy. */
+const NODE_ENVIRONMENT = {
+  PYTHONUNBUFFERED: "1",
+  PYTHONIOENCODING: "utf-8",
+  NO_PROXY: LOCAL_HOST,
+  no_proxy: LOCAL_HOST,
+};
+
+export function runNode(line: string, onLine: (line: string) => void): ShellRun {
+  return runInShell(line, { env: { ...process.env, ...NODE_ENVIRONMENT } }, onLine);
 }
 
 export function runInShell(line: string, options: SpawnOptions, onLine: (line: string) => void): ShellRun {

@@ -11,26 +11,56 @@ export interface NodePlace {
   readonly peers: readonly { readonly id: string; readonly address: string }[];
 }
 
+/** A way to write the list of peers. */
+export interface PeerForm {
+  readonly placeholder?: string;
+  readonly write: (id: string, address: string) => string;
+  readonly separator: string;
+}
+
+const asUrl = (_: string, address: string): string => `http://${address}`;
+const asAddress = (_: string, address: string): string => address;
+
+/** The commonest first. */
+export const PEER_FORMS: readonly PeerForm[] = [
+  { placeholder: "peers", write: asUrl, separator: "," },
+  { placeholder: "addresses", write: asAddress, separator: "," },
+  { placeholder: "named-peers", write: (id, address) => `${id}=${address}`, separator: "," },
+  { write: (id, address) => `${id}:${address}`, separator: "," },
+  { write: (id, address) => `${id}=http://${address}`, separator: "," },
+  { write: asUrl, separator: " " },
+  { write: asAddress, separator: " " },
+];
+
+export function peerList({ write, separator }: PeerForm, peers: NodePlace["peers"]): string {
+  return peers.map(({ id, address }) => write(id, address)).join(separator);
+}
+
+/** The form that a template asks for. null: it has no placeholder for the peers. */
+export function formOf(template: string): PeerForm | null {
+  return PEER_FORMS.find(({ placeholder }) => placeholder && template.includes(`{${placeholder}}`)) ?? null;
+}
+
 const PLACEHOLDERS = new Map<string, (place: NodePlace) => string>([
   ["id", ({ id }) => id],
   ["port", ({ port }) => String(port)],
-  ["peers", ({ peers }) => peers.map(({ address }) => `http://${address}`).join(",")],
-  ["addresses", ({ peers }) => peers.map(({ address }) => address).join(",")],
-  ["named-peers", ({ peers }) => peers.map(({ id, address }) => `${id}=${address}`).join(",")],
   ["dir", ({ directory }) => quoted(directory)],
 ]);
 
 const PYTHON = process.platform === "win32" ? "python" : "python3";
 export const EXAMPLE_TEMPLATE = `${PYTHON} node.py --id {id} --port {port} --peers {peers}`;
 
-/** Reads `--cmd`. Other braces than those of the placeholders are the shell's. Throws a usage error for an empty one. */
-export function readTemplate(template: string): (place: NodePlace) => string {
+/**
+ * Reads `--cmd`. Other braces than those of the placeholders are the shell's. `form` replaces the template's own. Throws a
+ * usage error for an empty one.
+ */
+export function readTemplate(template: string, form?: PeerForm): (place: NodePlace) => string {
   if (template.trim() === "") throw usageError(`--cmd is empty: write e.g. "${EXAMPLE_TEMPLATE}"`);
   return (place) =>
-    template.replace(
-      /(?<!\$)\{([a-z-]+)\}/g,
-      (whole, name: string) => PLACEHOLDERS.get(name)?.(place) ?? whole,
-    );
+    template.replace(/(?<!\$)\{([a-z-]+)\}/g, (whole, name: string) => {
+      const named = PEER_FORMS.find(({ placeholder }) => placeholder === name);
+      return named ? peerList(form ?? named, place.peers) : (PLACEHOLDERS.get(name)?.(place) ?? whole);
+    });
 }
 
 /** What a template seems to lack, as sentences. */
@@ -38,7 +68,7 @@ export function templateNotes(template: string): string[] {
   const notes: string[] = [];
   if (!template.includes("{port}"))
     notes.push("The command has no {port}, so a node cannot know where the lab asks it.");
-  if (!/\{(peers|addresses|named-peers)\}/.test(template))
+  if (formOf(template) === null)
     notes.push("The command has no {peers}, so a node cannot know where the others are.");
   return notes;
 }

@@ -9,25 +9,31 @@ export type ReportBlock =
   | { readonly type: "heading"; readonly level: 1 | 2; readonly text: string }
   | { readonly type: "text"; readonly text: string; readonly label?: string }
   | { readonly type: "table"; readonly rows: readonly (readonly string[])[] }
+  | { readonly type: "overview"; readonly rows: readonly OverviewRow[] }
   | { readonly type: "picture"; readonly svg: string }
   | { readonly type: "lines"; readonly lines: readonly string[]; readonly isOpen: boolean };
+
+/** A scenario in the table with which the report opens. */
+export interface OverviewRow {
+  readonly name: string;
+  readonly result: ScenarioResult["result"];
+  readonly why: string;
+  /** Of its section. null: it has none. */
+  readonly heading: string | null;
+}
 
 const text = (sentence: string): ReportBlock => ({ type: "text", text: sentence });
 const labelled = ([label, part]: [string, string]): ReportBlock => ({ type: "text", label, text: part });
 const table = (head: string[], rows: string[][]): ReportBlock => ({ type: "table", rows: [head, ...rows] });
 
 export function reportBlocks(lab: LabResult): ReportBlock[] {
-  const { program, date, summary, notes, leaders, scenarios, timeline } = lab;
+  const { program, date, verdict, summary, notes, leaders, scenarios, timeline } = lab;
   return [
-    { type: "heading", level: 1, text: "Raft lab report" },
+    { type: "heading", level: 1, text: `Raft lab report: ${verdict}` },
+    { type: "overview", rows: scenarios.map((scenario, at) => overviewRow(scenario, at + 1)) },
     labelled(["Result", summary]),
-    ...scenarios.flatMap(({ failure }) => failureParts(failure).slice(1)).map(labelled),
-    text(`Program: ${program}. Run on ${date}.`),
-    table(
-      ["Scenario", "Result"],
-      scenarios.map(({ title, result }, at) => [`${at + 1}. ${title}`, result]),
-    ),
     ...notes.map(text),
+    text(`Program: ${program}. Run on ${date}.`),
     ...scenarios.flatMap((scenario, at) =>
       scenario.result === "not run" ? [] : scenarioBlocks(scenario, at + 1, timeline),
     ),
@@ -42,14 +48,29 @@ export function reportBlocks(lab: LabResult): ReportBlock[] {
   ];
 }
 
+function headingOf({ title, result }: ScenarioResult, number: number): string {
+  return `${number}. ${title}: ${result}`;
+}
+
+function overviewRow(scenario: ScenarioResult, number: number): OverviewRow {
+  const { title, result, failure, sentences } = scenario;
+  const leftOut = result === "left out" ? (sentences[0] ?? "").replace(/^Left out, because /, "") : "";
+  return {
+    name: `${number}. ${title}`,
+    result,
+    why: failure === null ? leftOut : `${failure.code}: ${failure.cause ?? failure.evidence}`,
+    heading: result === "not run" ? null : headingOf(scenario, number),
+  };
+}
+
 function scenarioBlocks(
   scenario: ScenarioResult,
   number: number,
   timeline: LabResult["timeline"],
 ): ReportBlock[] {
-  const { title, result, question, sentences, failure, nodes, lines, fromMs, toMs } = scenario;
+  const { result, question, sentences, failure, nodes, lines, fromMs, toMs } = scenario;
   const intro: ReportBlock[] = [
-    { type: "heading", level: 2, text: `${number}. ${title}: ${result}` },
+    { type: "heading", level: 2, text: headingOf(scenario, number) },
     text(question),
     ...sentences.map(text),
   ];
@@ -78,6 +99,7 @@ export function failureParts(failure: Failure | null): [label: string, text: str
   if (failure === null) return [];
   return [
     ["Evidence", failure.evidence],
+    ...(failure.cause === null ? [] : [["Cause", failure.cause] as [string, string]]),
     ["Rule", `${failure.rule} Raft paper, ${failure.section}.`],
     ["Where to look", failure.hint],
   ];

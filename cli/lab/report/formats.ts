@@ -1,8 +1,15 @@
 import { printable } from "../../../shared/printable.ts";
 import { escapeHtml } from "../words.ts";
-import type { ReportBlock } from "./blocks.ts";
+import type { OverviewRow, ReportBlock } from "./blocks.ts";
 
 const LINES_TITLE = "What the lab did, and what the nodes printed";
+const OVERVIEW_HEAD = ["Scenario", "Result", "Why"];
+const MARKS: Record<OverviewRow["result"], string> = {
+  held: "✓ ",
+  failed: "✗ ",
+  "left out": "",
+  "not run": "",
+};
 
 const STYLE = `
 body { max-width: 880px; margin: 32px auto; padding: 0 16px; background: #fff; color: #14232b; font: 16px/1.5 system-ui, sans-serif; }
@@ -13,6 +20,13 @@ p:has(b) { padding: 6px 12px; border-left: 4px solid; background: #f2f5f6; }
 svg { display: block; width: 100%; margin: 18px 0; }
 table { margin: 14px 0; border-collapse: collapse; font-size: 14px; text-align: left; }
 th, td { padding: 3px 16px 3px 0; border-bottom: 1px solid #c9d3d8; vertical-align: top; }
+a { color: inherit; }
+.overview { width: 100%; }
+.overview :is(th, td) { padding-left: 8px; }
+.overview td:not(:last-child) { white-space: nowrap; }
+.failed { background: #14232b; color: #fff; }
+.failed td:not(:last-child) { font-weight: 700; }
+.left-out, .not-run { color: #4b5d67; }
 pre { overflow-x: auto; font-size: 12px; }
 `;
 
@@ -33,7 +47,16 @@ function blockHtml(block: ReportBlock): string {
   const tag = (name: string, text: string) => `<${name}>${escapeHtml(text)}</${name}>`;
   switch (block.type) {
     case "heading":
-      return tag(`h${block.level}`, block.text);
+      return `<h${block.level} id="${anchorOf(block.text)}">${escapeHtml(block.text)}</h${block.level}>`;
+    case "overview": {
+      const head = OVERVIEW_HEAD.map((name) => tag("th", name)).join("");
+      const rows = block.rows.map(({ name, result, why, heading }) => {
+        const link =
+          heading === null ? escapeHtml(name) : `<a href="#${anchorOf(heading)}">${escapeHtml(name)}</a>`;
+        return `<tr class="${anchorOf(result)}"><td>${link}</td>${tag("td", MARKS[result] + result)}${tag("td", why)}</tr>`;
+      });
+      return `<table class="overview"><tr>${head}</tr>\n${rows.join("\n")}</table>`;
+    }
     case "text":
       return `<p>${block.label ? tag("b", `${block.label}: `) : ""}${escapeHtml(block.text)}</p>`;
     case "table":
@@ -56,10 +79,15 @@ function blockMarkdown(block: ReportBlock): string[] {
       return [`${"#".repeat(block.level)} ${escapeMarkdown(block.text)}`];
     case "text":
       return [`${block.label ? `**${block.label}:** ` : ""}${escapeMarkdown(block.text)}`];
-    case "table": {
-      const [head = [], ...rows] = block.rows;
-      const all = [head, head.map(() => "---"), ...rows];
-      return [all.map((row) => `| ${row.map(escapeMarkdown).join(" | ")} |`).join("\n")];
+    case "table":
+      return [markdownTable(block.rows.map((row) => row.map(escapeMarkdown)))];
+    case "overview": {
+      const rows = block.rows.map(({ name, result, why, heading }) => [
+        heading === null ? name : `[${name}](#${anchorOf(heading)})`,
+        result === "failed" ? `**${MARKS.failed}failed**` : MARKS[result] + result,
+        escapeMarkdown(why),
+      ]);
+      return [markdownTable([OVERVIEW_HEAD, ...rows])];
     }
     case "picture":
       return [];
@@ -67,6 +95,18 @@ function blockMarkdown(block: ReportBlock): string[] {
       // Each line begins with its time, so none can end the block.
       return block.lines.length === 0 ? [] : [`${LINES_TITLE}:`, ["```", ...block.lines, "```"].join("\n")];
   }
+}
+
+function markdownTable([head = [], ...rows]: readonly (readonly string[])[]): string {
+  return [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
+}
+
+/** As GitHub and editors derive it from a heading in Markdown. */
+function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replace(/[^a-z\d ]/g, "")
+    .replaceAll(" ", "-");
 }
 
 function escapeMarkdown(text: string): string {

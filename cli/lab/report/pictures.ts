@@ -12,7 +12,7 @@ const ROW = 42;
 const BOX = 28;
 const CHARACTER = 7;
 const LOG_COLUMNS = 9;
-const TICKS = 6;
+const MOST_TICKS = 10;
 
 type LineStyle = "solid" | "outlined" | "dashed";
 
@@ -29,17 +29,28 @@ export function timelinePicture(timeline: readonly RolePhase[], fromMs: number, 
       if (width === 0) return [];
       const shownTerm = state === "Leader" || state === "Follower" || state === "Candidate" ? term : null;
       const style = state === "Leader" ? "solid" : state === "Follower" ? "outlined" : "dashed";
-      const names = shownTerm === null ? [state] : [`${state}, term ${term}`, `${state[0]} ${term}`];
+      const names =
+        shownTerm === null ? [state] : [`${state}, term ${term}`, `${state[0]} ${term}`, `${term}`];
       const wall = isCutOff
         ? `<rect x="${x}" y="${row * ROW + BOX + 4}" width="${width}" height="4" fill="#14232b"/>`
         : "";
       return box(x, row, width, shownTerm, style, names) + wall;
     });
   });
-  const ticks = Array.from({ length: TICKS }, (_, at) => fromMs + (spanMs * at) / TICKS).map((ms) =>
-    axisLabel(xOf(ms), `${(ms / 1000).toFixed(2)} s`),
-  );
-  return picture("Roles over time. The colour is the term; a black bar means cut off.", [...boxes, ...ticks]);
+  const ticks = roundTicks(fromMs, toMs).map((ms) => axisLabel(xOf(ms), `${ms / 1000} s`));
+  const caption =
+    "Roles over time, with their terms. L: leader, F: follower, C: candidate. A black bar means cut off.";
+  return picture(caption, [...boxes, ...ticks]);
+}
+
+/** Multiples of 1, 2 or 5 times a power of ten. The last leaves room for its label. @internal for tests */
+export function roundTicks(fromMs: number, toMs: number): number[] {
+  const leastMs = Math.max(1, (toMs - fromMs) / MOST_TICKS);
+  const power = 10 ** Math.floor(Math.log10(leastMs));
+  const stepMs = power * [1, 2, 5, 10].find((factor) => factor * power >= leastMs)!;
+  const first = Math.ceil(fromMs / stepMs);
+  const ticks = Array.from({ length: MOST_TICKS + 1 }, (_, at) => (first + at) * stepMs);
+  return ticks.filter((ms) => ms <= toMs - 0.06 * (toMs - fromMs));
 }
 
 /** The newest entries of the logs, those of one index above each other. */
@@ -52,14 +63,15 @@ export function logsPicture(nodes: readonly NodeResult[]): string {
       .filter(({ index }) => index >= first)
       .map(({ index, term, cmd, isCommitted }) =>
         box(LEFT + (index - first) * column, row, column - 6, term, isCommitted ? "solid" : "dashed", [
-          shortened(cmd, 11),
+          shortened(term === null ? cmd : `${term} · ${cmd.replace(/^SET /, "")}`, 11),
         ]),
       ),
   );
   const indexes = Array.from({ length: end - first }, (_, at) =>
     axisLabel(LEFT + at * column, `index ${first + at}`),
   );
-  const caption = "The logs at the end. Filled entries are those that the node calls committed.";
+  const caption =
+    "The logs at the end, each entry with its term. Filled entries are those that the node calls committed.";
   return picture(caption, [...boxes, ...indexes]);
 }
 
@@ -73,10 +85,11 @@ function box(
   names: readonly string[],
 ): string {
   const colour = (term && TERM_COLOURS[term % TERM_COLOURS.length]) || GREY;
-  const name = names.find(({ length }) => length * CHARACTER + 8 <= width) ?? "";
+  const name = names.find(({ length }) => length * CHARACTER + 4 <= width) ?? "";
+  const margin = Math.min(5, (width - name.length * CHARACTER) / 2);
   const paint = `fill="${style === "solid" ? colour : "#fff"}" stroke="${colour}"${style === "dashed" ? ' stroke-dasharray="4 3"' : ""}`;
   const rect = `<rect x="${x}" y="${row * ROW + 1}" width="${width}" height="${BOX}" rx="3" ${paint}><title>${escapeHtml(names[0] ?? "")}</title></rect>`;
-  return rect + label(x + 5, row * ROW + 19, name, style === "solid" ? "#fff" : colour);
+  return rect + label(x + margin, row * ROW + 19, name, style === "solid" ? "#fff" : colour);
 }
 
 function axisLabel(x: number, text: string): string {

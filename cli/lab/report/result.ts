@@ -4,13 +4,16 @@ import type { LabEntry } from "../status.ts";
 
 /** The result of a lab as plain data, which `--json` prints. Times are milliseconds since the nodes were started. */
 export interface LabResult {
-  /** No scenario has failed. */
+  /** The verdict is `passed`. */
   readonly ok: boolean;
+  /** `not judged`: no scenario has failed, but no write could be judged. */
+  readonly verdict: "passed" | "failed" | "not judged";
   readonly program: string;
   readonly date: string;
   readonly summary: string;
   /** What could not be checked, and what else the reader should know. */
   readonly notes: readonly string[];
+  /** Terms begin anew with each cluster. */
   readonly leaders: readonly { readonly term: number; readonly node: string; readonly atMs: number }[];
   readonly scenarios: readonly ScenarioResult[];
   readonly timeline: readonly RolePhase[];
@@ -19,7 +22,7 @@ export interface LabResult {
 export interface ScenarioResult {
   readonly title: string;
   readonly question: string;
-  /** `not run`: an earlier one has failed. */
+  /** `not run`: the nodes do not start. */
   readonly result: "held" | "failed" | "left out" | "not run";
   readonly sentences: readonly string[];
   readonly failure: Failure | null;
@@ -34,6 +37,8 @@ export interface ScenarioResult {
 export interface Failure {
   readonly code: RuleName;
   readonly evidence: string;
+  /** What a node did that led to it. null: the calls do not show it. */
+  readonly cause: string | null;
   readonly rule: string;
   readonly section: string;
   readonly hint: string;

@@ -18,6 +18,7 @@ function brokenRule(answers: readonly string[]): string | null {
         ...readLabStatus({ state, term: Number(term), commitIndex: Number(commit), log })!,
         id,
         atMs: 0,
+        askedMs: 0,
       };
       safety.check(sample, last.get(id) ?? null);
       last.set(id, sample);

@@ -1,0 +1,201 @@
+import { getOrAdd } from "../../../shared/get-or-add.ts";
+import type { RoleName } from "../../../shared/raft/types.ts";
+import { LabViolation } from "../rules.ts";
+import type { LabEntry } from "../status.ts";
+import { isCommand, NO_COMMAND } from "../status.ts";
+import { inTerm, seconds } from "../words.ts";
+import type { Rpc } from "./rpc.ts";
+import type { EndedCall, PeerCall } from "./traffic.ts";
+
+/** What a node's calls and replies have shown since its start. */
+export interface InferredRole {
+  role: RoleName;
+  term: number | null;
+  /** When it last called or replied. */
+  heardMs: number;
+  leaderCommit: number | null;
+  firstVoteRequest: Rpc | null;
+}
+
+interface InferredNode extends InferredRole {
+  /** Its AppendEntries in a term in which it was not seen as a candidate. */
+  unexplainedAppends: number;
+  /** The last entry that it has confirmed, with the term of the call. */
+  confirmed: { readonly entryTerm: number; readonly term: number } | null;
+}
+
+interface KnownCommand {
+  term: number | null;
+  /** The nodes that may have it. One that is not among them certainly lacks it. */
+  readonly holders: Set<string>;
+  hasCopy: boolean;
+}
+
+/** A deposed leader's thread may send one round of heartbeats with the new term. More than that is a claim to lead. */
+const STRAY_APPENDS = 2;
+
+/**
+ * Infers roles and logs from the calls, for programs whose /status does not show them. An inferred log has only the lab's
+ * own writes.
+ */
+export class Inference {
+  /** The first broken rule that only the calls show. */
+  violation: LabViolation | null = null;
+  /** A candidate has had a log before the first write. */
+  hasOldLogs = false;
+  readonly #nodes = new Map<string, InferredNode>();
+  readonly #commands = new Map<string, KnownCommand>();
+  #hasAppends = false;
+  #hasCarried = false;
+  #hasUnreadable = false;
+  /** `leaderCommit` minus `prevLogIndex` while the log is empty. Programs count one of them from 0, and one from 1. */
+  #commitOffset: number | null = null;
+
+  started(id: string): void {
+    this.#nodes.delete(id);
+  }
+
+  /** The node has come back without its log. */
+  forgetLog(id: string): void {
+    for (const { holders } of this.#commands.values()) holders.delete(id);
+  }
+
+  /** The lab sends this write. */
+  expect(command: string): void {
+    getOrAdd(this.#commands, command, () => ({ term: null, holders: new Set<string>(), hasCopy: false }));
+  }
+
+  took(id: string, command: string): void {
+    this.#commands.get(command)?.holders.add(id);
+  }
+
+  roleOf(id: string): Readonly<InferredRole> {
+    return this.#node(id);
+  }
+
+  /** null: writes may travel in a form that the lab cannot read. */
+  logOf(id: string): LabEntry[] | null {
+    if (!this.#hasCarried && (this.#hasUnreadable || !this.#hasAppends)) return null;
+    return [...this.#commands]
+      .filter(([, { holders }]) => holders.has(id))
+      .map(([cmd, { term }]) => ({ term, cmd }));
+  }
+
+  began(call: PeerCall): void {
+    const { from, request } = call;
+    const carried = this.#carriedBy(request);
+    const hasCommands = request.entries.some(({ cmd }) => cmd !== NO_COMMAND && !/no.?op/i.test(cmd));
+    this.#hasUnreadable ||= !request.isJson || (hasCommands && carried.length === 0);
+    this.#hasCarried ||= carried.length > 0;
+    for (const { known, entry } of carried) {
+      known.holders.add(from);
+      known.term ??= entry.term ?? request.term;
+    }
+    if (request.type === "vote") this.#askedForVote(call);
+    if (request.type === "append") this.#sentAppend(call);
+  }
+
+  ended(call: EndedCall): void {
+    const { from, to, request, reply, endMs } = call;
+    const carried = this.#carriedBy(request);
+    const isRefused =
+      reply?.isYes === false || (reply?.term ?? 0) > (request.term ?? Number.POSITIVE_INFINITY);
+    if (!isRefused && carried.length > 0) {
+      // What the leader lacks conflicts with these entries.
+      for (const { holders } of this.#commands.values()) if (!holders.has(from)) holders.delete(to);
+      for (const { known } of carried) {
+        known.holders.add(to);
+        known.hasCopy = true;
+      }
+    }
+    if (reply === null || (request.type !== "vote" && request.type !== "append")) return;
+    const node = this.#node(to);
+    const term = reply.term ?? (isRefused && request.type === "vote" ? null : request.term);
+    node.heardMs = endMs;
+    if (term === null || term < (node.term ?? 0)) return;
+    if (
+      term !== node.term ||
+      (request.type === "append" && term === request.term && !isRefusedBy(node, call))
+    ) {
+      this.#enter(node, "Follower", term);
+    }
+    const entryTerm = request.entries.at(-1)?.term ?? request.prevLogTerm;
+    if (request.type === "append" && reply.isYes && entryTerm !== null) node.confirmed = { entryTerm, term };
+  }
+
+  #askedForVote({ from, request, atMs }: PeerCall): void {
+    const node = this.#node(from);
+    const term = request.term!;
+    node.heardMs = atMs;
+    node.firstVoteRequest ??= request;
+    this.hasOldLogs ||= this.#commands.size === 0 && !this.#hasAppends && (request.lastLogTerm ?? 0) > 0;
+    if (node.term !== null && term <= node.term) return;
+    this.#enter(node, "Candidate", term);
+    const { confirmed } = node;
+    if (confirmed === null || request.lastLogTerm === null || request.lastLogTerm >= confirmed.entryTerm)
+      return;
+    this.violation ??= new LabViolation(
+      "logs-match",
+      `${from} keeps an entry that conflicts: it confirmed the leader's log up to an entry of term ${confirmed.entryTerm}, but its RequestVote at ${seconds(atMs)} has lastLogTerm ${request.lastLogTerm}`,
+    );
+  }
+
+  #sentAppend(call: PeerCall): void {
+    const { from, request, atMs } = call;
+    const { prevLogIndex, prevLogTerm, leaderCommit } = request;
+    const node = this.#node(from);
+    const term = request.term!;
+    node.heardMs = atMs;
+    const isLogEmpty = prevLogIndex !== null && prevLogIndex <= 0 && (prevLogTerm ?? 0) <= 0;
+    if (!this.#hasAppends && isLogEmpty && leaderCommit !== null)
+      this.#commitOffset = leaderCommit - prevLogIndex;
+    this.#hasAppends = true;
+    this.#checkCommit(call);
+    if (term < (node.term ?? 0)) return;
+    node.leaderCommit = leaderCommit;
+    const hasStood = node.term === term && node.role !== "Follower";
+    if (hasStood || ++node.unexplainedAppends > STRAY_APPENDS) this.#enter(node, "Leader", term);
+  }
+
+  #checkCommit({ from, request, atMs }: PeerCall): void {
+    const { prevLogIndex, leaderCommit, term } = request;
+    if (this.#commitOffset === null || prevLogIndex === null || leaderCommit === null) return;
+    const lastCommitted = leaderCommit - this.#commitOffset - prevLogIndex - 1;
+    const alone = this.#carriedBy(request).find(({ known, at }) => !known.hasCopy && at <= lastCommitted);
+    if (alone === undefined) return;
+    this.violation ??= new LabViolation(
+      "majority-commits",
+      `commit without a majority: ${from} alone had ${alone.command}, but its AppendEntries${inTerm(term)} at ${seconds(atMs)} calls it committed (leaderCommit ${leaderCommit})`,
+    );
+  }
+
+  #enter(node: InferredNode, role: RoleName, term: number): void {
+    Object.assign(node, { role, term, unexplainedAppends: 0 });
+    if (role !== "Leader") node.leaderCommit = null;
+  }
+
+  #carriedBy({ entries }: Rpc) {
+    return entries.flatMap((entry, at) =>
+      [...this.#commands]
+        .filter(([command]) => isCommand(entry, command))
+        .map(([command, known]) => ({ command, known, entry, at })),
+    );
+  }
+
+  #node(id: string): InferredNode {
+    return getOrAdd(this.#nodes, id, () => ({
+      role: "Follower",
+      term: null,
+      heardMs: -1,
+      leaderCommit: null,
+      firstVoteRequest: null,
+      unexplainedAppends: 0,
+      confirmed: null,
+    }));
+  }
+}
+
+/** A leader that refuses a rival of its term stays one. A follower may refuse its leader for its log. */
+function isRefusedBy({ role }: InferredNode, { reply }: EndedCall): boolean {
+  return role === "Leader" && reply?.isYes !== true;
+}

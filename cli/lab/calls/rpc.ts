@@ -1,0 +1,88 @@
+import { members, parseJson } from "../../../shared/json.ts";
+import type { LabEntry } from "../status.ts";
+import { fieldsOf, readEntry, whole } from "../status.ts";
+import type { HttpMessage } from "./http-reader.ts";
+
+/** A call between two nodes, by the paper's Figure 2. Indexes are in the program's numbering. null: it has no such field. */
+export interface Rpc {
+  readonly type: "vote" | "pre-vote" | "append" | "other";
+  /** For people, as `POST /append_entries`. */
+  readonly route: string;
+  readonly isJson: boolean;
+  readonly term: number | null;
+  readonly entries: readonly LabEntry[];
+  readonly prevLogIndex: number | null;
+  readonly prevLogTerm: number | null;
+  readonly leaderCommit: number | null;
+  readonly lastLogIndex: number | null;
+  readonly lastLogTerm: number | null;
+}
+
+export interface RpcReply {
+  readonly term: number | null;
+  /** `voteGranted` or `success`. */
+  readonly isYes: boolean | null;
+}
+
+const ENVELOPES = ["data", "args", "params", "payload", "result"];
+const YES_FIELDS = ["votegranted", "granted", "vote", "success", "accepted", "ack", "ok"];
+
+/** Reads a request under the names that students give its route and its fields. */
+export function readRpc({ line, body }: HttpMessage): Rpc {
+  const json = parseJson(body);
+  const field = fieldsOf(flattened(json));
+  const number = (...names: string[]) => whole(names.map(field).find((value) => value !== undefined));
+  const route = line.replace(/(\?.*)? HTTP\S+$/, "");
+  const term = number("term", "currentterm", "leaderterm", "candidateterm");
+  return {
+    type: term === null ? "other" : typeOf(route, field),
+    route,
+    isJson: json !== undefined,
+    term,
+    entries: entriesIn(field),
+    prevLogIndex: number("prevlogindex", "previndex", "prevlogidx", "previdx"),
+    prevLogTerm: number("prevlogterm", "prevterm"),
+    leaderCommit: number("leadercommit", "leadercommitindex", "commitindex", "commit"),
+    lastLogIndex: number("lastlogindex", "lastindex", "lastlogidx"),
+    lastLogTerm: number("lastlogterm", "lastterm"),
+  };
+}
+
+export function readReply({ line, body }: HttpMessage): RpcReply {
+  const json = parseJson(body);
+  const all = flattened(json);
+  const field = fieldsOf(all);
+  const isFlag = (value: unknown) => typeof value === "boolean";
+  const flags = [json, ...Object.values(all)].filter(isFlag);
+  const flag = YES_FIELDS.map(field).find(isFlag) ?? (flags.length === 1 ? flags[0] : null);
+  return {
+    term: whole(field("term") ?? field("currentterm")),
+    isYes: /^\S+ 2/.test(line) ? (flag ?? null) : false,
+  };
+}
+
+function flattened(json: unknown): Record<string, unknown> {
+  const outer = members(json);
+  return Object.assign({}, ...ENVELOPES.map((name) => members(outer[name])), outer);
+}
+
+/** A call that is taken for the wrong type would give false evidence, so a doubtful one is `other`. */
+function typeOf(route: string, field: (name: string) => unknown): Rpc["type"] {
+  const has = (...names: string[]) => names.some((name) => field(name) !== undefined);
+  const named = ["type", "rpc", "method", "action"].map(field).filter((one) => typeof one === "string");
+  const name = [route, ...named].join(" ");
+  // Some programs send a reply as a call of its own.
+  if (/reply|response|result|ack\b/i.test(name) || has("success", "votegranted", "granted")) return "other";
+  if (/pre.?vote/i.test(name) || field("prevote") === true) return "pre-vote";
+  if (/vote/i.test(name) || has("candidateid", "candidate")) return "vote";
+  const isAppend = /append|beat|replicat/i.test(name) || has("entries", "leadercommit", "prevlogindex");
+  return isAppend ? "append" : "other";
+}
+
+/** An entry without a command is a leader's no-op. */
+function entriesIn(field: (name: string) => unknown): LabEntry[] {
+  const names = ["entries", "log", "logs", "logentries", "newentries", "suffix", "entry", "command", "cmd"];
+  const found = names.map(field).find((value) => value !== undefined && value !== null && value !== "");
+  if (found === undefined) return [];
+  return (Array.isArray(found) ? found : [found]).map(readEntry);
+}

@@ -1,0 +1,91 @@
+import type { HttpMessage } from "./http-reader.ts";
+import type { Rpc, RpcReply } from "./rpc.ts";
+import { readReply, readRpc } from "./rpc.ts";
+
+export interface PeerCall {
+  readonly from: string;
+  readonly to: string;
+  readonly atMs: number;
+  readonly request: Rpc;
+}
+
+export interface EndedCall extends PeerCall {
+  readonly endMs: number;
+  /** null: the connection ended without one. */
+  readonly reply: RpcReply | null;
+}
+
+export interface CallListener {
+  began(call: PeerCall): void;
+  ended(call: EndedCall): void;
+}
+
+const MOST_CALLS = 20_000;
+
+/** The calls that have passed the lab's links. */
+export class Traffic {
+  /** Some node has connected to a peer, by any protocol. */
+  isAny = false;
+  /** In the order of their ends. */
+  readonly calls: EndedCall[] = [];
+  readonly #now: () => number;
+  readonly #listener: CallListener;
+  readonly #startedMs = new Map<string, number>();
+
+  constructor(now: () => number, listener: CallListener) {
+    this.#now = now;
+    this.#listener = listener;
+  }
+
+  /** Returns what is to be called with the reply. */
+  record(from: string, to: string, message: HttpMessage): (reply: HttpMessage | null) => void {
+    const call = { from, to, atMs: this.#now(), request: readRpc(message) };
+    this.#listener.began(call);
+    return (reply) => {
+      const ended = { ...call, endMs: this.#now(), reply: reply && readReply(reply) };
+      if (this.calls.push(ended) > MOST_CALLS) this.calls.splice(0, MOST_CALLS / 2);
+      this.#listener.ended(ended);
+    };
+  }
+
+  started(id: string): void {
+    this.#startedMs.set(id, this.#now());
+  }
+
+  startedAt(id: string): number {
+    return this.#startedMs.get(id) ?? 0;
+  }
+
+  ofType(type: Rpc["type"]): EndedCall[] {
+    return this.calls.filter(({ request }) => request.type === type);
+  }
+
+  /** The votes that were granted. */
+  get votes(): EndedCall[] {
+    return this.ofType("vote").filter(({ reply }) => reply?.isYes === true);
+  }
+
+  votesFor(id: string, term: number | null): EndedCall[] {
+    return this.votes.filter(({ from, request }) => from === id && request.term === term);
+  }
+
+  /** The newest two votes that one node gave to different candidates in one term. */
+  doubleVote(): readonly [first: EndedCall, second: EndedCall] | undefined {
+    const { votes } = this;
+    for (const second of votes.toReversed()) {
+      const first = votes.find(
+        ({ to, request }) => to === second.to && request.term === second.request.term,
+      )!;
+      if (first.from !== second.from) return [first, second];
+    }
+    return undefined;
+  }
+
+  /** The AppendEntries that a node has answered between its last start and `beforeMs`. */
+  appendsTo(id: string, beforeMs: number): EndedCall[] {
+    const sinceMs = this.startedAt(id);
+    return this.ofType("append").filter(
+      ({ to, atMs, endMs, reply }) => to === id && reply !== null && atMs >= sinceMs && endMs < beforeMs,
+    );
+  }
+}

@@ -1,0 +1,126 @@
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { LabCluster } from "./cluster.ts";
+import type { Findings } from "./findings.ts";
+import { openEdgeHarness } from "./harness/edge-harness.ts";
+import type { HarnessEvents, LabHarness } from "./harness/harness.ts";
+import { IDS } from "./harness/harness.ts";
+import { tryPeerForms } from "./harness/peer-forms.ts";
+import { openProcessHarness } from "./harness/process-harness.ts";
+import type { NodePlace, PeerForm } from "./harness/template.ts";
+import { formOf, PEER_FORMS, peerList, readTemplate } from "./harness/template.ts";
+import { Journal } from "./journal.ts";
+import { Observer } from "./observer.ts";
+
+/** What the nodes are. `own`: the command line of a Raft Lite process in the cluster of that number. */
+export type NodeSource =
+  | { readonly type: "edge" }
+  | { readonly type: "own"; readonly commandOf: (place: NodePlace, cluster: number) => string }
+  | { readonly type: "template"; readonly template: string };
+
+const EXAMPLE_PEERS = [
+  { id: "B", address: "host:port" },
+  { id: "C", address: "host:port" },
+];
+
+/** The clusters of a lab, of which only the newest runs. */
+export class Clusters {
+  readonly all: LabCluster[] = [];
+  readonly journal = new Journal();
+  readonly #source: NodeSource;
+  readonly #findings: Findings;
+  readonly #scratch: string;
+  readonly #patienceMs: number;
+  readonly #interruption = new AbortController();
+  #form: PeerForm | undefined;
+  #running: LabCluster | null = null;
+
+  constructor(source: NodeSource, findings: Findings, scratch: string, patienceMs: number) {
+    this.#source = source;
+    this.#findings = findings;
+    this.#scratch = scratch;
+    this.#patienceMs = patienceMs;
+    findings.mayTryPeerForms = source.type === "template" && formOf(source.template) !== null;
+  }
+
+  /** Ends the running cluster, and prepares one with new ports and empty directories. Its nodes are not started. */
+  async fresh(): Promise<LabCluster> {
+    await this.close();
+    this.#interruption.signal.throwIfAborted();
+    const patienceMs = this.all.at(-1)?.observer.patienceMs ?? this.#patienceMs;
+    const observer = new Observer(patienceMs, this.journal, this.#source.type === "template");
+    this.#running = new LabCluster(await this.#openHarness(observer), observer, this.#findings);
+    this.all.push(this.#running);
+    this.#interruption.signal.throwIfAborted();
+    return this.#running;
+  }
+
+  #openHarness(events: HarnessEvents): Promise<LabHarness> {
+    const source = this.#source;
+    const number = this.all.length + 1;
+    const scratch = join(this.#scratch, String(number));
+    mkdirSync(scratch);
+    if (source.type === "edge") return openEdgeHarness(scratch, events);
+    const commandOf =
+      source.type === "own"
+        ? (place: NodePlace) => source.commandOf(place, number)
+        : readTemplate(source.template, this.#form);
+    return openProcessHarness({ commandOf, isOwn: source.type === "own" }, scratch, events);
+  }
+
+  /**
+   * Looks for the form of the peer list that the program reads, once in a lab. Later clusters use it. false: no form is
+   * better than the template's, with which the nodes have ended.
+   */
+  async findPeerForm(): Promise<boolean> {
+    const source = this.#source;
+    const given = source.type === "template" ? formOf(source.template) : null;
+    if (source.type !== "template" || given === null) return false;
+    const hasEnded = this.#running?.observer.hasExit === true;
+    this.#findings.mayTryPeerForms = false;
+    await this.close();
+    this.journal.write(null, "tries other forms of the peer list");
+    const forms = [...(hasEnded ? [] : [given]), ...PEER_FORMS.filter((form) => form !== given)];
+    const limitMs = 2 * this.#patienceMs;
+    const [best] = await tryPeerForms(
+      source.template,
+      forms,
+      this.#scratch,
+      limitMs,
+      this.#interruption.signal,
+    );
+    const shown = (form: PeerForm) => `"${peerList(form, EXAMPLE_PEERS)}"`;
+    const { notes } = this.#findings;
+    if (best === undefined || best.peersCalled === 0) {
+      notes.add(
+        `The lab found no form of the peer list with which a node calls a peer. It tried ${PEER_FORMS.map(shown).join(", ")}.`,
+      );
+      if (best === undefined || best.hasEnded) return false;
+    } else if (best.form !== given) {
+      const placeholder = best.form.placeholder === undefined ? "" : `, as {${best.form.placeholder}} does`;
+      const before = hasEnded ? "a node ended" : "no call reached a peer";
+      notes.add(
+        `The lab gave the peers as ${shown(best.form)}${placeholder}. With ${shown(given)} ${before}.`,
+      );
+    }
+    this.#form = best.form;
+    return true;
+  }
+
+  /** The step that is under way, or the next, throws this. */
+  interrupt(error: Error): void {
+    this.#interruption.abort(error);
+    this.#running?.observer.fail(error);
+  }
+
+  async close(): Promise<void> {
+    const cluster = this.#running;
+    this.#running = null;
+    if (cluster === null) return;
+    for (const id of IDS) {
+      cluster.observer.forget(id);
+      this.journal.change(id, { state: "Down", isCutOff: false });
+    }
+    await cluster.harness.close();
+  }
+}

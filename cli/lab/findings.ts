@@ -1,0 +1,23 @@
+import { CommandSender } from "./command-sender.ts";
+import type { RuleName } from "./rules.ts";
+
+/** What the lab has learned about a program. It outlasts each cluster. */
+export class Findings {
+  /** What the reader of the report should know, above all what could not be checked. */
+  readonly notes = new Set<string>();
+  readonly sender: CommandSender;
+  /** The rules whose full patience has run out once. */
+  readonly timedOut = new Set<RuleName>();
+  /** How long the program has taken to elect a leader. Scenarios that wait for a time-out go by it. */
+  electionMs = 0;
+  /** A node that was cut off has kept its term. */
+  hasPreVote = false;
+  /** A write was seen in the logs of all connected nodes. */
+  hasJudgedWrite = false;
+  /** Other forms of the peer list are yet to be tried. */
+  mayTryPeerForms = false;
+
+  constructor(commandRoute?: string) {
+    this.sender = new CommandSender(commandRoute);
+  }
+}

@@ -1,0 +1,92 @@
+import { once } from "node:events";
+import { mkdirSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
+import { reservePorts } from "./ports.ts";
+import { runNode } from "./shell-run.ts";
+import type { PeerForm } from "./template.ts";
+import { readTemplate } from "./template.ts";
+
+export interface FormTrial {
+  readonly form: PeerForm;
+  /** How many of its two peers the node has called. */
+  readonly peersCalled: number;
+  readonly hasEnded: boolean;
+}
+
+const POLL_EVERY_MS = 20;
+/** A node asks its second peer at most this long after its first. */
+const SECOND_CALL_MS = 1000;
+const REFUSAL = JSON.stringify({
+  term: 0,
+  success: false,
+  vote_granted: false,
+  voteGranted: false,
+  granted: false,
+});
+
+/**
+ * Starts one node for each form of the peer list, all at once, and waits until one calls its peers. Resolves with the best
+ * trial first. The nodes are named from D on, so that they share no file with each other, or with A, B and C.
+ */
+export async function tryPeerForms(
+  template: string,
+  forms: readonly PeerForm[],
+  scratch: string,
+  limitMs: number,
+  signal: AbortSignal,
+): Promise<FormTrial[]> {
+  const { ports, release } = await reservePorts(3 * forms.length);
+  const trials = await Promise.all(
+    forms.map((form, at) => {
+      const id = String.fromCharCode("D".charCodeAt(0) + at);
+      return startTrial(template, form, id, join(scratch, id), ports.slice(3 * at, 3 * at + 3));
+    }),
+  );
+  try {
+    const startMs = performance.now();
+    let endMs = startMs + limitMs;
+    const isOpen = () =>
+      trials.some(({ hasEnded }) => !hasEnded) && trials.every(({ called }) => called.size < 2);
+    for (; isOpen() && performance.now() < endMs; await sleep(POLL_EVERY_MS)) {
+      signal.throwIfAborted();
+      // A form that is read only in part reaches one peer. The right one may have drawn twice that election timeout.
+      const doubledMs = 2 * performance.now() - startMs + SECOND_CALL_MS;
+      if (trials.some(({ called }) => called.size > 0)) endMs = Math.min(endMs, doubledMs);
+    }
+    return trials
+      .map(({ form, called, hasEnded }) => ({ form, peersCalled: called.size, hasEnded }))
+      .sort((a, b) => b.peersCalled - a.peersCalled || Number(a.hasEnded) - Number(b.hasEnded));
+  } finally {
+    await Promise.all(trials.map((trial) => trial.close()));
+    release();
+  }
+}
+
+async function startTrial(template: string, form: PeerForm, id: string, directory: string, ports: number[]) {
+  const [port, ...peerPorts] = ports;
+  const called = new Set<number>();
+  const servers = peerPorts.map((peerPort) =>
+    createServer((request, reply) => request.resume().on("end", () => reply.end(REFUSAL)))
+      .on("connection", () => called.add(peerPort))
+      .listen(peerPort, LOCAL_HOST),
+  );
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  mkdirSync(directory, { recursive: true });
+  const peers = peerPorts.map((peerPort, at) => ({ id: "BC"[at]!, address: `${LOCAL_HOST}:${peerPort}` }));
+  const run = runNode(readTemplate(template, form)({ id, port: port!, directory, peers }), () => undefined);
+  const trial = {
+    form,
+    called,
+    hasEnded: false,
+    async close() {
+      run.signal("SIGKILL");
+      for (const server of servers) server.close().closeAllConnections();
+      await run.ended;
+    },
+  };
+  void run.ended.then(() => Object.assign(trial, { hasEnded: true }));
+  return trial;
+}

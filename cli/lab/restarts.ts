@@ -1,0 +1,83 @@
+import type { LabCluster } from "./cluster.ts";
+import { IDS, WAYS } from "./harness/harness.ts";
+import { LabViolation } from "./rules.ts";
+import type { Program } from "./scenario.ts";
+import { timeoutMs } from "./scenario.ts";
+import type { Sample } from "./status.ts";
+import { indexOf } from "./status.ts";
+import { inTerm, logText, seconds } from "./words.ts";
+
+/** Starts nodes again, and records in `cluster.loss` what they have forgotten. They hear no leader until that is known. */
+export async function restart(
+  cluster: LabCluster,
+  ids: readonly string[],
+  { isInMemory }: Program,
+): Promise<void> {
+  const { observer, harness } = cluster;
+  const before = new Map(observer.last);
+  await harness.isolate(ids);
+  let restored = await cluster.start(ids);
+  if (restored.some(({ isRoleInferred }) => isRoleInferred)) {
+    restored = isInMemory && cluster.writes.length === 0 ? [] : await fromVoteRequest(cluster, restored);
+  }
+  for (const sample of restored) {
+    const old = before.get(sample.id)!;
+    const isForgotten = sample.isLogInferred && hasLostLog(cluster, old, sample);
+    if (isForgotten) observer.inference.forgetLog(sample.id);
+    cluster.loss ??= lossOf(cluster, old, isForgotten ? { ...sample, log: [] } : sample);
+  }
+  await harness.isolate([]);
+}
+
+/** A node without /status shows what it has restored when it asks for votes. Only its first candidate is judged. */
+async function fromVoteRequest(cluster: LabCluster, samples: readonly Sample[]): Promise<Sample[]> {
+  const { observer, harness } = cluster;
+  const ids = samples.map(({ id }) => id);
+  await harness.openOnly?.(WAYS.filter(([, to]) => ids.length === IDS.length || !ids.includes(to)));
+  const requestOf = (id: string) => observer.inference.roleOf(id).firstVoteRequest;
+  await observer.until(() => ids.some(requestOf), 2 * timeoutMs(cluster));
+  return samples.flatMap((sample) => {
+    const request = requestOf(sample.id);
+    if (request === null) return [];
+    const isEmpty = request.lastLogTerm === null ? null : request.lastLogTerm <= 0;
+    return {
+      ...sample,
+      term: request.term! - 1,
+      logLength: isEmpty === null ? null : isEmpty ? 0 : Number.POSITIVE_INFINITY,
+    };
+  });
+}
+
+/** Without a length, a node that has lost its term is taken to have lost all. A log may begin with a dummy entry. */
+function hasLostLog(cluster: LabCluster, before: Sample, after: Sample): boolean {
+  if (after.logLength === null) return hasLostTerm(cluster, before, after);
+  return after.logLength < Math.min(2, before.logLength ?? 1);
+}
+
+/** A term in /status may still be on its way to the disk. The term in which all have followed a leader is on it. */
+function hasLostTerm({ settledTerm }: LabCluster, before: Sample, after: Sample): boolean {
+  return (after.term ?? 0) < Math.min(before.term ?? 0, settledTerm);
+}
+
+function lossOf(cluster: LabCluster, before: Sample, after: Sample): LabViolation | null {
+  const back = `in a restart: ${after.id} came back at ${seconds(after.atMs)}`;
+  const lost = cluster.writes.find(
+    ({ command }) => (indexOf(before, command) ?? -1) >= after.logStart && indexOf(after, command) === null,
+  );
+  if (lost !== undefined) {
+    const how = lost.leader.id === after.id ? "taken as the leader" : "received as a follower";
+    return new LabViolation(
+      "survives-restart",
+      `committed entries lost ${back} without ${lost.command}, which it had ${how}. Its log is ${logText(after.log ?? [])}`,
+    );
+  }
+  if (!hasLostTerm(cluster, before, after)) return null;
+  return new LabViolation(
+    "survives-restart",
+    `term lost ${back}${inTerm(after.term)}, and was${inTerm(before.term)}`,
+    {
+      text: "A node that forgets its term can vote in that term again.",
+      hint: "Save currentTerm and votedFor whenever one of them changes, before the node answers, and load both at the start. If the course does not ask for a disk, run the lab with --in-memory.",
+    },
+  );
+}

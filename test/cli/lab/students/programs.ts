@@ -1,0 +1,270 @@
+import { readFileSync } from "node:fs";
+import type { RuleName } from "../../../../cli/lab/rules.ts";
+
+/** Programs as students write them. Each is raft.py with some lines replaced, and a server: one file without switches. */
+
+type Edit = readonly [before: string, after: string];
+
+const FLASK = `
+from flask import Flask, jsonify, request as incoming
+
+app = Flask(__name__)
+
+
+def handle():
+    with lock:
+        code, reply = ROUTES[incoming.path](incoming.get_json())
+        return jsonify(reply), code
+
+
+for route in ROUTES:
+    app.add_url_rule(route, route, handle, methods=["POST"])
+STATUS
+app.run("127.0.0.1", args.port, load_dotenv=False)
+`;
+const FLASK_STATUS = `
+
+@app.get("/status")
+def status():
+    with lock:
+        return jsonify(node.status())
+
+`;
+
+/** It closes the connection at an unknown route. */
+const HTTP_SERVER = `
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+
+class Handler(BaseHTTPRequestHandler):
+    def answer(self, code, text):
+        self.send_response(code)
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def do_POST(self):
+        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if self.path in ROUTES:
+            with lock:
+                code, reply = ROUTES[self.path](request)
+            self.answer(code, json.dumps(reply))
+STATUS
+
+ThreadingHTTPServer(("127.0.0.1", args.port), Handler).serve_forever()
+`;
+const HTTP_SERVER_STATUS = `
+    def do_GET(self):
+        with lock:
+            text = json.dumps(node.status())
+        self.answer(200, text)
+`;
+
+const readsPeer = (...lines: string[]): Edit[] => [
+  ["    return peer\n", lines.map((line) => `    ${line}\n`).join("")],
+];
+const PEERS = {
+  urls: [],
+  "host:port": readsPeer('return "http://" + peer'),
+  "id=host:port": readsPeer('name, address = peer.split("=")', 'return "http://" + address'),
+  "id:host:port": readsPeer('name, host, port = peer.split(":")', 'return f"http://{host}:{port}"'),
+} satisfies Record<string, Edit[]>;
+
+const STATUSES = {
+  lab: [],
+  role: [
+    ['{"state": self.state, "term"', '{"role": self.state.lower(), "current_term"'],
+    ['"commitIndex"', '"commit_index"'],
+  ],
+  log_length: [['"log": self.log', '"log_length": len(self.log)']],
+  none: [],
+} satisfies Record<string, Edit[]>;
+
+const BY_POSITION: Edit[] = ["id", "port", "peers"].map((name) => [`"--${name}"`, `"${name}"`]);
+
+const CHECKS_PLACE = `        if prev >= len(self.log) or self.term_at(prev) != request["prev_log_term"]:
+            return 200, {"term": self.term, "success": False}
+`;
+const REPLACES = `        for index, entry in enumerate(entries, prev + 1):
+            if self.term_at(index) != entry["term"]:
+                self.log[index:] = [entry]
+`;
+
+interface Fault {
+  readonly edits: readonly Edit[];
+  readonly rule: RuleName;
+  /** Of the evidence, the cause and the hint of the first failure. */
+  readonly told: RegExp;
+}
+
+export const FAULTS = {
+  "never sends old entries again": {
+    edits: [["                elif reply:\n                    next_index = max(0, next_index - 1)\n", ""]],
+    rule: "catches-up",
+    told: /none carried SET x=5.*must lower this follower's nextIndex/,
+  },
+  "heartbeats carry nothing that was missed": {
+    edits: [
+      [
+        "                request.update(prev_log_index=next_index - 1, prev_log_term=self.term_at(next_index - 1))\n",
+        "",
+      ],
+      [
+        "elif reply:\n                    next_index = max(0, next_index - 1)",
+        "else:\n                    next_index = end",
+      ],
+      [
+        'prev, entries = request["prev_log_index"], request["entries"]',
+        'prev, entries = len(self.log) - 1, request["entries"]',
+      ],
+      [CHECKS_PLACE, ""],
+    ],
+    rule: "catches-up",
+    told: /none carried SET x=5.*a heartbeat too, must carry the entries/,
+  },
+  "compares lengths only": {
+    edits: [
+      [' or self.term_at(prev) != request["prev_log_term"]', ""],
+      [
+        'if self.term_at(index) != entry["term"]:\n                self.log[index:] = [entry]',
+        "if index >= len(self.log):\n                self.log.append(entry)",
+      ],
+    ],
+    rule: "logs-match",
+    told: /kept SET lost=1|keeps an entry that conflicts/,
+  },
+  "appends without checking the place": {
+    edits: [
+      [
+        CHECKS_PLACE + REPLACES,
+        "        self.log.extend(entry for entry in entries if entry not in self.log)\n",
+      ],
+    ],
+    rule: "logs-match",
+    told: /accepted AppendEntries with prevLogIndex \d, although it lacked SET x=5.*handler of POST \/append_entries/,
+  },
+  "votes ignore the log": {
+    edits: [
+      ["        own = (self.term_at(len(self.log) - 1), len(self.log) - 1)\n", ""],
+      ['        granted = granted and (request["last_log_term"], request["last_log_index"]) >= own\n', ""],
+    ],
+    rule: "leader-is-complete",
+    told: /\w gave its vote in term \d+ to \w, whose log (ends at \d|is empty).*, while its own ends at \d/,
+  },
+  "stays a candidate beside its leader": {
+    edits: [
+      ['        self.state = "Follower"\n        self.reset_timer()\n', "        self.reset_timer()\n"],
+    ],
+    rule: "elects-leader",
+    told: /a candidate must become a follower when the leader's term equals its own/,
+  },
+  "answers OK without a majority": {
+    edits: [
+      [
+        '        if self.commit_index < index or self.term_at(index) != term:\n            return 503, {"error": "No majority"}\n',
+        "",
+      ],
+    ],
+    rule: "majority-commits",
+    told: /was cut off and alone had SET lost=1/,
+  },
+  "votes twice": {
+    edits: [['        granted = granted and self.voted_for in (None, request["candidate_id"])\n', ""]],
+    rule: "one-leader",
+    told: /\w gave its vote in term \d+ to \w at [\d.]+ s, and to \w/,
+  },
+} satisfies Record<string, Fault>;
+
+export interface Student {
+  readonly server: "Flask" | "http.server";
+  readonly peers: keyof typeof PEERS;
+  readonly route: string;
+  readonly field: "cmd" | "command";
+  readonly status: keyof typeof STATUSES;
+  readonly fault: keyof typeof FAULTS;
+  readonly quirk?: "by position" | "only URLError" | "prints nothing";
+}
+
+const student = (
+  ...[server, peers, route, field, status, fault, quirk]: [
+    Student["server"],
+    Student["peers"],
+    string,
+    Student["field"],
+    Student["status"],
+    Student["fault"],
+    Student["quirk"]?,
+  ]
+): Student => ({ server, peers, route, field, status, fault, ...(quirk && { quirk }) });
+
+/** They have every dialect and every fault that was found in public programs for this lab. */
+export const STUDENTS: readonly Student[] = [
+  student("Flask", "urls", "/command", "cmd", "lab", "never sends old entries again"),
+  student(
+    "Flask",
+    "host:port",
+    "/client_command",
+    "command",
+    "none",
+    "heartbeats carry nothing that was missed",
+  ),
+  student("Flask", "host:port", "/client_command", "command", "role", "compares lengths only"),
+  student("Flask", "urls", "/submit", "command", "lab", "answers OK without a majority", "by position"),
+  student("Flask", "id:host:port", "/client_command", "command", "role", "votes ignore the log"),
+  student("http.server", "host:port", "/submit", "command", "none", "votes ignore the log", "only URLError"),
+  student(
+    "http.server",
+    "urls",
+    "/client",
+    "cmd",
+    "lab",
+    "stays a candidate beside its leader",
+    "only URLError",
+  ),
+  student(
+    "http.server",
+    "id=host:port",
+    "/client_command",
+    "command",
+    "role",
+    "appends without checking the place",
+  ),
+  student("http.server", "host:port", "/command", "cmd", "none", "votes twice", "prints nothing"),
+  student(
+    "http.server",
+    "urls",
+    "/client_cmd",
+    "command",
+    "log_length",
+    "appends without checking the place",
+  ),
+  student("http.server", "urls", "/client_command", "command", "none", "compares lengths only"),
+];
+
+export function templateOf({ quirk }: Student): string {
+  const words = quirk === "by position" ? "{id} {port} {peers}" : "--id {id} --port {port} --peers {peers}";
+  return `python3 node.py ${words}`;
+}
+
+/** The text of node.py. `more`: further edits. */
+export function sourceOf(student: Student, hasFault: boolean, more: readonly Edit[] = []): string {
+  const { server, peers, route, field, status, fault, quirk } = student;
+  const edits: Edit[] = [
+    ...PEERS[peers],
+    ...STATUSES[status],
+    ['"/client_command":', `"${route}":`],
+    ['"command": request["command"]', `"${field}": request["${field}"]`],
+    ...(quirk === "by position" ? BY_POSITION : []),
+    ...(quirk === "only URLError" ? [["except Exception:", "except urllib.error.URLError:"] as const] : []),
+    ...(hasFault ? FAULTS[fault].edits : []),
+    ...more,
+  ];
+  let source = readFileSync(new URL("raft.py", import.meta.url), "utf8");
+  for (const [before, after] of edits) {
+    if (!source.includes(before)) throw new Error(`raft.py has no ${before}`);
+    source = source.replace(before, after);
+  }
+  if (quirk === "prints nothing") source = source.replace(/^ *print\(.*\n/gm, "");
+  if (status === "none") source = source.replace(/\n {4}def status.*\n.*\n/, "");
+  const [text, statusRoute] = server === "Flask" ? [FLASK, FLASK_STATUS] : [HTTP_SERVER, HTTP_SERVER_STATUS];
+  return source + text.replace("STATUS", status === "none" ? "" : statusRoute);
+}
