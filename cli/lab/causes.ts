@@ -3,7 +3,7 @@ import type { LabCluster } from "./cluster.ts";
 import { IDS } from "./harness/harness.ts";
 import type { Cause, RuleName } from "./rules.ts";
 import type { Sample } from "./status.ts";
-import { indexOf, isCommand, logEnd } from "./status.ts";
+import { entriesOf, indexOf, isCommand, lacks, logEnd } from "./status.ts";
 import { entryText, inTerm, seconds } from "./words.ts";
 
 /** Finds in the calls between the nodes why a rule was broken. Nothing here makes a scenario fail. */
@@ -73,11 +73,11 @@ function failedElections({ observer: { traffic, safety } }: LabCluster): Cause |
 
 function voteForOldLog({ observer, writes }: LabCluster): Cause | undefined {
   for (const { call, voter, candidate } of observer.votes.toReversed()) {
-    const lacks = (sample: Sample, command: string) =>
+    const misses = (sample: Sample, command: string) =>
       sample.log !== null && indexOf(sample, command) === null;
     const now = observer.last.get(call.from)!;
     const missed = writes.find(
-      ({ command }) => indexOf(voter, command) !== null && lacks(candidate, command) && lacks(now, command),
+      ({ command }) => indexOf(voter, command) !== null && misses(candidate, command) && misses(now, command),
     );
     if (missed === undefined) continue;
     const { route, term, lastLogIndex, lastLogTerm } = call.request;
@@ -104,22 +104,25 @@ function faultyAppend({ observer, writes, connectedIds }: LabCluster): Cause | u
     .filter(({ role }) => role === "Leader")
     .sort((a, b) => (b.term ?? 0) - (a.term ?? 0))[0];
   if (leader === undefined || observer.traffic.ofType("append").length === 0) return undefined;
-  const followers = nodes.filter((node) => node !== leader && node.log !== null);
+  // A follower with a wrong entry comes before one that may only be late.
+  const conflicts = (node: Sample) => Number(entriesOf(node).some((one) => lacks(leader, ...one)));
+  const followers = nodes
+    .filter((node) => node !== leader && node.log !== null)
+    .sort((a, b) => conflicts(b) - conflicts(a));
   const appendsTo = (node: Sample) =>
     observer.traffic
-      .appendsTo(node.id, node.askedMs)
-      .filter(({ from, request }) => from === leader.id && request.term === leader.term);
+      .appendsTo(node.id)
+      .filter(
+        ({ from, request, atMs }) => atMs <= node.atMs && from === leader.id && request.term === leader.term,
+      );
   for (const { command } of writes) {
     const index = indexOf(leader, command);
     const node = followers.find((one) =>
       one.isLogInferred ? indexOf(one, command) === null : indexOf(one, command) !== index,
     );
     if (index === null || node === undefined) continue;
-    const sent =
-      observer.traffic
-        .ofType("append")
-        .findLast((call) => call.from === leader.id && placeIn(call, command) !== null) ??
-      observer.traffic.ofType("append").findLast((call) => placeIn(call, command) !== null);
+    const carrying = observer.traffic.ofType("append").filter((call) => placeIn(call, command) !== null);
+    const sent = carrying.findLast(({ from }) => from === leader.id) ?? carrying.at(-1);
     return causeOfGap({
       leader,
       node,

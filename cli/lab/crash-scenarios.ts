@@ -199,8 +199,8 @@ export const powerFailure: Scenario = {
   title: "Restart of all nodes",
   question: "All three crash at once. Is every committed write still there?",
   withoutWrites: "All three crash at once. Do they remember their terms?",
+  obstacle: (_, { isInMemory }) => isInMemory && "--in-memory allows a node to forget",
   async *run(cluster, program) {
-    if (program.isInMemory) throw new LeftOut("--in-memory allows a node to forget");
     // Older entries may have been saved along with a new term. This one shows whether appending saves.
     await cluster.write("last", 4);
     const { log, isLogInferred } = await cluster.converge();

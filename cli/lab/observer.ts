@@ -178,7 +178,8 @@ export class Observer implements HarnessEvents {
     this.journal.change(sample.id, { state: sample.role, term: sample.term });
     this.safety.check(sample, watch.sample);
     if (sample.isLogInferred && this.inference.violation !== null) throw this.inference.violation;
-    if (sample.role === "Candidate" && !sample.isRoleInferred) checkYields(this.traffic, sample);
+    if (sample.role === "Candidate" && !sample.isRoleInferred)
+      checkYields(this.traffic, sample, watch.sample);
     watch.sample = sample;
   }
 
@@ -230,13 +231,19 @@ export class Observer implements HarnessEvents {
 }
 
 /** A candidate that has answered the leader of its own term is a follower until the next term. */
-function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample): void {
-  const hasStood = traffic.ofType("vote").some(({ from, request }) => from === id && request.term === term);
+function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, before: Sample | null): void {
+  // A /status that takes no lock can show a new candidate with its old term, but only once.
+  const hasStood =
+    (before?.role === "Candidate" && before.term === term) ||
+    traffic.ofType("vote").some(({ from, request }) => from === id && request.term === term);
   // With pre-vote, a node may be a candidate again in the same term.
   if (!hasStood || traffic.ofType("pre-vote").length > 0) return;
   const call = traffic
-    .appendsTo(id, askedMs)
-    .find(({ request, reply }) => request.term === term && (reply?.term ?? reply?.isYes ?? null) !== null);
+    .appendsTo(id)
+    .find(
+      ({ request, reply, endMs }) =>
+        endMs < askedMs && request.term === term && (reply?.term ?? reply?.isYes ?? null) !== null,
+    );
   if (call === undefined) return;
   throw new LabViolation(
     "elects-leader",

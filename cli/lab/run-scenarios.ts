@@ -26,10 +26,12 @@ export async function* runScenarios(
   let obstacle: LeftOut | null = null;
   let last: ScenarioResult | undefined;
   for (const scenario of [election, replication, ...laterScenarios, ...partitions, powerFailure]) {
+    const isBlocked = obstacle instanceof NoCalls || partitions.includes(scenario);
+    const why = (isBlocked && obstacle?.message) || scenario.obstacle?.(cluster, program);
     if (last?.failure?.code === "starts" || last?.result === "not run") {
       last = { ...unplayed(cluster, scenario), result: "not run" };
-    } else if (obstacle instanceof NoCalls || (obstacle !== null && partitions.includes(scenario))) {
-      last = leftOut(unplayed(cluster, scenario), obstacle);
+    } else if (why) {
+      last = leftOut(unplayed(cluster, scenario), why);
     } else {
       const isFresh = cluster.isDamaged;
       if (isFresh) cluster = await clusters.fresh();
@@ -69,7 +71,7 @@ async function play(
   } catch (error) {
     if (error instanceof LeftOut) {
       await cluster.isolate([]);
-      return { result: leftOut(resultOf(), error), error };
+      return { result: leftOut(resultOf(), error.message), error };
     }
     if (!(error instanceof LabViolation)) throw error;
     cluster.isDamaged = true;
@@ -100,8 +102,8 @@ function failureOf(cluster: LabCluster, violation: LabViolation, { isInMemory }:
   return { code, evidence: violation.message, cause: cause?.text ?? null, ...RULES[code], hint };
 }
 
-function leftOut(result: ScenarioResult, { message }: LeftOut): ScenarioResult {
-  return { ...result, result: "left out", sentences: [`Left out, because ${message}.`] };
+function leftOut(result: ScenarioResult, why: string): ScenarioResult {
+  return { ...result, result: "left out", sentences: [`Left out, because ${why}.`] };
 }
 
 function unplayed(

@@ -7,6 +7,8 @@ export interface Scenario {
   readonly question: string;
   /** The question for a program to which the lab can send no write. */
   readonly withoutWrites?: string;
+  /** Why it is left out, if that is known before it needs a cluster. */
+  obstacle?(cluster: LabCluster, program: Program): string | false;
   /** Gives what happened and why, in sentences, as it goes on. Throws a Violation or LeftOut. */
   run(cluster: LabCluster, program: Program): AsyncGenerator<string, void>;
 }

@@ -89,8 +89,8 @@ export const staleCandidate: Scenario = {
   title: "A candidate with an old log",
   question: "The only node that can ask for votes has missed a committed write. Can it win?",
   withoutWrites: "Can a node with an old log win an election?",
+  obstacle: ({ takesWrites }) => !takesWrites && "the lab found no way to send a command",
   async *run(cluster) {
-    if (!cluster.takesWrites) throw new LeftOut("the lab found no way to send a command");
     const { id, log } = await cluster.converge();
     if (log === null) throw new LeftOut("the lab sees no log");
     const [stale] = othersThan(id);

@@ -132,8 +132,9 @@ export class Inference {
     if (node.term !== null && term <= node.term) return;
     this.#enter(node, "Candidate", term);
     const { confirmed } = node;
-    if (confirmed === null || request.lastLogTerm === null || request.lastLogTerm >= confirmed.entryTerm)
-      return;
+    // Programs that do not compare logs send 0.
+    const lastLogTerm = request.lastLogTerm ?? 0;
+    if (confirmed === null || lastLogTerm <= 0 || lastLogTerm >= confirmed.entryTerm) return;
     this.violation ??= new LabViolation(
       "logs-match",
       `${from} keeps an entry that conflicts: it confirmed the leader's log up to an entry of term ${confirmed.entryTerm}, but its RequestVote at ${seconds(atMs)} has lastLogTerm ${request.lastLogTerm}`,

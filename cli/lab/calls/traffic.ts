@@ -81,11 +81,11 @@ export class Traffic {
     return undefined;
   }
 
-  /** The AppendEntries that a node has answered between its last start and `beforeMs`. */
-  appendsTo(id: string, beforeMs: number): EndedCall[] {
+  /** The AppendEntries that a node has answered since its last start. */
+  appendsTo(id: string): EndedCall[] {
     const sinceMs = this.startedAt(id);
     return this.ofType("append").filter(
-      ({ to, atMs, endMs, reply }) => to === id && reply !== null && atMs >= sinceMs && endMs < beforeMs,
+      ({ to, atMs, reply }) => to === id && reply !== null && atMs >= sinceMs,
     );
   }
 }

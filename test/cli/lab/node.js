@@ -15,6 +15,7 @@ let { term, votedFor, log } =
   existsSync(file) && bug !== "forgets"
     ? JSON.parse(readFileSync(file))
     : { term: 0, votedFor: null, log: [] };
+if (bug === "forgets-term") [term, votedFor] = [0, null];
 let role = "follower";
 let committed = 0;
 let timer;

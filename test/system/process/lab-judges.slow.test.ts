@@ -38,12 +38,32 @@ describe.concurrent("the lab", () => {
     expect(failure?.evidence).toMatch(/^committed entry lost/);
   });
 
-  test("checks a program that only elects on that, and says what it left out", async ({ sandbox }) => {
+  test.for(["", "--without /client"])(
+    "calls a forgotten term a loss in a restart %s",
+    async (words, { sandbox }) => {
+      const { failure } = await labRun(
+        sandbox,
+        "--cmd",
+        `${PROGRAMS.JavaScript} --bug forgets-term ${words}`,
+      );
+      expect(failure).toMatchObject({
+        code: "survives-restart",
+        hint: expect.stringContaining("Save currentTerm"),
+      });
+    },
+  );
+
+  test("passes a program that keeps its state, and has no /status", async ({ sandbox }) => {
+    const { code, summary } = await labRun(sandbox, "--cmd", `${PROGRAMS.JavaScript} --without /status`);
+    expect({ code, summary }).toEqual({ code: 0, summary: "10 of 10 scenarios held." });
+  });
+
+  test("checks a program that only elects on that, and does not pass it", async ({ sandbox }) => {
     const program = `${PROGRAMS.JavaScript} --without /client,commit_index,log`;
     const { code, scenarios, markdown } = await labRun(sandbox, "--in-memory", "--cmd", program);
-    expect(code).toBe(0);
+    expect(code).toBe(3);
     const left = scenarios.filter(({ result }) => result === "left out").map(({ title }) => title);
     expect(left).toEqual(["Replication", "Reads", "A candidate with an old log", "Restart of all nodes"]);
-    expect(markdown).toMatch(/no "log".*no "commitIndex".*takes no commands/s);
+    expect(markdown).toMatch(/no "log".*no "commitIndex".*could make no write/s);
   });
 });

@@ -19,7 +19,7 @@ describe.concurrent("raft-lite lab", () => {
     for (const sentence of scenarios.flatMap(({ sentences }) => sentences)) expect(html).toContain(sentence);
     expect(markdown).toMatch(/There was no leader for \d.*SET x=5.*SET y=10.*SET z=20/s);
     expect(html).toContain("<svg");
-    expect(html).not.toMatch(/\b(src|href)=/);
+    expect(html).not.toMatch(/\b(src=|href="[^#])/);
   });
 
   test.for([
@@ -36,7 +36,7 @@ describe.concurrent("raft-lite lab", () => {
     });
     expect(notes[0]).toContain("no {port}");
     expect(html).not.toContain("<img>");
-    expect(html.split("<table")[0]).toContain("Where to look");
+    expect(html).toMatch(/<tr class="failed">.*starts: node.*Where to look/s);
   });
 
   test.for(["SIGINT", "SIGKILL"] as const)("leaves no process after %s", async (signal, { sandbox }) => {
@@ -56,6 +56,7 @@ describe.concurrent("raft-lite lab", () => {
   test.for([
     [["--edge", "--cmd", "x"], 2, "cannot be used with"],
     [["--cmd", " "], 2, "--cmd is empty"],
+    [["--command-route", "C:/Program Files/Git/submit"], 2, "is not a path"],
     [["--out", "file"], 1, "cannot write the report to file"],
   ] as const)("refuses %j", async ([words, code, said], { sandbox }) => {
     writeFileSync(join(sandbox.directory, "file"), "");

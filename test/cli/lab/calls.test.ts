@@ -1,0 +1,126 @@
+import { describe, expect, test } from "vitest";
+import type { HttpMessage } from "../../../cli/lab/calls/http-reader.ts";
+import { HttpReader } from "../../../cli/lab/calls/http-reader.ts";
+import { Inference } from "../../../cli/lab/calls/inference.ts";
+import { readReply, readRpc } from "../../../cli/lab/calls/rpc.ts";
+import { Traffic } from "../../../cli/lab/calls/traffic.ts";
+
+const post = (path: string, body: unknown) => ({ line: `POST ${path} HTTP/1.1`, body: JSON.stringify(body) });
+const reply = (body: unknown, status = 200) => ({ line: `HTTP/1.0 ${status} X`, body: JSON.stringify(body) });
+
+describe("messages", () => {
+  const STREAM = Buffer.from(
+    [
+      "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\n→",
+      "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n2\r\nab\r\n1\r\nc\r\n0\r\n\r\n",
+      "HTTP/1.1 204 No Content\r\n\r\n",
+      "HTTP/1.0 200 OK\r\n\r\nuntil the end",
+    ].join(""),
+  );
+
+  test.each([1, 7, STREAM.length])("are read from chunks of %i bytes", (size) => {
+    const bodies: string[] = [];
+    const reader = new HttpReader(({ body }) => bodies.push(body));
+    for (let at = 0; at < STREAM.length; at += size) reader.push(STREAM.subarray(at, at + size));
+    expect(bodies).toEqual(["→", "abc", ""]);
+    reader.end();
+    expect(bodies.at(-1)).toBe("until the end");
+  });
+
+  test.each(['{"type":"vote"}\n', "\0\0\0\x05hello", "HTTP/1.1 101 Switching\r\n\r\n"])(
+    "%j is another protocol",
+    (bytes) => {
+      const reader = new HttpReader(() => expect.unreachable());
+      reader.push(Buffer.from(bytes));
+      expect(reader.hasGivenUp).toBe(true);
+    },
+  );
+});
+
+test.each([
+  ["/RequestVote", { term: 1 }, "vote"],
+  ["/rpc", { term: 1, candidateId: "A" }, "vote"],
+  ["/rpc", { type: "AppendEntries", data: { term: 1 } }, "append"],
+  ["/heartbeat", { current_term: 1 }, "append"],
+  ["/replicate", { term: 1, entry: "SET x=5" }, "append"],
+  ["/request_vote", { term: 1, pre_vote: true }, "pre-vote"],
+  ["/append_response", { term: 1 }, "other"],
+  ["/vote", { term: 1, vote_granted: true }, "other"],
+  ["/append_entries", {}, "other"],
+  ["/ping", { term: 1 }, "other"],
+])("POST %s %j is of the type %s", (path, body, type) => {
+  expect(readRpc(post(path, body)).type).toBe(type);
+});
+
+test.each([
+  [{ voteGranted: true }, 200, true],
+  [{ ok: true, vote_granted: false }, 200, false],
+  [{ term: 1, yes: true }, 200, true],
+  [{ term: 1 }, 200, null],
+  [{ success: true }, 500, false],
+])("the reply %j with status %i says %s", (body, status, isYes) => {
+  expect(readReply(reply(body, status)).isYes).toBe(isYes);
+});
+
+describe("the calls of a program without /status", () => {
+  const X = { term: 1, command: "SET x=5" };
+
+  function elected() {
+    const inference = new Inference();
+    let now = 0;
+    const traffic = new Traffic(() => now++, inference);
+    const call = (way: string, request: HttpMessage, answer: object) =>
+      traffic.record(way[0]!, way[1]!, request)(reply(answer));
+    const append = (way: string, fields: object, success = true, term = 1) => {
+      const empty = { term, prevLogIndex: -1, prevLogTerm: 0, leaderCommit: -1, entries: [] };
+      call(way, post("/append", { ...empty, ...fields }), { term, success });
+    };
+    call("AB", post("/vote", { term: 1 }), { term: 1, granted: true });
+    append("AB", {});
+    inference.expect(X.command);
+    return { inference, traffic, call, append };
+  }
+
+  test("show roles, and who has accepted a write", () => {
+    const { inference, append } = elected();
+    append("AB", { entries: [X] });
+    append("AC", { entries: [X] }, false);
+    const seen = ["A", "B", "C"].map((id) => [inference.roleOf(id).role, inference.logOf(id)?.length]);
+    expect(seen).toEqual([
+      ["Leader", 1],
+      ["Follower", 1],
+      ["Follower", 0],
+    ]);
+  });
+
+  test("show no logs if the writes in them cannot be read", () => {
+    const { inference, append } = elected();
+    append("AB", { entries: [{ term: 1, command: "U0VUIHg9NQ==" }] });
+    expect(inference.logOf("B")).toBeNull();
+  });
+
+  test("one stray round of heartbeats makes no leader, but a second does", () => {
+    const { inference, append } = elected();
+    for (const way of ["BA", "BC"]) append(way, {}, false);
+    expect(inference.roleOf("B").role).toBe("Follower");
+    append("BC", {});
+    expect([inference.roleOf("A").role, inference.roleOf("B").role]).toEqual(["Leader", "Leader"]);
+  });
+
+  test.each([
+    [-1, undefined],
+    [0, "majority-commits"],
+  ])("a write that is first sent with leaderCommit %i breaks %s", (leaderCommit, rule) => {
+    const { inference, append } = elected();
+    append("AB", { entries: [X], leaderCommit });
+    expect(inference.violation?.rule).toBe(rule);
+  });
+
+  test("a second vote in a term is found, a repeated one is not", () => {
+    const { traffic, call } = elected();
+    call("AB", post("/vote", { term: 1 }), { granted: true });
+    expect(traffic.doubleVote()).toBeUndefined();
+    call("CB", post("/vote", { term: 1 }), { granted: true });
+    expect(traffic.doubleVote()?.map(({ from }) => from)).toEqual(["A", "C"]);
+  });
+});

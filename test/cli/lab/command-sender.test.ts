@@ -1,0 +1,77 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
+import { expect, onTestFinished, test } from "vitest";
+import { CommandSender } from "../../../cli/lab/command-sender.ts";
+
+type Reaction = readonly [status: number, body: string] | "closes";
+
+async function serve(react: (path: string, body: Record<string, string>) => Reaction): Promise<string> {
+  const server = createServer(async (request, reply) => {
+    const reaction = react(request.url!, (await json(request)) as Record<string, string>);
+    if (reaction === "closes") request.socket.end();
+    else reply.writeHead(reaction[0]).end(reaction[1]);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+const OK = [200, '{"ok":true}'] as const;
+const AT_UNKNOWN_ROUTES: Reaction[] = [
+  [404, ""],
+  [501, ""],
+  [200, ""],
+  [200, "{}"],
+  [400, '{"error":"bad"}'],
+  [200, '{"error":"unknown"}'],
+  "closes",
+];
+
+test.each(AT_UNKNOWN_ROUTES.map((one) => [one]))(
+  "the route is found among others that give %j",
+  async (elsewhere) => {
+    const taken: string[] = [];
+    const url = await serve((path, { command }) =>
+      path === "/client_cmd" && taken.push(command!) ? OK : elsewhere,
+    );
+    const sender = new CommandSender();
+    expect((await sender.send(url, "SET x=5", 5000)).outcome).toBe("acknowledged");
+    expect([sender.route, taken]).toEqual(["/client_cmd", ["SET x=5"]]);
+  },
+);
+
+test.each(AT_UNKNOWN_ROUTES.map((one) => [one]))(
+  "a program that always gives %j has no route",
+  async (always) => {
+    const url = await serve(() => always);
+    expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("no-route");
+  },
+);
+
+test.each([
+  [[403, '{"error":"Not leader"}']],
+  [[400, '{"error":"not the leader"}']],
+  [[500, ""]],
+  ["closes"],
+] as Reaction[][])("a route that gives %j is there, and has failed", async (reaction) => {
+  const url = await serve((path) => (path === "/submit" ? reaction : [404, ""]));
+  expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("failed");
+});
+
+test("a named route is the only one tried, and its fields are found", async () => {
+  const url = await serve((path, { key, value }) =>
+    path !== "/kv" ? [404, ""] : key + value! === "x5" ? OK : [400, ""],
+  );
+  expect((await new CommandSender("/kv").send(url, "SET x=5", 5000)).outcome).toBe("acknowledged");
+  expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("no-route");
+});
+
+test("a route whose field is not found is no fault of the program", async () => {
+  const url = await serve((path) => (path === "/submit" ? [400, '{"error":"op is missing"}'] : [404, ""]));
+  expect(await new CommandSender().send(url, "SET x=5", 5000)).toMatchObject({
+    outcome: "no-route",
+    text: expect.stringMatching(/POST \/submit took none of the fields.*op is missing/),
+  });
+});

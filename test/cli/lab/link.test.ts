@@ -1,0 +1,90 @@
+import { once } from "node:events";
+import type { ServerResponse } from "node:http";
+import { Agent, createServer, request } from "node:http";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
+import { expect, onTestFinished, test } from "vitest";
+import { Link } from "../../../cli/lab/harness/link.ts";
+import { reservePorts } from "../../../cli/lab/harness/ports.ts";
+
+/** A link to a server that answers when the test does. */
+async function linked() {
+  const { ports, release } = await reservePorts(2);
+  const server = createServer();
+  await once(server.listen(ports[1], "127.0.0.1"), "listening");
+  const seen: string[] = [];
+  const link = new Link(ports[0]!, ports[1]!, {
+    connected: () => undefined,
+    called: (asked) => (reply) => seen.push(`${asked.body} ${reply?.body}`),
+  });
+  const agent = new Agent({ keepAlive: true });
+  onTestFinished(async () => {
+    agent.destroy();
+    server.close().closeAllConnections();
+    await link.set("refusing");
+    release();
+  });
+  const call = (body: string) =>
+    new Promise<string>((resolve) => {
+      request({ host: "127.0.0.1", port: link.port, method: "POST", agent }, (reply) => resolve(text(reply)))
+        .on("error", (error: NodeJS.ErrnoException) => resolve(error.code!))
+        .end(body);
+    });
+  const arrival = async () => (await once(server, "request"))[1] as ServerResponse;
+  const isClosed = () => expect.poll(() => Object.keys(agent.freeSockets)).toEqual([]);
+  return { link, seen, call, arrival, isClosed };
+}
+
+test("a link refuses until it is opened, and after it was cut", async () => {
+  const { link, call, arrival, isClosed } = await linked();
+  expect(await call("early")).toBe("ECONNREFUSED");
+  await link.set("open");
+  const calling = call("one");
+  (await arrival()).end("yes");
+  expect(await calling).toBe("yes");
+  await link.set("refusing");
+  await isClosed();
+  expect(await call("late")).toBe("ECONNREFUSED");
+});
+
+test("a cut waits for the call under way, whose reply comes in parts", async () => {
+  const { link, seen, call, arrival, isClosed } = await linked();
+  await link.set("open");
+  const calling = call("one");
+  const reply = await arrival();
+  const cutting = link.set("refusing");
+  reply.write("y");
+  expect(await call("two")).toBe("ECONNREFUSED");
+  reply.end("es");
+  expect(await calling).toBe("yes");
+  await cutting;
+  await isClosed();
+  expect(seen).toEqual(["one yes"]);
+});
+
+test("a link that closes after a reply passes that reply, and no further call", async () => {
+  const { link, call, arrival, isClosed } = await linked();
+  await link.set("open");
+  let replies = 0;
+  link.closeAfterReply(() => replies++);
+  const calling = call("vote?");
+  (await arrival()).end("yes");
+  expect(await calling).toBe("yes");
+  await isClosed();
+  expect([await call("heartbeat"), replies]).toEqual(["ECONNREFUSED", 1]);
+});
+
+test("a silent link holds connections until it is opened", async () => {
+  const { link, seen } = await linked();
+  await link.set("silent");
+  const socket = connect(link.port, "127.0.0.1")
+    .on("error", () => undefined)
+    .resume();
+  await once(socket, "connect");
+  await new Promise((resolve) => socket.write("POST / HTTP/1.1\r\n\r\n", resolve));
+  await new Promise((resolve) => setImmediate(resolve));
+  const closed = new Promise((resolve) => socket.on("close", resolve));
+  await link.set("open");
+  await closed;
+  expect([socket.bytesRead, seen]).toEqual([0, []]);
+});

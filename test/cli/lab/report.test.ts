@@ -1,0 +1,68 @@
+import { expect, test } from "vitest";
+import { reportBlocks } from "../../../cli/lab/report/blocks.ts";
+import { toHtml, toMarkdown } from "../../../cli/lab/report/formats.ts";
+import { logsPicture, roundTicks, timelinePicture } from "../../../cli/lab/report/pictures.ts";
+import type { ScenarioResult } from "../../../cli/lab/report/result.ts";
+import { RULES } from "../../../cli/lab/rules.ts";
+
+const held: ScenarioResult = {
+  title: "Normal election",
+  question: "",
+  result: "held",
+  sentences: [],
+  failure: null,
+  fromMs: 0,
+  toMs: 900,
+  nodes: [],
+  lines: [],
+};
+const failure = {
+  code: "one-leader",
+  evidence: "two leaders",
+  cause: "B voted twice.",
+  ...RULES["one-leader"],
+} as const;
+const blocks = reportBlocks({
+  ...{
+    ok: false,
+    verdict: "failed",
+    program: "x",
+    date: "",
+    summary: "",
+    notes: [],
+    leaders: [],
+    timeline: [],
+  },
+  scenarios: [held, { ...held, title: "Two candidates", result: "failed", failure }],
+});
+
+test("the report opens with a table, in which a failure stands out and links to its evidence", () => {
+  const html = toHtml(blocks);
+  expect(html).toMatch(/<\/h1>\n<table class="overview">/);
+  const [, anchor] = /<tr class="failed"><td><a href="#([\w-]+)">.*one-leader: B voted twice/.exec(html)!;
+  expect(html.split(`id="${anchor}"`)[1]).toContain("two leaders");
+  expect(toMarkdown(blocks)).toMatch(
+    /\| \[2\. Two candidates\]\(#2-two-candidates-failed\) \| \*\*✗ failed\*\*.*\n## 2\. Two candidates: failed\n/s,
+  );
+});
+
+test.each([
+  [0, 900, [0, 100, 200, 300, 400, 500, 600, 700, 800]],
+  [3127, 15_480, [4000, 6000, 8000, 10_000, 12_000, 14_000]],
+  [7, 7, [7]],
+])("the axis from %i to %i ms has round ticks", (fromMs, toMs, ticks) => {
+  expect(roundTicks(fromMs, toMs)).toEqual(ticks);
+});
+
+test("the pictures number the terms, also in a narrow box", () => {
+  const phase = { id: "A", state: "Candidate", isCutOff: false } as const;
+  const timeline = [
+    { ...phase, atMs: 0, term: 7 },
+    { ...phase, atMs: 150, term: 8 },
+  ];
+  expect(timelinePicture(timeline, 0, 10_000)).toMatch(/>7<\/text>.*>Candidate, term 8<\/text>/);
+  const log = [{ index: 0, term: 3, cmd: "SET x=5", isCommitted: true }];
+  expect(logsPicture([{ id: "A", state: "Leader", term: 3, commitIndex: 0, log }])).toContain(
+    ">3 · x=5</text>",
+  );
+});

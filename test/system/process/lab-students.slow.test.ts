@@ -1,0 +1,94 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import type { Student } from "../../cli/lab/students/programs.ts";
+import { FAULTS, STUDENTS, sourceOf, templateOf } from "../../cli/lab/students/programs.ts";
+import { labRun } from "../../support/process/lab-run.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+
+/** Programs in the dialects of a real class, judged by the line in the docs. LAB_ROUNDS=10 repeats each. */
+
+const rounds = { repeats: Number(process.env.LAB_ROUNDS ?? 1) - 1 };
+const [PLAIN, WITHOUT_STATUS] = [STUDENTS[6]!, STUDENTS[5]!];
+
+function judge(sandbox: Sandbox, student: Student, source: string, ...words: string[]) {
+  writeFileSync(join(sandbox.directory, "node.py"), source);
+  return labRun(sandbox, "--cmd", templateOf(student), ...words);
+}
+
+describe.concurrent.for(STUDENTS)("$server, peers as $peers, $route, status $status", (student) => {
+  test("passes within a minute if it is correct", rounds, async ({ sandbox }) => {
+    const { code, summary, notes, scenarios } = await judge(
+      sandbox,
+      student,
+      sourceOf(student, false),
+      "--in-memory",
+    );
+    expect({ code, summary }).toEqual({ code: 0, summary: "9 of 10 scenarios held, 1 left out." });
+    expect(scenarios.at(-1)!.toMs).toBeLessThan(60_000);
+    expect(scenarios[1]!.sentences.join()).toContain(`POST ${student.route}`);
+    const form = /gave the peers as "(.*?),/.exec(notes.join())?.[1];
+    expect(form).toBe(student.peers === "urls" ? undefined : student.peers.replace("id", "B"));
+  });
+
+  test(`fails if it ${student.fault}`, rounds, async ({ sandbox }) => {
+    const { code, failure, scenarios } = await judge(
+      sandbox,
+      student,
+      sourceOf(student, true),
+      "--in-memory",
+    );
+    const { rule, told } = FAULTS[student.fault];
+    expect(`${failure?.code}: ${failure?.evidence} ${failure?.cause} ${failure?.hint}`).toMatch(
+      new RegExp(`^${rule}: .*(${told.source})`),
+    );
+    expect(code).toBe(1);
+    expect(scenarios.map(({ result }) => result)).not.toContain("not run");
+  });
+});
+
+describe.concurrent("the lab", () => {
+  test("names both faults of a program", async ({ sandbox }) => {
+    const source = sourceOf(PLAIN, false, [
+      ...FAULTS["never sends old entries again"].edits,
+      ...FAULTS["answers OK without a majority"].edits,
+    ]);
+    const { scenarios } = await judge(sandbox, PLAIN, source, "--in-memory");
+    const failed = scenarios.flatMap(({ title, failure }) => (failure ? `${title}: ${failure.code}` : []));
+    expect(failed).toEqual(["Follower failure: catches-up", "Partitioned leader: majority-commits"]);
+  });
+
+  test("does not judge a program whose route it cannot find, until it is named", async ({ sandbox }) => {
+    const student = { ...PLAIN, route: "/do/it" };
+    const source = sourceOf(student, false);
+    const unnamed = await judge(sandbox, student, source, "--in-memory");
+    expect(unnamed).toMatchObject({ code: 3, ok: false, verdict: "not judged", failure: undefined });
+    expect(unnamed.notes.join()).toContain("--command-route");
+    expect(unnamed.markdown).not.toMatch(/SET |caught up|committed/);
+    expect((await judge(sandbox, student, source, "--in-memory", "--command-route", "do/it")).code).toBe(0);
+  });
+
+  test("does not blame a program whose form of the peers it cannot find", async ({ sandbox }) => {
+    const source = sourceOf(PLAIN, false, [["    return peer\n", '    return "none"\n']]);
+    const { code, notes, markdown } = await judge(sandbox, PLAIN, source, "--in-memory", "--patience", "3");
+    expect(code).toBe(3);
+    expect(notes.join()).toContain("found no form of the peer list");
+    expect(markdown).toContain("no call of a node reached a peer");
+  });
+
+  test("blames a program that never stands for election", async ({ sandbox }) => {
+    const source = sourceOf(PLAIN, false, [["in_thread(node.run_timer)", ""]]);
+    const { code, failure } = await judge(sandbox, PLAIN, source, "--in-memory", "--patience", "2");
+    expect([code, failure?.code, failure?.hint]).toEqual([
+      1,
+      "elects-leader",
+      expect.stringContaining("timer"),
+    ]);
+  });
+
+  test("finds from the calls alone that a program keeps nothing", async ({ sandbox }) => {
+    const { scenarios } = await judge(sandbox, WITHOUT_STATUS, sourceOf(WITHOUT_STATUS, false));
+    expect(scenarios.flatMap(({ failure }) => failure?.code ?? [])).toEqual(["survives-restart"]);
+  });
+});
