@@ -170,7 +170,7 @@ function causeOfGap(gap: Gap): Cause {
   if (unchecked !== undefined) {
     return {
       rule: "logs-match",
-      text: `At ${seconds(unchecked.endMs)} ${node.id} accepted AppendEntries with prevLogIndex ${unchecked.request.prevLogIndex}, although it lacked ${command}, which is at ${place}. So ${leader.id} never sent it.`,
+      text: `At ${seconds(unchecked.endMs)} ${node.id} accepted AppendEntries with prevLogIndex ${unchecked.request.prevLogIndex}, although it lacked ${command}, which is at ${place}. Without a refusal, ${leader.id} had no reason to send that entry.`,
       hint: `In the handler of ${route}, refuse the call unless the log has an entry at prevLogIndex with prevLogTerm. That holds for heartbeats too. The refusal makes the leader go back.`,
     };
   }

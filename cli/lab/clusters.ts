@@ -97,11 +97,8 @@ export class Clusters {
       );
       if (best === undefined || best.hasEnded) return false;
     } else if (best.form !== given) {
-      const placeholder = best.form.placeholder === undefined ? "" : `, as {${best.form.placeholder}} does`;
-      const before = hasEnded ? "a node ended" : "no call reached a peer";
-      notes.add(
-        `The lab gave the peers as ${shown(best.form)}${placeholder}. With ${shown(given)} ${before}.`,
-      );
+      const before = hasEnded ? "the program exited" : "no call reached a peer";
+      notes.add(`The lab gave the peers as ${shown(best.form)}, because with ${shown(given)} ${before}.`);
     }
     this.#form = best.form;
     return true;

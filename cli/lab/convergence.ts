@@ -47,9 +47,7 @@ export function differenceOf(
       `${last} is not committed: ${late} ${leaders} and commitIndex ${leader.commitIndex}`,
     );
   }
-  const old = nodes.find(
-    ({ commitIndex, isRoleInferred }) => !isRoleInferred && (commitIndex ?? 0) < (leader.commitIndex ?? 0),
-  );
+  const old = nodes.find(({ commitIndex }) => (commitIndex ?? 0) < (leader.commitIndex ?? 0));
   if (old === undefined) return null;
   return behind(
     old,

@@ -121,8 +121,8 @@ const leaderFailure: Scenario = {
   question: "The leader crashes. How long is there none, and who leads then?",
   async *run(cluster) {
     const old = await cluster.leader();
-    await cluster.crash(old.id);
     const crashedMs = cluster.now;
+    await cluster.crash(old.id);
     yield `${old.id}, the leader${inTerm(old.term)}, was crashed.`;
     const leader = await cluster.leader();
     cluster.electionTook(electedAt(cluster, leader) - crashedMs);
@@ -174,7 +174,7 @@ async function comeBack(cluster: LabCluster, program: Program, id: string): Prom
 
 const reads: Scenario = {
   title: "Reads",
-  question: "Do all nodes hold the same after these crashes?",
+  question: "Do all nodes hold the same log?",
   async *run(cluster, { isOwn }) {
     const leader = await cluster.converge();
     if (!leader.log?.length) throw new LeftOut("the lab sees no entries");
@@ -199,7 +199,8 @@ export const powerFailure: Scenario = {
   title: "Restart of all nodes",
   question: "All three crash at once. Is every committed write still there?",
   withoutWrites: "All three crash at once. Do they remember their terms?",
-  obstacle: (_, { isInMemory }) => isInMemory && "--in-memory allows a node to forget",
+  obstacle: (_, { isInMemory }) =>
+    isInMemory && "the lab was run with --in-memory, which allows a node to forget",
   async *run(cluster, program) {
     // Older entries may have been saved along with a new term. This one shows whether appending saves.
     await cluster.write("last", 4);

@@ -24,7 +24,7 @@ export async function electionStory(
       : await observer.until(() => candidacy(observer.journal.printedBy(id), term), LINES_WITHIN_MS);
   const why = lines?.some((line) => line.includes("is gone: its port refuses"))
     ? "It found the old leader's port closed, and asked for votes without waiting for its election timeout."
-    : "It heard no heartbeat for its election timeout. That is random, so that one node asks for votes before the others.";
+    : "It heard no heartbeat for its election timeout. That timeout is random, so that one node asks for votes before the others.";
   const others = IDS.filter((other) => other !== id && other !== away);
   const voters =
     others.length === 1

@@ -143,9 +143,9 @@ export class Observer implements HarnessEvents {
   }
 
   #inferred(id: string, atMs: number): Sample {
-    const { role, term, heardMs: askedMs, leaderCommit: commitIndex } = this.inference.roleOf(id);
-    const noLog = { log: null, logStart: 0, logLength: null };
-    return this.#withLog({ id, role, term, commitIndex, ...noLog, atMs, askedMs, isRoleInferred: true });
+    const { role, term, heardMs: askedMs } = this.inference.roleOf(id);
+    const noLog = { log: null, logStart: 0, logLength: null, commitIndex: null };
+    return this.#withLog({ id, role, term, ...noLog, atMs, askedMs, isRoleInferred: true });
   }
 
   #withLog(sample: Sample): Sample {
@@ -249,7 +249,7 @@ function checkYields(traffic: Traffic, { id, term, askedMs, atMs }: Sample, befo
     "elects-leader",
     `${id} does not follow the leader of its own term: at ${seconds(atMs)} it is still Candidate${inTerm(term)}`,
     {
-      text: `At ${seconds(call.endMs)} ${id} had answered AppendEntries of leader ${call.from}${inTerm(term)}.`,
+      text: `At ${seconds(call.endMs)} ${id} had answered AppendEntries of leader ${call.from}${inTerm(term)}, and stayed a candidate.`,
       hint: `In the handler of ${call.request.route}, a candidate must become a follower when the leader's term equals its own, not only when it is higher.`,
     },
   );

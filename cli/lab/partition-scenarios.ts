@@ -105,7 +105,7 @@ export const partitionedLeader: Scenario = {
       hasTaken && indexOf(after, command) === null
         ? ` ${command} was replaced; it had never been committed.`
         : "";
-    yield `When the partition healed, ${old.id} saw the higher term and ${write ? "took over the log of the majority" : "became a follower"}.${dropped}`;
+    yield `When the partition healed, ${old.id} saw the higher term and ${write ? `${after.isLogInferred ? "confirmed" : "took over"} the log of the majority` : "became a follower"}.${dropped}`;
   },
 };
 

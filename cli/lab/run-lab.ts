@@ -124,9 +124,16 @@ function resultOf(
     date: new Date().toISOString(),
     summary: summary.filter(Boolean).join(" "),
     notes: [...(cmd === undefined ? [] : templateNotes(cmd)), ...notes],
-    leaders: clusters.all.flatMap(({ observer }) =>
-      [...observer.safety.leaders].map(([term, { id, atMs }]) => ({ term, node: id, atMs })),
-    ),
+    leaders: clusters.all
+      .filter(({ observer }) => observer.safety.leaders.size > 0)
+      .flatMap(({ observer }, at) =>
+        [...observer.safety.leaders].map(([term, { id, atMs }]) => ({
+          cluster: at + 1,
+          term,
+          node: id,
+          atMs,
+        })),
+      ),
     scenarios,
     timeline: [...clusters.journal.phases],
   };

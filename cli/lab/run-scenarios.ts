@@ -62,8 +62,10 @@ async function play(
   const fromMs = cluster.now;
   const sentences = isFresh ? ["After the failure above, the lab started a fresh cluster."] : [];
   const resultOf = () => ({ ...unplayed(cluster, scenario), ...aftermath(cluster, fromMs), sentences });
+  let isPrepared = false;
   try {
     if (isFresh) await prepare(cluster, scenario);
+    isPrepared = true;
     for await (const sentence of scenario.run(cluster, program)) sentences.push(sentence);
     // Nodes that have elected a leader need no other form of their peers.
     cluster.findings.mayTryPeerForms = false;
@@ -75,6 +77,7 @@ async function play(
     }
     if (!(error instanceof LabViolation)) throw error;
     cluster.isDamaged = true;
+    if (!isPrepared) sentences.push("That cluster failed before this scenario could begin.");
     return {
       result: { ...resultOf(), result: "failed", failure: failureOf(cluster, error, program) },
       error,

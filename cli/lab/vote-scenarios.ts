@@ -29,7 +29,7 @@ export const twoCandidates: Scenario = {
       if (!rivalry?.wasInTime && rounds.length < MOST_ROUNDS) rounds.push(votesOnly);
     }
     if (sentence === null) throw new LeftOut("the lab could not bring two nodes to stand in the same term");
-    yield sentence;
+    yield rounds.length === 1 ? sentence : `The lab did that several times. In the first, ${sentence}`;
   },
 };
 
@@ -105,7 +105,7 @@ export const staleCandidate: Scenario = {
     const term = Math.max(leader.term ?? 0, cluster.observer.last.get(stale)!.term ?? 0);
     if (await passesTerm(cluster, stale, term, 1.5 * timeoutMs(cluster)))
       await cluster.observer.watchFor(VOTE_WITHIN_MS);
-    await heal(cluster);
     yield `${stale} did not become leader without that write. A node votes only for a log that is no older than its own, and every majority has a node with the write.`;
+    await heal(cluster);
   },
 };

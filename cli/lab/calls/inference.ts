@@ -13,7 +13,6 @@ export interface InferredRole {
   term: number | null;
   /** When it last called or replied. */
   heardMs: number;
-  leaderCommit: number | null;
   firstVoteRequest: Rpc | null;
 }
 
@@ -137,7 +136,11 @@ export class Inference {
     if (confirmed === null || lastLogTerm <= 0 || lastLogTerm >= confirmed.entryTerm) return;
     this.violation ??= new LabViolation(
       "logs-match",
-      `${from} keeps an entry that conflicts: it confirmed the leader's log up to an entry of term ${confirmed.entryTerm}, but its RequestVote at ${seconds(atMs)} has lastLogTerm ${request.lastLogTerm}`,
+      `${from} keeps an entry that conflicts: it confirmed the leader's log up to an entry of term ${confirmed.entryTerm}, but its RequestVote at ${seconds(atMs)} has lastLogTerm ${lastLogTerm}`,
+      {
+        text: `${from} did not replace its entry of term ${lastLogTerm}, probably a write that it took while it was cut off. Only this later election shows that.`,
+        hint: "In the handler of AppendEntries, compare terms, not only lengths: that of the entry at prevLogIndex, and those of the new entries. An entry with another term must be removed, with all after it.",
+      },
     );
   }
 
@@ -153,7 +156,6 @@ export class Inference {
     this.#hasAppends = true;
     this.#checkCommit(call);
     if (term < (node.term ?? 0)) return;
-    node.leaderCommit = leaderCommit;
     const hasStood = node.term === term && node.role !== "Follower";
     if (hasStood || ++node.unexplainedAppends > STRAY_APPENDS) this.#enter(node, "Leader", term);
   }
@@ -172,7 +174,6 @@ export class Inference {
 
   #enter(node: InferredNode, role: RoleName, term: number): void {
     Object.assign(node, { role, term, unexplainedAppends: 0 });
-    if (role !== "Leader") node.leaderCommit = null;
   }
 
   #carriedBy({ entries }: Rpc) {
@@ -188,7 +189,6 @@ export class Inference {
       role: "Follower",
       term: null,
       heardMs: -1,
-      leaderCommit: null,
       firstVoteRequest: null,
       unexplainedAppends: 0,
       confirmed: null,

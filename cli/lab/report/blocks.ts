@@ -39,11 +39,11 @@ export function reportBlocks(lab: LabResult): ReportBlock[] {
     ),
     { type: "heading", level: 2, text: "Leaders" },
     table(
-      ["Term", "Leader", "First seen at"],
-      leaders.map(({ term, node, atMs }) => [String(term), node, seconds(atMs)]),
+      ["Cluster", "Term", "Leader", "First seen at"],
+      leaders.map(({ cluster, term, node, atMs }) => [String(cluster), String(term), node, seconds(atMs)]),
     ),
     text(
-      `The lab asked every node for GET /status again ${ASK_EVERY_MS} ms after each answer. So times may be late by that much, and shorter states may be missing.`,
+      `The lab looked at every node again ${ASK_EVERY_MS} ms after each look. So times may be late by that much, and shorter states may be missing.`,
     ),
   ];
 }

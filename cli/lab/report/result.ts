@@ -13,8 +13,13 @@ export interface LabResult {
   readonly summary: string;
   /** What could not be checked, and what else the reader should know. */
   readonly notes: readonly string[];
-  /** Terms begin anew with each cluster. */
-  readonly leaders: readonly { readonly term: number; readonly node: string; readonly atMs: number }[];
+  /** `cluster`: from 1. Terms begin anew with each. */
+  readonly leaders: readonly {
+    readonly cluster: number;
+    readonly term: number;
+    readonly node: string;
+    readonly atMs: number;
+  }[];
   readonly scenarios: readonly ScenarioResult[];
   readonly timeline: readonly RolePhase[];
 }
