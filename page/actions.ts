@@ -1,7 +1,7 @@
 import type { ChaosAction } from "../shared/chaos.ts";
 import type { KeyPreview } from "../shared/http/observe/observe-reply.ts";
 import type { PageResponse } from "./requests.ts";
-import { post, sleep } from "./requests.ts";
+import { get, post, sleep } from "./requests.ts";
 import type { SeenNode } from "./seen-node.ts";
 import type { Watcher } from "./watcher.ts";
 import { shortened } from "./words.ts";
@@ -30,6 +30,12 @@ export async function sendCommand(node: SeenNode | undefined, cmd: string, timeo
   return `${shown}: ${leader} committed ${shortened(cmd, 40)} at index ${index}, in term ${term}.`;
 }
 
+/** Sleeping nodes notice no fault. A read wakes them, and changes nothing. */
+export async function wake(watcher: Watcher, except?: SeenNode): Promise<void> {
+  const sleeping = watcher.reached.filter((node) => node !== except && node.report.raft.quiet);
+  await Promise.all(sleeping.map(({ url }) => get(`${url}/v1/kv/lost?timeout=1s`)));
+}
+
 export async function causeFault(
   watcher: Watcher,
   node: SeenNode,
@@ -39,7 +45,10 @@ export async function causeFault(
   for (;;) {
     for (const url of watcher.chaosUrls(node)) {
       const answer = await post(`${url}/${action}`);
-      if (answer.ok) return null;
+      if (answer.ok) {
+        void wake(watcher, node);
+        return null;
+      }
       if (answer.status !== 0) return answer.problem.detail ?? `HTTP ${answer.status}`;
     }
     if (action !== "start" || Date.now() > end) return "No node took the request.";

@@ -1,7 +1,8 @@
 import type { DiskNotice } from "../shared/disk-notice.ts";
 import { diskNotice } from "../shared/disk-notice.ts";
 import type { LiveNode, SeenNode } from "./seen-node.ts";
-import { byKnowledge, isCutOff, isLive, logEnd, votersOf } from "./seen-node.ts";
+import { byKnowledge, isCutOff, isLive, logEnd, roleOf, votersOf } from "./seen-node.ts";
+import type { ShownNode } from "./shown.ts";
 import { listed, majorityOf } from "./words.ts";
 
 /** What the answers of all nodes mean together. */
@@ -76,10 +77,11 @@ function headline(
     return { title: "No majority.", text };
   }
   if (live[0]?.report.raft.quiet) {
-    const text = "It sends no heartbeats until the next command. This page does not wake it.";
+    const text =
+      "It is idle, so it sends no heartbeats and costs nothing. A command or a fault wakes it. Looking at this page does not.";
     return leader
-      ? { node: leader, title: "leads a quiet cluster.", text }
-      : { title: "The cluster is quiet.", text };
+      ? { node: leader, title: "leads a sleeping cluster.", text }
+      : { title: "The cluster sleeps.", text };
   }
   if (leader) return { node: leader, title: "leads.", text: whyLeader(leader, voters, live) };
   const node = live.find((one) => one.report.state === "Candidate" && !isCutOff(one));
@@ -106,7 +108,7 @@ function whyLeader({ id, report }: LiveNode, voters: number, live: readonly Live
     votes.length === 0
       ? `It was elected for term ${report.term}.`
       : `${listed(votes)} voted for it in term ${report.term}: with its own vote, a majority.`;
-  return `${elected} It puts all writes in one order, and copies them to the others.`;
+  return `${elected} Every write goes through it.`;
 }
 
 function margin(
@@ -133,7 +135,7 @@ function absence(node: SeenNode): string {
 }
 
 /** What a node waits for, in a few words. */
-export function waitsFor(node: SeenNode): string {
+function waitsFor(node: SeenNode): string {
   if (node.contact === "crashed") return "crashed; its disk is kept";
   if (node.contact === "empty") return "waits for the first command";
   if (!isLive(node)) return node.refusal ?? "does not answer";
@@ -141,9 +143,32 @@ export function waitsFor(node: SeenNode): string {
   const { state, leader, commitIndex, raft } = node.report;
   if (raft.problem !== null) return raft.problem;
   if (raft.disk?.full) return "its disk is full";
-  if (raft.quiet) return "quiet until it is needed";
+  if (raft.quiet) return "sleeps until it is needed";
   if (state === "Candidate") return "waits for votes";
   if (state === "Leader")
     return logEnd(node.report) > commitIndex + 1 ? "waits for a majority" : "waits for commands";
   return leader === null ? "waits for a majority" : `waits for ${leader}'s heartbeat`;
+}
+
+export function shownNode(node: SeenNode): ShownNode {
+  const { id, report } = node;
+  return {
+    id,
+    role: roleOf(node),
+    isLive: isLive(node),
+    isCutOff: isCutOff(node),
+    isAsleep: isLive(node) && node.report.raft.quiet === true,
+    waitsFor: waitsFor(node),
+    silence: isLive(node) ? silenceOf(node) : 0,
+    state: report,
+  };
+}
+
+/** Heartbeats come too often to draw each. The ring stays full until this part of the election timeout has passed. */
+const USUAL_SILENCE = 0.25;
+
+function silenceOf({ report: { observed, raft } }: LiveNode): number {
+  if (observed === undefined || raft.quiet) return 0;
+  const part = observed.heardMs === null ? 1 : observed.heardMs / observed.electionTimeoutMs;
+  return part < USUAL_SILENCE ? 0 : Math.min(1, part);
 }

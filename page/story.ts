@@ -1,19 +1,10 @@
 import type { ObserveReply } from "../shared/http/observe/observe-reply.ts";
 import type { LogLine } from "../shared/node/api.ts";
 import type { NumberedEvent } from "../shared/node/observe/recent-events.ts";
+import { CANDIDACIES, REFUSALS, STEPS_DOWN } from "./event-words.ts";
 import { linesOf, logEnd, votersOf } from "./seen-node.ts";
+import type { Sentence, TimelineEvent } from "./shown.ts";
 import { duration, listed, majorityOf, shortened } from "./words.ts";
-
-type Sentence = readonly [what: string, why: string];
-
-export interface TimelineEvent {
-  readonly key: number;
-  /** By this browser's clock. */
-  readonly time: number;
-  /** 0: it belongs to none. */
-  readonly term: number;
-  readonly sentence: Sentence;
-}
 
 const MOST_HAPPENINGS = 300;
 /** Writes with shorter pauses between them are described in one sentence. */
@@ -39,17 +30,19 @@ export class Story {
     const skew = now - (report.observed?.time ?? now);
     if (before?.observed && before.observed.run !== report.observed?.run && !report.raft.quiet) {
       const first = report.observed?.events[0]?.time ?? now - skew;
-      this.#addEvent(corrected(first, skew), 0, [
-        `${report.node} starts again`,
-        "with the log, the term and the vote on its disk.",
-      ]);
+      this.#addEvent(
+        corrected(first, skew),
+        0,
+        [`${report.node} starts again`, "with the log, the term and the vote on its disk."],
+        report.node,
+      );
     }
     for (const event of report.observed?.events ?? []) {
       const time = corrected(event.time, skew);
       if (event.type === "links" && event.isCutOff && before?.state === "Leader")
         this.#loss = { term: before.term, time };
       const sentence = sentenceOf(event, before, report);
-      if (sentence !== null) this.#addEvent(time, "term" in event ? event.term : 0, sentence);
+      if (sentence !== null) this.#addEvent(time, "term" in event ? event.term : 0, sentence, report.node);
       if (event.type === "leader") this.#election = { key: this.#count, term: event.term, time };
       this.#timeChange();
     }
@@ -61,10 +54,12 @@ export class Story {
       const why = "but cannot copy it to a majority. So it is not committed, and the client gets no OK.";
       // It took them as the leader, however late the page sees them.
       const end = report.observed?.events.find(({ type }) => type === "stepped-down");
-      this.#addEvent(end ? corrected(end.time, skew) - 1 : now, report.term, [
-        `${report.node} takes ${named(stranded)}`,
-        why,
-      ]);
+      this.#addEvent(
+        end ? corrected(end.time, skew) - 1 : now,
+        report.term,
+        [`${report.node} takes ${named(stranded)}`, why],
+        report.node,
+      );
     }
     this.#takeCommits(report, now);
   }
@@ -78,15 +73,17 @@ export class Story {
     const why = led
       ? "It was the leader, so the others have to elect a new one."
       : "It gets what it misses when it is back.";
-    this.#addEvent(time, 0, [`${last.node} ${isCrashed ? "crashes" : "stops answering"}.`, why]);
+    this.#addEvent(time, 0, [`${last.node} ${isCrashed ? "crashes" : "stops answering"}.`, why], last.node);
     this.#timeChange();
   }
 
   takeReturn({ node }: ObserveReply, now: number): void {
-    this.#addEvent(now, 0, [
-      `${node} answers again.`,
-      "It was paused or out of reach, and has kept its memory.",
-    ]);
+    this.#addEvent(
+      now,
+      0,
+      [`${node} answers again.`, "It was paused or out of reach, and has kept its memory."],
+      node,
+    );
   }
 
   /** The page may learn of a loss and of the next election in either order. */
@@ -121,8 +118,8 @@ export class Story {
     this.#writes = { key: this.#count, count };
   }
 
-  #addEvent(time: number, term: number, sentence: Sentence): void {
-    const all = [{ key: ++this.#count, time, term, sentence }, ...this.happenings];
+  #addEvent(time: number, term: number, sentence: Sentence, node?: string): void {
+    const all = [{ key: ++this.#count, time, term, sentence, node }, ...this.happenings];
     this.happenings = all.sort((a, b) => b.time - a.time).slice(0, MOST_HAPPENINGS);
   }
 }
@@ -136,30 +133,6 @@ function named(lines: readonly LogLine[], count = lines.length): string {
     return count === 1 ? "A write" : `${count.toLocaleString("en")} writes`;
   return listed(lines.map(({ cmd }) => shortened(cmd, 40)));
 }
-
-const CANDIDACIES = {
-  timeout: "its election timeout ran out without a heartbeat.",
-  "peer-lost": "the leader's port refuses connections, so it does not wait for its election timeout.",
-  transfer: "the leader hands over to it.",
-  wake: "it found no leader after the quiet time.",
-} as const;
-
-const STEPS_DOWN = {
-  "higher-term": "It has heard of a newer term.",
-  "no-quorum": "No majority has answered its heartbeats for an election timeout.",
-  "storage-stalled": "Its disk does not answer.",
-  removed: "It was removed from the cluster.",
-} as const;
-
-const REFUSALS = {
-  voted: "it has given its one vote of this term to another node.",
-  "log-behind": "the candidate lacks entries that may be committed.",
-  "leader-alive": "it still hears a leader.",
-  "old-term": "that term is over.",
-  "unknown-candidate": "it does not know that node.",
-  rival: "it asks for votes itself.",
-  stalled: "its disk does not answer.",
-} as const;
 
 /** Other sentences say the same. */
 const UNTOLD: readonly NumberedEvent["type"][] = [
@@ -213,7 +186,7 @@ function sentenceOf(
     case "truncated":
       return dropped(before, report);
     case "quiet":
-      return event.leader === node ? ["The cluster goes quiet:", "it has had no work for a while."] : null;
+      return event.leader === node ? ["The cluster goes to sleep:", "it has had no work for a while."] : null;
     case "configuration": {
       const ids = event.configuration.slots.map(({ id, address }) => id ?? address).sort();
       return before?.state === "Leader" ? ["The members change.", `The voters are ${listed(ids)}.`] : null;

@@ -92,6 +92,8 @@ const LAYERS: readonly Layer[] = [
   },
   // It runs in browsers, and knows the nodes by the types of their answers.
   { path: "page", imports: types("shared"), packages: ["preact"] },
+  // It runs the core. The page of a living cluster does not import it.
+  { path: "page/sim", imports: open("page", "shared/raft"), packages: ["preact"] },
   { path: "worker", imports: open("shared"), packages: ["cloudflare:*", "*"] },
   { path: "sim", imports: open("shared"), packages: ["node:*", "*"] },
   // The package's entries: they name what is public, and hold no code.

@@ -1,9 +1,7 @@
 import { RaftLiteError } from "../shared/errors.ts";
 import { behindPageRules } from "../shared/http/browser/page-gate.ts";
-import { asksForPage, pageUnless } from "../shared/http/browser/page-reply.ts";
 import { webHost } from "../shared/http/host.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../shared/http/limits.ts";
-import { PAGE_HTML } from "../shared/http/page-html.ts";
 import { isRouteSegment } from "../shared/ids.ts";
 import { members } from "../shared/json.ts";
 import { below } from "./below.ts";
@@ -13,6 +11,7 @@ import { drain, refuse } from "./drain.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER } from "./headers.ts";
 import { NodeChoice } from "./node-choice.ts";
 import { pageRulesOf } from "./page-rules.ts";
+import { withPage } from "./with-page.ts";
 
 /** Sends a request to a node. Rejects when the node died or cannot be reached. */
 export type CallObject = (node: ConfiguredNode, request: Request) => Promise<Response>;
@@ -58,19 +57,18 @@ export class Front {
     this.#askLeader = askLeader;
     const answer = async (request: Request) => {
       const reply = await this.#route(request).catch((error) => refuse(request, error));
-      return !reply.ok && this.#asksForPage(request) ? pageUnless(reply, webHost, PAGE_HTML) : reply;
+      return reply.ok ? reply : this.#withPage(reply, request);
     };
     this.handle = behindPageRules(webHost, pageRulesOf(config), answer, refuse);
   }
 
-  /** The page is at the Worker's own path, and at that of each node. */
-  #asksForPage(request: Request): boolean {
+  /** The pages are at the Worker's own path, and at that of each node. A node named `sim` keeps its path. */
+  #withPage(reply: Response, request: Request): Response {
     const { path } = this.#options;
     const { pathname } = new URL(request.url);
-    const bases = [path, ...this.#config.nodes.map(({ id }) => `${path}/${id}`)];
-    return bases.some(
-      (base) => pathname.startsWith(base) && asksForPage(request, pathname.slice(base.length)),
-    );
+    const bases = [...this.#config.nodes.map(({ id }) => `${path}/${id}`), path];
+    const base = bases.find((one) => `${pathname}/`.startsWith(`${one}/`));
+    return base === undefined ? reply : withPage(reply, request, pathname.slice(base.length));
   }
 
   async #route(whole: Request): Promise<Response> {

@@ -1,4 +1,5 @@
-import { asksForPage, pageUnless } from "../../shared/http/browser/page-reply.ts";
+import type { PageName } from "../../shared/http/browser/page-reply.ts";
+import { pageAskedFor, pageUnless } from "../../shared/http/browser/page-reply.ts";
 import type { HttpRequest } from "../../shared/http/request.ts";
 import { nodeHttpHost } from "./http-host.ts";
 
@@ -6,17 +7,17 @@ type NodeHandler = (request: HttpRequest) => Promise<Response>;
 
 const NOT_BUILT = "The page is not built: run npm ci, and start the node again.";
 
-/** The same handler, which also serves the page. */
+/** The same handler, which also serves the pages. */
 export function withPage(handler: NodeHandler): NodeHandler {
-  const answer: NodeHandler = async (request) => {
+  const answer = async (request: HttpRequest, page: PageName) => {
     // A checkout that was installed without its devDependencies has no page, and still runs nodes.
-    const { PAGE_HTML } = await import("../../shared/http/page-html.ts").catch(() => ({
-      PAGE_HTML: NOT_BUILT,
-    }));
-    return pageUnless(await handler(request), nodeHttpHost, PAGE_HTML);
+    const built = await import("../../shared/http/page-html.ts").catch(() => null);
+    const html = page === "sim" ? built?.SIM_HTML : built?.PAGE_HTML;
+    return pageUnless(await handler(request), nodeHttpHost, html ?? NOT_BUILT);
   };
   return (request) => {
     const path = nodeHttpHost.isFromProgram?.(request) ? undefined : nodeHttpHost.sentPath?.(request);
-    return path !== undefined && asksForPage(request, path) ? answer(request) : handler(request);
+    const page = path === undefined ? null : pageAskedFor(request, path);
+    return page === null ? handler(request) : answer(request, page);
   };
 }

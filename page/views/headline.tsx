@@ -1,105 +1,23 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
-import type { DiskNotice } from "../../shared/disk-notice.ts";
-import { hasToken } from "../requests.ts";
-import type { Situation } from "../situation.ts";
-import type { Watcher } from "../watcher.ts";
-import { clockTime } from "../words.ts";
-import { termClass } from "./term-class.ts";
+import type { ShownNode } from "../shown.ts";
+import { NodeBadge } from "./badge.tsx";
 
-/** What the page says first. */
-
-export function Headline({ situation }: { readonly situation: Situation }): VNode {
-  const { node, title, text } = situation.headline;
+/** What the page says first. The title follows the name of `node`. */
+export function Headline({
+  node,
+  title,
+  text,
+}: {
+  readonly node?: ShownNode | undefined;
+  readonly title: string;
+  readonly text: string;
+}): VNode {
   return (
     <div class="headline" aria-live="polite">
       <h1>
-        {node && <span class={`badge ${node.report.state} ${termClass(node.report.term)}`}>{node.id}</span>}{" "}
-        {title}
+        {node && <NodeBadge node={node} />} {title}
       </h1>
       <p>{text}</p>
-    </div>
-  );
-}
-
-export function Margin({ situation }: { readonly situation: Situation }): VNode {
-  const { voters, majority, working, margin } = situation;
-  return (
-    <div class={working > majority ? "margin" : "margin warning"} role="status">
-      <div class="pips" aria-hidden="true">
-        {Array.from({ length: voters }, (_, at) => (
-          <i key={at} data-working={at < working} data-needed={at === majority - 1} />
-        ))}
-      </div>
-      <b>{margin.title}</b> {margin.text}
-    </div>
-  );
-}
-
-export function Disks({ notice: { writesRefused, title, lines } }: { readonly notice: DiskNotice }): VNode {
-  return (
-    <section class={writesRefused ? "margin warning" : "margin"} aria-label="Disk space">
-      <b role="alert">{title}</b>
-      {lines.map((line) => (
-        <div key={line}>{line}</div>
-      ))}
-    </section>
-  );
-}
-
-export function Silence({ watcher }: { readonly watcher: Watcher }): VNode {
-  if (watcher.isEmptyGroup) return <EmptyGroup />;
-  const { nodes, homeProblem } = watcher;
-  const last = Math.max(0, ...nodes.map(({ answeredAt }) => answeredAt));
-  const since =
-    last === 0
-      ? (homeProblem?.detail ?? "")
-      : `What you see is from ${clockTime(last)}. The page goes on asking.`;
-  return (
-    <div class="headline" aria-live="polite">
-      <h1>{last === 0 && homeProblem === null ? "Asking the cluster." : "No node answers."}</h1>
-      <p>{since}</p>
-    </div>
-  );
-}
-
-function EmptyGroup(): VNode {
-  return (
-    <div class="headline" aria-live="polite">
-      <h1>This group is empty.</h1>
-      <p>Its members store nothing yet. Send the first command, and they elect a leader.</p>
-    </div>
-  );
-}
-
-export function TokenForm({ watcher }: { readonly watcher: Watcher }): VNode {
-  const [token, setToken] = useState("");
-  const open = (event: Event) => {
-    event.preventDefault();
-    watcher.giveToken(token.trim());
-  };
-  return (
-    <div class="headline">
-      <h1>{hasToken() ? "That token was refused." : "A token is needed."}</h1>
-      <p>
-        It is the text in the file of --token-file, or the Worker's RAFT_TOKEN. This tab keeps it until it is
-        closed.
-      </p>
-      <form class="row" onSubmit={open}>
-        <label for="token">Token</label>
-        <input
-          id="token"
-          type="password"
-          required
-          pattern="\s*[!-~]+\s*"
-          title="Visible ASCII characters"
-          value={token}
-          onInput={(event) => setToken(event.currentTarget.value)}
-        />
-        <button type="submit" class="main">
-          Open
-        </button>
-      </form>
     </div>
   );
 }

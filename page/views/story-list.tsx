@@ -1,22 +1,40 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { TimelineEvent } from "../story.ts";
-import { clockTime } from "../words.ts";
+import type { TimelineEvent } from "../shown.ts";
+import { Badge } from "./badge.tsx";
 import { termClass } from "./term-class.ts";
 
 const AT_ONCE = 8;
 
-export function StoryList({ happenings }: { readonly happenings: readonly TimelineEvent[] }): VNode {
+export function StoryList({
+  happenings,
+  timeText,
+}: {
+  readonly happenings: readonly TimelineEvent[];
+  readonly timeText: (time: number) => string;
+}): VNode {
   const [count, setCount] = useState(AT_ONCE);
   return (
     <section class="story" aria-labelledby="story">
       <h2 id="story">What happened</h2>
       <ol>
-        {happenings.slice(0, count).map(({ key, time, term, sentence: [what, why] }) => (
+        {happenings.slice(0, count).map(({ key, time, term, node, sentence: [what, why] }) => (
           <li key={key} class={termClass(term)}>
-            <time class="note">{clockTime(time)}</time>{" "}
+            <time class="note">{timeText(time)}</time>{" "}
             <p>
-              <b>{what}</b> {why}
+              {node !== undefined && what.startsWith(node) ? (
+                <b>
+                  <Badge
+                    id={node}
+                    kind={what.startsWith(`${node} leads`) ? "Leader" : "Follower"}
+                    term={term}
+                  />
+                  {what.slice(node.length)}
+                </b>
+              ) : (
+                <b>{what}</b>
+              )}{" "}
+              {why}
             </p>
           </li>
         ))}

@@ -1,6 +1,6 @@
 import { gzipSync } from "node:zlib";
 import { expect, test } from "vitest";
-import { asksForPage, pageUnless } from "../../shared/http/browser/page-reply.ts";
+import { pageAskedFor, pageUnless } from "../../shared/http/browser/page-reply.ts";
 import { createHandler } from "../../shared/http/handler.ts";
 import { webHost } from "../../shared/http/host.ts";
 import { PAGE_HTML } from "../../shared/http/page-html.ts";
@@ -20,13 +20,17 @@ test("the page has less than 60 kB compressed", () => {
 });
 
 test.each([
-  ["GET", "/", "text/html,*/*;q=0.8", true],
-  ["HEAD", "/ui/", "text/html", true],
-  ["GET", "/", "*/*", false],
-  ["POST", "/", "text/html", false],
-  ["GET", "/uix", "text/html", false],
-])("%s %s that accepts %s asks for the page: %s", (method, path, accept, expected) => {
-  expect(asksForPage(new Request(`http://node${path}`, { method, headers: { accept } }), path)).toBe(
+  ["GET", "/", "text/html,*/*;q=0.8", "cluster"],
+  ["HEAD", "/ui/", "text/html", "cluster"],
+  ["GET", "/", "*/*", null],
+  ["POST", "/", "text/html", null],
+  ["GET", "/uix", "text/html", null],
+  ["GET", "/sim", "*/*", "sim"],
+  ["GET", "/sim/", "text/html", "sim"],
+  ["PUT", "/sim", "text/html", null],
+  ["GET", "/sim/status", "text/html", null],
+])("%s %s that accepts %s asks for the page %s", (method, path, accept, expected) => {
+  expect(pageAskedFor(new Request(`http://node${path}`, { method, headers: { accept } }), path)).toBe(
     expected,
   );
 });

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { causeFault, changeKey } from "../../page/actions.ts";
-import { waitsFor } from "../../page/situation.ts";
+import { shownNode } from "../../page/situation.ts";
 import { Watcher } from "../../page/watcher.ts";
 import { STATUS } from "../shared/http/support.ts";
 
@@ -63,7 +63,7 @@ test("a paused node is late within half a second, and is the last to get command
   const watcher = await watch();
   ports.A = "paused";
   await vi.advanceTimersByTimeAsync(450);
-  expect(waitsFor(watcher.nodes[0]!)).toBe("its answer is late");
+  expect(shownNode(watcher.nodes[0]!).waitsFor).toBe("its answer is late");
   expect(watcher.reached.map(({ id }) => id)).toEqual([..."BCA"]);
   await vi.advanceTimersByTimeAsync(2000);
   ports.A = "up";

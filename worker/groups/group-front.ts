@@ -2,10 +2,9 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { Guard } from "../../shared/http/access/auth.ts";
 import { guards } from "../../shared/http/access/auth.ts";
 import { behindPageRules } from "../../shared/http/browser/page-gate.ts";
-import { asksForPage, pageUnless } from "../../shared/http/browser/page-reply.ts";
+import { pageAskedFor } from "../../shared/http/browser/page-reply.ts";
 import { webHost } from "../../shared/http/host.ts";
 import { httpError } from "../../shared/http/http-error.ts";
-import { PAGE_HTML } from "../../shared/http/page-html.ts";
 import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
 import { jsonReply } from "../../shared/http/reply.ts";
 import { isPeerRouteSegment, isRouteSegment } from "../../shared/ids.ts";
@@ -15,6 +14,7 @@ import type { Config } from "../config.ts";
 import { drain, refuse } from "../drain.ts";
 import { pageRulesOf } from "../page-rules.ts";
 import { errorLine } from "../running-node.ts";
+import { withPage } from "../with-page.ts";
 import { checkUpgrade } from "./change-sockets.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import { forwardToGroup, forwardToMember } from "./forward.ts";
@@ -64,9 +64,7 @@ export class GroupFront {
     } catch (error) {
       if (!(error instanceof RaftLiteError)) console.error(`raft-lite: ${errorLine(error)}`);
       const reply = await refuse(request, error);
-      return path !== null && asksForPage(request, path.route)
-        ? pageUnless(reply, webHost, PAGE_HTML)
-        : reply;
+      return path === null ? reply : withPage(reply, request, path.route);
     }
   }
 
@@ -111,7 +109,7 @@ export class GroupFront {
   /** Throws 404 for what no member would answer. The page is given in place of that error. */
   #checkRoute(request: Request, { member, route }: GroupPath, base: string): void {
     const [, first = ""] = route.split("/", 2);
-    if (asksForPage(request, route) || (first === "chaos" && !this.#config.chaos))
+    if (pageAskedFor(request, route) !== null || (first === "chaos" && !this.#config.chaos))
       throw httpError(404, "unknown-route", "there is no such route");
     if (member !== undefined || (first !== "chaos" && (first === "" || isRouteSegment(first)))) return;
     const what =

@@ -2,10 +2,14 @@ import type { HttpHost } from "../host.ts";
 import { PROBLEM_TYPE } from "../reply.ts";
 import type { HttpRequest } from "../request.ts";
 
-/** Whether a browser asks for the page. `path`: below the node's base URL. */
-export function asksForPage({ method, headers }: HttpRequest, path: string): boolean {
-  const isRead = method === "GET" || method === "HEAD";
-  return isRead && /^(\/ui)?\/?$/.test(path) && /\btext\/html\b/i.test(headers.get("accept") ?? "");
+/** The page of the cluster, or the simulator. */
+export type PageName = "cluster" | "sim";
+
+/** The page that a request asks for. `path`: below the node's base URL. Only the cluster's page shares a path with JSON. */
+export function pageAskedFor({ method, headers }: HttpRequest, path: string): PageName | null {
+  if (method !== "GET" && method !== "HEAD") return null;
+  if (/^\/sim\/?$/.test(path)) return "sim";
+  return /^(\/ui)?\/?$/.test(path) && /\btext\/html\b/i.test(headers.get("accept") ?? "") ? "cluster" : null;
 }
 
 /**

@@ -21,13 +21,13 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     const [edge, browser] = await Promise.all([MiniflareEdge.open(sandbox, { vars }), openBrowser(sandbox)]);
     await edge.cluster.node("ui").insist("SET colour=red");
     const seen = await ClusterPage.open(browser, edge.url);
-    for (const id of ["A", "B", "ui"]) await seen.shows("quiet until it is needed", `Node ${id}`);
+    for (const id of ["A", "B", "ui"]) await seen.shows("sleeps until it is needed", `Node ${id}`);
     // The objects lose their memory, as the platform has it after a while.
     await edge.restart();
     const said = edge.lines.length;
     await seen.page.clock.install();
     await seen.page.reload();
-    await seen.shows("The cluster is quiet.");
+    await seen.shows("leads a sleeping cluster.");
     await seen.shows("red", "Keys and values");
     await seen.page.evaluate(`
       window.asked = window.ended = 0;

@@ -1,0 +1,41 @@
+/** What the views draw. The live page makes it of the nodes' answers, and the simulator of its cores. */
+
+export interface ShownNode {
+  readonly id: string;
+  /** Leader, Candidate, Follower or Learner; of a node that is not live, what it is instead. */
+  readonly role: string;
+  readonly isLive: boolean;
+  readonly isCutOff: boolean;
+  readonly isAsleep: boolean;
+  /** In a few words, or empty. */
+  readonly waitsFor: string;
+  /** The part of its election timeout that has passed, from 0 to 1. */
+  readonly silence: number;
+  /** The last that is known. */
+  readonly state: ShownState | null;
+}
+
+export interface ShownState {
+  readonly term: number;
+  readonly leader: string | null;
+  readonly commitIndex: number;
+  /** The index of the first entry of `log`. */
+  readonly logStart: number;
+  readonly log: readonly { readonly term: number; readonly cmd: string }[];
+}
+
+export type Sentence = readonly [what: string, why: string];
+
+export interface TimelineEvent {
+  readonly key: number;
+  /** In milliseconds, by the browser's clock or the simulator's. */
+  readonly time: number;
+  /** 0: it belongs to none. */
+  readonly term: number;
+  readonly sentence: Sentence;
+  /** It gets a badge if the sentence begins with it. */
+  readonly node?: string | undefined;
+}
+
+/** As the chaos routes name them. */
+export type FaultName = "stop" | "start" | "cut" | "reconnect";

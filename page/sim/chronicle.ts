@@ -1,0 +1,161 @@
+import type { Entry, RaftTrace } from "../../shared/raft/types.ts";
+import { CANDIDACIES, REFUSALS, STEPS_DOWN } from "../event-words.ts";
+import type { FaultName, Sentence, TimelineEvent } from "../shown.ts";
+import { listed } from "../words.ts";
+import { entryName, packetName } from "./names.ts";
+import type { Packet } from "./network.ts";
+import { DELAY_MS } from "./network.ts";
+import type { SimNode } from "./sim-node.ts";
+
+const MOST_HAPPENINGS = 300;
+
+const FAULTS: Record<FaultName, Sentence> = {
+  stop: ["crashes.", "Its log, its term and its vote stay on its disk."],
+  start: ["starts", "as a follower, with what is on its disk."],
+  cut: ["is cut off.", "It runs, but no message reaches it or leaves it."],
+  reconnect: ["is connected again.", ""],
+};
+
+const TAMPERINGS = {
+  delay: `is delayed by ${DELAY_MS} ms.`,
+  drop: "is dropped.",
+  repeat: "is sent twice.",
+} as const;
+
+/** Tells what happens in a simulation, and checks that what is committed stays. */
+export class Chronicle {
+  /** The newest first. */
+  readonly happenings: TimelineEvent[] = [];
+  /** What the client of the last command has heard. */
+  reply: string | null = null;
+  /** The first committed entry that a node has removed. */
+  lostWrite: string | null = null;
+  readonly #now: () => number;
+  readonly #committed: Entry[] = [];
+  /** The votes of each node's last candidacy. */
+  readonly #voters = new Map<string, string[]>();
+  #awaited: Entry | null = null;
+  #count = 0;
+
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  votersOf(id: string): readonly string[] {
+    return this.#voters.get(id) ?? [];
+  }
+
+  faulted({ id }: SimNode, fault: FaultName): void {
+    const [what, why] = FAULTS[fault];
+    this.#add(0, [`${id} ${what}`, why], id);
+  }
+
+  tampered(how: keyof typeof TAMPERINGS, packet: Packet): void {
+    this.#add(0, [`The message ${packetName(packet)}`, TAMPERINGS[how]]);
+  }
+
+  /** `node`: undefined if the command is for whichever leads. */
+  refused(node: SimNode | undefined, command: string): void {
+    const why =
+      node?.raft === null ? "is down" : node?.raft?.role === "Leader" ? "is not ready" : "is not the leader";
+    this.#awaited = null;
+    this.reply =
+      node === undefined
+        ? `${command} waits for a leader.`
+        : `${node.id} ${why}, and did not take ${command}.`;
+  }
+
+  traced(node: SimNode, trace: RaftTrace, dropped: readonly Entry[]): void {
+    if (trace.type === "committed") this.committed(node, trace.index);
+    if (trace.type === "candidate") this.#voters.set(node.id, []);
+    if (trace.type === "vote-received" && !trace.preVote) this.#voters.get(node.id)?.push(trace.from);
+    const sentence = trace.type === "truncated" ? this.#dropped(dropped) : this.#sentenceOf(node, trace);
+    const term = "term" in trace ? trace.term : node.hardState.term;
+    const isPreVote = trace.type === "pre-candidate" || (trace.type === "vote-refused" && trace.preVote);
+    if (sentence !== null)
+      this.#add(isPreVote ? 0 : term, [`${node.id} ${sentence[0]}`, sentence[1]], node.id);
+  }
+
+  committed({ id, entries, hardState, raft }: SimNode, index: number): void {
+    const added = entries.slice(this.#committed.length, index);
+    this.#committed.push(...added);
+    if (this.#awaited !== null && added.includes(this.#awaited))
+      this.reply = `OK: ${id} committed ${entryName(this.#awaited)}.`;
+    const commands = added.filter(({ kind }) => kind === "command");
+    if (commands.length === 0 || raft?.role !== "Leader") return;
+    const isOwnTerm = added.at(-1)?.term === hardState.term;
+    const why = commands.every(({ term }) => term === hardState.term)
+      ? "A majority has it."
+      : isOwnTerm
+        ? `A majority has a later entry, of its own term ${hardState.term}, and so all before that.`
+        : `A majority has it. But it is not of term ${hardState.term}, so this breaks Raft's rule.`;
+    this.#add(hardState.term, [`${id} commits ${named(commands)}.`, why], id);
+  }
+
+  #dropped(entries: readonly Entry[]): Sentence {
+    const lost = entries.find(({ index, term }) => this.#committed[index - 1]?.term === term);
+    if (lost === undefined)
+      return [`drops ${named(entries)}`, "and takes the leader's log instead. That was never committed."];
+    this.lostWrite ??= entryName(lost);
+    return [`drops ${named(entries)}`, "although it was committed. An acknowledged write is lost."];
+  }
+
+  #sentenceOf(node: SimNode, trace: RaftTrace): Sentence | null {
+    switch (trace.type) {
+      case "pre-candidate":
+        return [
+          "times out",
+          `and asks whether it could win term ${trace.term}. This pre-vote changes no term.`,
+        ];
+      case "candidate":
+        return [
+          "asks for votes",
+          `for term ${trace.term}: ${trace.cause === "timeout" ? "a majority has said yes to its pre-vote." : CANDIDACIES[trace.cause]}`,
+        ];
+      case "vote-granted":
+        return trace.preVote
+          ? null
+          : [
+              `votes for ${trace.to}`,
+              `in term ${trace.term}: ${trace.to} asked first, and its log is not behind.`,
+            ];
+      case "vote-refused":
+        return [`says no to ${trace.to}`, `for term ${trace.term}: ${REFUSALS[trace.reason]}`];
+      case "leader":
+        return [
+          `leads term ${trace.term}.`,
+          `It has its own vote and that of ${listed(this.votersOf(node.id))}. It appends an entry of its own at once.`,
+        ];
+      case "stepped-down":
+        return ["steps down.", STEPS_DOWN[trace.cause]];
+      case "committed-contradicted":
+        return [`ignores ${trace.leader},`, "whose log lacks an entry that it has committed."];
+      case "configuration": {
+        const { slots, learners = [] } = trace.configuration;
+        const learning = learners.map(({ id }) => ` ${id} learns, without a vote.`).join("");
+        const isChange = node.raft?.role === "Leader" && trace.index > 1;
+        return isChange
+          ? ["changes the members.", `The voters are ${listed(slots.map(({ id }) => id ?? ""))}.${learning}`]
+          : null;
+      }
+      case "appended": {
+        const entry = node.entries[trace.last - 1];
+        if (!trace.leader || entry?.kind !== "command") return null;
+        this.#awaited = entry;
+        this.reply = `${node.id} took ${entryName(entry)}. The client has no OK yet.`;
+        return [`takes ${entryName(entry)}`, "and sends it to the others."];
+      }
+      default:
+        return null;
+    }
+  }
+
+  #add(term: number, sentence: Sentence, node?: string): void {
+    this.happenings.unshift({ key: ++this.#count, time: this.#now(), term, sentence, node });
+    this.happenings.splice(MOST_HAPPENINGS);
+  }
+}
+
+function named(entries: readonly Entry[]): string {
+  return entries.length > 3 ? `${entries.length} entries` : listed(entries.map(entryName));
+}

@@ -1,0 +1,124 @@
+import { hashText } from "../../shared/raft/encoding.ts";
+import { SCENARIOS } from "./scenarios.ts";
+import type { UserChoice } from "./simulation.ts";
+import type { SimScenario } from "./stage.ts";
+
+/**
+ * A moment of a simulation, as the part of an address after `#`:
+ * `t=2350&seed=7&nodes=3&do=900:send::SET%20x%3D5,1200:stop:A&state=…&sum=…`. `t` comes first and `sum` last, so a link that is
+ * cut short is noticed. One without `t`, as `scenario=figure-8` or `seed=7`, needs no sum.
+ */
+export interface SimMoment {
+  /** null: free play. */
+  readonly scenario: SimScenario | null;
+  readonly seed: number;
+  readonly nodes: number;
+  readonly choices: readonly UserChoice[];
+  /** null: the beginning. */
+  readonly atMs: number | null;
+  /** The digest of the simulation then. Another release of the core may come to another state. */
+  readonly state: string | null;
+}
+
+/** Every link is replayed from the start, which takes a moment at these limits. */
+export const LONGEST_RUN_MS = 600_000;
+export const LONGEST_LINK = 6000;
+export const LONGEST_COMMAND = 40;
+const SCENARIO_SEED = 1;
+
+const DAMAGED =
+  "This link is damaged or cut short, so it cannot be opened. Ask for it again, and copy all of it.";
+
+export function beginning(scenario: SimScenario | null, seed: number, nodes = 3): SimMoment {
+  const start = { choices: [], atMs: null, state: null };
+  return scenario === null
+    ? { ...start, scenario, seed, nodes }
+    : { ...start, scenario, seed: SCENARIO_SEED, nodes: scenario.nodes };
+}
+
+export function writeLink({ scenario, seed, nodes, choices, atMs, state }: SimMoment): string {
+  const setup = scenario === null ? `seed=${seed}&nodes=${nodes}` : `scenario=${scenario.name}`;
+  if (atMs === null) return setup;
+  const text = `t=${atMs}&${setup}${choices.length === 0 ? "" : `&do=${choices.map(writeChoice).join(",")}`}&state=${state}`;
+  return `${text}&sum=${sumOf(text)}`;
+}
+
+function writeChoice(choice: UserChoice): string {
+  const target = "packet" in choice ? choice.packet : choice.node;
+  const command = choice.type === "send" ? [escaped(choice.command)] : [];
+  return [choice.atMs, choice.type, target, ...command].join(":");
+}
+
+/** Also the characters at which mail and chat programs end a link. */
+function escaped(text: string): string {
+  const wellFormed = new TextDecoder().decode(new TextEncoder().encode(text));
+  return encodeURIComponent(wellFormed).replace(
+    /[!'()*~]/g,
+    (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+}
+
+function sumOf(text: string): string {
+  return hashText(text).toString(36).slice(-6);
+}
+
+/** The moment, or a sentence that says why there is none. `seed`: for a link that names none. */
+export function readLink(link: string, seed: number): SimMoment | string {
+  if (link.length > LONGEST_LINK)
+    return `This link is too long: it has ${link.length} characters, and the simulator writes ${LONGEST_LINK} at most.`;
+  const pairs = link.split("&").filter((pair) => pair !== "");
+  const fields = new Map(pairs.map((pair) => pair.split("=", 2) as [string, string | undefined]));
+  const isMoment = fields.has("t");
+  const known = isMoment
+    ? ["t", "scenario", "seed", "nodes", "do", "state", "sum"]
+    : ["scenario", "seed", "nodes"];
+  if ([...fields].some(([name, value]) => !known.includes(name) || !value)) return DAMAGED;
+  if (isMoment && fields.get("sum") !== sumOf(link.slice(0, link.lastIndexOf("&sum=")))) return DAMAGED;
+  const name = fields.get("scenario");
+  const scenario = SCENARIOS.find((one) => one.name === name) ?? null;
+  if (name !== undefined && scenario === null)
+    return `This link names a scenario that this simulator does not have: ${name.slice(0, 40)}.`;
+  const [ownSeed, nodes, atMs] = [
+    wholeIn(fields.get("seed") ?? `${seed}`, 2 ** 32),
+    fields.get("nodes") ?? "3",
+    wholeIn(fields.get("t") ?? "0", LONGEST_RUN_MS),
+  ];
+  const choices = fields.get("do")?.split(",").map(readChoice) ?? [];
+  const isInOrder = choices.every(
+    (choice, at) => choice !== null && choice.atMs >= (choices[at - 1]?.atMs ?? 0),
+  );
+  if (ownSeed === null || atMs === null || !["3", "5"].includes(nodes) || !isInOrder) return DAMAGED;
+  const start = beginning(scenario, ownSeed, Number(nodes));
+  return isMoment
+    ? { ...start, atMs, choices: choices as UserChoice[], state: fields.get("state") ?? null }
+    : start;
+}
+
+function readChoice(text: string): UserChoice | null {
+  const [time = "", type, target = "", command = ""] = text.split(":");
+  const atMs = wholeIn(time, LONGEST_RUN_MS);
+  if (atMs === null) return null;
+  switch (type) {
+    case "stop":
+    case "start":
+    case "cut":
+    case "reconnect":
+      return { atMs, type, node: target };
+    case "delay":
+    case "drop":
+    case "repeat":
+      return { atMs, type, packet: Number(target) };
+    case "send":
+      try {
+        return { atMs, type, node: target, command: decodeURIComponent(command).slice(0, LONGEST_COMMAND) };
+      } catch {
+        return null;
+      }
+    default:
+      return null;
+  }
+}
+
+function wholeIn(text: string, most: number): number | null {
+  return /^\d{1,10}$/.test(text) && Number(text) <= most ? Number(text) : null;
+}

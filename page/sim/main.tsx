@@ -1,0 +1,48 @@
+import { render } from "preact";
+import { Player } from "./player.ts";
+import { randomSeed } from "./views/controls.ts";
+import { SimPage } from "./views/sim-page.tsx";
+
+/** Browsers limit how often a page may replace its address. */
+const ADDRESS_EVERY_MS = 500;
+/** A tab that was hidden does not jump ahead. */
+const LONGEST_FRAME_MS = 250;
+
+const player = new Player(location.hash.slice(1), randomSeed());
+let lastFrameMs: number | null = null;
+let addressTimer: number | undefined;
+let addressedMs = Number.NEGATIVE_INFINITY;
+
+addEventListener("hashchange", () => {
+  player.open(location.hash.slice(1), randomSeed());
+  draw();
+});
+draw();
+
+function draw(): void {
+  if (player.isPlaying && lastFrameMs === null) {
+    lastFrameMs = performance.now();
+    requestAnimationFrame(frame);
+  }
+  render(<SimPage player={player} onChange={draw} />, document.getElementById("page")!);
+  keepAddress();
+}
+
+function frame(): void {
+  const passedMs = Math.min(LONGEST_FRAME_MS, performance.now() - lastFrameMs!);
+  lastFrameMs = null;
+  if (player.isPlaying) player.play(passedMs);
+  draw();
+}
+
+/** A moment that stands still is in the address at once. */
+function keepAddress(): void {
+  if (player.isPlaying && performance.now() - addressedMs < ADDRESS_EVERY_MS) return;
+  clearTimeout(addressTimer);
+  addressedMs = performance.now();
+  try {
+    history.replaceState(null, "", `#${player.link}`);
+  } catch {
+    addressTimer = setTimeout(keepAddress, ADDRESS_EVERY_MS);
+  }
+}

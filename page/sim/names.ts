@@ -1,0 +1,72 @@
+import type { Entry, Message } from "../../shared/raft/types.ts";
+import { shortened } from "../words.ts";
+import type { Packet } from "./network.ts";
+
+export function entryName({ index, kind, data, configuration }: Entry): string {
+  if (kind === "command") return String(data);
+  if (configuration === undefined) return "no-op";
+  const { slots, learners: [learner] = [], removed: [gone] = [] } = configuration;
+  if (learner === undefined) return index === 1 ? "members" : `voters ${slots.map(({ id }) => id).join("")}`;
+  return gone === undefined ? `learner ${learner.id}` : `remove ${gone.id}`;
+}
+
+/** The word on a message in the picture. null: a heartbeat or its answer, which is a dot. */
+export function wordOf({ message, isReceipt }: Packet): string | null {
+  switch (message.type) {
+    case "RequestVote":
+      return message.preVote ? "pre-vote?" : "vote?";
+    case "RequestVoteResponse":
+      return message.voteGranted ? "yes" : "no";
+    case "AppendEntries": {
+      const [entry, ...more] = message.entries;
+      if (entry === undefined) return null;
+      if (more.length > 0) return `${more.length + 1} entries`;
+      return entry.kind === "configuration"
+        ? "members"
+        : shortened(entryName(entry).replace(/^SET\s+/i, ""), 10);
+    }
+    case "AppendEntriesResponse":
+      return message.success ? (isReceipt ? "saved" : null) : "refused";
+    default:
+      return message.type;
+  }
+}
+
+export function packetName(packet: Packet): string {
+  const { from, to, type } = packet.message;
+  return `${from} to ${to}: ${wordOf(packet) ?? (type === "AppendEntries" ? "heartbeat" : "heartbeat's answer")}`;
+}
+
+const MEANINGS: Readonly<Record<string, string>> = {
+  term: "",
+  candidateId: "who wants the vote",
+  lastLogIndex: "where its log ends",
+  lastLogTerm: "the term of that entry",
+  preVote: "asks about the next term, and changes nothing",
+  voteGranted: "",
+  leaderId: "",
+  prevLogIndex: "the entry before the new ones",
+  prevLogTerm: "the term that it must have",
+  entries: "",
+  leaderCommit: "committed up to here",
+  success: "the logs agree at prevLogIndex",
+  matchIndex: "they agree up to here",
+  conflictIndex: "where they may agree",
+  conflictTerm: "the follower's term there",
+};
+
+/** The fields that the paper has too, and those that make catching up quick. */
+export function fieldsOf(message: Message): [name: string, value: string, meaning: string][] {
+  const isAnswer = message.type === "AppendEntriesResponse";
+  const unused = !isAnswer
+    ? []
+    : ["prevLogIndex", ...(message.success ? ["conflictIndex", "conflictTerm"] : ["matchIndex"])];
+  const entryText = (entry: Entry) => `#${entry.index} ${entryName(entry)} (term ${entry.term})`;
+  return Object.entries(message)
+    .filter(([name]) => name in MEANINGS && !unused.includes(name))
+    .map(([name, value]) => [
+      name,
+      Array.isArray(value) ? value.map(entryText).join(", ") || "none" : String(value),
+      MEANINGS[name]!,
+    ]);
+}

@@ -1,0 +1,67 @@
+import type { Message } from "../../shared/raft/types.ts";
+
+export interface Packet {
+  /** From 1, in the order of sending. A link names a message by it. */
+  readonly number: number;
+  readonly message: Message;
+  /** It answers a message with entries. */
+  readonly isReceipt: boolean;
+  /** It was `fromPart` of its way at `fromMs`. */
+  fromMs: number;
+  fromPart: number;
+  arrivesMs: number;
+  /** It travels on, to be seen, and does not arrive. */
+  isLost: boolean;
+}
+
+const LEAST_LATENCY_MS = 35;
+const JITTER_MS = 10;
+export const DELAY_MS = 300;
+const REPEAT_AFTER_MS = 30;
+
+/** The messages on their way. */
+export class SimNetwork {
+  packets: Packet[] = [];
+  readonly #random: () => number;
+  #sent = 0;
+
+  constructor(random: () => number) {
+    this.#random = random;
+  }
+
+  send(message: Message, now: number, { isLost, isReceipt }: Pick<Packet, "isLost" | "isReceipt">): Packet {
+    const arrivesMs = now + LEAST_LATENCY_MS + Math.floor(JITTER_MS * this.#random());
+    const packet = { number: ++this.#sent, message, isReceipt, fromMs: now, fromPart: 0, arrivesMs, isLost };
+    this.packets.push(packet);
+    return packet;
+  }
+
+  /** Removes the messages that arrive now, and returns those that are not lost. */
+  takeArrivals(now: number): Message[] {
+    const arrived = this.packets.filter(({ arrivesMs }) => arrivesMs <= now);
+    this.packets = this.packets.filter(({ arrivesMs }) => arrivesMs > now);
+    return arrived.filter(({ isLost }) => !isLost).map(({ message }) => message);
+  }
+
+  lose(isHit: (message: Message) => boolean): void {
+    for (const packet of this.packets) packet.isLost ||= isHit(packet.message);
+  }
+
+  drop(packet: Packet): void {
+    this.packets = this.packets.filter((one) => one !== packet);
+  }
+
+  delay(packet: Packet, now: number, byMs = DELAY_MS): void {
+    Object.assign(packet, { fromPart: partOf(packet, now), fromMs: now, arrivesMs: packet.arrivesMs + byMs });
+  }
+
+  repeat(packet: Packet, now: number): void {
+    const copy = this.send(packet.message, now, packet);
+    copy.arrivesMs = Math.max(copy.arrivesMs, packet.arrivesMs + REPEAT_AFTER_MS);
+  }
+}
+
+/** How much of its way a message has come, from 0 to 1. */
+export function partOf({ fromMs, fromPart, arrivesMs }: Packet, now: number): number {
+  return fromPart + (1 - fromPart) * Math.min(1, (now - fromMs) / (arrivesMs - fromMs));
+}

@@ -1,0 +1,216 @@
+import type { Entry } from "../../shared/raft/types.ts";
+import { committedWithOwn, withoutRule, withRule } from "./figure-8.ts";
+import type { Packet } from "./network.ts";
+import type { SimScenario } from "./stage.ts";
+import { crash, elect, FORGET_LEADER_MS, found, ROUND_TRIP_MS, settle, write } from "./stage.ts";
+
+const splitVote: SimScenario = {
+  name: "split-vote",
+  title: "A split vote",
+  lookFor:
+    "Two nodes stand for election at the same moment, and each gets half of the votes. Watch the term end without a leader, and random timeouts settle the next.",
+  section: "Raft paper, section 5.2",
+  nodes: 5,
+  *script(simulation) {
+    const { network } = simulation;
+    yield* found(simulation);
+    yield simulation.chapter(
+      "The leader is about to crash.",
+      "Four nodes will be left, and a leader needs three votes. The timeouts of B and E will run out at the same moment.",
+    );
+    crash(simulation, "A");
+    yield FORGET_LEADER_MS + ROUND_TRIP_MS;
+    for (const id of "BE") simulation.node(id).timeOut(simulation.now);
+    // Each request reaches the far voter late.
+    const delayed = new Set<Packet>();
+    const isFar = ({ message }: Packet) =>
+      message.type === "RequestVote" && !message.preVote && ["BD", "EC"].includes(message.from + message.to);
+    const next = () => network.packets.find((packet) => isFar(packet) && !delayed.has(packet));
+    while (delayed.size < 2) {
+      yield () => next() !== undefined;
+      network.delay(next()!, simulation.now, 40);
+      delayed.add(next()!);
+    }
+    yield 1.5 * ROUND_TRIP_MS;
+    yield simulation.chapter(
+      "Two votes each, and no leader.",
+      "C voted for B, D voted for E, and a node has one vote in a term. Term 2 stays without a leader. Each node has drawn a new random timeout.",
+    );
+    simulation.holdsTimeouts = false;
+    yield () => simulation.leader !== undefined;
+    yield simulation.chapter(
+      "The next term has a leader.",
+      "One timeout ran out well before the others, so that node had the votes to itself. Random timeouts make a second split unlikely.",
+    );
+  },
+};
+
+/** The terms of the entries in the paper's Figure 7: the leader, then (a) to (f). */
+const FIGURE_7 = ["1114455666", "111445566", "1114", "11144556666", "111445566677", "1114444", "11122233333"];
+
+const figure7: SimScenario = {
+  name: "figure-7",
+  title: "Figure 7: logs that differ",
+  lookFor:
+    "A new leader finds followers with missing entries, extra entries, or both. Watch it search backwards for the last entry that each shares with it, and overwrite the rest.",
+  section: "Raft paper, section 5.3 and Figure 7",
+  nodes: 7,
+  *script(simulation) {
+    for (const [at, node] of simulation.nodes.entries()) {
+      node.hardState = { term: 7, votedFor: null };
+      node.commitIndex = 3;
+      node.entries = [...FIGURE_7[at]!].map((digit, position): Entry => {
+        const entry = { index: position + 1, term: Number(digit), size: 64 };
+        const key = "abcdefghijkl"[position];
+        return position === 0
+          ? { ...entry, kind: "configuration", configuration: simulation.founders }
+          : { ...entry, kind: "command", data: `${key}=${digit}` };
+      });
+    }
+    simulation.holdsTimeouts = true;
+    simulation.startAll();
+    yield simulation.chapter(
+      "Seven logs after many crashes.",
+      "B and C lack entries. D and E have extra ones that were never committed. F and G have entries of leaders that were deposed. A's timeout runs out first.",
+    );
+    yield* elect(simulation, "A");
+    yield simulation.chapter(
+      "A leads term 8.",
+      "D and E refused, because their logs are ahead, but four votes are enough. Each AppendEntries names the entry before the new ones. Choose one to read its prevLogIndex and prevLogTerm.",
+    );
+    yield* settle(simulation);
+    yield simulation.chapter(
+      "All logs are the leader's.",
+      "A follower without the named entry refused, and A went back. Then the follower dropped what conflicted, and took A's entries. A never changed its own log.",
+    );
+  },
+};
+
+const partitionedLeader: SimScenario = {
+  name: "partitioned-leader",
+  title: "A partitioned leader",
+  lookFor:
+    "The leader is cut off and takes a write, while the others elect a new one. Watch which side can commit, and what becomes of that write.",
+  section: "Raft paper, sections 5.2 and 5.3",
+  nodes: 3,
+  *script(simulation) {
+    yield* found(simulation);
+    write(simulation, "A", "SET x=5");
+    yield* settle(simulation);
+    yield simulation.chapter(
+      "All is well.",
+      "A leads, and x=5 is committed. Next, A is cut off and gets another write.",
+    );
+    simulation.act({ type: "cut", node: "A" });
+    write(simulation, "A", "SET lost=1");
+    yield ROUND_TRIP_MS;
+    yield simulation.chapter(
+      "A takes a write alone.",
+      "It does not know yet that it is cut off. One copy of three is no majority, so its client gets no OK.",
+    );
+    yield FORGET_LEADER_MS;
+    yield* elect(simulation, "B");
+    write(simulation, "B", "SET kept=2");
+    yield* settle(simulation);
+    yield simulation.chapter(
+      "The majority goes on.",
+      "B and C elected B, and committed kept=2. A has stepped down, because no majority answered it. Next, the partition heals.",
+    );
+    simulation.act({ type: "reconnect", node: "A" });
+    yield* settle(simulation);
+    yield simulation.chapter(
+      "A drops its write.",
+      "It saw the higher term, and replaced lost=1 with the entries of the new leader. No client had been told OK for it.",
+    );
+  },
+};
+
+const preVote: SimScenario = {
+  name: "pre-vote",
+  title: "Pre-vote",
+  lookFor:
+    "A follower is cut off, and its election timeout runs out again and again. Watch its term stay the same, so that its return does not disturb the leader.",
+  section: "Ongaro's thesis, section 9.6; it extends section 5.2 of the Raft paper",
+  nodes: 3,
+  *script(simulation) {
+    const follower = simulation.node("C");
+    yield* found(simulation);
+    yield simulation.chapter(
+      "C is about to be cut off.",
+      "In the paper a node raises its term at every timeout. When it returns, that higher term deposes a healthy leader.",
+    );
+    simulation.act({ type: "cut", node: "C" });
+    for (let timeouts = 0; timeouts < 2; timeouts++) {
+      yield follower.deadline - simulation.now;
+      follower.timeOut(simulation.now);
+    }
+    yield ROUND_TRIP_MS / 4;
+    yield simulation.chapter(
+      "C asks first, and gets no answer.",
+      "Its timeout has run out twice. Each time it only asked whether it could win. Without a majority of yeses it raises no term: it is still in term 1.",
+    );
+    yield ROUND_TRIP_MS;
+    simulation.act({ type: "reconnect", node: "C" });
+    follower.timeOut(simulation.now);
+    yield 3 * ROUND_TRIP_MS;
+    yield simulation.chapter(
+      "A stays the leader.",
+      "C came back and asked once more. A and B said no, because the leader is alive. Then a heartbeat reached C. There was no election.",
+    );
+  },
+};
+
+const replacement: SimScenario = {
+  name: "replace-member",
+  title: "A member is replaced",
+  lookFor:
+    "A node has lost its machine, and a new one takes its place. Watch the new node catch up without a vote, and the voters change one at a time.",
+  section: "Raft paper, section 6; one change at a time as in Ongaro's thesis, sections 4.1 and 4.2",
+  nodes: 3,
+  *script(simulation) {
+    const leader = simulation.node("A");
+    const voters = () => leader.raft?.committedConfiguration?.slots.map(({ id }) => id).join("");
+    yield* found(simulation);
+    write(simulation, "A", "SET x=5");
+    yield* settle(simulation);
+    crash(simulation, "C");
+    yield 6 * FORGET_LEADER_MS;
+    simulation.addNode("D");
+    yield simulation.chapter(
+      "C is gone for good.",
+      "One more loss would stop the cluster. D is a new machine with an empty disk. Who votes is itself an entry of the log.",
+    );
+    simulation.act({ type: "start", node: "D" });
+    leader.step(
+      { type: "join", learner: { id: "D", storeId: "D", address: "D", replaces: "C" } },
+      simulation.now,
+    );
+    yield () => simulation.node("D").commitIndex >= 3;
+    yield simulation.chapter(
+      "D learns.",
+      "It has got the log, but has no vote yet. A voter that is far behind would hold up commits.",
+    );
+    yield () => voters() === "AB";
+    yield simulation.chapter(
+      "C is removed.",
+      "It goes first, because it is silent: with four voters, one of them dead, a write would need all three others.",
+    );
+    yield () => voters() === "ABD";
+    yield* settle(simulation);
+    yield simulation.chapter(
+      "D votes.",
+      "Each entry changed one voter. So every old majority shared a node with every new one, and there could never be two leaders.",
+    );
+  },
+};
+
+export const SCENARIOS: readonly SimScenario[] = [
+  splitVote,
+  figure7,
+  withoutRule,
+  withRule,
+  committedWithOwn,
+  partitionedLeader,
+  preVote,
+  replacement,
+];

@@ -1,0 +1,85 @@
+import type { ShownNode } from "../shown.ts";
+import { listed, majorityOf } from "../words.ts";
+import { entryName } from "./names.ts";
+import type { SimNode } from "./sim-node.ts";
+import type { Simulation } from "./simulation.ts";
+
+/** A timeout that a scenario holds back does not look as if it had run out. */
+const HELD_SILENCE = 0.85;
+
+/** `showsAll`: with Raft's own entries and indexes. Otherwise the log has commands alone, from 0, as in /status. */
+export function shownNodes(simulation: Simulation, drawnMs: number, showsAll: boolean): ShownNode[] {
+  return simulation.nodes.map((node) => {
+    const { id, raft, isCutOff, hardState, commitIndex, deadline, waitsSince } = node;
+    const entries = node.entries.filter(({ kind }) => showsAll || kind === "command");
+    const logStart = Number(showsAll);
+    const silence = raft === null ? 0 : (drawnMs - waitsSince) / Math.max(1, deadline - waitsSince);
+    return {
+      id,
+      role: roleOf(simulation, node),
+      isLive: raft !== null,
+      isCutOff,
+      isAsleep: false,
+      waitsFor: "",
+      silence: Math.min(simulation.holdsTimeouts ? HELD_SILENCE : 1, silence),
+      state: {
+        term: hardState.term,
+        leader: raft?.leader ?? null,
+        commitIndex: entries.filter(({ index }) => index <= commitIndex).length + logStart - 1,
+        logStart,
+        log: entries.map((entry) => ({ term: entry.term, cmd: entryName(entry) })),
+      },
+    };
+  });
+}
+
+function roleOf({ leader }: Simulation, { id, raft }: SimNode): string {
+  if (leader?.raft?.configuration?.removed?.some((one) => one.id === id)) return "Removed";
+  if (raft === null) return "Down";
+  const isLearner = raft.configuration?.learners?.some((one) => one.id === id);
+  return isLearner ? "Learner" : raft.role;
+}
+
+/** Who leads, and why. The title follows the name of `id`. */
+export function headlineOf(simulation: Simulation): {
+  readonly id?: string;
+  readonly title: string;
+  readonly text: string;
+} {
+  const { leader, nodes, chronicle } = simulation;
+  const newest = nodes.toSorted(
+    (a, b) => b.hardState.term - a.hardState.term || b.commitIndex - a.commitIndex,
+  );
+  const { slots } =
+    newest.find(({ raft }) => raft?.configuration)?.raft?.configuration ?? simulation.founders;
+  const working = nodes.filter(
+    ({ id, raft, isCutOff }) => raft !== null && !isCutOff && slots.some((slot) => slot.id === id),
+  );
+  const majority = majorityOf(slots.length);
+  if (working.length < majority) {
+    return {
+      title: "No majority.",
+      text: `A leader and every write need ${majority} of ${slots.length} nodes. Fewer must wait.`,
+    };
+  }
+  if (leader !== undefined) {
+    const { id, isCutOff, hardState } = leader;
+    if (isCutOff)
+      return {
+        id,
+        title: "is cut off.",
+        text: "It still takes itself for the leader, but without a majority it commits nothing.",
+      };
+    const text = `${listed(chronicle.votersOf(id))} voted for it in term ${hardState.term}: with its own vote, a majority. Every write goes through it.`;
+    return { id, title: "leads.", text };
+  }
+  const candidate = newest.find((node) => node.raft?.role === "Candidate" && !node.isCutOff);
+  if (candidate === undefined) {
+    return {
+      title: "No leader.",
+      text: "The followers hear no heartbeat. The first whose election timeout runs out asks for votes.",
+    };
+  }
+  const text = `To lead term ${candidate.hardState.term} it needs ${majority} of ${slots.length} votes, its own among them.`;
+  return { id: candidate.id, title: "asks for votes.", text };
+}

@@ -1,0 +1,109 @@
+import { defaultLimits } from "../../shared/raft/core.ts";
+import { Raft } from "../../shared/raft/raft.ts";
+import type {
+  Configuration,
+  Entry,
+  HardState,
+  Message,
+  OutgoingMessage,
+  RaftEvent,
+  RaftTrace,
+  StepResult,
+} from "../../shared/raft/types.ts";
+
+/** Slower than on a LAN, so that a message can be seen on its way. */
+export const TIMINGS = { heartbeatMs: 150, electionTimeoutMinMs: 450, electionTimeoutMaxMs: 900 } as const;
+
+export interface SimNodeEvents {
+  send(message: Message): void;
+  /** `dropped`: the entries that the log has lost in this turn. */
+  traced(node: SimNode, trace: RaftTrace, dropped: readonly Entry[]): void;
+}
+
+/** The core that ships, on a host with a disk that takes no time. All times are the simulation's, in whole milliseconds. */
+export class SimNode {
+  readonly id: string;
+  /** null: it is down. */
+  raft: Raft | null = null;
+  isCutOff = false;
+  /** The disk. Entry n is at position n - 1. */
+  entries: Entry[] = [];
+  hardState: HardState = { term: 0, votedFor: null };
+  commitIndex = 0;
+  deadline = Number.POSITIVE_INFINITY;
+  /** When `deadline` was set. */
+  waitsSince = 0;
+  maxMessageEntries: number = defaultLimits.maxMessageEntries;
+  readonly #events: SimNodeEvents;
+  /** Its clock is ahead by this much. A scenario lets a timeout run out by that. */
+  #aheadMs = 0;
+
+  constructor(id: string, events: SimNodeEvents) {
+    this.id = id;
+    this.#events = events;
+  }
+
+  /** `founders`: the voters that it has found, if its log names none. */
+  start(now: number, seed: number, founders: Configuration | null): void {
+    const { id, entries, hardState, commitIndex, maxMessageEntries } = this;
+    const settings = {
+      ...defaultLimits,
+      ...TIMINGS,
+      id,
+      storeId: id,
+      electionPriority: "normal",
+      maxMessageEntries,
+    } as const;
+    const runs = entries
+      .filter(({ term }, at) => term !== entries[at - 1]?.term)
+      .map(({ term, index }) => ({ term, first: index }));
+    const configurations = entries.flatMap(({ index, configuration }) =>
+      configuration ? { index, configuration } : [],
+    );
+    const restored = { hardState, runs, lastIndex: entries.length, configurations, commitIndex };
+    this.raft = Raft.restore(settings, restored, seed, now + this.#aheadMs);
+    this.step({ type: "discovered", configuration: configurations.length === 0 ? founders : null }, now);
+  }
+
+  crash(): void {
+    this.raft = null;
+    this.deadline = Number.POSITIVE_INFINITY;
+  }
+
+  /** Its election timeout runs out at once. */
+  timeOut(now: number): void {
+    // A core that is woken late waits once more for its peers.
+    const steps = now - this.deadline > TIMINGS.heartbeatMs ? 2 : 1;
+    for (let step = 0; step < steps; step++) {
+      this.#aheadMs += Math.max(0, this.deadline - now);
+      this.step({ type: "deadline" }, now);
+    }
+  }
+
+  /** Steps the core, and does the work that it asks for. null: the node is down. */
+  step(event: RaftEvent, now: number): StepResult | null {
+    const { raft } = this;
+    if (raft === null) return null;
+    const result = raft.step(event, now + this.#aheadMs);
+    const { persist, send, sendAfter, commit, trace, deadline } = raft.takeWork();
+    const first = persist?.entries[0]?.index;
+    const dropped =
+      first === undefined
+        ? []
+        : this.entries.splice(first - 1, Number.POSITIVE_INFINITY, ...persist!.entries);
+    this.hardState = persist?.hardState ?? this.hardState;
+    this.commitIndex = Math.max(this.commitIndex, commit?.last ?? 0);
+    const due = Math.ceil(deadline) - this.#aheadMs;
+    if (due !== this.deadline) [this.deadline, this.waitsSince] = [due, now];
+    for (const one of trace) this.#events.traced(this, one, dropped);
+    for (const message of [...send, ...sendAfter]) this.#events.send(this.#withEntries(message));
+    if (persist !== null) this.step({ type: "persisted", number: persist.number }, now);
+    return result;
+  }
+
+  #withEntries(message: OutgoingMessage): Message {
+    if (message.type !== "AppendEntries") return message;
+    const { range, upTo: _upTo, maxBytes: _maxBytes, ...header } = message;
+    return { ...header, entries: this.entries.slice(range.first - 1, range.last) };
+  }
+}

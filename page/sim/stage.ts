@@ -1,0 +1,65 @@
+import type { Message } from "../../shared/raft/types.ts";
+import { TIMINGS } from "./sim-node.ts";
+import type { Script, Simulation } from "./simulation.ts";
+
+/** The steps of which scenarios are made. They only do what a network, a clock or a user could do. */
+
+export interface SimScenario {
+  /** In the link. */
+  readonly name: string;
+  readonly title: string;
+  /** Two sentences. */
+  readonly lookFor: string;
+  readonly section: string;
+  readonly nodes: number;
+  readonly script: (simulation: Simulation) => Script;
+}
+
+/** Until the followers of a lost leader no longer count on it, and would vote for another. */
+export const FORGET_LEADER_MS = TIMINGS.electionTimeoutMinMs;
+/** A request and its answer take less. */
+export const ROUND_TRIP_MS = 100;
+
+/** Messages that were just sent cover each other in the picture. */
+export const HALF_WAY_MS = 20;
+
+/** Starts all nodes, and has A found the cluster. From then on only the script lets timeouts run out. */
+export function* found(simulation: Simulation): Script {
+  simulation.holdsTimeouts = true;
+  simulation.startAll();
+  yield* elect(simulation, "A");
+  yield* settle(simulation);
+}
+
+/** Lets a node's timeout run out until it leads. It may first have to learn the newest term. */
+export function* elect(simulation: Simulation, id: string): Script {
+  const node = simulation.node(id);
+  while (node.raft?.role !== "Leader") {
+    const { term } = node.hardState;
+    node.timeOut(simulation.now);
+    yield ROUND_TRIP_MS;
+    if (node.hardState.term > term && node.hardState.votedFor === id)
+      yield () => node.raft?.role === "Leader";
+  }
+  yield HALF_WAY_MS;
+}
+
+/** Waits until all connected nodes have committed the leader's log. */
+export function* settle(simulation: Simulation): Script {
+  const connected = () => simulation.nodes.filter(({ raft, isCutOff }) => raft !== null && !isCutOff);
+  yield () => connected().every(({ commitIndex }) => commitIndex === simulation.leader?.entries.length);
+}
+
+export function carries(message: Message, index: number): boolean {
+  return message.type === "AppendEntries" && message.entries.some((entry) => entry.index === index);
+}
+
+/** What the node has sent is lost with it. */
+export function crash(simulation: Simulation, node: string): void {
+  simulation.act({ type: "stop", node });
+  simulation.network.lose(({ from }) => from === node);
+}
+
+export function write(simulation: Simulation, node: string, command: string): void {
+  simulation.act({ type: "send", node, command });
+}

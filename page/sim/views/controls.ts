@@ -1,0 +1,15 @@
+import type { Player } from "../player.ts";
+
+export interface Controls {
+  readonly player: Player;
+  /** Does something to the player, and draws the page again. */
+  readonly change: (action: () => void) => void;
+}
+
+export function seconds(ms: number): string {
+  return `${(ms / 1000).toFixed(3)} s`;
+}
+
+export function randomSeed(): number {
+  return 1 + Math.floor(Math.random() * 99_999);
+}

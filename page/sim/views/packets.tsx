@@ -1,0 +1,110 @@
+import type { VNode } from "preact";
+import { useRef } from "preact/hooks";
+import type { WayOf } from "../../views/picture.tsx";
+import { LetterBox } from "../../views/picture.tsx";
+import { termClass } from "../../views/term-class.ts";
+import { fieldsOf, packetName, wordOf } from "../names.ts";
+import { partOf } from "../network.ts";
+import type { Controls } from "./controls.ts";
+import { seconds } from "./controls.ts";
+
+/** A message that will be lost gets this far. */
+const LOST_AT = 0.5;
+const TAMPERINGS = { delay: "Delay", drop: "Drop", repeat: "Repeat" } as const;
+
+/** The messages in the picture. A pointer chooses one here, and a keyboard in the inspector. */
+export function Packets({ player, change, wayOf }: Controls & { readonly wayOf: WayOf }): VNode {
+  const isStill = player.isPlaying && document.documentElement.classList.contains("still");
+  return (
+    <>
+      {player.simulation.network.packets.map((packet) => {
+        const { number, message, isLost } = packet;
+        const word = wordOf(packet);
+        const part = (isStill ? 0.5 : partOf(packet, player.drawnMs)) * (isLost ? LOST_AT : 1);
+        return (
+          <g
+            key={number}
+            class={`letter packet ${termClass(message.term)}`}
+            data-lost={isLost}
+            data-chosen={packet === player.chosenPacket}
+            style={{ transform: wayOf(message.from, message.to)(part) }}
+            onPointerDown={() => change(() => player.choosePacket(number))}
+          >
+            <circle class="target" r={14} />
+            {word === null ? (
+              <circle class={message.type === "AppendEntries" ? "heartbeat" : "answer"} r={5} />
+            ) : (
+              <LetterBox word={word} />
+            )}
+          </g>
+        );
+      })}
+    </>
+  );
+}
+
+export function PacketInspector({ player, change }: Controls): VNode {
+  const { chosenPacket: chosen, isPlaying, simulation } = player;
+  const { packets } = simulation.network;
+  const heading = useRef<HTMLHeadingElement>(null);
+  const tamper = (type: keyof typeof TAMPERINGS) => {
+    // Its button goes with a dropped message.
+    if (type === "drop") heading.current?.focus();
+    change(() => player.choose({ type, packet: chosen!.number }));
+  };
+  return (
+    <section class="inspector" aria-labelledby="messages">
+      <h2 id="messages" tabIndex={-1} ref={heading}>
+        Messages on their way
+      </h2>
+      {isPlaying || packets.length === 0 ? (
+        <p class="note">
+          {isPlaying
+            ? "Pause, or click one in the picture, to read and disturb it."
+            : "None. Step on to the next."}
+        </p>
+      ) : (
+        <p class="choices">
+          {packets.map((packet) => (
+            <button
+              key={packet.number}
+              type="button"
+              class="small"
+              aria-pressed={packet === chosen}
+              onClick={() => change(() => player.choosePacket(packet === chosen ? null : packet.number))}
+            >
+              {packetName(packet)}
+            </button>
+          ))}
+        </p>
+      )}
+      {chosen && !isPlaying && (
+        <div class="editor">
+          <b>{chosen.message.type}</b>{" "}
+          <span class="note">
+            {chosen.isLost ? "will not arrive" : `arrives at ${seconds(chosen.arrivesMs)}`}
+          </span>
+          <table>
+            <tbody>
+              {fieldsOf(chosen.message).map(([name, value, meaning]) => (
+                <tr key={name}>
+                  <th scope="row">{name}</th>
+                  <td>
+                    <code>{value}</code> <span class="note">{meaning}</span>
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+          <p class="choices">
+            {(["delay", "drop", "repeat"] as const).map((type) => (
+              <button key={type} type="button" class="small" onClick={() => tamper(type)}>
+                {TAMPERINGS[type]}
+              </button>
+            ))}
+          </p>
+        </div>
+      )}
+    </section>
+  );
+}

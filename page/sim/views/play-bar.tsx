@@ -1,0 +1,66 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { beginning } from "../link.ts";
+import type { Controls } from "./controls.ts";
+import { randomSeed, seconds } from "./controls.ts";
+
+const SLOWDOWNS = [100, 30, 10, 3, 1];
+
+export function PlayBar({ player, change }: Controls): VNode {
+  const { isPlaying, simulation, scenario } = player;
+  const [copy, setCopy] = useState<{ readonly atMs: number; readonly text: string } | null>(null);
+  const button = (name: string, action: () => void) => (
+    <button type="button" class="small" onClick={() => change(action)}>
+      {name}
+    </button>
+  );
+  const copyLink = async () => {
+    player.pause();
+    const link = `${location.href.split("#")[0]}#${player.link}`;
+    // A page from a plain http address has no clipboard.
+    const isCopied = await navigator.clipboard?.writeText(link).then(
+      () => true,
+      () => false,
+    );
+    setCopy({ atMs: simulation.now, text: isCopied ? "Copied." : "The address of this page is the link." });
+  };
+  return (
+    <fieldset class="play-bar" aria-label="Time">
+      {button(isPlaying ? "Pause" : "Play", () =>
+        isPlaying ? player.pause() : Object.assign(player, { isPlaying: true }),
+      )}
+      {button("Back", () => player.back())}
+      {button("Step", () => player.step())}
+      <label>
+        Speed{" "}
+        <select
+          value={player.speed}
+          onChange={(event) =>
+            change(() => Object.assign(player, { speed: Number(event.currentTarget.value) }))
+          }
+        >
+          {SLOWDOWNS.map((times) => (
+            <option key={times} value={1 / times}>
+              {times === 1 ? "real" : `1/${times}`}
+            </option>
+          ))}
+        </select>
+      </label>
+      <input
+        type="range"
+        aria-label="Go to"
+        aria-valuetext={seconds(simulation.now)}
+        min={player.firstMs}
+        max={player.lastMs}
+        value={simulation.now}
+        onInput={(event) => change(() => player.goTo(Number(event.currentTarget.value)))}
+      />
+      <time>{seconds(simulation.now)}</time>
+      {button("Reset", () => player.load(beginning(scenario, randomSeed(), simulation.nodes.length)))}
+      {button("Copy link", () => void copyLink())}
+      <span class="note" role="status">
+        {copy?.atMs === simulation.now && copy.text}
+      </span>
+    </fieldset>
+  );
+}

@@ -1,0 +1,67 @@
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+
+interface CommandFormProps {
+  /** The name of the choice that names no node. */
+  readonly anyone: string;
+  readonly receivers: readonly { readonly id: string; readonly isDisabled?: boolean }[];
+  readonly reply: string;
+  readonly maxLength?: number;
+  /** `receiver`: empty if none is chosen. */
+  readonly onSend: (command: string, receiver: string) => void;
+  readonly children?: ComponentChildren;
+}
+
+export function CommandForm({
+  anyone,
+  receivers,
+  reply,
+  maxLength,
+  onSend,
+  children,
+}: CommandFormProps): VNode {
+  const [command, setCommand] = useState("");
+  const [receiver, setReceiver] = useState("");
+  const send = (event: Event) => {
+    event.preventDefault();
+    onSend(command, receiver);
+  };
+  return (
+    <form class="command" onSubmit={send}>
+      <div class="row">
+        <label for="command">Command</label>
+        <input
+          id="command"
+          required
+          maxLength={maxLength}
+          placeholder="SET x=5"
+          autocomplete="off"
+          autocapitalize="off"
+          spellcheck={false}
+          aria-describedby="reply"
+          value={command}
+          onInput={(event) => setCommand(event.currentTarget.value)}
+        />
+        <select
+          aria-label="Receiver"
+          value={receiver}
+          onChange={(event) => setReceiver(event.currentTarget.value)}
+        >
+          <option value="">{anyone}</option>
+          {receivers.map(({ id, isDisabled }) => (
+            <option key={id} value={id} disabled={isDisabled}>
+              to {id}
+            </option>
+          ))}
+        </select>
+        <button type="submit" class="main">
+          Send
+        </button>
+      </div>
+      <p id="reply" class="note" role="status">
+        {reply}
+      </p>
+      {children}
+    </form>
+  );
+}

@@ -1,0 +1,58 @@
+import type { VNode } from "preact";
+import { isCutOff, isLive, roleOf } from "../seen-node.ts";
+import type { Watcher } from "../watcher.ts";
+import type { WayOf } from "./picture.tsx";
+import { LetterBox } from "./picture.tsx";
+import { termClass } from "./term-class.ts";
+
+/** Heartbeats and the messages of a moment ago, which picture.css moves in slow motion. */
+export function LiveMessages({
+  watcher: { nodes, messages },
+  wayOf,
+}: {
+  readonly watcher: Watcher;
+  readonly wayOf: WayOf;
+}): VNode {
+  /** One that cannot arrive ends on its way. */
+  const styleOf = (from: string, to: string) => {
+    const [sender, receiver] = [from, to].map((id) => nodes.find((node) => node.id === id));
+    if (sender === undefined || receiver === undefined) return null;
+    const end = isCutOff(sender) ? 0.05 : isLive(receiver) && !isCutOff(receiver) ? 1 : 0.6;
+    const at = (part: number) => wayOf(from, to)(part);
+    return { "--from": at(0), "--middle": at(end / 4), "--to": at(end) };
+  };
+  const beating = nodes.filter(
+    (node) => roleOf(node) === "Leader" && !node.report?.raft.quiet && !node.isLate,
+  );
+  return (
+    <>
+      {beating.flatMap(({ id, report }) =>
+        nodes
+          .filter((to) => to.id !== id)
+          .map((to) => (
+            <circle
+              key={`${id} ${to.id}`}
+              class={`heartbeat moved ${termClass(report?.term ?? 0)}`}
+              r={5}
+              style={styleOf(id, to.id) ?? {}}
+            />
+          )),
+      )}
+      {messages.map((message) => {
+        const style = styleOf(message.from, message.to);
+        return (
+          style && (
+            <g
+              key={Object.values(message).join()}
+              class={`letter moved ${termClass(message.term)}`}
+              data-reply={message.isReply}
+              style={style}
+            >
+              <LetterBox word={message.word} />
+            </g>
+          )
+        );
+      })}
+    </>
+  );
+}

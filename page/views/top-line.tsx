@@ -1,0 +1,28 @@
+import type { ComponentChildren, VNode } from "preact";
+import { useEffect, useState } from "preact/hooks";
+
+/** `children`: the links between the pages. */
+export function TopLine({ children }: { readonly children: ComponentChildren }): VNode {
+  const [isStill, toggleMotion] = usePreference("(prefers-reduced-motion: reduce)", "still");
+  const [isDark, toggleTheme] = usePreference("(prefers-color-scheme: dark)", "dark");
+  return (
+    <header>
+      <b>Raft Lite</b>
+      <nav>{children}</nav>
+      <button type="button" class="link" onClick={toggleMotion}>
+        {isStill ? "Show motion" : "Stop motion"}
+      </button>
+      <button type="button" class="link" onClick={toggleTheme}>
+        {isDark ? "Light" : "Dark"}
+      </button>
+    </header>
+  );
+}
+
+/** A setting of the system, which the user may overrule. While it is on, the document has the class `name`. */
+function usePreference(query: string, name: string): [isOn: boolean, toggle: () => void] {
+  const [isOn, set] = useState(() => matchMedia(query).matches);
+  useEffect(() => matchMedia(query).addEventListener("change", ({ matches }) => set(matches)), [query]);
+  document.documentElement.classList.toggle(name, isOn);
+  return [isOn, () => set(!isOn)];
+}
