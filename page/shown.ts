@@ -5,6 +5,8 @@ export interface ShownNode {
   /** Leader, Candidate, Follower or Learner; of a node that is not live, what it is instead. */
   readonly role: string;
   readonly isLive: boolean;
+  /** `state` is what it said before it stopped answering. */
+  readonly isOutdated: boolean;
   readonly isCutOff: boolean;
   readonly isAsleep: boolean;
   /** In a few words, or empty. */

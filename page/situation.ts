@@ -156,6 +156,7 @@ export function shownNode(node: SeenNode): ShownNode {
     id,
     role: roleOf(node),
     isLive: isLive(node),
+    isOutdated: !isLive(node),
     isCutOff: isCutOff(node),
     isAsleep: isLive(node) && node.report.raft.quiet === true,
     waitsFor: waitsFor(node),

@@ -31,14 +31,16 @@ export class Chronicle {
   /** The first committed entry that a node has removed. */
   lostWrite: string | null = null;
   readonly #now: () => number;
+  readonly #node: (id: string) => SimNode;
   readonly #committed: Entry[] = [];
   /** The votes of each node's last candidacy. */
   readonly #voters = new Map<string, string[]>();
   #awaited: Entry | null = null;
   #count = 0;
 
-  constructor(now: () => number) {
+  constructor(now: () => number, node: (id: string) => SimNode) {
     this.#now = now;
+    this.#node = node;
   }
 
   votersOf(id: string): readonly string[] {
@@ -87,7 +89,7 @@ export class Chronicle {
     const why = commands.every(({ term }) => term === hardState.term)
       ? "A majority has it."
       : isOwnTerm
-        ? `A majority has a later entry, of its own term ${hardState.term}, and so all before that.`
+        ? `A majority has an entry of term ${hardState.term} after it, which commits all earlier entries too.`
         : `A majority has it. But it is not of term ${hardState.term}, so this breaks Raft's rule.`;
     this.#add(hardState.term, [`${id} commits ${named(commands)}.`, why], id);
   }
@@ -95,7 +97,10 @@ export class Chronicle {
   #dropped(entries: readonly Entry[]): Sentence {
     const lost = entries.find(({ index, term }) => this.#committed[index - 1]?.term === term);
     if (lost === undefined)
-      return [`drops ${named(entries)}`, "and takes the leader's log instead. That was never committed."];
+      return [
+        `drops ${named(entries)}`,
+        "and takes the leader's log instead. What it drops was never committed.",
+      ];
     this.lostWrite ??= entryName(lost);
     return [`drops ${named(entries)}`, "although it was committed. An acknowledged write is lost."];
   }
@@ -115,16 +120,16 @@ export class Chronicle {
       case "vote-granted":
         return trace.preVote
           ? null
-          : [
-              `votes for ${trace.to}`,
-              `in term ${trace.term}: ${trace.to} asked first, and its log is not behind.`,
-            ];
+          : [`votes for ${trace.to}`, `in term ${trace.term}: ${this.#compared(trace.to, node)}`];
       case "vote-refused":
-        return [`says no to ${trace.to}`, `for term ${trace.term}: ${REFUSALS[trace.reason]}`];
+        return [
+          `says no to ${trace.to}`,
+          `for term ${trace.term}: ${trace.reason === "log-behind" ? this.#compared(trace.to, node) : trace.reason === "old-term" ? "that term has begun already." : REFUSALS[trace.reason]}`,
+        ];
       case "leader":
         return [
           `leads term ${trace.term}.`,
-          `It has its own vote and that of ${listed(this.votersOf(node.id))}. It appends an entry of its own at once.`,
+          `The first votes to arrive, of ${listed(this.votersOf(node.id))}, make a majority with its own.`,
         ];
       case "stepped-down":
         return ["steps down.", STEPS_DOWN[trace.cause]];
@@ -140,7 +145,12 @@ export class Chronicle {
       }
       case "appended": {
         const entry = node.entries[trace.last - 1];
-        if (!trace.leader || entry?.kind !== "command") return null;
+        if (entry?.kind !== "command") return null;
+        // An old entry that spreads is news. Followers of a healthy leader store every write.
+        if (!trace.leader)
+          return entry.term < trace.term
+            ? [`stores ${entryName(entry)},`, `an entry of the earlier term ${entry.term}.`]
+            : null;
         this.#awaited = entry;
         this.reply = `${node.id} took ${entryName(entry)}. The client has no OK yet.`;
         return [`takes ${entryName(entry)}`, "and sends it to the others."];
@@ -148,6 +158,19 @@ export class Chronicle {
       default:
         return null;
     }
+  }
+
+  #compared(candidate: string, voter: SimNode): string {
+    const [theirs, own] = [this.#node(candidate), voter].map(({ entries }) => entries.at(-1));
+    if (theirs?.term === own?.term && theirs?.index === own?.index)
+      return `${candidate} asked first, and their logs end alike.`;
+    const end = (entry?: Entry) =>
+      theirs?.term === own?.term
+        ? `at index ${entry?.index}`
+        : entry
+          ? `in term ${entry.term}`
+          : "nowhere yet";
+    return `${candidate}'s log ends ${end(theirs)}, and its own ${end(own)}.`;
   }
 
   #add(term: number, sentence: Sentence, node?: string): void {

@@ -49,10 +49,16 @@ function writeChoice(choice: UserChoice): string {
   return [choice.atMs, choice.type, target, ...command].join(":");
 }
 
+/** A command as a link can hold it. Half of a surrogate pair, as after a cut, cannot be encoded. */
+export function linkable(command: string): string {
+  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(
+    new TextEncoder().encode(command.slice(0, LONGEST_COMMAND)),
+  );
+}
+
 /** Also the characters at which mail and chat programs end a link. */
 function escaped(text: string): string {
-  const wellFormed = new TextDecoder().decode(new TextEncoder().encode(text));
-  return encodeURIComponent(wellFormed).replace(
+  return encodeURIComponent(text).replace(
     /[!'()*~]/g,
     (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`,
   );
@@ -110,7 +116,7 @@ function readChoice(text: string): UserChoice | null {
       return { atMs, type, packet: Number(target) };
     case "send":
       try {
-        return { atMs, type, node: target, command: decodeURIComponent(command).slice(0, LONGEST_COMMAND) };
+        return { atMs, type, node: target, command: linkable(decodeURIComponent(command)) };
       } catch {
         return null;
       }

@@ -1,5 +1,5 @@
 import type { SimMoment } from "./link.ts";
-import { beginning, LONGEST_LINK, LONGEST_RUN_MS, readLink, writeLink } from "./link.ts";
+import { beginning, LONGEST_LINK, LONGEST_RUN_MS, linkable, readLink, writeLink } from "./link.ts";
 import type { Packet } from "./network.ts";
 import type { Chapter, UserAction } from "./simulation.ts";
 import { Simulation } from "./simulation.ts";
@@ -140,7 +140,12 @@ export class Player {
   /** It replaces all later choices. */
   choose(action: UserAction): void {
     const { now } = this.simulation;
-    const choices = [...this.#moment.choices.filter(({ atMs }) => atMs <= now), { ...action, atMs: now }];
+    const choice = {
+      ...action,
+      ...(action.type === "send" && { command: linkable(action.command) }),
+      atMs: now,
+    };
+    const choices = [...this.#moment.choices.filter(({ atMs }) => atMs <= now), choice];
     // The time and the state of a later moment may be longer.
     if (writeLink({ ...this.moment, choices }).length > LONGEST_LINK - 10) {
       this.notice = "The link cannot hold more choices. Go back, or press Reset.";

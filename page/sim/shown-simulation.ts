@@ -18,6 +18,7 @@ export function shownNodes(simulation: Simulation, drawnMs: number, showsAll: bo
       id,
       role: roleOf(simulation, node),
       isLive: raft !== null,
+      isOutdated: false,
       isCutOff,
       isAsleep: false,
       waitsFor: "",

@@ -44,7 +44,10 @@ export class Simulation {
   now = 0;
   readonly nodes: SimNode[] = [];
   readonly network = new SimNetwork(() => this.#random());
-  readonly chronicle = new Chronicle(() => this.now);
+  readonly chronicle = new Chronicle(
+    () => this.now,
+    (id) => this.node(id),
+  );
   readonly chapters: Chapter[] = [];
   /** Every time at which something has happened. */
   readonly eventTimes: number[] = [0];

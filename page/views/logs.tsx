@@ -57,7 +57,11 @@ export function Logs({ nodes, faultsOf, firstIndex = 0, isDense = false, childre
       <div class="wide" ref={box} onScroll={onScroll}>
         <div class="rows">
           {nodes.map((node, at) => (
-            <section key={node.id} class={node.isLive ? "node" : "node old"} aria-label={`Node ${node.id}`}>
+            <section
+              key={node.id}
+              class={node.isOutdated ? "node old" : "node"}
+              aria-label={`Node ${node.id}`}
+            >
               <div class="facts">
                 <Facts node={node} />
                 {faultsOf(at)}

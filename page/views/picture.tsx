@@ -18,14 +18,16 @@ const WALL_RADIUS = RADIUS + 12;
 /** Messages keep to their right, so that two in opposite directions do not cover each other. */
 const LANE = 8;
 
-/** The nodes on a ring. `children` draws the messages between them. The logs below say the same as text. */
-export function Picture({
-  nodes,
-  children,
-}: {
+interface PictureProps {
   readonly nodes: readonly ShownNode[];
+  /** Further parts of the legend. */
+  readonly legend?: VNode;
+  /** Draws the messages. */
   readonly children: (wayOf: WayOf) => VNode;
-}): VNode {
+}
+
+/** The nodes on a ring, with the messages between them. The logs below say the same as text. */
+export function Picture({ nodes, legend, children }: PictureProps): VNode {
   const height = nodes.length < 3 ? 120 : nodes.length <= 5 ? 236 : 140 + 22 * nodes.length;
   const places = placesOf(nodes, height);
   const placeOf = (id: string) => places.find(({ node }) => node.id === id) ?? places[0]!;
@@ -55,6 +57,7 @@ export function Picture({
         <span>
           <i class="beat" /> heartbeat
         </span>
+        {legend}
         <span>
           <i class="timer" /> election timeout: when it is empty, the node asks for votes
         </span>

@@ -62,6 +62,17 @@ const ALL_FOLLOW_B = { A: FOLLOWS_B, B: FOLLOWS_B, C: FOLLOWS_B };
 const LENGTH_2 = { "content-length": "2" };
 
 describe("the Worker in front", () => {
+  it("serves the simulator", async () => {
+    const { get } = frontOver({ A: "dead", B: "dead", C: "dead" });
+    for (const path of ["/sim", "/sim/", "/B/sim"])
+      expect(await (await get(path)).text(), path).toContain("<title>Raft Lite simulator");
+  });
+
+  it("leaves a node named sim its path", async () => {
+    const { get } = frontOver({ sim: FOLLOWS_B, B: FOLLOWS_B }, { RAFT_NODES: "sim=do,B=do" });
+    expect(await (await get("/sim")).text()).toBe("from sim");
+  });
+
   it.each([
     ["/A/status?log=3", "A GET /status?log=3"],
     ["/B/v1/kv/a%2Fb/../c", "B GET /v1/kv/c"],

@@ -43,6 +43,19 @@ export function Packets({ player, change, wayOf }: Controls & { readonly wayOf: 
   );
 }
 
+export function PacketLegend(): VNode {
+  return (
+    <>
+      <span>
+        <i class="beat hollow" /> its answer
+      </span>
+      <span>
+        <i class="beat faded" /> pale: it gets lost
+      </span>
+    </>
+  );
+}
+
 export function PacketInspector({ player, change }: Controls): VNode {
   const { chosenPacket: chosen, isPlaying, simulation } = player;
   const { packets } = simulation.network;

@@ -14,7 +14,7 @@ export function ScenarioChooser({ player, change }: Controls): VNode {
       player.load(beginning(SCENARIOS.find((one) => one.name === name) ?? null, randomSeed(), Number(name))),
     );
   return (
-    <div>
+    <div class="chooser">
       <div class="row">
         <label for="scenario">Scenario</label>
         <select
@@ -71,7 +71,7 @@ export function ChapterCard({ player, change, chapter }: Controls & { readonly c
           aria-disabled={simulation.now === player.firstMs}
           onClick={() => change(() => player.backToChapter())}
         >
-          Previous
+          Previous scene
         </button>
       </p>
     </div>

@@ -14,7 +14,7 @@ import type { Player } from "../player.ts";
 import { headlineOf, shownNodes } from "../shown-simulation.ts";
 import type { Controls } from "./controls.ts";
 import { seconds } from "./controls.ts";
-import { PacketInspector, Packets } from "./packets.tsx";
+import { PacketInspector, PacketLegend, Packets } from "./packets.tsx";
 import { PlayBar } from "./play-bar.tsx";
 import { ChapterCard, ScenarioChooser } from "./scenario-views.tsx";
 
@@ -87,7 +87,9 @@ function Stage(controls: Controls): VNode {
         ) : (
           <Headline {...headline} node={nodes.find((node) => node.id === id)} />
         )}
-        <Picture nodes={nodes}>{(wayOf) => <Packets {...controls} wayOf={wayOf} />}</Picture>
+        <Picture nodes={nodes} legend={<PacketLegend />}>
+          {(wayOf) => <Packets {...controls} wayOf={wayOf} />}
+        </Picture>
         <CommandForm
           anyone="to the leader"
           receivers={nodes}

@@ -15,6 +15,12 @@ export async function startCluster(
   return { running, urls };
 }
 
+export const SIZES = [
+  { name: "laptop", viewport: { width: 1366, height: 650 } },
+  { name: "tablet", viewport: { width: 820, height: 1100 } },
+  { name: "phone", viewport: { width: 360, height: 700 } },
+];
+
 /** A cluster's page in a browser, used by the names that a person or a screen reader finds. */
 export class ClusterPage {
   readonly page: Page;
@@ -64,6 +70,17 @@ export class ClusterPage {
       if (await earlier.isVisible()) await earlier.click();
       return false;
     });
+  }
+
+  /** The texts of those elements that need scrolling, or lie behind the simulator's bar. */
+  outOfSight(selector: string): Promise<string[]> {
+    return this.page.evaluate(`{
+      scrollTo(0, 0);
+      const bottom = document.querySelector(".play-bar")?.getBoundingClientRect().top ?? innerHeight;
+      const all = [...document.querySelectorAll(${JSON.stringify(selector)})];
+      if (all.length === 0) throw new Error("there is no such element");
+      all.filter((one) => one.getBoundingClientRect().bottom > bottom).map((one) => one.innerText);
+    }`);
   }
 
   press(name: string): Promise<void> {

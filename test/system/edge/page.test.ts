@@ -16,6 +16,31 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     keptToItself(seen, [edge.url]);
   });
 
+  test("says that a cluster sleeps, wakes it for a fault, and has the simulator", async ({ sandbox }) => {
+    const vars = { RAFT_QUIESCE_AFTER: "3000" };
+    const [edge, browser] = await Promise.all([MiniflareEdge.open(sandbox, { vars }), openBrowser(sandbox)]);
+    await edge.cluster.node("A").insist("SET x=5");
+    const seen = await ClusterPage.open(browser, edge.url);
+    const asleep = async () => {
+      await seen.shows(/leads a sleeping cluster.*A command or a fault wakes it/);
+      await edge.evict(["A", "B", "C"]);
+      return await seen.leader();
+    };
+    const cut = await asleep();
+    await seen.press("Try a partition");
+    await seen.shows(/cut off.*SET lost=1.*not committed/, `Node ${cut}`);
+    await seen.leader(cut);
+    await seen.press(`Reconnect ${cut}`);
+    await seen.tells(`${cut} drops SET lost=1`);
+    const crashed = await asleep();
+    await seen.press(`Crash ${crashed}`);
+    await seen.leader(crashed);
+
+    await seen.page.getByRole("link", { name: "Simulator" }).click();
+    await seen.page.getByLabel("Speed").selectOption("real");
+    await seen.leader();
+  });
+
   test("lets a cluster go quiet, wakes none, and asks nothing while it is hidden", async ({ sandbox }) => {
     const vars = { RAFT_NODES: "A=do,B=do,ui=do", RAFT_QUIESCE_AFTER: "1000" };
     const [edge, browser] = await Promise.all([MiniflareEdge.open(sandbox, { vars }), openBrowser(sandbox)]);

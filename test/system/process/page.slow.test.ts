@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect } from "vitest";
-import { ClusterPage, startCluster } from "../../support/process/cluster-page.ts";
+import { ClusterPage, SIZES, startCluster } from "../../support/process/cluster-page.ts";
 import { call } from "../../support/process/http.ts";
 import { crashes, keptToItself, partition, writesAndEdits } from "../../support/process/page-script.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -18,6 +18,22 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     keptToItself(seen, urls);
     running.signal("SIGINT");
     expect(await running.ended()).toMatchObject({ code: 0 });
+  });
+
+  test("fits three sizes, and shows picture, logs and faults on a laptop without scrolling", async ({
+    sandbox,
+  }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    await seen.send("SET x=5");
+    await seen.press(`Cut off ${await seen.leader()}`);
+    await seen.shows("Its side of the partition is a majority");
+    await seen.region("What happened").locator(".badge").first().waitFor();
+    for (const { name, viewport } of SIZES) {
+      await seen.page.setViewportSize(viewport);
+      expect(await seen.page.evaluate("document.documentElement.scrollWidth"), name).toBe(viewport.width);
+      if (name === "laptop") expect(await seen.outOfSight(".picture, .node, .command")).toEqual([]);
+    }
   });
 
   test("says that a cluster is nearly full, and then that it refuses writes", async ({ sandbox }) => {

@@ -1,0 +1,125 @@
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import type { BrowserContextOptions } from "playwright-core";
+import { describe, expect } from "vitest";
+import { Player } from "../../../page/sim/player.ts";
+import { played } from "../../page/sim-support.ts";
+import { ClusterPage, SIZES, startCluster } from "../../support/process/cluster-page.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
+import { CHECKOUT, test } from "../../support/process/sandbox-test.ts";
+import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
+
+/** The file that `npm run build:sim` writes, opened from the disk. */
+async function openFile(sandbox: Sandbox, link: string, options: BrowserContextOptions = {}) {
+  const file = join(sandbox.directory, "hand out.html");
+  execFileSync(process.execPath, [join(CHECKOUT, "scripts/build-sim.ts"), file]);
+  return await ClusterPage.open(await openBrowser(sandbox), `${pathToFileURL(file)}#${link}`, options);
+}
+
+const stateOf = ({ page }: ClusterPage) => page.locator("main[data-state]").getAttribute("data-state");
+
+/** Reaches a control by Tab alone. */
+async function tabTo({ page }: ClusterPage, name: RegExp): Promise<void> {
+  for (let tabs = 0; tabs < 80; tabs++) {
+    const focused = await page.evaluate<string>(
+      `(({ labels, innerText, tagName }) => tagName === "BODY" ? "" : labels?.[0]?.innerText ?? innerText)(document.activeElement)`,
+    );
+    if (name.test(focused)) return;
+    await page.keyboard.press("Tab");
+  }
+  throw new Error(`Tab does not reach ${name}`);
+}
+
+describe.skipIf(CHROMIUM === null)("the simulator", () => {
+  test("is served by a node, runs by itself, and asks and stores nothing", async ({ sandbox }) => {
+    const [{ urls }, browser] = await Promise.all([startCluster(sandbox, 1), openBrowser(sandbox)]);
+    const seen = await ClusterPage.open(browser, urls[0]!);
+    await seen.page.getByRole("link", { name: "Simulator" }).click();
+    await seen.page.getByLabel("Speed").selectOption("real");
+    const asked = seen.requests.length;
+    const old = await seen.leader();
+    await seen.send("SET x=5");
+    for (const id of "ABC") await seen.shows(/Term \d.*Commit 0.*SET x=5/, `Node ${id}`);
+    await seen.press(`Crash ${old}`);
+    await seen.leader(old);
+    await seen.press("Pause");
+    expect(seen.requests.slice(asked)).toEqual([]);
+    expect(
+      await seen.page.evaluate("localStorage.length + sessionStorage.length + document.cookie.length"),
+    ).toBe(0);
+
+    const state = await stateOf(seen);
+    const other = await ClusterPage.open(browser, seen.page.url());
+    expect(await stateOf(other)).toBe(state);
+    expect(await other.page.innerText("main .logs")).toBe(await seen.page.innerText("main .logs"));
+    await other.page.goto(seen.page.url().slice(0, -3));
+    await other.shows("This link is damaged");
+    await other.page.getByRole("link", { name: "Cluster" }).click();
+    await other.shows("It is the only voter");
+    expect([...seen.errors, ...other.errors]).toEqual([]);
+  });
+
+  test.for(["nodes=5", "scenario=figure-8-without-rule"])(
+    "goes through the states of Node in %s, step by step",
+    async (start, { sandbox }) => {
+      const author = played(start, 5, start === "nodes=5" ? 30 : 0);
+      author.goTo(0);
+      const seen = await openFile(sandbox, author.link);
+      const player = new Player(author.link, 0);
+      const expected = Array.from({ length: 300 }, () => {
+        player.step();
+        return player.simulation.digest;
+      });
+      const states = await seen.page.evaluate(`
+      const step = [...document.querySelectorAll("button")].find((one) => one.innerText === "Step");
+      Array.from({ length: 300 }, () => (step.click(), document.querySelector("main").dataset.state))`);
+      expect(states).toEqual(expected);
+      await seen.press("Back");
+      expect(await stateOf(seen)).toBe(expected.at(-2));
+      expect(seen.errors).toEqual([]);
+    },
+  );
+
+  test.for(SIZES)("tells Figure 8 on a $name", async ({ name, viewport }, { sandbox }) => {
+    const seen = await openFile(sandbox, "seed=1", { viewport });
+    await seen.page.getByLabel("Scenario").selectOption("Figure 8 without the rule");
+    await seen.page.getByLabel("Speed").selectOption("real");
+    for (let chapter = 1; chapter < 7; chapter++) {
+      if (name === "laptop") expect(await seen.outOfSight(".picture, .node, .chapter")).toEqual([]);
+      await seen.press("Continue");
+      await stateOf(seen);
+    }
+    await seen.shows(/A committed write is gone.*An acknowledged write is lost/);
+    expect(await seen.page.evaluate("document.documentElement.scrollWidth")).toBe(viewport.width);
+    await seen.press("Next: Figure 8 with the rule");
+    await seen.shows("Is a majority enough?");
+  });
+
+  test("is used by the keyboard alone, and a message by a pointer too", async ({ sandbox }) => {
+    const player = new Player("seed=1", 0);
+    player.goTo(3000);
+    const leader = player.simulation.leader!.id;
+    const seen = await openFile(sandbox, player.link);
+    const { keyboard } = seen.page;
+    const press = (name: RegExp) => tabTo(seen, name).then(() => keyboard.press("Enter"));
+    await tabTo(seen, /^Command/);
+    await keyboard.type("SET x=5\n");
+    await press(/: x=5$/);
+    await seen.shows(/prevLogIndex\s*1.*entries\s*#2 SET x=5 \(term \d\)/, "Messages on their way");
+    for (const action of [/^Delay/, /^Repeat/, /^Drop/]) await press(action);
+    await seen.shows(/is dropped.*is sent twice.*is delayed/, "What happened");
+    await press(new RegExp(`^Cut off ${leader}`));
+    await seen.shows("Leader, cut off", `Node ${leader}`);
+    await keyboard.press("Enter");
+    await seen.shows(`${leader} is connected again`, "What happened");
+    const state = await stateOf(seen);
+    await press(/^Step/);
+    expect(await stateOf(seen)).not.toBe(state);
+    await seen.page.locator(".packet").last().click();
+    await seen.shows(/AppendEntries/, "Messages on their way");
+    await tabTo(seen, /^Scenario/);
+    await keyboard.press("ArrowDown");
+    await seen.shows("Follower", "Node E");
+  });
+});
