@@ -139,7 +139,7 @@ function faultyAppend({ observer, writes, connectedIds }: LabCluster): Cause | u
   return behind && call && causeOfOldCommit(behind, call);
 }
 
-interface Gap {
+interface MissingWrite {
   readonly leader: Sample;
   readonly node: Sample;
   readonly command: string;
@@ -151,7 +151,7 @@ interface Gap {
   readonly calls: readonly EndedCall[];
 }
 
-function causeOfGap(gap: Gap): Cause {
+function causeOfGap(gap: MissingWrite): Cause {
   const { leader, node, command, place, calls } = gap;
   const last = calls.at(-1);
   if (last === undefined) {
@@ -192,7 +192,7 @@ function causeOfGap(gap: Gap): Cause {
 }
 
 /** The follower has confirmed the write, and does not have it where the leader has. */
-function causeOfMisplacement({ node, command, index }: Gap, { request, endMs }: EndedCall): Cause {
+function causeOfMisplacement({ node, command, index }: MissingWrite, { request, endMs }: EndedCall): Cause {
   const confirmed = `At ${seconds(endMs)} ${node.id} confirmed ${command} for index ${index}`;
   const own = indexOf(node, command);
   const kept = node.log?.[index - node.logStart];

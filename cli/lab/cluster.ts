@@ -1,7 +1,8 @@
 import { randomInt } from "node:crypto";
 import type { CommandAnswer } from "./command-sender.ts";
+import type { LabWrite } from "./convergence.ts";
 import { differenceOf, leaderOf } from "./convergence.ts";
-import { Findings } from "./findings.ts";
+import { LabFindings } from "./findings.ts";
 import type { LabHarness } from "./harness/harness.ts";
 import { IDS } from "./harness/harness.ts";
 import type { Observer } from "./observer.ts";
@@ -11,12 +12,6 @@ import type { Sample } from "./status.ts";
 import { indexOf } from "./status.ts";
 import { rolesText, seconds } from "./words.ts";
 
-export interface LabWrite {
-  readonly command: string;
-  readonly leader: Sample;
-  readonly tookMs: number;
-}
-
 const RETRY_MS = 200;
 /** Split votes, and candidates with old logs, can cost a correct program several timeouts in a row. */
 const PATIENCE_IN_ELECTIONS = 6;
@@ -25,7 +20,7 @@ const PATIENCE_IN_ELECTIONS = 6;
 export class LabCluster {
   readonly harness: LabHarness;
   readonly observer: Observer;
-  readonly findings: Findings;
+  readonly findings: LabFindings;
   readonly writes: LabWrite[] = [];
   /** The first loss of entries or of a term that a restart has shown. */
   loss: LabViolation | null = null;
@@ -38,7 +33,7 @@ export class LabCluster {
   /** Distinguishes this run's keys from those of an earlier one that the program has kept. */
   #keySuffix = "";
 
-  constructor(harness: LabHarness, observer: Observer, findings = new Findings()) {
+  constructor(harness: LabHarness, observer: Observer, findings = new LabFindings()) {
     this.harness = harness;
     this.observer = observer;
     this.findings = findings;

@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { LabCluster } from "./cluster.ts";
-import type { Findings } from "./findings.ts";
+import type { LabFindings } from "./findings.ts";
 import { openEdgeHarness } from "./harness/edge-harness.ts";
 import type { HarnessEvents, LabHarness } from "./harness/harness.ts";
 import { IDS } from "./harness/harness.ts";
@@ -28,14 +28,14 @@ export class Clusters {
   readonly all: LabCluster[] = [];
   readonly journal = new Journal();
   readonly #source: NodeSource;
-  readonly #findings: Findings;
+  readonly #findings: LabFindings;
   readonly #scratch: string;
   readonly #patienceMs: number;
   readonly #interruption = new AbortController();
   #form: PeerForm | undefined;
   #running: LabCluster | null = null;
 
-  constructor(source: NodeSource, findings: Findings, scratch: string, patienceMs: number) {
+  constructor(source: NodeSource, findings: LabFindings, scratch: string, patienceMs: number) {
     this.#source = source;
     this.#findings = findings;
     this.#scratch = scratch;

@@ -1,8 +1,19 @@
-import type { LabCluster } from "./cluster.ts";
 import { LabViolation } from "./rules.ts";
 import type { Sample } from "./status.ts";
 import { entriesOf, indexOf, lacks, logEnd } from "./status.ts";
 import { entryText, logText, seconds } from "./words.ts";
+
+export interface LabWrite {
+  readonly command: string;
+  readonly leader: Sample;
+  readonly tookMs: number;
+}
+
+interface WrittenCluster {
+  readonly now: number;
+  readonly writes: readonly LabWrite[];
+  callsCommitted(sample: Sample, command: string): boolean | null;
+}
 
 /** The leader, if all others are followers in its term. */
 export function leaderOf(samples: readonly Sample[]): Sample | undefined {
@@ -14,7 +25,7 @@ export function leaderOf(samples: readonly Sample[]): Sample | undefined {
 
 /** What is wrong if the connected `nodes` stay as they are for `waitedMs`. null: they have converged. */
 export function differenceOf(
-  cluster: LabCluster,
+  cluster: WrittenCluster,
   leader: Sample,
   nodes: readonly Sample[],
   waitedMs: number,
@@ -56,7 +67,7 @@ export function differenceOf(
 }
 
 /** A longer log is no fault: what a deposed leader took stays until an entry replaces it. */
-function gapOf({ writes }: LabCluster, leader: Sample, node: Sample): string | null {
+function gapOf({ writes }: WrittenCluster, leader: Sample, node: Sample): string | null {
   if (node.isLogInferred) {
     const write = node.log && writes.find(({ command }) => indexOf(node, command) === null);
     return write ? `lacks ${write.command}` : null;

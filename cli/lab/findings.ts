@@ -2,7 +2,7 @@ import { CommandSender } from "./command-sender.ts";
 import type { RuleName } from "./rules.ts";
 
 /** What the lab has learned about a program. It outlasts each cluster. */
-export class Findings {
+export class LabFindings {
   /** What the reader of the report should know, above all what could not be checked. */
   readonly notes = new Set<string>();
   readonly sender: CommandSender;

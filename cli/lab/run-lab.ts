@@ -8,7 +8,7 @@ import { quoted } from "../support/shell-text.ts";
 import { onStopSignals } from "../support/stop-signals.ts";
 import type { NodeSource } from "./clusters.ts";
 import { Clusters } from "./clusters.ts";
-import { Findings } from "./findings.ts";
+import { LabFindings } from "./findings.ts";
 import type { NodePlace } from "./harness/template.ts";
 import { readTemplate, templateNotes } from "./harness/template.ts";
 import { reportBlocks } from "./report/blocks.ts";
@@ -41,7 +41,7 @@ export async function runLab(
   const own: NodeSource = edge ? { type: "edge" } : { type: "own", commandOf: ownCommand(out) };
   clearReport(out);
   const scratch = mkdtempSync(join(tmpdir(), "raft-lite-lab-"));
-  const findings = new Findings(options.commandRoute);
+  const findings = new LabFindings(options.commandRoute);
   const source: NodeSource = cmd === undefined ? own : { type: "template", template: cmd };
   const clusters = new Clusters(source, findings, scratch, options.patienceMs);
   onStopSignals(() =>
@@ -104,7 +104,7 @@ function inReportDirectory(out: string, write: () => void): void {
 function resultOf(
   { cmd, edge }: LabOptions,
   clusters: Clusters,
-  { notes, hasJudgedWrite }: Findings,
+  { notes, hasJudgedWrite }: LabFindings,
   scenarios: readonly ScenarioResult[],
 ): LabResult {
   const [failed, ...others] = scenarios.filter(({ failure }) => failure !== null);

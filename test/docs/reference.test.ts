@@ -136,7 +136,7 @@ const EXPLAINED: Explained = new Map<string, (source: string) => readonly string
   ["codeOf(error)", () => []],
   ["[code, value]", () => []],
   // These are no error codes: a rule of the lab's report, and an HTTP status.
-  ["error.rule", () => []],
+  ["violation.rule", () => []],
   ["init.status", () => []],
 ]);
 
