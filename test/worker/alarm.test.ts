@@ -48,6 +48,13 @@ describe("an object's storage", () => {
       expect(at).toBeGreaterThan(Date.now());
       expect(at).toBeLessThanOrEqual(Date.now() + BACKSTOP_MS);
     }
+    const alarms = await Promise.all(ids.map(alarmOf));
+    const messages = await metricOf("B", "messages_total");
+    await until(
+      "heartbeats have come",
+      async () => (await metricOf("B", "messages_total")) >= messages + 30 || undefined,
+    );
+    expect(await Promise.all(ids.map(alarmOf))).toEqual(alarms);
   });
 });
 

@@ -27,7 +27,7 @@ describe.skipIf(CHROMIUM === null)("the page", () => {
     const said = edge.lines.length;
     await seen.page.clock.install();
     await seen.page.reload();
-    await seen.shows("The cluster is quiet.");
+    await seen.shows("leads a quiet cluster.");
     await seen.shows("red", "Keys and values");
     await seen.page.evaluate(`
       window.asked = window.ended = 0;

@@ -25,8 +25,12 @@ test.concurrent.for(["stays", "crashes"])(
     await quietCounts(edge);
     expect(performance.now() - startedAt).toBeGreaterThan(10_000);
     await edge.evict(edge.cluster.nodes.map(({ id }) => id));
-    for (const { id, url } of edge.cluster.nodes)
+    for (const { id, url } of edge.cluster.nodes) {
       expect(JSON.parse((await call(`${url}/v1/session/list?stale`)).text), id).toEqual([]);
+      const { raft } = JSON.parse((await call(`${url}/status`)).text);
+      expect(raft.appliedIndex, id).toBeGreaterThan(3);
+      expect(raft.appliedIndex, id).toBe(raft.lastIndex);
+    }
     expect(await session.list()).toEqual([]);
     expect(await kv.get("job")).toBeUndefined();
     const next = await session.create();

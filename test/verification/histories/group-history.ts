@@ -150,7 +150,8 @@ export class GroupHistory {
     const outcome = isDeleted ? DELETED : readReply(operation, asked, reply);
     this.recorder.end(invocation, outcome);
     // A deletion erases the results of earlier calls too, so a repeat learns only that its call was carried out.
-    const isErased = metDeletion && reply.text.includes('"code":"result-lost"');
+    const isErased =
+      metDeletion && ['"code":"result-lost"', '"applied":true'].every((part) => reply.text.includes(part));
     if (isErased) this.erasedResults++;
     if (isDeletion && (isDeleted || isErased)) this.deletions++;
     if (outcome.type !== "ok") return isErased ? null : `${reply.status} ${reply.text}`;

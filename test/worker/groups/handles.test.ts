@@ -92,11 +92,13 @@ describe("a handle", () => {
       [() => room.add("x".repeat(3 << 20) as never), { code: "command-too-large", status: 413 }],
     ];
     for (const [call, expected] of failures) {
+      const startedAt = Date.now();
       const error = await call().catch((thrown) => thrown);
       expect(error).toBeInstanceOf(RaftLiteError);
       expect(error).toMatchObject(expected);
-      // On a busy machine A may be silent for a while, but no member is asked twice.
-      expect(stage.takeAsked()).toMatch(/^[ABC]{1,3}$/);
+      // Only silence, as on a busy machine, makes the handle ask a further member.
+      const silences = Math.floor((Date.now() - startedAt) / 2000);
+      expect(stage.takeAsked()).toMatch(new RegExp(`^[ABC]{1,${1 + silences}}$`));
     }
     await expect(room.add(Symbol() as never)).rejects.toMatchObject({ code: "bad-argument" });
   });

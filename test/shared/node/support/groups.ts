@@ -36,7 +36,6 @@ export class Group extends World {
         founding: foundingOf(addressOf),
         isDurableObject: () => true,
         electionPriority: machine.id === "A" ? "normal" : "low",
-        flushEntries: 100,
         flushAfterMs: 30_000,
         ...options,
       };
