@@ -315,6 +315,18 @@ test("a follower forwards commands although its round trip is longer than the ti
   await world.answer(far.execute("SET x=1"), 1500);
 });
 
+test("so does a follower of a cluster that only goes quiet", async () => {
+  const timings = { heartbeatMs: 100, electionTimeoutMinMs: 2000, electionTimeoutMaxMs: 4000 };
+  const world = await objectCluster(timings, false);
+  const [far] = world.followers as [Machine];
+  world.fate = ({ from }, to) =>
+    from === far ? { afterMs: 200, replyMs: 230 } : to === far ? { afterMs: 230, replyMs: 200 } : "arrives";
+  for (let reads = 0; reads < 10; reads++) await world.answer(far.read());
+  far.read();
+  await world.run(10);
+  await world.answer(far.execute("SET x=1"), 2500);
+});
+
 test("a process that joins ends hibernation", async () => {
   const world = await objectCluster();
   const objects = [...world.machines];

@@ -101,12 +101,11 @@ export class PeerRpc {
   }
 
   /**
-   * Whether a message posted now would wait for no other. Probes do not count in a hibernating cluster. Its leader may
-   * ask for quiet once in each round trip, and a follower with clients answers each time with a probe.
+   * Whether a message posted now would wait for no other. Probes do not count: a leader may ask for quiet once in each
+   * round trip, and a follower with clients answers each time with a probe.
    */
   isIdle(peer: NodeId): boolean {
-    const link = this.#link(peer);
-    return this.#context.hibernates ? link.isOnlyProbing : link.isIdle("control");
+    return this.#link(peer).isOnlyProbing;
   }
 
   /** Starts a call on every lane that has queued messages and no call in flight. */

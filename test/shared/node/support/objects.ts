@@ -7,7 +7,7 @@ import { World } from "./world.ts";
 const ids = ["A", "B", "C"];
 
 /** Three Durable Objects at rest, which have committed one command. Any other machine is a process. */
-export async function objectCluster(timings?: Timings): Promise<World> {
+export async function objectCluster(timings?: Timings, hibernates = true): Promise<World> {
   const world = new World(ids, {
     limits: { quiesceAfterMs: 150 },
     timings: Object.fromEntries(ids.map((id) => [id, timings])),
@@ -16,7 +16,7 @@ export async function objectCluster(timings?: Timings): Promise<World> {
     machine.listsIds = true;
     machine.disk = { used: 0, quota: 1e9, free: 1e9 };
     machine.options = {
-      isDurableObject: (address) => ids.map(addressOf).includes(address),
+      isDurableObject: (address) => hibernates && ids.map(addressOf).includes(address),
       flushAfterMs: 30_000,
     };
     await machine.start();

@@ -15,7 +15,7 @@ export type Fate =
   | "arrives"
   | "lost"
   | { readonly failure: TransportFailure }
-  | { readonly afterMs: number }
+  | { readonly afterMs: number; readonly replyMs?: number }
   | { readonly reply: TransportReply };
 
 const latencyMs = 1;
@@ -129,8 +129,8 @@ export class World implements Surroundings {
     };
     const fail = (failure: TransportFailure) =>
       finish((_resolve, reject) => reject(new TransportError(failure, failure)));
-    const answer = (reply: TransportReply) =>
-      this.scheduler.after(latencyMs, () => finish((resolve) => resolve(reply)));
+    const answer = (reply: TransportReply, replyMs = 0) =>
+      this.scheduler.after(latencyMs + replyMs, () => finish((resolve) => resolve(reply)));
 
     this.scheduler.after(timeoutMs, () => fail("timeout"));
     const target = this.balancers.get(address)?.() ?? address;
@@ -155,7 +155,8 @@ export class World implements Surroundings {
       to.arrive(() => {
         if (!to.isUp) return;
         to.receive(body).then((reply) => {
-          if (reply !== null && !this.cut.has(`${to.id}>${from.id}`)) answer(reply);
+          if (reply !== null && !this.cut.has(`${to.id}>${from.id}`))
+            answer(reply, fate === "arrives" ? 0 : fate.replyMs);
         });
       });
     });
