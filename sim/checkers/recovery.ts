@@ -84,7 +84,8 @@ export async function awaitAddresses(recovery: Recovery, outdated: () => readonl
  * cluster must stay unavailable.
  */
 export async function awaitLeader(recovery: Recovery): Promise<boolean> {
-  if (await recovery.runUntil(() => hasLeader(recovery), recoveryMs)) return true;
+  // An object that resumes its term is a leader for a moment, also without a majority.
+  if (await recovery.runUntil(() => hasLeader(recovery) && !lacksMajority(recovery), recoveryMs)) return true;
   if (lacksMajority(recovery)) return false;
   throw stuck(recovery, "liveness", `no leader of all after ${recoveryMs} ms`);
 }
