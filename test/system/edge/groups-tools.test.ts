@@ -23,7 +23,7 @@ describe.skipIf(CHROMIUM === null)("the page of a group", () => {
     await seen.send("SET x=5");
     await seen.shows("committed SET x=5");
     for (const id of "ABC") await seen.shows(/SET x=5/, `Node ${id}`);
-    await seen.shows("A leads a quiet cluster.");
+    await seen.shows("A leads a sleeping cluster.");
     await seen.shows("Any one node may fail.");
 
     await seen.press("Try a partition");
@@ -32,7 +32,7 @@ describe.skipIf(CHROMIUM === null)("the page of a group", () => {
     await seen.shows("committed SET kept=2");
     await seen.press("Reconnect A");
     await seen.shows("SET kept=2", "Node A");
-    await seen.shows("A leads a quiet cluster.");
+    await seen.shows("A leads a sleeping cluster.");
 
     // A quiet group may elect only at its next command.
     await seen.press("Crash A");

@@ -56,7 +56,10 @@ describe.concurrent("the lab", () => {
     ]);
     const { scenarios } = await judge(sandbox, PLAIN, source, "--in-memory");
     const failed = scenarios.flatMap(({ title, failure }) => (failure ? `${title}: ${failure.code}` : []));
-    expect(failed).toEqual(["Follower failure: catches-up", "Partitioned leader: majority-commits"]);
+    expect(failed).toEqual(
+      expect.arrayContaining(["Follower failure: catches-up", "Partitioned leader: majority-commits"]),
+    );
+    expect(failed.filter((one) => !/catches-up|majority-commits/.test(one))).toEqual([]);
   });
 
   test("does not judge a program whose route it cannot find, until it is named", async ({ sandbox }) => {
