@@ -26,6 +26,8 @@ export class LabCluster {
   loss: LabViolation | null = null;
   /** The last term in which all connected nodes have followed a leader. */
   settledTerm = 0;
+  /** How many entries the `log_length` of a new node counts. */
+  dummyEntries = 0;
   /** A scenario has failed on it. */
   isDamaged = false;
   #isolated: readonly string[] = [];
@@ -89,6 +91,7 @@ export class LabCluster {
   /** Starts all nodes for the first time. Resolves with the first leader. `meanwhile` gets the nodes' first answers. */
   async found(meanwhile?: (first: readonly Sample[]) => Promise<void>): Promise<Sample> {
     const first = await this.start(IDS);
+    this.dummyEntries = Math.min(1, ...first.map(({ logLength }) => logLength ?? 0));
     await meanwhile?.(first);
     const leader = await this.leader(2 * this.#patienceFor("elects-leader"));
     const hasEntries = first.some(({ log }) => log?.some(({ cmd }) => /\bSET\b/i.test(cmd)));

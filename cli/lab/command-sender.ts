@@ -23,8 +23,14 @@ const ROUTES = [
     "/set",
   ],
 ];
-/** Both names first: a program that reads only the other one may append an empty command without complaint. */
-const FIELDS = [["cmd", "command"], ["cmd"], ["command"], ["key", "value"]];
+/** All names first: a program that reads only another one may append an empty command without complaint. */
+const FIELDS = [
+  ["cmd", "command", "key", "value"],
+  ["cmd", "command"],
+  ["cmd"],
+  ["command"],
+  ["key", "value"],
+];
 const UNKNOWN_ROUTE = "/no-such-route";
 const NO_ROUTE = [404, 405, 501];
 const OTHER_FIELDS = [400, 422];
@@ -101,11 +107,13 @@ export function readAnswer({ status, body }: JsonReply): CommandAnswer {
   const words = [body, fields.status, fields.result, fields.message, fields.msg]
     .filter((one) => typeof one === "string")
     .join();
+  const isEarly = status === 202 || NOT_YET.test(words);
+  const refusal = isEarly ? words.replace(/not[ _-](yet[ _-])?committed/i, "") : words;
   const saysNo =
     fields.ok === false ||
     fields.success === false ||
     fields.error ||
-    /error|fail|time.?out|redirect|reject|unavailable|\bnot?[ _-]/i.test(words);
+    /error|fail|time.?out|redirect|reject|unavailable|\bnot?[ _-]/i.test(refusal);
   if (status >= 300 || saysNo) return { outcome: "failed", text };
   // The lab cannot read an answer that is not JSON, so such an answer does not count as a commit.
   const isOnlyTaken =

@@ -18,7 +18,8 @@ const CHECK_EVERY_MS = 10;
 
 interface NodeWatch {
   readonly url: string;
-  readonly sinceMs: number;
+  /** From when on it has to answer. */
+  sinceMs: number;
   sample: Sample | null;
   /** When `sample` was asked for. */
   askedMs: number;
@@ -55,6 +56,7 @@ export class Observer implements HarnessEvents {
   hasExit = false;
   readonly #mayInfer: boolean;
   readonly #watches = new Map<string, NodeWatch>();
+  #excused: string | null = null;
   /** The first reason to end the lab. */
   #failure: unknown = null;
 
@@ -114,6 +116,13 @@ export class Observer implements HarnessEvents {
     const watch = { url: `${url}/status`, sinceMs, sample: null, askedMs: -1, problem: "no answer" };
     this.#watches.set(id, watch);
     this.#follow(id, watch, onAnswer).catch((error) => this.fail(error));
+  }
+
+  /** This node need not answer until the next call. A server with one thread may be waiting for a majority. */
+  excuse(id: string | null): void {
+    const watch = this.#watches.get(this.#excused ?? "");
+    if (watch !== undefined) watch.sinceMs = this.journal.now;
+    this.#excused = id;
   }
 
   forget(id: string): void {
@@ -194,9 +203,10 @@ export class Observer implements HarnessEvents {
     const fromMs = this.journal.now;
     for (; ; await sleep(CHECK_EVERY_MS)) {
       if (this.#failure !== null) throw this.#failure;
-      for (const [id, watch] of this.#watches) this.#checkAnswers(id, watch);
+      const due = [...this.#watches].filter(([id]) => id !== this.#excused);
+      for (const [id, watch] of due) this.#checkAnswers(id, watch);
       const watches = [...this.#watches.values()];
-      const oldestMs = Math.min(...watches.map(({ askedMs }) => askedMs));
+      const oldestMs = Math.min(...due.map(([, { askedMs }]) => askedMs));
       if (oldestMs < fromMs) continue;
       const found = find(watches.map(({ sample }) => sample!).sort((a, b) => a.id.localeCompare(b.id)));
       if (found !== false && found !== undefined) return found;
@@ -209,8 +219,8 @@ export class Observer implements HarnessEvents {
     await this.until(() => false, ms);
   }
 
-  #checkAnswers(id: string, { sample, sinceMs, url, problem }: NodeWatch): void {
-    const silentMs = this.journal.now - (sample?.atMs ?? sinceMs);
+  #checkAnswers(id: string, { sample, sinceMs, askedMs, url, problem }: NodeWatch): void {
+    const silentMs = this.journal.now - Math.max(askedMs, sinceMs);
     // A program may have to be compiled when it starts.
     if (silentMs < (sample === null ? 2 : 1) * this.patienceMs) return;
     const last = this.last.get(id);
@@ -222,7 +232,7 @@ export class Observer implements HarnessEvents {
     const since =
       sample === null
         ? `since it came back at ${seconds(sinceMs)}`
-        : `since ${seconds(last.atMs)}, when it was ${last.role}`;
+        : `since ${seconds(askedMs)}, when it was ${last.role}`;
     throw new LabViolation(
       "answers",
       `node ${id} hangs: it does not answer GET /status ${since} (${problem})`,

@@ -75,6 +75,7 @@ export const partitionedLeader: Scenario = {
     const command = cluster.command("lost", 1);
     let answer: CommandAnswer | undefined;
     const { takesWrites } = cluster;
+    if (takesWrites && !isOwn) cluster.observer.excuse(old.id);
     // Raft Lite would hand the command to the next leader for as long as its client waits.
     const sending = takesWrites ? cluster.send(old.id, command, isOwn ? "?timeout=500ms" : "") : null;
     void sending?.then((given) => {
@@ -143,5 +144,6 @@ function checkPartition(otherSide: readonly Sample[], command: string): void {
 
 export async function heal(cluster: LabCluster): Promise<Sample> {
   await cluster.isolate([]);
+  cluster.observer.excuse(null);
   return await cluster.converge();
 }

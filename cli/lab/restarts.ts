@@ -15,6 +15,10 @@ export async function restart(
 ): Promise<void> {
   const { observer, harness } = cluster;
   const before = new Map(observer.last);
+  for (const [id, sample] of before) {
+    if (sample.isRoleInferred)
+      before.set(id, { ...sample, logLength: observer.inference.roleOf(id).logLength });
+  }
   await harness.isolate(ids);
   let restored = await cluster.start(ids);
   if (restored.some(({ isRoleInferred }) => isRoleInferred)) {
@@ -39,19 +43,15 @@ async function fromVoteRequest(cluster: LabCluster, samples: readonly Sample[]):
   return samples.flatMap((sample) => {
     const request = requestOf(sample.id);
     if (request === null) return [];
-    const isEmpty = request.lastLogTerm === null ? null : request.lastLogTerm <= 0;
-    return {
-      ...sample,
-      term: request.term! - 1,
-      logLength: isEmpty === null ? null : isEmpty ? 0 : Number.POSITIVE_INFINITY,
-    };
+    const logLength = observer.inference.lengthIn(request) ?? (request.lastLogTerm === 0 ? 0 : null);
+    return { ...sample, term: request.term! - 1, logLength };
   });
 }
 
-/** Without a length, a node that has lost its term is taken to have lost all. A log may begin with a dummy entry. */
+/** Without a length, a node that has lost its term is taken to have lost all. */
 function hasLostLog(cluster: LabCluster, before: Sample, after: Sample): boolean {
   if (after.logLength === null) return hasLostTerm(cluster, before, after);
-  return after.logLength < Math.min(2, before.logLength ?? 1);
+  return after.logLength <= cluster.dummyEntries;
 }
 
 /** A term in /status may still be on its way to the disk. The term in which all have followed a leader is on it. */
@@ -69,6 +69,12 @@ function lossOf(cluster: LabCluster, before: Sample, after: Sample): LabViolatio
     return new LabViolation(
       "survives-restart",
       `committed entries lost ${back} without ${lost.command}, which it had ${how}. Its log is ${logText(after.log ?? [])}`,
+    );
+  }
+  if (after.logLength !== null && after.logLength < (before.logLength ?? 0)) {
+    return new LabViolation(
+      "survives-restart",
+      `entries lost ${back} with ${after.logLength} entries, and had ${before.logLength}`,
     );
   }
   if (!hasLostTerm(cluster, before, after)) return null;

@@ -14,6 +14,8 @@ export interface InferredRole {
   /** When it last called or replied. */
   heardMs: number;
   firstVoteRequest: Rpc | null;
+  /** Its log has at least so many entries. */
+  logLength: number | null;
 }
 
 interface InferredNode extends InferredRole {
@@ -49,6 +51,8 @@ export class Inference {
   #hasUnreadable = false;
   /** `leaderCommit` minus `prevLogIndex` while the log is empty. Programs count one of them from 0, and one from 1. */
   #commitOffset: number | null = null;
+  /** What these fields are while the log is empty. */
+  readonly #empty: { prevLogIndex?: number; lastLogIndex?: number } = {};
 
   started(id: string): void {
     this.#nodes.delete(id);
@@ -70,6 +74,12 @@ export class Inference {
 
   roleOf(id: string): Readonly<InferredRole> {
     return this.#node(id);
+  }
+
+  /** The length of a candidate's log. null: the request does not show it. */
+  lengthIn({ lastLogIndex }: Rpc): number | null {
+    const empty = this.#empty.lastLogIndex;
+    return lastLogIndex === null || empty === undefined ? null : lastLogIndex - empty;
   }
 
   /** null: writes may travel in a form that the lab cannot read. */
@@ -97,8 +107,9 @@ export class Inference {
   ended(call: EndedCall): void {
     const { from, to, request, reply, endMs } = call;
     const carried = this.#carriedBy(request);
+    const ownTerm = reply?.term ?? this.#node(to).term ?? 0;
     const isRefused =
-      reply?.isYes === false || (reply?.term ?? 0) > (request.term ?? Number.POSITIVE_INFINITY);
+      reply?.isYes === false || (reply?.isYes !== true && ownTerm > (request.term ?? ownTerm));
     if (!isRefused && carried.length > 0) {
       // What the leader lacks conflicts with these entries.
       for (const { holders } of this.#commands.values()) if (!holders.has(from)) holders.delete(to);
@@ -118,6 +129,7 @@ export class Inference {
     ) {
       this.#enter(node, "Follower", term);
     }
+    if (request.type === "append" && reply.isYes) this.#recordLength(node, request);
     const entryTerm = request.entries.at(-1)?.term ?? request.prevLogTerm;
     if (request.type === "append" && reply.isYes && entryTerm !== null) node.confirmed = { entryTerm, term };
   }
@@ -127,6 +139,9 @@ export class Inference {
     const term = request.term!;
     node.heardMs = atMs;
     node.firstVoteRequest ??= request;
+    const { lastLogIndex } = request;
+    if (!this.#hasAppends && lastLogIndex !== null && lastLogIndex <= 0)
+      this.#empty.lastLogIndex ??= lastLogIndex;
     this.hasOldLogs ||= this.#commands.size === 0 && !this.#hasAppends && (request.lastLogTerm ?? 0) > 0;
     if (node.term !== null && term <= node.term) return;
     this.#enter(node, "Candidate", term);
@@ -153,11 +168,20 @@ export class Inference {
     const isLogEmpty = prevLogIndex !== null && prevLogIndex <= 0 && (prevLogTerm ?? 0) <= 0;
     if (!this.#hasAppends && isLogEmpty && leaderCommit !== null)
       this.#commitOffset = leaderCommit - prevLogIndex;
+    if (!this.#hasAppends && isLogEmpty) this.#empty.prevLogIndex = prevLogIndex;
     this.#hasAppends = true;
+    this.#recordLength(node, request);
     this.#checkCommit(call);
     if (term < (node.term ?? 0)) return;
     const hasStood = node.term === term && node.role !== "Follower";
     if (hasStood || ++node.unexplainedAppends > STRAY_APPENDS) this.#enter(node, "Leader", term);
+  }
+
+  /** From heartbeats alone: programs differ in what prevLogIndex means beside entries. */
+  #recordLength(node: InferredNode, { prevLogIndex, entries }: Rpc): void {
+    const empty = this.#empty.prevLogIndex;
+    if (prevLogIndex !== null && empty !== undefined && entries.length === 0)
+      node.logLength = prevLogIndex - empty;
   }
 
   #checkCommit({ from, request, atMs }: PeerCall): void {
@@ -190,6 +214,7 @@ export class Inference {
       term: null,
       heardMs: -1,
       firstVoteRequest: null,
+      logLength: null,
       unexplainedAppends: 0,
       confirmed: null,
     }));

@@ -93,6 +93,14 @@ describe("the calls of a program without /status", () => {
     ]);
   });
 
+  test("a deposed leader's entries replace nothing, whatever the reply is", () => {
+    const { inference, call, append } = elected();
+    inference.expect("SET lost=1");
+    append("CB", { entries: [{ ...X, term: 2 }] }, true, 2);
+    call("AB", post("/append", { term: 1, entries: ["SET lost=1"] }), { status: "stale" });
+    expect(inference.logOf("B")?.map(({ cmd }) => cmd)).toEqual(["SET x=5"]);
+  });
+
   test("show no logs if the writes in them cannot be read", () => {
     const { inference, append } = elected();
     append("AB", { entries: [{ term: 1, command: "U0VUIHg9NQ==" }] });

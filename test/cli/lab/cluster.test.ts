@@ -54,6 +54,28 @@ test.each([
   await expect(run.next()).rejects.toThrow(`without SET last=4, which it had ${how}`);
 });
 
+test("a node without /status that hangs is found, although its timer goes on calling", async () => {
+  let isStuck = false;
+  const server = createServer((_, reply) => isStuck || reply.writeHead(404).end());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const observer = new Observer(10_000, undefined, true);
+  let term = 0;
+  const asking = setInterval(
+    () => observer.called("A", "B", { line: "POST /vote HTTP/1.1", body: `{"term":${++term}}` }),
+    20,
+  );
+  onTestFinished(() => {
+    clearInterval(asking);
+    observer.forget("A");
+    server.close().closeAllConnections();
+  });
+  observer.watch("A", `http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await observer.until(() => true);
+  isStuck = true;
+  observer.patienceMs = 300;
+  await expect(observer.watchFor(5000)).rejects.toMatchObject({ rule: "answers" });
+});
+
 test("when the leader is deposed as it is cut off, the next one is cut off", async () => {
   const cuts: (readonly string[])[] = [];
   const cluster = await scripted((nodes) => ({

@@ -68,6 +68,11 @@ test("a named route is the only one tried, and its fields are found", async () =
   expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("no-route");
 });
 
+test("a program that reads key and value gets them at once", async () => {
+  const url = await serve((_, { key, value }) => (key === "x" && value === "5" ? OK : [500, ""]));
+  expect((await new CommandSender().send(url, "SET x=5", 5000)).outcome).toBe("acknowledged");
+});
+
 test("a route whose field is not found is no fault of the program", async () => {
   const url = await serve((path) => (path === "/submit" ? [400, '{"error":"op is missing"}'] : [404, ""]));
   expect(await new CommandSender().send(url, "SET x=5", 5000)).toMatchObject({

@@ -67,6 +67,8 @@ test.each([
   [200, { status: "appended" }, "taken"],
   [200, { ok: true, committed: false }, "taken"],
   [202, { ok: true }, "taken"],
+  [202, { message: "not committed" }, "taken"],
+  [200, { message: "appended, not yet committed" }, "taken"],
   [200, { status: "not_committed" }, "failed"],
   [200, { success: false }, "failed"],
   [307, {}, "failed"],

@@ -58,8 +58,8 @@ describe("what is in it", () => {
     const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
     const packed = statSync(project.tarball).size;
     console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(1_400_000);
-    expect(unpacked).toBeLessThan(3_700_000);
+    expect(packed).toBeLessThan(1_450_000);
+    expect(unpacked).toBeLessThan(3_850_000);
   });
 
   test("names no file that is not there", () => {

@@ -19,7 +19,7 @@ describe.concurrent("raft-lite lab", () => {
     for (const sentence of scenarios.flatMap(({ sentences }) => sentences)) expect(html).toContain(sentence);
     expect(markdown).toMatch(/There was no leader for \d.*SET x=5.*SET y=10.*SET z=20/s);
     expect(html).toContain("<svg");
-    expect(html).not.toMatch(/\b(src=|href="[^#])/);
+    expect(html).not.toMatch(/\b(src=|href=(?!"#))/);
   });
 
   test.for([

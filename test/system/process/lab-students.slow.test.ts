@@ -62,6 +62,50 @@ describe.concurrent("the lab", () => {
     expect(failed.filter((one) => !/catches-up|majority-commits/.test(one))).toEqual([]);
   });
 
+  test("passes a leader that answers nothing while it waits for a majority", async ({ sandbox }) => {
+    const source = sourceOf(PLAIN, false, [
+      ["self.commit_index >= index, 2)", "self.commit_index >= index or self.term != term)"],
+      [
+        '            self.term, self.voted_for, self.state = term, None, "Follower"\n',
+        '            self.term, self.voted_for, self.state = term, None, "Follower"\n            lock.notify_all()\n',
+      ],
+    ]);
+    const singleThreaded = source.replaceAll("ThreadingHTTPServer", "HTTPServer");
+    expect((await judge(sandbox, PLAIN, singleThreaded, "--in-memory")).summary).toBe(
+      "9 of 10 scenarios held, 1 left out.",
+    );
+  });
+
+  test.for(["log_length", "none"] as const)(
+    "finds a log that is saved only with a new term, with the status %s",
+    async (status, { sandbox }) => {
+      const saves = `        self.voted_for = None
+        with open(args.id, "w") as file:
+            json.dump([term, self.log], file)
+`;
+      const loads = `        if os.path.exists(args.id):
+            self.term, self.log = json.load(open(args.id))
+`;
+      const student = { ...PLAIN, status };
+      const source = sourceOf(student, false, [
+        ["        self.state, self.commit_index =", `${loads}        self.state, self.commit_index =`],
+        [
+          '            if self.state == "Leader":\n',
+          `${saves.replace(/^ /gm, "     ")}            if self.state == "Leader":\n`,
+        ],
+        [
+          '                print(f"[Node {args.id}] Became',
+          `                json.dump([self.term, self.log], open(args.id, "w"))\n                print(f"[Node {args.id}] Became`,
+        ],
+      ]);
+      const { scenarios } = await judge(sandbox, student, source);
+      expect(scenarios.at(-1)!.failure).toMatchObject({
+        code: "survives-restart",
+        evidence: expect.stringMatching(/with \d+ entries, and had \d+/),
+      });
+    },
+  );
+
   test("does not judge a program whose route it cannot find, until it is named", async ({ sandbox }) => {
     const student = { ...PLAIN, route: "/do/it" };
     const source = sourceOf(student, false);
