@@ -78,7 +78,7 @@ function headline(
   }
   if (live[0]?.report.raft.quiet) {
     const text =
-      "It is idle, so it sends no heartbeats and costs nothing. A command or a fault wakes it. Looking at this page does not.";
+      "It is idle, so it sends no heartbeats. A command or a fault wakes it. Looking at this page does not.";
     return leader
       ? { node: leader, title: "leads a sleeping cluster.", text }
       : { title: "The cluster sleeps.", text };

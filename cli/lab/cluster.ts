@@ -84,7 +84,10 @@ export class LabCluster {
   #patienceFor(rule: RuleName): number {
     const { patienceMs } = this.observer;
     const { timedOut, electionMs } = this.findings;
-    const shortMs = Math.max(patienceMs / 3, PATIENCE_IN_ELECTIONS * electionMs);
+    const shortMs = Math.max(
+      patienceMs / 3,
+      rule === "elects-leader" ? PATIENCE_IN_ELECTIONS * electionMs : 0,
+    );
     return timedOut.has(rule) ? Math.min(patienceMs, shortMs) : patienceMs;
   }
 
