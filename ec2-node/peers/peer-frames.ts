@@ -11,6 +11,12 @@ import type { ExchangeBody } from "../../shared/node/ports.ts";
 /** Name of the protocol in the `upgrade` header; another layout of frames needs another number. */
 export const PEER_PROTOCOL = "raft-lite-exchange/1";
 
+/**
+ * A header of the upgrade's response: how many calls may be in flight on the stream. Replies come in the order of the
+ * calls. Earlier releases send no such header, and take one call at a time.
+ */
+export const PIPELINE_HEADER = "raft-lite-pipeline";
+
 const HEADER_BYTES = 7;
 const TEXT = 0;
 const BYTES = 1;

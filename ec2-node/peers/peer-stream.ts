@@ -3,14 +3,14 @@ import { request as requestHttps } from "node:https";
 import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
-import { TransportError } from "../../shared/node/ports.ts";
+import { MAX_PIPELINED_CALLS, TransportError } from "../../shared/node/ports.ts";
 import { peerNames } from "./name-lookup.ts";
-import { encodeFrame, PEER_PROTOCOL, PeerFrameReader } from "./peer-frames.ts";
+import { encodeFrame, PEER_PROTOCOL, PeerFrameReader, PIPELINE_HEADER } from "./peer-frames.ts";
 import type { PeerEndpoint } from "./transport.ts";
 import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS, verifiedBy } from "./transport.ts";
 
 export interface StreamHooks {
-  /** It can carry the next call. */
+  /** Its last call in flight is answered. */
   readonly onIdle: (stream: PeerStream) => void;
   /** It has ended, for any reason. */
   readonly onEnd: (stream: PeerStream) => void;
@@ -20,26 +20,36 @@ interface StreamCall {
   resolve(reply: TransportReply): void;
   reject(error: TransportError): void;
   readonly timeoutMs: number;
-  /** By `performance.now()`. */
-  readonly deadline: number;
+}
+
+/** A connection whose upgrade has succeeded. */
+export interface UpgradedSocket {
+  readonly socket: Socket;
+  /** The peer takes several calls at once on it. */
+  readonly pipelines: boolean;
 }
 
 /**
- * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. It carries one call at a time, as an
- * HTTP connection does, so a call that waits for a slow disk never blocks a heartbeat. Compared with HTTP it saves the
- * headers of requests and replies, and the objects that are built from them.
+ * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. Its calls are answered in order, so
+ * it serves one lane at a time. Compared with HTTP it saves the headers of requests and replies, and the objects that
+ * are built from them.
  */
 export class PeerStream {
+  readonly pipelines: boolean;
   readonly #socket: Socket;
   readonly #address: string;
   readonly #hooks: StreamHooks;
-  #call: StreamCall | null = null;
-  /** Not set anew for each call. When it fires too early, it is set for the deadline of the call under way. */
+  /** In flight, oldest first. */
+  readonly #calls: StreamCall[] = [];
+  /** Of the oldest call, by `performance.now()`. */
+  #deadline = 0;
+  /** Not set anew for each call. When it fires too early, it is set for `#deadline`. */
   #timer: NodeJS.Timeout | null = null;
   #timerAt = 0;
   #failure: TransportError | null = null;
 
-  constructor(socket: Socket, address: string, hooks: StreamHooks) {
+  constructor({ socket, pipelines }: UpgradedSocket, address: string, hooks: StreamHooks) {
+    this.pipelines = pipelines;
     this.#socket = socket;
     this.#address = address;
     this.#hooks = hooks;
@@ -54,15 +64,23 @@ export class PeerStream {
     socket.on("close", () => this.#fail("broken", "the connection closed before the whole reply came"));
   }
 
-  /** Makes one call; none may be under way. Rejects with a TransportError. */
+  /** Whether a call may be made now. */
+  get hasRoom(): boolean {
+    return this.#calls.length < (this.pipelines ? MAX_PIPELINED_CALLS : 1);
+  }
+
+  /** Rejects with a TransportError. When one call fails, all calls in flight do. */
   post(body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== null) throw this.#failure;
-      const deadline = performance.now() + timeoutMs;
-      this.#call = { resolve, reject, timeoutMs, deadline };
-      if (this.#timer === null || this.#timerAt > deadline) this.#arm(deadline, timeoutMs);
+      if (this.#calls.push({ resolve, reject, timeoutMs }) === 1) this.#awaitReply(timeoutMs);
       this.#socket.write(encodeFrame(0, body));
     });
+  }
+
+  #awaitReply(timeoutMs: number): void {
+    this.#deadline = performance.now() + timeoutMs;
+    if (this.#timer === null || this.#timerAt > this.#deadline) this.#arm(this.#deadline, timeoutMs);
   }
 
   #arm(at: number, delayMs: number): void {
@@ -73,10 +91,10 @@ export class PeerStream {
 
   readonly #onTimer = (): void => {
     this.#timer = null;
-    const call = this.#call;
-    if (call === null) return;
-    const leftMs = call.deadline - performance.now();
-    if (leftMs > 0) this.#arm(call.deadline, leftMs);
+    const [call] = this.#calls;
+    if (call === undefined) return;
+    const leftMs = this.#deadline - performance.now();
+    if (leftMs > 0) this.#arm(this.#deadline, leftMs);
     else this.#fail("timeout", `no reply within ${call.timeoutMs} ms`);
   };
 
@@ -85,14 +103,15 @@ export class PeerStream {
   }
 
   #finish(status: number, body: ExchangeBody): void {
-    const call = this.#call;
-    if (call === null) {
+    const call = this.#calls.shift();
+    if (call === undefined) {
       this.#fail("broken", "a reply came that nobody asked for");
       return;
     }
-    this.#call = null;
     call.resolve({ status, body });
-    this.#hooks.onIdle(this);
+    const [next] = this.#calls;
+    if (next === undefined) this.#hooks.onIdle(this);
+    else this.#awaitReply(next.timeoutMs);
   }
 
   #fail(failure: "timeout" | "broken", why: string): void {
@@ -102,9 +121,7 @@ export class PeerStream {
     this.#socket.destroy();
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#hooks.onEnd(this);
-    const call = this.#call;
-    this.#call = null;
-    call?.reject(this.#failure);
+    for (const call of this.#calls.splice(0)) call.reject(this.#failure);
   }
 }
 
@@ -123,7 +140,7 @@ export function openStream(
   timeoutMs: number,
   signal: AbortSignal,
   secureContext?: SecureContext,
-): Promise<Socket | NoStream> {
+): Promise<UpgradedSocket | NoStream> {
   const openMs = Math.min(timeoutMs, CONNECT_WITHIN_MS);
   return new Promise((resolve, reject) => {
     const headers = { connection: "upgrade", upgrade: PEER_PROTOCOL, ...credentials };
@@ -140,7 +157,10 @@ export function openStream(
     };
     const end = performance.now() + openMs;
     let timer = setTimeout(giveUp, openMs / 2);
-    call.on("upgrade", (_reply, socket) => resolve(socket as Socket));
+    call.on("upgrade", (reply, socket) => {
+      const pipelines = Number(reply.headers[PIPELINE_HEADER]) >= MAX_PIPELINED_CALLS;
+      resolve({ socket: socket as Socket, pipelines });
+    });
     call.on("response", (reply) => {
       resolve("plain");
       reply.destroy();

@@ -7,7 +7,8 @@ import { bodyTooLarge, RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts
 import type { ExchangeReply } from "../../shared/node/api.ts";
 import { problemReply } from "../../shared/node/peers/transport/problem-reply.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
-import { encodeFrame, PEER_PROTOCOL, PeerFrameReader } from "./peer-frames.ts";
+import { MAX_PIPELINED_CALLS } from "../../shared/node/ports.ts";
+import { encodeFrame, PEER_PROTOCOL, PeerFrameReader, PIPELINE_HEADER } from "./peer-frames.ts";
 import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
 
 export interface PeerStreamsInOptions {
@@ -23,6 +24,20 @@ export interface PeerStreamsInOptions {
 const FRAME_WITHIN_MS = 60_000;
 /** A refused caller has this long to read why. */
 const LINGER_MS = 2_000;
+
+const UPGRADED = [
+  "HTTP/1.1 101 Switching Protocols",
+  "connection: upgrade",
+  `upgrade: ${PEER_PROTOCOL}`,
+  `${PIPELINE_HEADER}: ${MAX_PIPELINED_CALLS}`,
+  "\r\n",
+].join("\r\n");
+
+/** A call whose reply has not been written. `isLast`: the stream ends after this reply. */
+interface OpenCall {
+  reply: ExchangeReply | null;
+  readonly isLast: boolean;
+}
 
 /** The incoming end of peers' streams (peer-stream.ts). */
 export class PeerStreamsIn {
@@ -73,32 +88,38 @@ export class PeerStreamsIn {
       checked = secret();
       return !this.#knowsSecret(socket);
     };
-    let isBusy = false;
     let timer: NodeJS.Timeout | undefined;
-    const refuse = (error: unknown) => {
-      const { status, body } = problemReply(error);
-      socket.end(encodeFrame(status, body));
-      setTimeout(() => socket.destroy(), LINGER_MS).unref();
-    };
-    const free = () => {
-      isBusy = false;
-    };
-    const answer = (reply: ExchangeReply) => {
-      if (socket.destroyed) return;
-      if (reply.peer !== null) this.#options.onPeer(socket, reply.peer);
+    /** Oldest first. */
+    const calls: OpenCall[] = [];
+    const writeReplies = () => {
       // A caller that does not read its replies gets no further ones.
-      if (socket.write(encodeFrame(reply.status, reply.body))) free();
-      else socket.once("drain", free);
+      while (calls[0]?.reply && !socket.destroyed && !socket.writableNeedDrain) {
+        const { status, body, peer } = calls[0].reply;
+        if (peer !== null) this.#options.onPeer(socket, peer);
+        socket.write(encodeFrame(status, body));
+        if (calls.shift()?.isLast) socket.end();
+      }
+    };
+    const refuse = (error: unknown) => {
+      calls.push({ reply: problemReply(error), isLast: true });
+      writeReplies();
+      setTimeout(() => socket.destroy(), LINGER_MS).unref();
     };
     const reader = new PeerFrameReader(RAFT_BODY_LIMIT_BYTES, {
       frame: (_status, body) => {
-        // One call at a time: a caller that sends another one speaks some other protocol.
-        if (isBusy || socket.destroyed || isWithdrawn()) {
+        clearTimeout(timer);
+        timer = undefined;
+        // A caller that exceeds the announced limit speaks some other protocol.
+        if (calls.length >= MAX_PIPELINED_CALLS || socket.destroyed || isWithdrawn()) {
           socket.destroy();
           return;
         }
-        isBusy = true;
-        void this.#options.exchange(body, from).then(answer);
+        const call: OpenCall = { reply: null, isLast: false };
+        calls.push(call);
+        void this.#options.exchange(body, from).then((reply) => {
+          call.reply = reply;
+          writeReplies();
+        });
       },
       badText: refuse,
       tooLarge: () => refuse(bodyTooLarge(RAFT_BODY_LIMIT_BYTES)),
@@ -106,13 +127,9 @@ export class PeerStreamsIn {
     const read = (chunk: Buffer) => {
       reader.push(chunk);
       if (reader.isBetween) timer ??= setTimeout(() => socket.destroy(), FRAME_WITHIN_MS);
-      else if (timer !== undefined) {
-        clearTimeout(timer);
-        timer = undefined;
-      }
     };
     socket.setTimeout(0).setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
-    socket.on("data", read);
+    socket.on("data", read).on("drain", writeReplies);
     // A server's connections may be half open; this one has nothing more to say to a caller that has gone.
     socket.on("end", () => socket.destroy());
     socket.on("error", () => socket.destroy());
@@ -120,9 +137,7 @@ export class PeerStreamsIn {
       clearTimeout(timer);
       this.#open.delete(socket);
     });
-    socket.write(
-      `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: ${PEER_PROTOCOL}\r\n\r\n`,
-    );
+    socket.write(UPGRADED);
     if (head.length > 0) read(head);
   }
 

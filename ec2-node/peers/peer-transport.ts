@@ -1,8 +1,8 @@
-import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
 import { getOrAdd } from "../../shared/get-or-add.ts";
-import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
+import type { ExchangeBody, Lane, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
+import type { UpgradedSocket } from "./peer-stream.ts";
 import { openStream, PeerStream } from "./peer-stream.ts";
 import type { HttpTransportOptions, PeerEndpoint } from "./transport.ts";
 import { classify, HttpTransport, parseTarget } from "./transport.ts";
@@ -15,6 +15,8 @@ const SILENT_FOR_MS = 5_000;
 interface Peer {
   readonly target: PeerEndpoint;
   readonly idle: PeerStream[];
+  /** A lane keeps its stream while it has calls in flight. */
+  readonly busy: Map<Lane, PeerStream>;
   /** Calls go over plain HTTP until then, by `performance.now()`. */
   plainUntil: number;
 }
@@ -42,9 +44,13 @@ export class PeerTransport implements Transport {
     return peer !== undefined && peer.idle.length > 0;
   }
 
-  post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+  pipelines(address: string, lane: Lane): boolean {
+    return this.#peers.get(address)?.busy.get(lane)?.pipelines ?? false;
+  }
+
+  post(address: string, body: ExchangeBody, timeoutMs: number, lane?: Lane): Promise<TransportReply> {
     const peer = this.#peers.get(address);
-    const stream = peer?.idle.pop();
+    const stream = peer && takeStream(peer, lane);
     return stream === undefined ? this.#begin(address, body, timeoutMs) : stream.post(body, timeoutMs);
   }
 
@@ -55,7 +61,7 @@ export class PeerTransport implements Transport {
       return await this.#plain.post(address, body, timeoutMs);
     }
     const { signal } = this.#end;
-    const socket = await openStream(
+    const opened = await openStream(
       peer.target,
       this.#plain.credentials,
       timeoutMs,
@@ -67,15 +73,22 @@ export class PeerTransport implements Transport {
     });
     // After a stall of this process the time may be over. Node warns of a negative delay.
     const leftMs = Math.max(1, Math.ceil(startedAt + timeoutMs - performance.now()));
-    if (typeof socket !== "string") return await this.#streamOn(socket, address, peer).post(body, leftMs);
-    peer.plainUntil = performance.now() + (socket === "plain" ? PLAIN_FOR_MS : SILENT_FOR_MS);
+    if (typeof opened !== "string") return await this.#streamOn(opened, address, peer).post(body, leftMs);
+    peer.plainUntil = performance.now() + (opened === "plain" ? PLAIN_FOR_MS : SILENT_FOR_MS);
     return await this.#plain.post(address, body, leftMs);
   }
 
-  #streamOn(socket: Socket, address: string, { idle }: Peer): PeerStream {
-    const stream = new PeerStream(socket, address, {
-      onIdle: (free) => idle.push(free),
+  #streamOn(opened: UpgradedSocket, address: string, { idle, busy }: Peer): PeerStream {
+    const release = (stream: PeerStream) => {
+      for (const [lane, used] of busy) if (used === stream) busy.delete(lane);
+    };
+    const stream = new PeerStream(opened, address, {
+      onIdle: (free) => {
+        release(free);
+        idle.push(free);
+      },
       onEnd: (ended) => {
+        release(ended);
         this.#streams.delete(ended);
         const position = idle.indexOf(ended);
         if (position >= 0) idle.splice(position, 1);
@@ -94,9 +107,18 @@ export class PeerTransport implements Transport {
   }
 }
 
+/** The lane's stream if it has room, or else an idle one. */
+function takeStream({ idle, busy }: Peer, lane: Lane | undefined): PeerStream | undefined {
+  const own = lane && busy.get(lane);
+  if (own?.hasRoom) return own;
+  const stream = idle.pop();
+  if (lane !== undefined && stream !== undefined) busy.set(lane, stream);
+  return stream;
+}
+
 function newPeer(address: string, hasTls: boolean): Peer {
   const target = parseTarget(address);
   // No stream is asked of a proxy. A path prefix is a proxy's, and so is TLS where the nodes have none.
   const isNodeItself = (hasTls || !target.tls) && target.path === "/raft";
-  return { target, idle: [], plainUntil: isNodeItself ? 0 : Number.POSITIVE_INFINITY };
+  return { target, idle: [], busy: new Map(), plainUntil: isNodeItself ? 0 : Number.POSITIVE_INFINITY };
 }

@@ -1,6 +1,6 @@
 import { createSecureContext } from "node:tls";
 import { httpsAddress } from "../../shared/https-address.ts";
-import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
+import type { ExchangeBody, Lane, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { PeerTransport } from "../peers/peer-transport.ts";
 import type { HttpTransportOptions } from "../peers/transport.ts";
 import { fetchTrusting } from "./fetch-trusting.ts";
@@ -32,14 +32,22 @@ export class TlsTransport implements Transport {
   }
 
   carriesBytes(address: string): boolean {
-    return this.#current.carriesBytes(this.#plain.has(address) ? address : httpsAddress(address));
+    return this.#current.carriesBytes(this.#urlOf(address));
+  }
+
+  pipelines(address: string, lane: Lane): boolean {
+    return this.#current.pipelines(this.#urlOf(address), lane);
+  }
+
+  #urlOf(address: string): string {
+    return this.#plain.has(address) ? address : httpsAddress(address);
   }
 
   /** A call is retried with the other scheme only if the peer has certainly not received it. */
-  async post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+  async post(address: string, body: ExchangeBody, timeoutMs: number, lane?: Lane): Promise<TransportReply> {
     const deadline = performance.now() + timeoutMs;
     const postTo = (url: string) =>
-      this.#current.post(url, body, Math.max(1, Math.ceil(deadline - performance.now())));
+      this.#current.post(url, body, Math.max(1, Math.ceil(deadline - performance.now())), lane);
     if (this.#plain.has(address)) {
       const reply = await postTo(address);
       if (reply.status !== 400 || !String(reply.body).includes(TLS_REQUIRED)) return reply;

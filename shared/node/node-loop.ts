@@ -249,7 +249,7 @@ export class NodeLoop {
     this.#snapshotSender.expire(now);
     this.backups.poll();
     this.#snapshotReceiver.poll(now);
-    rpc.flush();
+    rpc.flush(now);
   }
 
   /** In a hibernating cluster only the leader looks for listed nodes, so that voters and outsiders do not wake each other. */
@@ -311,7 +311,7 @@ export class NodeLoop {
       this.#persistAndSend.stallAt,
       this.#groupCommit.startedAt === null ? this.#flushPolicy.deadline : Number.POSITIVE_INFINITY,
       this.clients.deadline,
-      rpc.replyAt,
+      rpc.sendAt,
       this.#dials ? rpc.askAt : Number.POSITIVE_INFINITY,
       this.#shutdown.deadline,
       this.#snapshotReceiver.restsUntil,

@@ -33,15 +33,27 @@ export interface TransportReply {
   readonly body: ExchangeBody;
 }
 
+/** Entries go to a peer on one lane, all else on the other. So a heartbeat or a vote never waits behind a slow disk. */
+export type Lane = "entries" | "control";
+
+/** The most calls that a node has in flight on one lane. */
+export const MAX_PIPELINED_CALLS = 16;
+
 export interface Transport {
   /**
    * Posts one exchange to `/raft` under the base URL `address`, and resolves with the reply, whatever its status.
    * Rejects with a TransportError only; the request may still have arrived. An intermediary may retry the request, but
-   * the transport must not. `timeoutMs` bounds the whole call.
+   * the transport must not. `timeoutMs` bounds the whole call. For a pipelined call it counts from the reply to the call
+   * before it.
    */
-  post(address: string, body: ExchangeBody, timeoutMs: number): Promise<TransportReply>;
+  post(address: string, body: ExchangeBody, timeoutMs: number, lane?: Lane): Promise<TransportReply>;
   /** Whether this peer can be sent binary bodies now. Absent: text only. */
   carriesBytes?(address: string): boolean;
+  /**
+   * Whether a call of this lane is in flight on a stream that takes further ones. They may have binary bodies, and
+   * arrive in the order of their `post`. Absent: a lane has one call in flight.
+   */
+  pipelines?(address: string, lane: Lane): boolean;
 }
 
 /** One deadline at a time: a later `set` replaces the earlier one. */

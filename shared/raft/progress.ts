@@ -82,16 +82,17 @@ export function createProgress(id: NodeId, nextIndex: LogIndex, now: number, max
   };
 }
 
+/** After a loss the window's bytes shrink with the size of a message. */
 export function windowIsOpen(
   progress: Progress,
-  limits: { readonly maxInflightMessages: number; readonly maxInflightBytes: number },
+  limits: Readonly<Record<"maxInflightMessages" | "maxInflightBytes" | "maxMessageBytes", number>>,
 ): boolean {
   if (progress.paused || progress.lost !== null) return false;
   if (progress.state === "probe") return true;
   if (progress.inflight.length >= limits.maxInflightMessages) return false;
   let bytes = 0;
   for (const message of progress.inflight) bytes += message.bytes;
-  return bytes < limits.maxInflightBytes;
+  return bytes < limits.maxInflightBytes * (progress.maxBytes / limits.maxMessageBytes);
 }
 
 /** Entries up to `last` were sent. `bytes` undefined: their size is not known, and such messages go one at a time. */

@@ -98,7 +98,9 @@ function drawPeers(random: Random, ids: readonly NodeId[], self: NodeId): Listed
 }
 
 function drawNetwork(random: Random): NetworkProfile {
-  const minDelayMs = random.between(0.05, 2);
+  // A fifth of the clusters span data centres, where calls are pipelined.
+  const spread = random.between(0, 1);
+  const minDelayMs = spread < 0.8 ? 0.05 + 2.4 * spread : 2 + 50 * (spread - 0.8);
   return {
     minDelayMs,
     maxDelayMs: minDelayMs + random.between(0.1, random.chance(0.2) ? 30 : 3),

@@ -204,7 +204,14 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       storage: process.disk,
       stateMachine: observeStateMachine(id, stateMachine, dump, witness),
       host: {
-        ...createSimulatedHost(this, options.clock, process, { ...this.#world, witness }, this.#random),
+        ...createSimulatedHost(
+          this,
+          options.clock,
+          process,
+          { ...this.#world, witness },
+          this.#random,
+          !options.isObject,
+        ),
         diskSpace: () => ({ used: this.usedBytes, quota: this.quota, free: LARGE_QUOTA }),
       },
       onEvent: (event) => witness.traced(id, event),

@@ -22,6 +22,9 @@ interface CallCallbacks {
   failed(failure: "refused" | "broken"): void;
 }
 
+/** Holds a call back until the earlier ones of its stream have arrived. Calls `arrive` then, or never. */
+type InOrder = (arrive: () => void) => void;
+
 /** Rates are probabilities per message, delays are in milliseconds. */
 export interface NetworkProfile {
   readonly minDelayMs: number;
@@ -47,6 +50,7 @@ interface SimulatedCall {
   readonly body: ExchangeBody;
   readonly sentAt: number;
   readonly end: CallCallbacks;
+  readonly inOrder: InOrder;
   /** It was sent twice: if one copy is refused, the other may still arrive. */
   readonly duplicated: boolean;
   arrived: boolean;
@@ -116,7 +120,13 @@ export class SimulatedNetwork {
     return false;
   }
 
-  post(from: Endpoint, address: string, body: ExchangeBody, end: CallCallbacks): void {
+  post(
+    from: Endpoint,
+    address: string,
+    body: ExchangeBody,
+    end: CallCallbacks,
+    inOrder: InOrder = (arrive) => arrive(),
+  ): void {
     const to = this.#endpoints.get(address);
     if (to === undefined) {
       const port = this.#vacant.get(address);
@@ -131,6 +141,7 @@ export class SimulatedNetwork {
       body,
       sentAt: this.#scheduler.now,
       end,
+      inOrder,
       duplicated,
       arrived: false,
       breaks: 0,
@@ -185,24 +196,24 @@ export class SimulatedNetwork {
     const { from, to } = call;
     if (this.#loses(call, from, to, "requests")) return;
     this.#scheduler.after(this.#delay(from, to), () => {
-      if (this.isCut(from.id, to.id) || to.port === "silent") return;
-      if (to.port === "closed") {
-        if (call.arrived) this.#break(call);
-        else this.#fail(call, call.duplicated ? "broken" : "refused");
-        return;
-      }
-      this.#noteArrival(call);
-      call.arrived = true;
-      this.onRequest?.(to.id);
-      const { breaks } = call;
-      to.receive(
-        call.body,
-        (reply) => {
-          if (call.breaks === breaks) this.#reply(call, reply);
-        },
-        from.id,
-      );
+      if (!this.isCut(from.id, to.id) && to.port !== "silent") call.inOrder(() => this.#arrive(call));
     });
+  }
+
+  #arrive(call: SimulatedCall): void {
+    const { from, to, breaks } = call;
+    if (to.port === "closed") {
+      if (call.arrived) this.#break(call);
+      else this.#fail(call, call.duplicated ? "broken" : "refused");
+      return;
+    }
+    this.#noteArrival(call);
+    call.arrived = true;
+    this.onRequest?.(to.id);
+    const reply = (made: TransportReply) => {
+      if (call.breaks === breaks) this.#reply(call, made);
+    };
+    to.receive(call.body, reply, from.id);
   }
 
   #reply(call: SimulatedCall, reply: TransportReply): void {

@@ -9,12 +9,14 @@ export interface Conditions {
   readonly pauses: { readonly meanGapMs: number; readonly lengthMs: readonly [low: number, high: number] };
   /** Nodes become quiet when there was no request for so long; 0: never. */
   readonly quiesceAfterMs: number;
+  readonly syncMs: readonly [low: number, high: number];
+  /** See `NodeOptions.busyCommands`. */
+  readonly busyCommands?: number;
 }
 
 /** The same under all conditions. */
 export const valueBytes = 100;
 export const keys = 1000;
-export const syncMs = [0.5, 4] as const;
 /** Clocks run faster or slower by at most this share. */
 export const clockDrift = 0.01;
 
@@ -33,6 +35,7 @@ export const idle: Conditions = {
   readsPerSecond: 0,
   pauses: { meanGapMs: 10_000, lengthMs: [10, 300] },
   quiesceAfterMs: 0,
+  syncMs: [0.5, 4],
 };
 
 /** Idle, and the nodes may become quiet. */
@@ -45,7 +48,7 @@ export function loaded(operationsPerSecond: number): Conditions {
 }
 
 export function describeConditions(conditions: Conditions): string {
-  const { writesPerSecond, readsPerSecond, quiesceAfterMs, pauses } = conditions;
+  const { writesPerSecond, readsPerSecond, quiesceAfterMs, pauses, syncMs } = conditions;
   const load =
     writesPerSecond + readsPerSecond === 0
       ? `idle${quiesceAfterMs > 0 ? `, silent after ${quiesceAfterMs / 1000} s` : ""}`

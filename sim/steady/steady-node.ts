@@ -11,14 +11,16 @@ import type { Endpoint, SimulatedNetwork } from "../cluster/network.ts";
 import type { Scheduler } from "../cluster/scheduler.ts";
 import { createSimulatedHost } from "../cluster/simulated-host.ts";
 import { SimulatedProcess } from "../cluster/simulated-process.ts";
+import type { Counts } from "../counts.ts";
 import type { Random } from "../random.ts";
 import type { Conditions } from "./conditions.ts";
-import { clockDrift, syncMs } from "./conditions.ts";
+import { clockDrift } from "./conditions.ts";
 
 /** What the nodes of a steady cluster share. */
 interface SteadyGround {
   readonly scheduler: Scheduler;
   readonly network: SimulatedNetwork;
+  readonly counts: Counts;
   readonly conditions: Conditions;
   readonly addresses: ReadonlyMap<NodeId, string>;
   readonly onEvent: NodeEventSink;
@@ -63,7 +65,7 @@ export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> impl
     const { scheduler } = ground;
     const rate = random.between(1 - clockDrift, 1 + clockDrift);
     const machineClock = new MachineClock(scheduler, { rate, offsetMs: 0 });
-    const disk = new SteadyDisk((done) => this.later(random.between(...syncMs), done));
+    const disk = new SteadyDisk((done) => this.later(random.between(...ground.conditions.syncMs), done));
     super({ clock: machineClock.ofProcess(), stateMachine: new KeyValueStore(), disk }, scheduler, random);
     this.id = id;
     this.#ground = ground;
@@ -88,6 +90,7 @@ export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> impl
       this,
       { ...this.#ground, witness },
       this.#random,
+      true,
     );
     this.node = await RaftNode.open({
       id: this.id,
@@ -96,6 +99,7 @@ export class SteadyNode extends SimulatedProcess<KeyValueStore, SteadyDisk> impl
       fallbackAddress: () => own,
       timings: defaultTimings,
       limits: { quiesceAfterMs: conditions.quiesceAfterMs },
+      busyCommands: conditions.busyCommands,
       storage: this.disk,
       stateMachine: this.stateMachine,
       host: { ...host, transport: { ...host.transport, carriesBytes: () => true } },

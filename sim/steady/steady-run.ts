@@ -53,11 +53,12 @@ export async function runSteady(
   /** How many answers took so many milliseconds. The last element also counts all longer ones. */
   const latencies = new Array<number>(2000).fill(0);
 
-  const network = new SimulatedNetwork(scheduler, random.fork("network"), new Counts(), profile);
+  const counts = new Counts();
+  const network = new SimulatedNetwork(scheduler, random.fork("network"), counts, profile);
   const ids = ["A", "B", "C", "D", "E", "F", "G"].slice(0, count);
   const addresses = new Map(ids.map((id, at) => [id, `http://10.0.0.${1 + at}:8000`]));
   const nodes = ids.map((id) => {
-    const ground = { scheduler, network, conditions, addresses, onEvent: note };
+    const ground = { scheduler, network, counts, conditions, addresses, onEvent: note };
     const node = new SteadyNode(id, ground, random.fork(`node ${id}`));
     network.add(node, [addresses.get(id) as string]);
     return node;

@@ -50,14 +50,17 @@ export class CommandRouter {
     this.#context = context;
     this.#peers = peers;
     this.#clients = clients;
-    this.#batcher = new ProposalBatcher(context, clients.commands);
+    this.#batcher = new ProposalBatcher(context, clients.commands, peers.rpc);
   }
 
   /** When the commands that the last turn held back are to be sent. That time may have passed during the turn. */
   get deadline(): number {
     const { holdUntil, hasUnsent } = this.#clients.commands;
-    const until = Math.max(holdUntil, this.#batcher.until);
-    return hasUnsent && until > this.#routedAt ? until : Number.POSITIVE_INFINITY;
+    if (!hasUnsent) return Number.POSITIVE_INFINITY;
+    const { role, leader } = this.#context.raft;
+    const forwards = role !== "Leader" && leader !== null;
+    const until = Math.max(holdUntil, forwards ? this.#peers.rpc.opensAt(leader) : this.#batcher.until);
+    return until > this.#routedAt ? until : Number.POSITIVE_INFINITY;
   }
 
   /** The last known leader and its term, for responses to clients. */
@@ -107,8 +110,8 @@ export class CommandRouter {
       const address = leader && directory.addressOf(leader);
       return deposedError(outcome, leader, address, () => this.#peers.whyNoLeader());
     });
-    // One call at a time. Commands that arrive meanwhile go with the next.
-    if (leader === null || commands.boot === null || !rpc.isIdle(leader)) return;
+    // Commands wait here until a call can leave, so that it takes all of them.
+    if (leader === null || commands.boot === null || now < rpc.opensAt(leader)) return;
     // The last batch may have been too large for a proxy, and a leader of an earlier release accepts no call in parts.
     const share = this.#peers.health.problemAt(directory.addressOf(leader) ?? "") === null ? 1 : 1 / 4;
     const batch = commands.takeUnsent(share * raft.settings.maxMessageBytes);

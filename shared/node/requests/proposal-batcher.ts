@@ -1,5 +1,6 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
+import type { PeerRpc } from "../peers/transport/peer-rpc.ts";
 import type { PendingProposals } from "./pending-proposals.ts";
 
 /** Above these limits groups are large anyway, and it is faster to have several in flight. */
@@ -21,29 +22,38 @@ const LINGER_MS = 5;
  * So new commands wait until the previous group is applied, and then for as long as every turn brings more. The first
  * wait costs little, because a follower gets one call with entries at a time. During the second the leader is never
  * idle.
+ *
+ * To a distant majority several calls are in flight. There a command waits only for the next call.
  */
 export class ProposalBatcher {
   readonly #context: NodeContext;
   readonly #commands: PendingProposals;
+  readonly #rpc: PeerRpc;
   /** The last entry of the previous group. null: it is applied, or no command has to wait for it. */
   #awaited: LogIndex | null = null;
   #until = Number.NEGATIVE_INFINITY;
+  /** When the held commands leave for a distant majority. It is fixed, because calls for others' commands postpone the next. */
+  #pacedUntil: number | null = null;
   /** How many commands waited in the last turn. */
   #seen = 0;
 
-  constructor(context: NodeContext, commands: PendingProposals) {
+  constructor(context: NodeContext, commands: PendingProposals, rpc: PeerRpc) {
     this.#context = context;
     this.#commands = commands;
+    this.#rpc = rpc;
   }
 
   /** No command is held back from this time on. */
   get until(): number {
-    return this.#until;
+    return this.#pacedUntil ?? this.#until;
   }
 
   /** Whether new commands wait for a later turn. Ask once in a turn. */
   holds(now: number): boolean {
     const { count, bytes } = this.#commands;
+    const pacedUntil = this.#pacedUntil ?? this.#rpc.majorityPacedUntil;
+    this.#pacedUntil = pacedUntil !== null && now < pacedUntil ? pacedUntil : null;
+    if (pacedUntil !== null) return now < pacedUntil;
     if (now >= this.#until || count > MOST_COMMANDS || bytes > MOST_BYTES) return false;
     if (this.#awaited !== null) return true;
     if (count <= this.#seen) return false;

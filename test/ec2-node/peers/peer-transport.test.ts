@@ -15,6 +15,7 @@ import { createHandler } from "../../../shared/http/handler.ts";
 import { RAFT_BODY_LIMIT_BYTES } from "../../../shared/http/limits.ts";
 import type { ExchangeReply } from "../../../shared/node/api.ts";
 import type { ExchangeBody } from "../../../shared/node/ports.ts";
+import { MAX_PIPELINED_CALLS } from "../../../shared/node/ports.ts";
 import { EMPTY_STORE, fakeNode } from "../../shared/http/support.ts";
 import { RawClient } from "../http/raw-client.ts";
 import type { TransportHarness } from "./transport-conformance.ts";
@@ -330,6 +331,88 @@ describe("a stream", () => {
     await expectTimeoutAfter(50);
   });
 
+  describe("with pipelined calls", () => {
+    /** A node that answers a call when the test says so, and a transport with an idle stream to it. */
+    async function held() {
+      const answers = new Map<string, () => void>();
+      const { url } = await harness.node(async (body) => {
+        if (body !== "") await new Promise<void>((resolve) => answers.set(String(body), resolve));
+        return { status: 200, body };
+      });
+      const transport = harness.transport();
+      await transport.post(url, "", LONG_MS);
+      return {
+        url,
+        transport,
+        answers,
+        heard: (count: number) => vi.waitUntil(() => answers.size === count),
+      };
+    }
+
+    test("keeps their order, and gives each its own reply", async () => {
+      const { url, transport, answers, heard } = await held();
+      const bodies = Array.from({ length: MAX_PIPELINED_CALLS }, (_, at) =>
+        `${at}`.padEnd(at % 2 ? 2 : 200_000),
+      );
+      expect(transport.pipelines(url, "entries")).toBe(false);
+      const replies = bodies.map((body) => transport.post(url, body, LONG_MS, "entries"));
+      expect(transport.pipelines(url, "entries")).toBe(true);
+      await heard(bodies.length);
+      expect([...answers.keys()]).toEqual(bodies);
+      for (const answer of [...answers.values()].reverse()) answer();
+      expect((await Promise.all(replies)).map(({ body }) => body)).toEqual(bodies);
+      expect(new Set(harness.tagged.map(({ socket }) => socket)).size).toBe(1);
+      expect(transport.pipelines(url, "entries")).toBe(false);
+    });
+
+    test("does not hold up the other lane", async () => {
+      const { url, transport, answers, heard } = await held();
+      transport.post(url, "entries", LONG_MS, "entries").catch(() => {});
+      const heartbeat = transport.post(url, "heartbeat", LONG_MS, "control");
+      await heard(2);
+      answers.get("heartbeat")?.();
+      expect((await heartbeat).body).toBe("heartbeat");
+    });
+
+    test("fails all of them with the first, and none as never sent", async () => {
+      const { url, transport } = await held();
+      const calls = [50, LONG_MS].map((ms) => transport.post(url, `${ms}`, ms, "control"));
+      const failed = { reason: { failure: "timeout" } };
+      expect(await Promise.allSettled(calls)).toMatchObject([failed, failed]);
+      expect(transport.pipelines(url, "control")).toBe(false);
+    });
+
+    test("counts a call's timeout from the reply to the one before", async () => {
+      const { url, transport, answers, heard } = await held();
+      vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+      const first = transport.post(url, "first", LONG_MS, "entries");
+      const failed = vi.fn();
+      transport.post(url, "second", 100, "entries").catch(failed);
+      await heard(2);
+      await vi.advanceTimersByTimeAsync(500);
+      answers.get("first")?.();
+      await first;
+      await vi.advanceTimersByTimeAsync(99);
+      expect(failed).not.toHaveBeenCalled();
+      await vi.advanceTimersByTimeAsync(1);
+      expect(failed.mock.calls).toMatchObject([[{ failure: "timeout" }]]);
+    });
+
+    test("is not offered to a release that does not announce them", async () => {
+      const url = await harness.tcp((socket) => {
+        socket.once("data", () => {
+          socket.write(`HTTP/1.1 101 OK\r\nconnection: upgrade\r\nupgrade: ${PEER_PROTOCOL}\r\n\r\n`);
+          socket.on("data", () => socket.write(encodeFrame(200, "")));
+        });
+      });
+      const transport = harness.transport();
+      await transport.post(url, "", LONG_MS);
+      const call = transport.post(url, "", LONG_MS, "entries");
+      expect(transport.pipelines(url, "entries")).toBe(false);
+      await call;
+    });
+  });
+
   describe("as it is on the wire", () => {
     const ask = (...more: string[]) =>
       [
@@ -358,11 +441,20 @@ describe("a stream", () => {
       await raw.receive(/body$/);
     });
 
-    test("a second call before the first is answered ends it", async () => {
+    test("a call beyond the announced number ends it", async () => {
       const raw = await open(() => new Promise(() => undefined));
-      raw.send(encodeFrame(0, "one"), encodeFrame(0, "two"));
+      await raw.receive(new RegExp(`raft-lite-pipeline: ${MAX_PIPELINED_CALLS}\r\n`));
+      raw.send(...Array.from({ length: MAX_PIPELINED_CALLS + 1 }, () => encodeFrame(0, "call")));
       await raw.end();
-      expect(harness.heard).toHaveLength(1);
+      expect(harness.heard).toHaveLength(MAX_PIPELINED_CALLS);
+    });
+
+    test("a refusal follows the replies to earlier calls", async () => {
+      const raw = await open();
+      const bad = encodeFrame(0, "x");
+      bad[bad.length - 1] = 0xff;
+      raw.send(Buffer.concat([encodeFrame(0, "earlier"), bad]));
+      expect(await raw.end()).toMatch(/earlier[\s\S]*bad-encoding/);
     });
 
     test("text that is not UTF-8 is refused", async () => {

@@ -5,7 +5,7 @@ import type { NodeId } from "../../../raft/types.ts";
 import { sizeText } from "../../../size-text.ts";
 import type { ExchangeReply } from "../../api.ts";
 import type { NodeContext } from "../../node-context.ts";
-import type { ExchangeBody, TransportReply } from "../../ports.ts";
+import type { ExchangeBody, Lane, TransportReply } from "../../ports.ts";
 import { TransportError } from "../../ports.ts";
 import { badMessage } from "../../wire/fields.ts";
 import type { CallPart, RequestHead } from "../../wire/messages.ts";
@@ -61,14 +61,14 @@ export class PartSender {
   }
 
   /** As `Transport.post`. `timeoutMs` is for each part, without the time that its size takes. */
-  post(head: RequestHead, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
+  post(head: RequestHead, body: ExchangeBody, timeoutMs: number, lane?: Lane): Promise<TransportReply> {
     const limit = this.#limitAt(head.to);
     // Bytes travel over a stream or by RPC, where no proxy counts them. A character takes three bytes at most.
     if (typeof body === "string" && 3 * body.length > limit) {
       const bytes = utf8.encode(body);
       if (bytes.length > limit) return this.#postParts(head, bytes, limit, timeoutMs);
     }
-    return this.#post(head, body, timeoutMs);
+    return this.#post(head, body, timeoutMs, lane);
   }
 
   /** The size of the largest request that a call with this body makes. */
@@ -103,8 +103,8 @@ export class PartSender {
       : Number.POSITIVE_INFINITY;
   }
 
-  #post({ to }: RequestHead, body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
-    return this.#context.options.host.transport.post(to, body, timeoutMs + transferMs(body.length));
+  #post({ to }: RequestHead, body: ExchangeBody, timeoutMs: number, lane?: Lane): Promise<TransportReply> {
+    return this.#context.options.host.transport.post(to, body, timeoutMs + transferMs(body.length), lane);
   }
 
   async #postParts(
@@ -115,8 +115,8 @@ export class PartSender {
   ): Promise<TransportReply> {
     const call = `${this.#context.incarnations.run}-${++this.#calls}`;
     const total = bytes.length;
-    const diskQuota = limit - byteLength(partBody(head, { call, offset: total, total, data: "" }));
-    const step = 3 * Math.floor(Math.max(diskQuota, limit / 2) / 4);
+    const room = limit - byteLength(partBody(head, { call, offset: total, total, data: "" }));
+    const step = 3 * Math.floor(Math.max(room, limit / 2) / 4);
     for (let offset = 0; ; offset += step) {
       const data = toBase64(bytes.subarray(offset, offset + step));
       const reply = await this.#post(head, partBody(head, { call, offset, total, data }), timeoutMs);

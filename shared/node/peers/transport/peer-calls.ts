@@ -1,5 +1,5 @@
 import type { NodeContext } from "../../node-context.ts";
-import type { ExchangeBody, TransportReply } from "../../ports.ts";
+import type { ExchangeBody, Lane, TransportReply } from "../../ports.ts";
 import { TransportError } from "../../ports.ts";
 import type { ExchangeHead, ExchangeResponse, NodeMessage, RequestHead } from "../../wire/messages.ts";
 import { decodeResponse, encodeExchange } from "../../wire/wire.ts";
@@ -33,13 +33,16 @@ export class PeerCalls {
   }
 
   /** Rejects with a TransportError when there was no reply. `timeoutMs`: without the time that the call's size takes. */
-  async post(head: RequestHead, messages: readonly NodeMessage[], timeoutMs: number): Promise<CallEnd> {
+  async post(
+    head: RequestHead,
+    messages: readonly NodeMessage[],
+    timeoutMs: number,
+    lane?: Lane,
+  ): Promise<CallEnd> {
     const address = head.to;
-    const body = encode(
-      head,
-      messages,
-      this.#context.options.host.transport.carriesBytes?.(address) ?? false,
-    );
+    const { transport } = this.#context.options.host;
+    const isPacked = transport.carriesBytes?.(address) || (lane && transport.pipelines?.(address, lane));
+    const body = encode(head, messages, isPacked === true);
     const call = { hasPayload: hasPayload(messages), bytes: () => this.#parts.requestBytes(address, body) };
     const fail = async (failure: CallFailure, mayBeSize: boolean) => {
       if (this.#closed) return;
@@ -49,7 +52,7 @@ export class PeerCalls {
     };
     let reply: TransportReply;
     try {
-      reply = await this.#parts.post(head, body, timeoutMs);
+      reply = await this.#parts.post(head, body, timeoutMs, lane);
     } catch (error) {
       // After a timeout the leader sends fewer entries at once by itself.
       await fail(failureOfError(error), error instanceof TransportError && error.failure === "broken");

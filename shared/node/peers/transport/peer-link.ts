@@ -1,13 +1,7 @@
-import { probeReadId } from "../../../raft/quiescence.ts";
 import type { AppendEntries } from "../../../raft/types.ts";
+import type { Lane } from "../../ports.ts";
 import type { NodeMessage } from "../../wire/messages.ts";
-
-/**
- * The outgoing messages for one peer. There are two lanes, each with at most one call in flight: one for entries, one
- * for all else. So a heartbeat or a vote never waits behind a slow disk. Responses to a peer's call go into that call's
- * reply while it is open.
- */
-export type Lane = "entries" | "control";
+import { CallWindow } from "./call-window.ts";
 
 export interface ReplySlot {
   readonly lane: Lane;
@@ -19,11 +13,13 @@ export interface ReplySlot {
   readonly send: (messages: readonly NodeMessage[]) => void;
 }
 
+/**
+ * The outgoing messages for one peer, by lane. Responses to a peer's call go into that call's reply while it is open.
+ */
 export class PeerLink {
+  readonly window = new CallWindow();
   readonly #queues: Record<Lane, NodeMessage[]> = { entries: [], control: [] };
-  readonly #underWay: Record<Lane, boolean> = { entries: false, control: false };
   readonly #slots: ReplySlot[] = [];
-  #lastCallWasProbe = false;
 
   /**
    * Queues a message on its lane. A heartbeat or a vote request replaces an older one of its kind. `afterWrite`: the
@@ -45,43 +41,29 @@ export class PeerLink {
     queue.push(message);
   }
 
-  /** Takes the next batch of an idle lane, bounded in size. Its call is in flight until `finish`. */
+  /** Takes the messages for the lane's next call, bounded in size. */
   take(lane: Lane): readonly NodeMessage[] {
     const queue = this.#queues[lane];
-    if (this.#underWay[lane] || queue.length === 0) return [];
     let count = 0;
     let bytes = 0;
+    let entries = 0;
     for (const message of queue) {
       bytes += payloadBytes(message);
-      if (count > 0 && bytes > batchBytes) break;
+      if (message.type === "AppendEntries") entries += message.entries.length;
+      if (count > 0 && (bytes > batchBytes || entries > batchEntries)) break;
       count++;
     }
-    this.#underWay[lane] = true;
-    const taken = queue.splice(0, count);
-    if (lane === "control") this.#lastCallWasProbe = taken.every(isProbe);
-    return taken;
+    return queue.splice(0, count);
   }
 
-  /** Whether `take` would take something. */
-  isWaiting(lane: Lane): boolean {
-    return !this.#underWay[lane] && this.#queues[lane].length > 0;
-  }
-
-  isIdle(lane: Lane): boolean {
-    return !this.#underWay[lane] && this.#queues[lane].length === 0;
-  }
-
-  /** Whether the control lane holds nothing but a waking follower's questions whether its leader still leads. */
-  get isOnlyProbing(): boolean {
-    return (this.#lastCallWasProbe || !this.#underWay.control) && this.#queues.control.every(isProbe);
+  /** When the lane's queued messages may leave. Infinity: there are none, or they wait for a call to end. */
+  callAt(lane: Lane): number {
+    return this.#queues[lane].length === 0 ? Number.POSITIVE_INFINITY : this.window.opensAt(lane);
   }
 
   get isEmpty(): boolean {
-    return this.isIdle("entries") && this.isIdle("control") && this.#slots.length === 0;
-  }
-
-  finish(lane: Lane): void {
-    this.#underWay[lane] = false;
+    const { entries, control } = this.#queues;
+    return entries.length + control.length + this.#slots.length === 0 && this.window.isEmpty;
   }
 
   open(slot: ReplySlot): void {
@@ -114,6 +96,8 @@ export class PeerLink {
 
 /** Payloads of one call. In JSON a byte may become six, and a call's body is at most 16 MiB. */
 const batchBytes = 2 << 20;
+/** A follower writes the entries of one call in one turn. */
+const batchEntries = 4096;
 
 /** Whether a call with these messages has entries or commands, and so may be large. */
 export function hasPayload(messages: readonly NodeMessage[]): boolean {
@@ -123,7 +107,7 @@ export function hasPayload(messages: readonly NodeMessage[]): boolean {
   );
 }
 
-function payloadBytes(message: NodeMessage): number {
+export function payloadBytes(message: NodeMessage): number {
   if (message.type === "AppendEntries") return message.entries.reduce((sum, { size }) => sum + size, 0);
   if (message.type === "Forward") return message.commands.reduce((sum, { bytes }) => sum + bytes.length, 0);
   if (message.type === "RenewRequest") return message.timers.reduce((sum, { length }) => sum + length, 0);
@@ -136,10 +120,6 @@ function dropRepeated(queue: NodeMessage[], { prevLogIndex }: AppendEntries): vo
     const queued = queue[at];
     if (queued?.type === "AppendEntries" && queued.prevLogIndex >= prevLogIndex) queue.splice(at, 1);
   }
-}
-
-function isProbe(message: NodeMessage): boolean {
-  return message.type === "ReadIndex" && message.readId === probeReadId;
 }
 
 /**

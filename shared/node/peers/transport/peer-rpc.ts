@@ -1,8 +1,9 @@
 import { RaftLiteError } from "../../../errors.ts";
+import { quorumValue } from "../../../raft/quorum.ts";
 import type { LogIndex, NodeId } from "../../../raft/types.ts";
 import type { ExchangeReply } from "../../api.ts";
 import type { NodeContext } from "../../node-context.ts";
-import type { ExchangeBody } from "../../ports.ts";
+import type { ExchangeBody, Lane } from "../../ports.ts";
 import { wasNeverSent } from "../../ports.ts";
 import type {
   ExchangeRequest,
@@ -32,8 +33,7 @@ import { OpenReplies } from "./open-replies.ts";
 import type { CallEnd } from "./peer-calls.ts";
 import { encode, PeerCalls } from "./peer-calls.ts";
 import type { PeerHealth } from "./peer-health.ts";
-import type { Lane } from "./peer-link.ts";
-import { PeerLink } from "./peer-link.ts";
+import { PeerLink, payloadBytes } from "./peer-link.ts";
 import { probe } from "./probe.ts";
 import { problemReply } from "./problem-reply.ts";
 
@@ -100,45 +100,55 @@ export class PeerRpc {
     return link;
   }
 
-  /**
-   * Whether a message posted now would wait for no other. Probes do not count: a leader may ask for quiet once in each
-   * round trip, and a follower with clients answers each time with a probe.
-   */
-  isIdle(peer: NodeId): boolean {
-    return this.#link(peer).isOnlyProbing;
+  /** From when on a message without entries leaves for `peer` at once. Infinity: only after a call has ended. */
+  opensAt(peer: NodeId): number {
+    return this.#links.get(peer)?.window.opensAt("control") ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** Starts a call on every lane that has queued messages and no call in flight. */
-  flush(): void {
+  /** When entries can next leave for a majority, if they need a pipelined lane to reach one. Otherwise null. */
+  get majorityPacedUntil(): number | null {
+    const { raft, id: self } = this.#context;
+    const { configuration } = raft;
+    if (configuration === null) return null;
+    const never = Number.NEGATIVE_INFINITY;
+    // Negated, because the earliest time is wanted.
+    const earliness = (id: NodeId) =>
+      id === self ? -never : -(this.#links.get(id)?.window.pacedUntil("entries") ?? -never);
+    const until = -quorumValue(configuration, earliness, never);
+    return Number.isFinite(until) ? until : null;
+  }
+
+  /** Starts a call on every lane that has queued messages and may begin one. */
+  flush(now: number): void {
     if (this.#closed) return;
     for (const [peer, link] of this.#links) {
-      for (const lane of lanes) {
-        if (link.isWaiting(lane)) this.#call(peer, link, lane, link.take(lane));
-      }
+      for (const lane of lanes) if (link.callAt(lane) <= now) this.#call(peer, link, lane, now);
     }
   }
 
-  #call(peer: NodeId, link: PeerLink, lane: Lane, messages: readonly NodeMessage[]): void {
+  #call(peer: NodeId, link: PeerLink, lane: Lane, startedAt: number): void {
+    const messages = link.take(lane);
     const address = this.#directory.addressOf(peer);
+    if (address === null) {
+      this.#context.enqueue({ type: "call-failed", peer, messages, neverArrived: true });
+      return;
+    }
     // A store that has lost data sends no messages: its votes and acknowledgements would be wrong. The call says why.
     const isOut = this.#rollbackDetector.problem !== null;
+    const call = { lane, startedAt, bytes: messages.reduce((sum, one) => sum + payloadBytes(one), 0) };
     const end = (failed: { neverArrived: boolean } | null) => {
-      link.finish(lane);
+      link.window.end(call, failed === null, this.#context.clock.now());
       this.#directory.moved.recordOutcome(peer, failed === null);
       if (failed) this.#context.enqueue({ type: "call-failed", peer, messages, ...failed });
       else this.#context.schedule();
     };
-    if (address === null) {
-      link.finish(lane);
-      this.#context.enqueue({ type: "call-failed", peer, messages, neverArrived: true });
-      return;
-    }
     const timeoutMs = this.#callTimeoutMs * (lane === "entries" ? 2 : 1);
     const storeId = this.#directory.storeIdOf(peer);
-    this.#exchange(address, isOut ? [] : messages, timeoutMs, storeId, peer).then(
+    this.#exchange(address, isOut ? [] : messages, timeoutMs, storeId, peer, { lane }).then(
       (taken) => end(taken ? null : { neverArrived: isOut }),
       (error: unknown) => end({ neverArrived: isOut || wasNeverSent(error) }),
     );
+    link.window.begin(call, this.#context.options.host.transport.pipelines?.(address, lane) ?? false);
   }
 
   /**
@@ -151,13 +161,13 @@ export class PeerRpc {
     timeoutMs: number,
     toStoreId: string | null,
     peer: NodeId | null,
-    asksFor?: string,
+    { lane, asksFor }: { readonly lane?: Lane; readonly asksFor?: string | undefined } = {},
   ): Promise<boolean> {
     const { discoveries } = this.#directory;
     const known = this.#headTo(address, toStoreId);
     const head = asksFor === undefined ? known : { ...known, asksFor };
     return this.#calls
-      .post(head, messages, timeoutMs)
+      .post(head, messages, timeoutMs, lane)
       .then((end) => this.#takeReply(head, end, peer, messages.length > 0, discoveries));
   }
 
@@ -288,9 +298,16 @@ export class PeerRpc {
     return this.#dialing.nextAt;
   }
 
-  /** When a reply that is held has to leave. */
-  get replyAt(): number {
-    return this.#replies.nextAt;
+  /** When a reply that is held has to leave, or a pipelined call may. */
+  get sendAt(): number {
+    let at = this.#replies.nextAt;
+    for (const link of this.#links.values()) {
+      for (const lane of lanes) {
+        const callAt = link.callAt(lane);
+        if (Number.isFinite(callAt)) at = Math.min(at, callAt);
+      }
+    }
+    return at;
   }
 
   // ---- calls of peers ----
@@ -384,7 +401,7 @@ export class PeerRpc {
     const { id, storeId, run } = request;
     const address = this.#directory.addressOf(id);
     if (address !== null) {
-      const asked = this.#exchange(address, [], this.#callTimeoutMs / 2, storeId, id, run);
+      const asked = this.#exchange(address, [], this.#callTimeoutMs / 2, storeId, id, { asksFor: run });
       this.#directory.moved.recordOutcome(id, await asked.catch(() => false));
     }
     // The id may have passed to another member in the meantime.

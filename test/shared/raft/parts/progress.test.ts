@@ -13,7 +13,7 @@ import {
 const most = 1 << 20;
 const acknowledged = (progress: Progress, matchIndex: number, now: number) =>
   recordAcknowledged(progress, matchIndex, now, most);
-const window = { maxInflightMessages: 3, maxInflightBytes: 100 };
+const window = { maxInflightMessages: 3, maxInflightBytes: 100, maxMessageBytes: most };
 const probe = (nextIndex = 10, matchIndex = 0): Progress => ({
   ...createProgress("A", nextIndex, 0, most),
   matchIndex,
@@ -90,6 +90,16 @@ describe("while replicating", () => {
     expect(windowIsOpen(progress, window)).toBe(false);
     acknowledged(progress, 11, 2);
     expect(windowIsOpen(progress, window)).toBe(true);
+  });
+
+  test("the window's bytes are halved by a loss, as those of a message are", () => {
+    const progress = replicate();
+    recordLost(progress);
+    acknowledged(progress, 9, 1);
+    recordSent(progress, 10, 49, 1);
+    expect(windowIsOpen(progress, window)).toBe(true);
+    recordSent(progress, 11, 1, 1);
+    expect(windowIsOpen(progress, window)).toBe(false);
   });
 
   test("a message of unknown size is alone, and its acknowledgement says where to go on", () => {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
-import type { Lane, ReplySlot } from "../../../../../shared/node/peers/transport/peer-link.ts";
+import type { ReplySlot } from "../../../../../shared/node/peers/transport/peer-link.ts";
 import { PeerLink } from "../../../../../shared/node/peers/transport/peer-link.ts";
+import type { Lane } from "../../../../../shared/node/ports.ts";
 import type { Forward, NodeMessage } from "../../../../../shared/node/wire/messages.ts";
 import type { AppendEntries, AppendEntriesResponse, RequestVote } from "../../../../../shared/raft/types.ts";
 import { ack, append, requestVote, voteReply } from "../../../raft/support/messages.ts";
@@ -45,28 +46,31 @@ describe("lanes", () => {
     ]);
   });
 
-  test("each has one call under way, and neither waits for the other", () => {
-    const made = link(entries(6, 1), heartbeat());
-    made.take("entries");
-    made.add(entries(7, 1), false);
-    expect(made.take("entries")).toEqual([]);
-    expect(made.take("control")).toEqual([heartbeat()]);
-    made.finish("entries");
-    expect(made.take("entries")).toEqual([entries(7, 1)]);
+  test("a lane's messages wait for its call in flight, and not for the other lane's", () => {
+    const made = link(entries(7, 1), heartbeat());
+    const call = { lane: "entries", startedAt: 0, bytes: 100 } as const;
+    made.window.begin(call, false);
+    expect(made.callAt("entries")).toBe(Number.POSITIVE_INFINITY);
+    expect(made.callAt("control")).toBeLessThan(0);
+    made.window.end(call, true, 1);
+    expect(made.callAt("entries")).toBeLessThan(0);
   });
 
-  test("a lane is idle when it has no message to send and no call under way", () => {
-    const made = link();
-    expect(made.isIdle("control")).toBe(true);
-    expect(made.take("control")).toEqual([]);
-    made.add(heartbeat(), false);
-    expect(made.isIdle("control")).toBe(false);
+  test("a link is empty when it has no message to send and no call in flight", () => {
+    const made = link(heartbeat());
+    const call = { lane: "control", startedAt: 0, bytes: 0 } as const;
+    expect(made.isEmpty).toBe(false);
     made.take("control");
-    expect(made.isIdle("control")).toBe(false);
-    expect(made.isIdle("entries")).toBe(true);
-    made.finish("control");
-    expect(made.isIdle("control")).toBe(true);
+    made.window.begin(call, false);
+    expect(made.isEmpty).toBe(false);
+    made.window.end(call, true, 1);
     expect(made.isEmpty).toBe(true);
+    expect(made.callAt("control")).toBe(Number.POSITIVE_INFINITY);
+  });
+
+  test("a call takes 4,096 entries at most", () => {
+    const made = link(...Array.from({ length: 5 }, (_, i) => entries(6 + 1024 * i, 1024)));
+    expect(made.take("entries")).toHaveLength(4);
   });
 
   test.each<[string, NodeMessage[], Lane]>([
@@ -77,7 +81,6 @@ describe("lanes", () => {
     const taken = [];
     for (let batch = made.take(lane); batch.length > 0; batch = made.take(lane)) {
       taken.push(batch.length);
-      made.finish(lane);
     }
     expect(taken).toEqual([2, 2, 1]);
     const large = link(lane === "entries" ? entries(6, 1, 9 << 20) : forward(1, 9 << 20));
@@ -111,7 +114,6 @@ describe("what a newer message makes superfluous", () => {
     const made = link(heartbeat(1));
     expect(made.take("control")).toEqual([heartbeat(1)]);
     made.add(heartbeat(2), false);
-    made.finish("control");
     expect(made.take("control")).toEqual([heartbeat(2)]);
   });
 });
@@ -146,7 +148,7 @@ describe("the reply to a call of the peer", () => {
     made.close(slot);
     expect(sent).toEqual([[granted]]);
     expect(made.take("control")).toEqual([vote(3)]);
-    expect(made.isIdle("entries")).toBe(true);
+    expect(made.take("entries")).toEqual([]);
   });
 
   test("leaves once", () => {

@@ -1,0 +1,126 @@
+import { getOrAdd } from "../../shared/get-or-add.ts";
+import type { ExchangeBody, Transport, TransportFailure, TransportReply } from "../../shared/node/ports.ts";
+import { MAX_PIPELINED_CALLS, TransportError } from "../../shared/node/ports.ts";
+import type { Witness } from "../invariants/monitor.ts";
+import type { MachineClock } from "./machine-clock.ts";
+import type { Endpoint } from "./network.ts";
+import type { SimulatedProcess } from "./simulated-process.ts";
+import { readExchange } from "./wire-exchange.ts";
+import type { World } from "./world.ts";
+
+interface Surroundings extends Pick<World, "scheduler" | "network" | "counts"> {
+  readonly witness: Pick<Witness, "leaves">;
+}
+
+/** This machine takes one call at a time, like a node of an earlier release. */
+const WITHOUT_PIPELINE = "C";
+
+const PIPELINED: Readonly<Record<string, string>> = {
+  Forward: "pipelined calls with forwarded commands",
+  ReadIndex: "pipelined calls with forwarded reads",
+};
+
+interface StreamCall {
+  readonly timeoutMs: number;
+  readonly resolve: (reply: TransportReply) => void;
+  readonly reject: (error: TransportError) => void;
+  /** It has come, and waits for the replies to earlier calls. */
+  reply?: TransportReply;
+}
+
+/** One connection. Requests and replies arrive in order, so nothing arrives behind one that was lost. */
+class SimulatedStream {
+  /** In flight, oldest first. */
+  readonly calls: StreamCall[] = [];
+  /** The requests that wait for earlier ones, by their number. */
+  readonly #held = new Map<number, () => void>();
+  #sent = 0;
+  #arrived = 0;
+
+  /** The place of the next request in the order. A copy that comes after the request itself is not held. */
+  nextInOrder(): (arrive: () => void) => void {
+    const number = this.#sent++;
+    return (arrive) => {
+      if (number < this.#arrived) return arrive();
+      this.#held.set(number, arrive);
+      for (let next = this.#held.get(this.#arrived); next; next = this.#held.get(this.#arrived)) {
+        this.#held.delete(this.#arrived++);
+        next();
+      }
+    };
+  }
+}
+
+/** A node's calls over the simulated network. `pipelines`: the calls of a lane share a stream. */
+export function createSimulatedTransport(
+  machine: Endpoint,
+  clock: MachineClock,
+  process: Pick<SimulatedProcess, "deliver">,
+  { scheduler, network, witness, counts }: Surroundings,
+  pipelines: boolean,
+): Transport {
+  /** Those with calls in flight, by lane and address. */
+  const streams = new Map<string, SimulatedStream>();
+
+  function post(
+    address: string,
+    body: ExchangeBody,
+    timeoutMs: number,
+    lane?: string,
+  ): Promise<TransportReply> {
+    const to = network.at(address);
+    if (to !== undefined) witness.leaves(machine.id, to.id, body);
+    const key = `${lane} ${address}`;
+    const isShared = pipelines && lane !== undefined && to !== undefined && to.id !== WITHOUT_PIPELINE;
+    const stream = isShared ? getOrAdd(streams, key, () => new SimulatedStream()) : new SimulatedStream();
+    const { calls } = stream;
+    if (calls.length >= MAX_PIPELINED_CALLS)
+      throw new Error(`${machine.id} pipelines too many calls to ${address}`);
+    if (calls.length > 0 && to !== undefined) {
+      if (lane === "entries") counts.add("pipelined calls with entries");
+      for (const { type } of readExchange(body, to.id).messages ?? [])
+        if (PIPELINED[type]) counts.add(PIPELINED[type]);
+    }
+    const release = () => streams.get(key) === stream && streams.delete(key);
+    const fail = (call: StreamCall, failure: TransportFailure) =>
+      process.deliver(() => {
+        // Nearly every timeout comes after the reply, and an error is costly to make.
+        if (!calls.includes(call)) return;
+        if (calls.length > 1) counts.add("broken pipelines");
+        release();
+        for (const one of calls.splice(0)) {
+          const cause = one === call ? failure : "broken";
+          one.reject(new TransportError(cause, `${address}: ${cause}`));
+        }
+      });
+    const awaitReply = (call: StreamCall) =>
+      scheduler.after(clock.trueMs(call.timeoutMs), () => fail(call, "timeout"));
+    const takeReplies = () => {
+      const [oldest] = calls;
+      for (let call = calls[0]; call?.reply; call = calls[0]) {
+        calls.shift();
+        call.resolve(call.reply);
+      }
+      if (calls[0] === undefined) release();
+      else if (calls[0] !== oldest) awaitReply(calls[0]);
+    };
+    return new Promise((resolve, reject) => {
+      const call: StreamCall = { timeoutMs, resolve, reject };
+      if (calls.push(call) === 1) awaitReply(call);
+      const replied = (reply: TransportReply) =>
+        process.deliver(() => {
+          call.reply = reply;
+          takeReplies();
+        });
+      const failed = (failure: TransportFailure) => fail(call, failure);
+      network.post(machine, address, body, { replied, failed }, stream.nextInOrder());
+    });
+  }
+
+  return {
+    post,
+    // Half of the nodes get packed exchanges, the others JSON, so that every run has both.
+    carriesBytes: (address) => (network.at(address)?.id.charCodeAt(0) ?? 0) % 2 === 0,
+    ...(pipelines && { pipelines: (address, lane) => streams.has(`${lane} ${address}`) }),
+  };
+}

@@ -1,0 +1,64 @@
+import { expect, test } from "vitest";
+import { CallWindow } from "../../../../../shared/node/peers/transport/call-window.ts";
+import { MAX_PIPELINED_CALLS } from "../../../../../shared/node/ports.ts";
+
+const NEVER = Number.POSITIVE_INFINITY;
+
+function begin(window: CallWindow, startedAt: number, { bytes = 0, isOrdered = true } = {}) {
+  const call = { lane: "entries", startedAt, bytes } as const;
+  window.begin(call, isOrdered);
+  return call;
+}
+
+function measured(roundTripMs: number): CallWindow {
+  const window = new CallWindow();
+  window.end(begin(window, 0), true, roundTripMs);
+  return window;
+}
+
+test("a lane to a distant peer begins a call every eighth of the round trip", () => {
+  const window = measured(80);
+  begin(window, 100);
+  expect(window.opensAt("entries")).toBe(110);
+  expect(window.opensAt("control")).toBeLessThan(100);
+});
+
+test.each([
+  ["a near peer", measured(3), {}],
+  ["a peer that has not answered yet", new CallWindow(), {}],
+  ["a transport that keeps no order", measured(80), { isOrdered: false }],
+  ["a large call", measured(80), { bytes: 300_000 }],
+])("a lane has one call in flight with %s", (_what, window, call) => {
+  begin(window, 100, call);
+  expect(window.opensAt("entries")).toBe(NEVER);
+});
+
+test("a full lane opens when a call ends", () => {
+  const window = measured(80);
+  const calls = Array.from({ length: MAX_PIPELINED_CALLS }, (_, at) => begin(window, 100 + 10 * at));
+  expect(window.opensAt("entries")).toBe(NEVER);
+  window.end(calls[0]!, true, 300);
+  expect(window.opensAt("entries")).toBeLessThan(300);
+});
+
+test("after a failure calls go one at a time, until one succeeds", () => {
+  const window = measured(80);
+  window.end(begin(window, 100), false, 200);
+  const next = begin(window, 200);
+  expect(window.opensAt("entries")).toBe(NEVER);
+  window.end(next, true, 280);
+  begin(window, 300);
+  expect(window.opensAt("entries")).toBe(310);
+});
+
+test("a slow call does not make a peer distant, but two seconds of them do", () => {
+  const window = measured(1);
+  const opensAfter = (at: number) => {
+    window.end(begin(window, at), true, at + 80);
+    const call = begin(window, at + 80);
+    const opensAt = window.opensAt("entries");
+    window.end(call, true, at + 160);
+    return opensAt;
+  };
+  expect([100, 1000, 2100].map(opensAfter)).toEqual([NEVER, NEVER, 2190]);
+});
