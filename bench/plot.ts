@@ -1,11 +1,10 @@
 import type { Spread } from "./figures.ts";
 import type { Results, SpeedFigures, SpeedRow, System } from "./results.ts";
+import { FAINT, INK, round, text, xml } from "./svg.ts";
 
 /** Results as an SVG picture: a small chart for each figure. */
 
 const COLOURS: Readonly<Record<System, string>> = { "Raft Lite": "#1a6fb5", etcd: "#c8641b" };
-const INK = "#222";
-const FAINT = "#999";
 
 const PANEL_WIDTH = 330;
 const PANEL_HEIGHT = 270;
@@ -148,10 +147,6 @@ function draw({ title, bars, axis }: Panel): string {
   return parts.join("");
 }
 
-function text(x: number, y: number, attributes: string, content: string): string {
-  return `<text x="${round(x)}" y="${y}" ${attributes}>${xml(content)}</text>`;
-}
-
 function splitLabel(label: string): [string, string] {
   const at = label.lastIndexOf(" ", label.length * 0.6);
   return [label.slice(0, at), label.slice(at + 1)];
@@ -160,12 +155,4 @@ function splitLabel(label: string): [string, string] {
 function short(value: number): string {
   if (value >= 10_000) return `${Number((value / 1000).toFixed(value < 100_000 ? 1 : 0))}k`;
   return value < 10 ? String(Number(value.toFixed(2))) : Math.round(value).toLocaleString("en");
-}
-
-function round(value: number): number {
-  return Math.round(value * 10) / 10;
-}
-
-function xml(text: string): string {
-  return text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 }
