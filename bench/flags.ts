@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 
 /** Numbers that may have a fraction; all others are counts. */
-const FRACTIONS = ["seconds", "scale"];
+const FRACTIONS = ["seconds", "scale", "minutes"];
 
 /**
  * The flags of the command line. Each has the type of its default; a number must be above 0. Prints `usage` and ends the

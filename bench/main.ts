@@ -10,6 +10,7 @@ const BENCHMARKS = new Map<string, readonly [what: string, run: () => Promise<un
   ["heavy", ["very large requests", () => import("./heavy.ts")]],
   ["heavy-edge", ["the same on Durable Objects", () => import("./heavy-edge.ts")]],
   ["lasting", ["compaction, snapshots and restarts at full size", () => import("./lasting.ts")]],
+  ["soak", ["a long run under mixed load and restarts", () => import("./soak.ts")]],
   ["edge", ["commands on Durable Objects", () => import("./edge.ts")]],
   ["edge-cost", ["what Durable Objects cost a month", () => import("./edge-cost.ts")]],
 ]);
