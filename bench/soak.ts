@@ -59,7 +59,7 @@ async function measure(): Promise<SoakRecord> {
   await using cluster = new RaftLiteCluster("--import", import.meta.resolve("./soak/heap-probe.ts"));
   await cluster.start();
   console.error(
-    `${NODE_NAMES[STEADY]} is process ${cluster.pid(STEADY)}; the data is in ${cluster.directory}`,
+    `${NODE_NAMES[STEADY]} is at http://127.0.0.1:${cluster.port(STEADY)}; the data is in ${cluster.directory}`,
   );
   const run = new SoakRun(cluster, record);
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => run.interrupt());

@@ -47,11 +47,11 @@ export class SoakClient {
       outcome = await this.send((first + 1) % this.ports.length, call);
     }
     if (typeof outcome === "string") {
-      this.count(kind, outcome === "abandoned" ? null : outcome);
+      this.#count(kind, outcome === "abandoned" ? null : outcome);
       return null;
     }
     const isAnswered = outcome.status === 200 || (outcome.status === 404 && call.method === undefined);
-    this.count(kind, isAnswered ? null : `HTTP ${outcome.status}`);
+    this.#count(kind, isAnswered ? null : `HTTP ${outcome.status}`);
     return isAnswered ? outcome : null;
   }
 
@@ -82,12 +82,17 @@ export class SoakClient {
   }
 
   /** `failure`: null for a request that was answered. */
-  count(kind: string, failure: string | null): void {
+  #count(kind: string, failure: string | null): void {
     if (this.#isClosed) return;
-    const { requests, failures } = this.record;
+    const { requests } = this.record;
     requests[kind] ??= { answered: 0, failed: 0 };
     requests[kind][failure === null ? "answered" : "failed"]++;
-    if (failure !== null) failures[failure] = (failures[failure] ?? 0) + 1;
+    if (failure !== null) this.countFailure(failure);
+  }
+
+  countFailure(reason: string): void {
+    const { failures } = this.record;
+    failures[reason] = (failures[reason] ?? 0) + 1;
   }
 
   report(violation: string | null): void {

@@ -57,7 +57,12 @@ const CHARTS: readonly Chart[] = [
         of: megabytes(node, (one) => one.resident),
         isFaint: node !== STEADY,
       })),
-      { label: `${STEADY_NAME} live heap`, colour: GREEN, of: megabytes(STEADY, (one) => one.liveHeap) },
+      {
+        label: `${STEADY_NAME} heap with garbage`,
+        colour: "#555",
+        of: megabytes(STEADY, (one) => one.heap?.resident),
+      },
+      { label: `${STEADY_NAME} live heap`, colour: GREEN, of: megabytes(STEADY, (one) => one.heap?.live) },
     ],
   },
   {

@@ -47,14 +47,25 @@ export interface Sample {
 
 export interface NodeSample {
   readonly resident: number;
-  /** The heap after the last full garbage collection. null: there has been none. */
-  readonly liveHeap: number | null;
+  /** null: the node has only just started. */
+  readonly heap: Heap | null;
   readonly descriptors: number;
   readonly database: number;
   readonly wal: number;
   readonly recording: number;
   /** null: the node did not answer. */
   readonly metrics: NodeMetrics | null;
+}
+
+export interface Heap {
+  /** With its garbage. */
+  readonly resident: number;
+  /** Memory outside the heap that its objects hold. */
+  readonly buffers: number;
+  /** The old generation after the last full garbage collection. null: there has been none. */
+  readonly live: number | null;
+  /** The number of full collections. */
+  readonly collections: number;
 }
 
 export interface NodeMetrics {

@@ -7,7 +7,7 @@ import { sum } from "../figures.ts";
 import { cpuUsOf, memoryOf } from "../process-usage.ts";
 import type { SoakClient } from "./client.ts";
 import { heapFile } from "./heap-probe.ts";
-import type { NodeMetrics, NodeSample, Sample } from "./record.ts";
+import type { Heap, NodeMetrics, NodeSample, Sample } from "./record.ts";
 import { NODE_NAMES } from "./record.ts";
 import type { Workload } from "./workload.ts";
 
@@ -73,13 +73,11 @@ export class Sampler {
     const resident = isRunning(pid) ? memoryOf(pid).now : Number.NaN;
     // A process that has ended and is not reaped yet has no memory.
     if (Number.isNaN(resident)) return null;
-    const heap = join(this.#cluster.directory, heapFile(pid));
     const data = join(this.#cluster.directory, NODE_NAMES[node]!);
     const trace = join(data, TRACE_DIRECTORY);
     return {
       resident,
-      // The file is empty while the node writes it.
-      liveHeap: (existsSync(heap) && Number(readFileSync(heap, "latin1"))) || null,
+      heap: heapOf(join(this.#cluster.directory, heapFile(pid))),
       descriptors: descriptorsOf(pid),
       database: sizeOf(join(data, "raft.sqlite")),
       wal: sizeOf(join(data, "raft.sqlite-wal")),
@@ -92,6 +90,15 @@ export class Sampler {
 /** For a child of this process the answer holds until the next `await`, because only the event loop reaps children. */
 export function isRunning(pid: number): boolean {
   return existsSync(`/proc/${pid}`);
+}
+
+function heapOf(file: string): Heap | null {
+  try {
+    return JSON.parse(readFileSync(file, "latin1")) as Heap;
+  } catch {
+    // The node has not written it yet, or is writing it.
+    return null;
+  }
 }
 
 function descriptorsOf(pid: number): number {

@@ -3,7 +3,7 @@ import { markdownTable } from "../tables.ts";
 import type { SoakRecord } from "./record.ts";
 import { NODE_NAMES, STEADY } from "./record.ts";
 import type { Band, Finding, Verdict } from "./verdict.ts";
-import { leadShare, WARM_UP_REQUESTS } from "./verdict.ts";
+import { collectionsIn, leadShare, WARM_UP_REQUESTS } from "./verdict.ts";
 
 /** A run and its verdict, as Markdown. */
 export function summaryOf(record: SoakRecord, { findings, isLongEnough, problems }: Verdict): string {
@@ -22,7 +22,9 @@ export function summaryOf(record: SoakRecord, { findings, isLongEnough, problems
   if (!isLongEnough) {
     lines.push(`Too short to judge growth: the first third needs ${whole(WARM_UP_REQUESTS)} requests.`);
   }
-  const passed = isLongEnough ? "Nothing grew, and nothing was lost." : "Nothing was lost.";
+  const unjudged = findings.filter(({ outcome }) => outcome === "not judged").map(({ name }) => name);
+  const but = unjudged.length === 0 ? "" : ` Not judged: ${unjudged.join(", ")}.`;
+  const passed = isLongEnough ? `Nothing grew, and nothing was lost.${but}` : "Nothing was lost.";
   const ending = problems.length === 0 ? [passed] : problems.map((problem) => `FAILED: ${problem}`);
   return [table, "", ...lines.map((line) => `- ${line}`), "", ...ending].join("\n");
 }
@@ -38,6 +40,7 @@ function factsOf(record: SoakRecord): string[] {
     `${whole(total)} requests with those of watchers and locks. Failed: ${counts(Object.entries(failures))}.`,
     `Faults: ${counts(faultKinds.map(([kind, all]) => [kind, all!.length]))}.`,
     `${NODE_NAMES[STEADY]} was never restarted, and led for ${whole(100 * leadShare(record))} % of the time.`,
+    `It had ${collectionsIn(samples)} full garbage collections.`,
     `Checked: ${whole(checked.values)} values that were read, and ${whole(checked.locks)} acquisitions of locks.`,
     `Medians: nodes and clients took ${usual("cores")} cores, at a load average of ${usual("loadAverage")}.`,
   ];

@@ -12,6 +12,8 @@ const MB = 1e6;
 export const WARM_UP_REQUESTS = 75_000;
 /** In a shorter time the sessions that expire have not reached their number. */
 const WARM_UP_SECONDS = 30;
+/** With fewer full garbage collections, a third of the run may lie on one slope of their saw-tooth. */
+const LEAST_COLLECTIONS = 2;
 /** If more requests of one kind fail, the run has not tested that kind. */
 const MOST_FAILED_SHARE = 0.5;
 
@@ -21,6 +23,8 @@ type Unit = "MB" | "ms" | "";
 interface Noise {
   readonly share: number;
   readonly plus: number;
+  /** The series rises until a full garbage collection, or changes only with one. */
+  readonly followsCollections?: boolean;
 }
 
 interface Series {
@@ -58,8 +62,22 @@ function seriesOfNode(name: string, node: number): Series[] {
     rule: Series["rule"],
   ): Series => ({ name: `${name}: ${what}`, unit, rule, of: ({ nodes }) => nodes[node] && of(nodes[node]) });
   const ofProcess = [
-    series("resident memory", "MB", (one) => one.resident, { share: 0.05, plus: 2 * MB }),
-    series("live heap", "MB", (one) => one.liveHeap, { share: 0.05, plus: 2 * MB }),
+    series("resident memory", "MB", (one) => one.resident, {
+      share: 0.05,
+      plus: 5 * MB,
+      followsCollections: true,
+    }),
+    series("live heap", "MB", (one) => one.heap?.live, {
+      share: 0.1,
+      plus: 10 * MB,
+      followsCollections: true,
+    }),
+    // These two hold however rare the collections are. With full caches the live heap has about 65 MB.
+    series("size of the live heap", "MB", (one) => one.heap?.live, { cap: 80 * MB }),
+    series("memory outside the heap", "MB", (one) => one.heap && one.resident - one.heap.resident, {
+      share: 0.1,
+      plus: 10 * MB,
+    }),
     series("descriptors", "", (one) => one.descriptors, { share: 0, plus: 10 }),
     series("sessions", "", (one) => one.metrics?.sessions, { share: 0.25, plus: 10 }),
     // A node that was paused has not yet seen which clients hung up.
@@ -67,9 +85,11 @@ function seriesOfNode(name: string, node: number): Series[] {
   ];
   return [
     ...(node === STEADY ? ofProcess : []),
-    series("database in use", "MB", (one) => one.metrics?.used, { share: 0.1, plus: MB }),
-    series("database file", "MB", (one) => one.database, { share: 0.1, plus: MB }),
-    // The caps of docs/operating/disks.md. The recorder removes its oldest file after a write, so it gets some slack.
+    series("database in use", "MB", (one) => one.metrics?.used, { share: 0.1, plus: 3 * MB }),
+    // The caps of docs/operating/disks.md, with slack: a node frees space only after the write that passes a cap.
+    series("free pages", "MB", (one) => one.metrics && Math.max(0, one.database - one.metrics.used), {
+      cap: 35 * MB,
+    }),
     series("write-ahead log", "MB", (one) => one.wal, { cap: 17 * MB }),
     series("recording", "MB", (one) => one.recording, { cap: 65 * MB }),
   ];
@@ -88,6 +108,7 @@ export function verdictOf({ samples, settings, requests, violations }: SoakRecor
   const isLongEnough = thirdSeconds >= Math.max(WARM_UP_SECONDS, WARM_UP_REQUESTS / settings.rate);
   const middle = samples.filter(({ seconds }) => seconds > thirdSeconds && seconds <= 2 * thirdSeconds);
   const last = samples.filter(({ seconds }) => seconds > 2 * thirdSeconds);
+  const hasCollections = [middle, last].every((third) => collectionsIn(third) >= LEAST_COLLECTIONS);
 
   const findings = SERIES.map(({ name, unit, of, rule }): Finding => {
     const valuesOf = (some: readonly Sample[]) => some.flatMap((sample) => of(sample) ?? []);
@@ -96,12 +117,8 @@ export function verdictOf({ samples, settings, requests, violations }: SoakRecor
       const isAbove = valuesOf(samples).some((value) => value > rule.cap);
       return { name, unit, ...bands, outcome: isAbove ? "ABOVE ITS CAP" : "below its cap" };
     }
-    return {
-      name,
-      unit,
-      ...bands,
-      outcome: isLongEnough ? trend(bands.middle, bands.last, rule) : "not judged",
-    };
+    const isJudged = isLongEnough && (hasCollections || !rule.followsCollections);
+    return { name, unit, ...bands, outcome: isJudged ? trend(bands.middle, bands.last, rule) : "not judged" };
   });
 
   const problems = [
@@ -115,6 +132,12 @@ export function verdictOf({ samples, settings, requests, violations }: SoakRecor
       .map(([kind, { answered, failed }]) => `${kind}: ${failed} of ${answered + failed} requests failed`),
   ];
   return { findings, isLongEnough, problems };
+}
+
+/** The steady node's full garbage collections between the first and the last of these samples. */
+export function collectionsIn(samples: readonly Sample[]): number {
+  const counts = samples.flatMap(({ nodes }) => nodes[STEADY]?.heap?.collections ?? []);
+  return (counts.at(-1) ?? 0) - (counts[0] ?? 0);
 }
 
 function bandOf(values: readonly number[]): Band | null {

@@ -86,7 +86,7 @@ export class Workload {
         await pause(Math.ceil(dueAt - performance.now()), this.#signal);
       }
       if (open.size >= MOST_OPEN) {
-        this.#client.count("not sent", "too many unanswered");
+        this.#client.countFailure("not sent");
         continue;
       }
       const sent = mix[(number * MIX_STRIDE) % mix.length]!(dueAt).finally(() => open.delete(sent));

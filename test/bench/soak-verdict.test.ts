@@ -7,7 +7,7 @@ import { verdictOf } from "../../bench/soak/verdict.ts";
 const MB = 1e6;
 const NODE: NodeSample = {
   resident: 200 * MB,
-  liveHeap: 40 * MB,
+  heap: null,
   descriptors: 60,
   database: 20 * MB,
   wal: 4 * MB,
@@ -32,31 +32,47 @@ function runOf(
 }
 
 const problemsOf = (...run: Parameters<typeof runOf>) => verdictOf(runOf(...run)).problems;
+/** A heap of 100 MB with a full collection every `period` minutes. */
+const heapOf = (minute: number, live: number, period = 1) => ({
+  heap: { resident: 100 * MB, buffers: MB, live: live * MB, collections: Math.floor(minute / period) },
+});
 const same = () => ({});
 
 describe("the verdict", () => {
   test("finds leaks of the node that is never restarted", () => {
-    expect(problemsOf((minute) => ({ resident: (200 + minute) * MB }))).toEqual(["A: resident memory grew"]);
+    expect(problemsOf((minute) => ({ ...heapOf(minute, 40), resident: (200 + 1.2 * minute) * MB }))).toEqual([
+      "A: resident memory grew",
+    ]);
+    expect(problemsOf((minute) => heapOf(minute, 10 + 1.5 * minute))).toEqual(["A: live heap grew"]);
     expect(problemsOf((minute) => ({ descriptors: 60 + minute }))).toEqual(["A: descriptors grew"]);
   });
 
-  test("tells a saw-tooth from a leak below it, at any period", () => {
+  test("tells a saw-tooth from a leak below it, at any period and on every node's disk", () => {
     for (const period of [1, 4, 7, 11, 14]) {
-      const tooth = (minute: number) => 30 + (20 * (minute % period)) / period;
-      expect(problemsOf((minute) => ({ liveHeap: tooth(minute) * MB }))).toEqual([]);
-      expect(problemsOf((minute) => ({ liveHeap: (tooth(minute) + minute) * MB }))).toEqual([
-        "A: live heap grew",
-      ]);
+      const withLeak = (perMinute: number) => (minute: number) => ({
+        metrics: {
+          ...NODE.metrics!,
+          used: (8 + (16 * (minute % period)) / period + perMinute * minute) * MB,
+        },
+      });
+      expect(problemsOf(withLeak(0))).toEqual([]);
+      expect(problemsOf(withLeak(1))).toEqual(["A", "B", "C"].map((name) => `${name}: database in use grew`));
     }
   });
 
-  test("judges the disks of all nodes", () => {
-    const grown = ["A", "B", "C"].map((name) => `${name}: database file grew`);
-    expect(problemsOf((minute) => ({ database: minute * MB }))).toEqual(grown);
+  test("takes garbage that waits for a rare collection for no leak, and still finds leaks beside it", () => {
+    const run = (live: number, outsidePerMinute: number) => (minute: number) => ({
+      heap: { ...heapOf(minute, live, 20).heap, resident: 5 * minute * MB },
+      resident: (100 + (5 + outsidePerMinute) * minute) * MB,
+    });
+    expect(verdictOf(runOf(run(40, 0))).findings[0]).toMatchObject({ outcome: "not judged" });
+    expect(problemsOf(run(40, 0))).toEqual([]);
+    expect(problemsOf(run(90, 0))).toEqual(["A: size of the live heap passed its cap"]);
+    expect(problemsOf(run(40, 3))).toEqual(["A: memory outside the heap grew"]);
   });
 
   test("ignores the first third, and nodes that are down", () => {
-    const warmingUp = (minute: number) => ({ resident: Math.min(minute, 15) * 15 * MB });
+    const warmingUp = (minute: number) => ({ descriptors: Math.min(minute, 15) * 15 });
     expect(problemsOf((minute) => (minute > 20 && minute < 24 ? null : warmingUp(minute)))).toEqual([]);
   });
 
@@ -72,7 +88,9 @@ describe("the verdict", () => {
   });
 
   test("does not judge growth while the caches fill", () => {
-    const verdict = verdictOf(runOf((minute) => ({ resident: 50 * minute * MB }), same, 10));
+    const verdict = verdictOf(
+      runOf((minute) => ({ ...heapOf(minute, 40), resident: 50 * minute * MB }), same, 10),
+    );
     expect(verdict).toMatchObject({ isLongEnough: false, problems: [] });
     expect(verdict.findings[0]).toMatchObject({ name: "A: resident memory", outcome: "not judged" });
   });

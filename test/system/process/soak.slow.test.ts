@@ -25,6 +25,7 @@ onLinux(
     // All keys after the restart, and at three nodes at the end.
     expect(record.checked.values).toBeGreaterThan(4 * 2000);
     expect(record.checked.locks).toBeGreaterThan(0);
+    expect(record.samples.at(-1)!.nodes[0]!.heap!.resident).toBeGreaterThan(0);
     for (const size of ["resident", "descriptors", "database", "wal", "recording"] as const) {
       expect(record.samples.at(-1)!.nodes[0]![size], size).toBeGreaterThan(0);
     }
@@ -36,12 +37,20 @@ onLinux(
   },
 );
 
-onLinux("an interrupted run keeps its samples", async ({ sandbox }) => {
-  const json = join(sandbox.directory, "run.json");
-  const soak = sandbox.run("soak", PINNED_NODE, [...SOAK, "--minutes", "1", "--json", json]);
-  await until("a sample", () => read(json).samples.length > 0);
-  soak.signal("SIGTERM");
-  expect(await soak.ended()).toMatchObject({ code: 0 });
-  expect(read(json)).toMatchObject({ isComplete: false, violations: [] });
-  expect(read(json).samples).not.toEqual([]);
-});
+onLinux(
+  "a run notices keys that vanish, and keeps its samples when it is interrupted",
+  async ({ sandbox }) => {
+    const json = join(sandbox.directory, "run.json");
+    const soak = sandbox.run("soak", PINNED_NODE, [...SOAK, "--minutes", "1", "--json", json]);
+    const [url] = await until("the address of a node", () => /http:[^;]+/.exec(soak.transcript()));
+    await until("a lost write", async () => {
+      await fetch(`${url}/v1/kv/keys/?recurse`, { method: "DELETE" });
+      return read(json).violations.length > 0;
+    });
+    soak.signal("SIGTERM");
+    expect(await soak.ended()).toMatchObject({ code: 1 });
+    expect(read(json).isComplete).toBe(false);
+    expect(read(json).violations[0]).toMatch(/^a write is lost: keys\/\S+ is absent/);
+    expect(read(json).samples).not.toEqual([]);
+  },
+);
