@@ -72,7 +72,7 @@ function seriesOfNode(name: string, node: number): Series[] {
       plus: 10 * MB,
       followsCollections: true,
     }),
-    // These two hold however rare the collections are. With full caches the live heap has about 65 MB.
+    // These two hold however rare the collections are. The cap leaves room for the code and for full caches.
     series("size of the live heap", "MB", (one) => one.heap?.live, { cap: 80 * MB }),
     series("memory outside the heap", "MB", (one) => one.heap && one.resident - one.heap.resident, {
       share: 0.1,
