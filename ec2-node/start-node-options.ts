@@ -55,7 +55,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
   readonly advertise?: string | undefined;
   /**
    * Timings that are left out follow from the others, or are as in `defaultTimings`. Both times of an election go
-   * together.
+   * together. `labTimings` also make the first election wait for a timeout.
    */
   readonly timings?: Partial<Timings> | undefined;
   /**
@@ -175,6 +175,7 @@ function readTimings({
   heartbeatMs,
   electionTimeoutMinMs: min,
   electionTimeoutMaxMs: max,
+  waitsToFound,
 }: Partial<Timings>): Timings {
   if ((min === undefined) !== (max === undefined)) {
     throw usageError("timings: electionTimeoutMinMs and electionTimeoutMaxMs go together");
@@ -190,7 +191,8 @@ function readTimings({
           max: whole("electionTimeoutMaxMs", max, shortest, LONGEST_MS),
         };
   const names = { heartbeat: "heartbeatMs", election: "election timeout" };
-  return chooseTimings(defaultTimings, heartbeat, electionTimeout, names);
+  const base = waitsToFound ? { ...defaultTimings, waitsToFound } : defaultTimings;
+  return chooseTimings(base, heartbeat, electionTimeout, names);
 }
 
 function whole(name: string, value: number, min: number, max: number): number {

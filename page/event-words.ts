@@ -5,6 +5,7 @@ export const CANDIDACIES = {
   "peer-lost": "the leader's port refuses connections, so it does not wait for its election timeout.",
   transfer: "the leader hands over to it.",
   wake: "it found no leader after the quiet time.",
+  founding: "all nodes of the new cluster have answered, so it does not wait for its election timeout.",
 } as const;
 
 export const STEPS_DOWN = {

@@ -10,6 +10,7 @@ import { parseSecrets, parseTokens } from "../shared/http/access/credentials.ts"
 import { httpError } from "../shared/http/http-error.ts";
 import { nodeIdProblem } from "../shared/ids.ts";
 import type { Timings } from "../shared/node/defaults.ts";
+import { labTimings } from "../shared/node/defaults.ts";
 import { printable } from "../shared/printable.ts";
 import type { ElectionPriority } from "../shared/raft/core.ts";
 import { bareName } from "../shared/stray-guard.ts";
@@ -79,6 +80,7 @@ const NAMES: ReadonlySet<string> = new Set<keyof Settings>([
   "RAFT_REPLACE",
   "RAFT_HEARTBEAT",
   "RAFT_ELECTION_TIMEOUT",
+  "RAFT_LAB_TIMING",
   "RAFT_QUIESCE_AFTER",
   "RAFT_ELECTION_PRIORITY",
   "RAFT_QUOTA",
@@ -153,7 +155,7 @@ function parse(settings: Settings): Config {
     replacements: parseReplacements(settings.RAFT_REPLACE ?? "", nodes),
     timings: parseTimings(
       { heartbeat: settings.RAFT_HEARTBEAT, electionTimeout: settings.RAFT_ELECTION_TIMEOUT },
-      edgeTimings,
+      oneOf(...named("RAFT_LAB_TIMING", "0"), ["0", "1"]) === "1" ? labTimings : edgeTimings,
       { heartbeat: "RAFT_HEARTBEAT", election: "RAFT_ELECTION_TIMEOUT" },
     ),
     quiesceAfterMs: readQuiesceAfter(...named("RAFT_QUIESCE_AFTER", String(QUIESCE_AFTER_MS))),

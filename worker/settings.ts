@@ -5,6 +5,7 @@ export interface Settings {
   readonly RAFT_REPLACE?: string;
   readonly RAFT_HEARTBEAT?: string;
   readonly RAFT_ELECTION_TIMEOUT?: string;
+  readonly RAFT_LAB_TIMING?: string;
   readonly RAFT_QUIESCE_AFTER?: string;
   readonly RAFT_ELECTION_PRIORITY?: string;
   readonly RAFT_QUOTA?: string;

@@ -26,7 +26,10 @@ export function nodeCommand(machine?: ManagedMachine): Command {
     .option("--advertise <url>", "URL under which this node is reached; with --client-port: by clients")
     .option("--heartbeat <ms>", "pause between the leader's heartbeats (default: 100)")
     .option("--election-timeout <min-max>", "silence in ms before an election (default: 500-1000)")
-    .option("--lab-timing", "the handout's timing: heartbeat 50, election timeout 150-300")
+    .option(
+      "--lab-timing",
+      "the handout's timing: heartbeat 50, election timeout 150-300, also for the first election",
+    )
     .option(
       "--quiesce-after <ms>",
       "let a cluster led here go quiet after so long without work (default: off)",

@@ -16,7 +16,10 @@ export function startCommand(): Command {
     .option("--host <host>", "address to listen on", LOCAL_HOST)
     .option("--allow-origin <list>", ALLOW_ORIGIN_HELP, append)
     .option("--host-name <list>", HOST_NAME_HELP, append)
-    .option("--lab-timing", "the handout's timing: heartbeat 50, election timeout 150-300")
+    .option(
+      "--lab-timing",
+      "the handout's timing: heartbeat 50, election timeout 150-300, also for the first election",
+    )
     .option(
       "--trace <dir|off>",
       "where the nodes record what they do, for verify; off: nowhere (default: with their state)",

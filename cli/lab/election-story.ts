@@ -6,6 +6,20 @@ import { inTerm } from "./words.ts";
 /** A node's lines may arrive a moment after its status. */
 const LINES_WITHIN_MS = 200;
 
+/** Words in the line that Raft Lite prints before an early candidacy, and what the report says then. */
+const EARLY_CAUSES = [
+  [
+    "is gone: its port refuses",
+    "It found the old leader's port closed, and asked for votes without waiting for its election timeout.",
+  ],
+  [
+    "No listed node has a cluster yet",
+    "All nodes had answered and none had a cluster, so it asked for votes without waiting for its election timeout.",
+  ],
+] as const;
+const TIMEOUT =
+  "It heard no heartbeat for its election timeout. That timeout is random, so that one node asks for votes before the others.";
+
 /** When the lab first saw this node as the leader. */
 export function electedAt({ observer }: LabCluster, { id, term }: Sample): number {
   return (observer.safety.leaders.get(term ?? -1) ?? observer.journal.phaseOf(id)).atMs;
@@ -22,9 +36,7 @@ export async function electionStory(
     granted.length > 0
       ? null
       : await observer.until(() => candidacy(observer.journal.printedBy(id), term), LINES_WITHIN_MS);
-  const why = lines?.some((line) => line.includes("is gone: its port refuses"))
-    ? "It found the old leader's port closed, and asked for votes without waiting for its election timeout."
-    : "It heard no heartbeat for its election timeout. That timeout is random, so that one node asks for votes before the others.";
+  const why = EARLY_CAUSES.find(([words]) => lines?.some((line) => line.includes(words)))?.[1] ?? TIMEOUT;
   const others = IDS.filter((other) => other !== id && other !== away);
   const voters =
     others.length === 1

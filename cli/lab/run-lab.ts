@@ -31,6 +31,9 @@ export interface LabOptions {
 /** Below `out`: what the flight recorders of Raft Lite's own processes have written. */
 const RECORDINGS = "lab-recordings";
 
+/** The first election waits for a timeout. The handout's short times would cause further elections on a busy machine. */
+const TIMING = "--lab-timing --heartbeat 100 --election-timeout 500-1000";
+
 /** Runs the lab on fresh clusters and writes the report. Throws RaftLiteErrors when the lab itself cannot go on. */
 export async function runLab(
   options: LabOptions,
@@ -68,7 +71,7 @@ export async function runLab(
 function ownCommand(out: string): (place: NodePlace, cluster: number) => string {
   const program = [process.execPath, ...process.execArgv, process.argv[1] ?? ""].map(quoted).join(" ");
   const flags = readTemplate(
-    `node --id {id} --host ${LOCAL_HOST} --port {port} --peers {named-peers} --data-dir {dir}`,
+    `node --id {id} --host ${LOCAL_HOST} --port {port} --peers {named-peers} --data-dir {dir} ${TIMING}`,
   );
   return (place, cluster) => {
     const recording = join(out, RECORDINGS, cluster === 1 ? place.id : `${place.id}-${cluster}`);

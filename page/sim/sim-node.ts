@@ -49,6 +49,8 @@ export class SimNode {
     const settings = {
       ...defaultLimits,
       ...TIMINGS,
+      // The first election is to show the timeouts.
+      waitsToFound: true,
       id,
       storeId: id,
       electionPriority: "normal",

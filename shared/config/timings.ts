@@ -46,6 +46,7 @@ export function chooseTimings(
     const heartbeat = heartbeatMs ?? base.heartbeatMs;
     const stretch = Math.max(1, heartbeat / base.heartbeatMs);
     return {
+      ...base,
       heartbeatMs: heartbeat,
       electionTimeoutMinMs: Math.ceil(base.electionTimeoutMinMs * stretch),
       electionTimeoutMaxMs: Math.ceil(base.electionTimeoutMaxMs * stretch),
@@ -65,6 +66,7 @@ export function chooseTimings(
     );
   }
   return {
+    ...base,
     heartbeatMs: heartbeatMs ?? Math.min(base.heartbeatMs, longestHeartbeat),
     electionTimeoutMinMs: min,
     electionTimeoutMaxMs: max,

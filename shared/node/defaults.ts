@@ -5,6 +5,8 @@ export interface Timings {
   /** A node that heard no leader for a random time between these two starts an election. */
   readonly electionTimeoutMinMs: number;
   readonly electionTimeoutMaxMs: number;
+  /** A new cluster's first election waits for the election timeout, even when all listed nodes have answered. */
+  readonly waitsToFound?: boolean | undefined;
 }
 
 /**
@@ -24,11 +26,12 @@ export const defaultTimings: Timings = {
   electionTimeoutMaxMs: 1000,
 };
 
-/** The course handout's numbers, and the paper's (9.3): for the lab and for a quiet network. */
+/** The course handout's numbers, and the paper's (9.3): for the lab and for a quiet network. The lab begins with a timeout. */
 export const labTimings: Timings = {
   heartbeatMs: 50,
   electionTimeoutMinMs: 150,
   electionTimeoutMaxMs: 300,
+  waitsToFound: true,
 };
 
 /** How long a client waits for a command or a read unless it says otherwise, and how long it may at most. */

@@ -34,6 +34,8 @@ export interface RaftSettings {
   /** This node's own limits. A leader with a long heartbeat interval raises them: `electionTimeoutMinMs` below. */
   readonly electionTimeoutMinMs: number;
   readonly electionTimeoutMaxMs: number;
+  /** In a new cluster this node waits for its election timeout, even when all listed nodes have answered. */
+  readonly waitsToFound?: boolean | undefined;
   /** `low`: this node leads only when no other voter can (priority.ts). */
   readonly electionPriority: ElectionPriority;
   /** The most entries and bytes in one AppendEntries. Its first entry may be larger. */
@@ -121,7 +123,7 @@ export type Role =
   | LeaderState;
 
 /** How a node learned that it has no leader, when it did not wait for an election timeout. */
-export type LeaderLoss = Extract<CampaignCause, "peer-lost" | "wake">;
+export type LeaderLoss = Extract<CampaignCause, "peer-lost" | "wake" | "founding">;
 
 export interface RaftState {
   now: number;
@@ -264,7 +266,7 @@ export function forgetLeader(state: RaftState): void {
   state.leaderContactAt = null;
 }
 
-/** The leader is known to be gone: this node need not wait for an election timeout. The caller sets the deadline. */
+/** There is known to be no leader: this node need not wait for an election timeout. The caller sets the deadline. */
 export function recordLeaderLoss(core: Core, by: LeaderLoss): void {
   const { state } = core;
   forgetLeader(state);

@@ -1,6 +1,6 @@
 import { makeConfiguration } from "./configuration.ts";
 import type { Core } from "./core.ts";
-import { addEntry, configurationOf, createEntry, electionTimeoutMinMs } from "./core.ts";
+import { addEntry, configurationOf, createEntry, electionTimeoutMinMs, recordLeaderLoss } from "./core.ts";
 import { recordActivity } from "./quiescence.ts";
 import { isMember, voteResult, withoutOpenSlots } from "./quorum.ts";
 import { configurationSize, followConfiguration, heardAt } from "./replication.ts";
@@ -22,6 +22,23 @@ import type { Configuration, Member, NodeId } from "./types.ts";
 /** The nodes found at the listed addresses. They count only while the log has no configuration. */
 export function onDiscovered(core: Core, configuration: Configuration | null): void {
   core.state.provisional = configuration;
+  if (configuration !== null) campaignEarly(core, configuration);
+}
+
+/**
+ * When all listed nodes have answered and none has a cluster, there is no leader to wait for. The lowest id campaigns at
+ * once. The others follow in the order of their ids, spread over the shortest election timeout, so votes are rarely split.
+ * Only the deadline changes: the election is an ordinary one.
+ */
+function campaignEarly(core: Core, { slots }: Configuration): void {
+  const { state, settings } = core;
+  if (settings.waitsToFound || settings.electionPriority === "low") return;
+  // A term above 0 shows that an election has begun, and it may have a winner.
+  if (state.term > 0 || slots.some(({ id }) => id === null)) return;
+  const rank = slots.filter(({ id }) => id !== null && id < settings.id).length;
+  const waitMs = (rank / slots.length) * electionTimeoutMinMs(core);
+  recordLeaderLoss(core, "founding");
+  state.electionDeadline = Math.min(state.electionDeadline, state.now + waitMs);
 }
 
 /** Returns whether the claim is in the log. A refused one may be tried again. */

@@ -259,8 +259,11 @@ export interface Persist {
   readonly entries: readonly Entry[];
 }
 
-/** Why an election began. `wake`: a node that was quiet woke and found no leader. */
-export type CampaignCause = "timeout" | "peer-lost" | "wake" | "transfer";
+/**
+ * Why an election began. `wake`: a node that was quiet woke and found no leader. `founding`: all listed nodes have
+ * answered, and none has a cluster.
+ */
+export type CampaignCause = "timeout" | "peer-lost" | "wake" | "founding" | "transfer";
 export type StepDownCause = "higher-term" | "no-quorum" | "storage-stalled" | "removed";
 
 /** What happened in the core. Log lines, metrics and recordings are made from these. */

@@ -100,6 +100,7 @@ export class Faults {
   }
 
   start(): void {
+    this.#disturbFounding(this.#random.fork("founding"));
     duringFaults(this.#cluster, this.#random, this.#gapMs, () => {
       if (!this.#held) this.#cause(this.#random.pick(this.#enabled));
     });
@@ -127,6 +128,21 @@ export class Faults {
     network.profile = { ...this.#calm, lossRate: 0, duplicateRate: 0, longDelayRate: 0 };
     network.repeatsBroken = false;
     network.onRequest = null;
+  }
+
+  /** An early founding is over before most faults begin. So its candidate is often crashed or cut off, and gets rivals. */
+  #disturbFounding(random: Random): void {
+    const { machines, monitor, scheduler } = this.#cluster;
+    if (random.chance(0.3)) return;
+    monitor.onEarlyCandidate = (id) => {
+      const machine = machines.find((one) => one.id === id)!;
+      scheduler.after(random.exponential(random.pick([0.5, 4])), () => {
+        if (this.#cluster.faultsHaveEnded || this.#held) return;
+        monitor.does(id, "fault: during an early founding");
+        if (random.chance(0.5)) this.#cut(isolated(id));
+        else this.#crash(machine, random.chance(0.5));
+      });
+    };
   }
 
   #cause(name: string): void {

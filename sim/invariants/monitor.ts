@@ -3,7 +3,7 @@ import type { NodeStatus } from "../../shared/node/api.ts";
 import type { NodeEvent } from "../../shared/node/observe/events.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
 import { FIRST_LEVEL } from "../../shared/raft/level.ts";
-import type { LogIndex, NodeId } from "../../shared/raft/types.ts";
+import type { CampaignCause, LogIndex, NodeId } from "../../shared/raft/types.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import { BOOTS_PER_GENERATION, MachineNames, machineOrigin, nodeIdOf } from "../cluster/machine-names.ts";
 import type { DiskContent } from "../cluster/observed-disk.ts";
@@ -75,6 +75,7 @@ export class Monitor {
   readonly #counts: Counts;
   /** Where each state machine started last, or what it has applied since. */
   readonly #reached = new Map<NodeId, LogIndex>();
+  #firstCandidate: { readonly id: NodeId; readonly cause: CampaignCause } | null = null;
   #clusterId: string | null = null;
   /** A client was answered. */
   hasServed = false;
@@ -87,6 +88,8 @@ export class Monitor {
   onLeader: ((id: NodeId) => void) | null = null;
   /** Called once, with the next node that grants a vote. */
   onVote: ((id: NodeId) => void) | null = null;
+  /** Called once, with the next node that campaigns in a new cluster before its election timeout. */
+  onEarlyCandidate: ((id: NodeId) => void) | null = null;
   /** Called with each leader that changes the configuration; null in runs in which no members come and go. */
   onChange: ((id: NodeId) => void) | null = null;
   /** A new node has the address of an earlier one, which peers may still call there. */
@@ -210,6 +213,9 @@ export class Monitor {
         this.elections.reaches(id, event.term);
         this.logs.leadsNoMore(id);
         break;
+      case "candidate":
+        this.#noteCandidate(id, event.cause);
+        break;
       case "leader":
         if (this.hasServed) this.leaderChanges++;
         this.elections.leads(id, event.term);
@@ -254,6 +260,18 @@ export class Monitor {
       default:
         break;
     }
+  }
+
+  /** A founding is contested when a second node campaigns before the first entry is committed. */
+  #noteCandidate(id: NodeId, cause: CampaignCause): void {
+    // A group's first entry is given.
+    if (this.logs.committedIndex > 0 || cause === "wake") return;
+    const first = this.#firstCandidate ?? { id, cause };
+    const kind = first.cause === "founding" ? "early" : "after a timeout";
+    if (this.#firstCandidate === null) this.#counts.add(`founding: ${kind}`);
+    else if (id !== first.id) this.#counts.add(`founding: ${kind}, contested`);
+    this.#firstCandidate = first;
+    if (cause === "founding") callOnce(this, "onEarlyCandidate", id);
   }
 
   /** The body of an exchange leaves `id`, as a call or as a reply. */
@@ -327,7 +345,7 @@ export class Monitor {
   }
 }
 
-function callOnce(monitor: Monitor, listener: "onLeader" | "onVote", id: NodeId): void {
+function callOnce(monitor: Monitor, listener: "onLeader" | "onVote" | "onEarlyCandidate", id: NodeId): void {
   const call = monitor[listener];
   monitor[listener] = null;
   call?.(id);

@@ -74,11 +74,16 @@ describe("a configuration", () => {
     }
   });
 
-  it.each<[Settings, Record<string, number>]>([
+  it.each<[Settings, Record<string, number | boolean>]>([
     [{ RAFT_HEARTBEAT: "100" }, { heartbeatMs: 100, electionTimeoutMinMs: 2000 }],
     [{ RAFT_HEARTBEAT: "1000" }, { heartbeatMs: 1000, electionTimeoutMinMs: 4000 }],
     [{ RAFT_ELECTION_TIMEOUT: "300-600" }, { heartbeatMs: 100, electionTimeoutMaxMs: 600 }],
     [{ RAFT_HEARTBEAT: "50", RAFT_ELECTION_TIMEOUT: "150-300" }, { heartbeatMs: 50 }],
+    [{ RAFT_LAB_TIMING: "1" }, { heartbeatMs: 50, electionTimeoutMinMs: 150, waitsToFound: true }],
+    [
+      { RAFT_LAB_TIMING: "1", RAFT_HEARTBEAT: "100" },
+      { electionTimeoutMinMs: 300, waitsToFound: true },
+    ],
   ])("lets %o fit the rest", (settings, timings) => {
     expect(readConfig(settings).timings).toMatchObject(timings);
   });

@@ -17,7 +17,7 @@ import { runInShell } from "./shell-run.ts";
 const READY_WITHIN_MS = 60_000;
 const CHAOS_TIMEOUT_MS = 20_000;
 
-/** The cluster of `npm run dev`, which never goes quiet. */
+/** The cluster of `npm run dev`, which never goes quiet, and whose first election waits for a timeout. */
 const CONFIGURATION = {
   name: "raft-lite-lab",
   main: "worker.js",
@@ -27,6 +27,7 @@ const CONFIGURATION = {
   migrations: [{ tag: "v1", new_sqlite_classes: ["RaftObject"] }],
   vars: {
     RAFT_NODES: IDS.map((id) => `${id}=do`).join(","),
+    RAFT_LAB_TIMING: "1",
     RAFT_HEARTBEAT: "100",
     RAFT_ELECTION_TIMEOUT: "500-1000",
     RAFT_QUIESCE_AFTER: "off",

@@ -159,6 +159,8 @@ function candidacyCause({ cause, leader }: Extract<LoggedTrace, { type: "candida
       return `${name} hands over`;
     case "wake":
       return "No leader was found after the quiet time";
+    case "founding":
+      return "No listed node has a cluster yet: the wait for a leader is cut short";
   }
 }
 

@@ -92,6 +92,12 @@ describe("timings", () => {
   ])("%s", (_name, changes, expected) => {
     expect(timings(changes)).toEqual(expected);
   });
+
+  test("only the handout's wait for a timeout in a new cluster, whatever their times", () => {
+    expect(read({ electionTimeout: "150-300" }).timings.waitsToFound).toBeUndefined();
+    for (const times of [{}, { heartbeat: "30" }, { electionTimeout: "500-1000" }])
+      expect(read({ labTiming: true, ...times }).timings.waitsToFound).toBe(true);
+  });
 });
 
 test("goes quiet and gives way only where it is told to", () => {

@@ -191,11 +191,11 @@ test("a removed name that comes again with an empty disk does not wake a quiet c
 
 test("without a leader, listing members fails with outcome none and a removal with outcome unknown", async () => {
   const world = await cluster();
-  const [one, ...others] = world.machines as [Machine, Machine, Machine];
-  for (const machine of others) machine.crash();
+  const [one, other] = world.followers as [Machine, Machine];
+  for (const machine of [world.leader, other]) machine.crash();
   const ask = (id: string | null) => world.answer(new Waiting(one.node.members(id, 1000)));
   await expect(ask(null)).rejects.toMatchObject({ code: "no-leader", details: { outcome: "none" } });
-  await expect(ask("B")).rejects.toMatchObject({ code: "no-leader", details: { outcome: "unknown" } });
+  await expect(ask(other.id)).rejects.toMatchObject({ code: "no-leader", details: { outcome: "unknown" } });
 });
 
 test("a node joins that knows the leader by another address than the members do", async () => {

@@ -189,7 +189,8 @@ async function returnedBehindItsBack(compaction = {}, address?: string) {
   if (address !== undefined) node.address = address;
   await wipeAndReturn(world, node);
   await untilVoter(world, node);
-  const rest = world.machines.filter((one) => one !== node && one !== away);
+  // The leader is the last of them.
+  const rest = [...world.followers, world.leader].filter((one) => one !== node && one !== away);
   return { world, node, away, rest };
 }
 

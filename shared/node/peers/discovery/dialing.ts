@@ -56,6 +56,7 @@ export class Dialing {
 
   #ask(address: string, dial: Dial): void {
     dial.underWay = true;
+    dial.nextAt = Number.POSITIVE_INFINITY;
     const directory = this.#directory;
     const { discoveries } = directory;
     const end = (answered: boolean) => {
@@ -63,9 +64,11 @@ export class Dialing {
       if (!answered) dial.pauseMs = Math.min(2 * dial.pauseMs, longestPauseMs);
       else dial.pauseMs = directory.isUnsettled(address) ? unsettledPauseMs : longestPauseMs;
       // It is asked again when that node calls.
-      dial.nextAt = directory.isSettled(address)
+      const nextAt = directory.isSettled(address)
         ? Number.POSITIVE_INFINITY
         : this.#context.clock.now() + dial.pauseMs;
+      // `askSoon` during a call that fails still counts: the node may have started after the call began.
+      dial.nextAt = answered ? nextAt : Math.min(dial.nextAt, nextAt);
       if (directory.isDiscovering) this.askSoon();
       else this.#context.schedule();
     };

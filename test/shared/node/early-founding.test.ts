@@ -1,0 +1,92 @@
+import { expect, test } from "vitest";
+import { defaultTimings, labTimings } from "../../../shared/node/defaults.ts";
+import type { Machine } from "./support/machine.ts";
+import { cluster, isCaughtUp, World } from "./support/world.ts";
+
+/** How soon a new cluster serves after its last listed node has started. */
+
+/** So long that no election in these tests follows a timeout. */
+const PATIENT = { heartbeatMs: 100, electionTimeoutMinMs: 60_000, electionTimeoutMaxMs: 61_000 };
+/** A few round trips, and the pauses between the calls that identify peers. */
+const SOON_MS = 80;
+
+function patientWorld(ids: string): World {
+  return new World([...ids], { timings: Object.fromEntries([...ids].map((id) => [id, PATIENT])) });
+}
+
+function causesOf(machine: Machine): string[] {
+  return machine.eventsOf("candidate").map(({ cause }) => cause);
+}
+
+test.each(["A", "BA", "ABC", "ACB", "BAC", "BCA", "CAB", "CBA", "ECADB"])(
+  "nodes started in the order %s serve soon after the last start",
+  async (order) => {
+    for (const gapMs of [0, 3, 150, 2500]) {
+      const world = patientWorld(order);
+      for (const machine of world.machines) {
+        await world.run(gapMs);
+        await machine.start();
+      }
+      await world.answer(world.machines.at(-1)!.execute("SET x=1"), SOON_MS);
+      expect(world.machines.flatMap(causesOf)).toEqual(["founding"]);
+      expect(world.leader.status).toMatchObject({ node: "A", term: 1 });
+      await world.until(() => world.machines.every(({ knowsAll }) => knowsAll), SOON_MS);
+    }
+  },
+);
+
+test("a node that starts while a call to its address is failing is asked again soon", async () => {
+  const world = patientWorld("AB");
+  const [A, B] = world.machines as [Machine, Machine];
+  await A.start();
+  await world.run(5000);
+  const post = world.post.bind(world);
+  let isFailing = false;
+  // The refusal is slow to come back, so B's own call overtakes it.
+  world.post = (call, settle) => {
+    world.post = post;
+    isFailing = true;
+    post(call, (end) => world.scheduler.after(20, () => A.arrive(() => settle(end))));
+  };
+  await world.until(() => isFailing);
+  await world.run(2);
+  await B.start();
+  await world.until(() => A.leads, 20 + SOON_MS);
+});
+
+test("the next id founds the cluster if the first one dies before it asks", async () => {
+  const world = new World(["A", "B", "C"]);
+  const [A, B, C] = world.machines as [Machine, Machine, Machine];
+  world.fate = ({ from, body }) => (from === A && body.includes("RequestVote") ? "lost" : "arrives");
+  for (const machine of world.machines) await machine.start();
+  await world.run(SOON_MS);
+  A.crash();
+  await world.answer(C.execute("SET x=1"));
+  expect(causesOf(B)).toEqual(["founding"]);
+  expect(world.now).toBeLessThan(defaultTimings.electionTimeoutMinMs);
+});
+
+test("a timeout founds the cluster if the first candidate dies with the votes", async () => {
+  const world = new World(["A", "B", "C"]);
+  const [A, B, C] = world.machines as [Machine, Machine, Machine];
+  for (const machine of world.machines) await machine.start();
+  await world.until(() => [B, C].every(({ status }) => status.term === 1));
+  A.crash();
+  await world.answer(C.execute("SET x=1"));
+  expect(causesOf(world.leader).at(-1)).toBe("timeout");
+  await A.start();
+  await world.until(() => isCaughtUp(world, A));
+});
+
+test("a lowest id of low priority leaves the founding to the next", async () => {
+  const world = new World(["A", "B", "C"]);
+  world.machine("A").options = { electionPriority: "low" };
+  for (const machine of world.machines) await machine.start();
+  await world.until(() => world.leaders.length > 0);
+  expect(world.machines.map(causesOf)).toEqual([[], ["founding"], []]);
+});
+
+test("with the lab's timings the first election follows a timeout", async () => {
+  const world = await cluster(["A", "B", "C"], { timings: { A: labTimings, B: labTimings, C: labTimings } });
+  expect(new Set(world.machines.flatMap(causesOf))).toEqual(new Set(["timeout"]));
+});

@@ -1,0 +1,69 @@
+import { expect, test } from "vitest";
+import type { Configuration } from "../../../../shared/raft/types.ts";
+import { preVoteReply, requestVote } from "../support/messages.ts";
+import { configurationOf, timings } from "../support/settings.ts";
+import type { SoloOptions } from "../support/solo.ts";
+import { Solo, sent } from "../support/solo.ts";
+
+/** The first election of a new cluster whose listed nodes have all answered. The node under test is N. */
+
+const { electionTimeoutMinMs } = timings;
+const N_FIRST = configurationOf(["N", "X", "Y"]);
+
+function discovered(configuration: Configuration, options: SoloOptions = {}): Solo {
+  const node = new Solo({ log: [], ...options });
+  node.step({ type: "discovered", configuration });
+  return node;
+}
+
+test("the lowest id asks for pre-votes at once, and names the cause", () => {
+  const node = discovered(N_FIRST);
+  expect(sent(node.timeout(), "RequestVote")).toMatchObject([{ preVote: true }, { preVote: true }]);
+  expect([node.now, node.view.term]).toEqual([0, 0]);
+  const { trace } = node.receive(preVoteReply("X", 1, true));
+  expect(trace).toContainEqual({ type: "candidate", term: 1, cause: "founding" });
+});
+
+test("the other ids follow in their order, within the shortest election timeout", () => {
+  const lists = [
+    ["N", "A", "X", "Y"],
+    ["N", "A", "B", "Y"],
+    ["N", "A", "B", "C"],
+  ];
+  expect(lists.map((ids) => discovered(configurationOf(ids)).work.deadline)).toEqual([125, 250, 375]);
+});
+
+test.each<[string, Configuration, SoloOptions]>([
+  ["a listed node has not answered", configurationOf(["N", "X"], ["y"]), {}],
+  ["an election has begun", N_FIRST, { term: 1 }],
+  ["it has low priority", N_FIRST, { settings: { electionPriority: "low" } }],
+  ["its settings say so", N_FIRST, { settings: { waitsToFound: true } }],
+])("a node waits for its timeout if %s", (_why, configuration, options) => {
+  const node = discovered(configuration, options);
+  expect(node.timeout().trace).toMatchObject([{ type: "pre-candidate", cause: "timeout" }]);
+  expect(node.now).toBeGreaterThanOrEqual(electionTimeoutMinMs);
+});
+
+test("a refused node asks again soon, and after an election timeout at the usual pace", () => {
+  const node = discovered(N_FIRST);
+  node.timeout();
+  node.receive(preVoteReply("X", 1, false), preVoteReply("Y", 1, false));
+  expect(node.work.deadline).toBeLessThanOrEqual(30);
+  while (node.now < electionTimeoutMinMs) node.timeout();
+  expect(node.work.trace).toMatchObject([{ type: "pre-candidate", cause: "timeout" }]);
+  expect(node.work.deadline - node.now).toBeGreaterThanOrEqual(electionTimeoutMinMs);
+});
+
+test("a node that has voted gives the candidate a whole election timeout", () => {
+  const configuration = configurationOf(["N", "A", "X"]);
+  const node = discovered(configuration);
+  node.receive(requestVote("A", 1, [0, 0]));
+  node.step({ type: "discovered", configuration });
+  expect(node.work.deadline).toBeGreaterThanOrEqual(electionTimeoutMinMs);
+});
+
+test("a node that has since found a cluster does not campaign", () => {
+  const node = discovered(configurationOf(["N", "A", "X"]));
+  node.step({ type: "discovered", configuration: null });
+  expect(node.timeout().send).toEqual([]);
+});

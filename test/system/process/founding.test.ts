@@ -1,0 +1,25 @@
+import { expect } from "vitest";
+import { test } from "../../support/process/sandbox-test.ts";
+
+/** The first election of real processes. */
+
+/** Longer than the test may take. */
+const NO_TIMEOUT = ["--election-timeout", "590000-600000"];
+
+test.concurrent.for(["ABC", "CBA"])(
+  "nodes started in the order %s found their cluster without a timeout, and say so",
+  async (order, { sandbox }) => {
+    const cluster = await sandbox.cluster("ABC", NO_TIMEOUT);
+    for (const id of order) {
+      cluster.node(id).start();
+      await cluster.node(id).started();
+    }
+    await cluster.node("C").insist("SET x=5");
+    const first = cluster.node("A");
+    await first.line("[Node A] Became Leader (term 1)");
+    const at = first.lines.indexOf("[Node A] Timeout → Candidate (term 1)");
+    expect(first.lines[at - 1]).toBe(
+      "[Node A] No listed node has a cluster yet: the wait for a leader is cut short",
+    );
+  },
+);
