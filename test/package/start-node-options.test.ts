@@ -2,6 +2,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import type { StartNodeOptions } from "../../ec2-node/start-node-options.ts";
 import { readStartNodeOptions } from "../../ec2-node/start-node-options.ts";
+import { labTimings } from "../../shared/node/defaults.ts";
 
 describe("options that cannot be are refused in one line", () => {
   const good = { id: "A", dataDir: "somewhere" };
@@ -85,6 +86,10 @@ describe("other options", () => {
       { id: null, address: "http://10.0.0.3:8000/C" },
     ]);
     expect(read({ peers: [] }).peers).toEqual([]);
+  });
+
+  test("the lab's timings are taken whole", () => {
+    expect(read({ timings: labTimings }).timings).toEqual(labTimings);
   });
 
   test("timings that are left out follow from the rest", () => {

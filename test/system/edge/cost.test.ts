@@ -80,7 +80,12 @@ test.concurrent("an object that has a timer is awake all the time, also beside o
   sandbox,
 }) => {
   // Nothing is due for longer than the test takes: most of the time only timers are pending.
-  const vars = { RAFT_HEARTBEAT: "5000", RAFT_ELECTION_TIMEOUT: "15000-15001", RAFT_NODES: "A=do,B=do,C=do" };
+  const vars = {
+    RAFT_HEARTBEAT: "5000",
+    RAFT_ELECTION_TIMEOUT: "15000-15001",
+    RAFT_LAB_TIMING: "1",
+    RAFT_NODES: "A=do,B=do,C=do",
+  };
   const edge = await MiniflareEdge.open(sandbox, { entry, vars });
   for (const { url } of edge.cluster.nodes) expect((await call(`${url}/status`)).status).toBe(200);
   const times = [performance.now()];

@@ -1,0 +1,24 @@
+import { expect, test } from "vitest";
+import type { LabCluster } from "../../../cli/lab/cluster.ts";
+import { electionStory } from "../../../cli/lab/election-story.ts";
+import type { Sample } from "../../../cli/lab/status.ts";
+import { logText } from "../../../shared/node/observe/log-text.ts";
+
+test.each([
+  ["founding", "All nodes had answered and none had a cluster"],
+  ["peer-lost", "It found the old leader's port closed"],
+  ["timeout", "It heard no heartbeat for its election timeout"],
+] as const)("the report reads the cause %s from the winner's log lines", async (cause, sentence) => {
+  const lines = [
+    cause === "timeout" ? "" : logText("A", { type: "candidacy-cause", cause, leader: null }),
+    logText("A", { type: "candidate", term: 1, cause }),
+    "[Node A] Became Leader (term 1)",
+  ];
+  const observer = {
+    traffic: { votesFor: () => [] },
+    journal: { printedBy: () => lines },
+    until: async (find: () => unknown) => find(),
+  };
+  const story = await electionStory({ observer } as unknown as LabCluster, { id: "A", term: 1 } as Sample);
+  expect(story).toContain(`A won the election in term 1. ${sentence}`);
+});
