@@ -10,12 +10,12 @@ import type { Sample } from "./speed.ts";
 import { measureOnce } from "./speed.ts";
 import { markdownHead, markdownRow } from "./tables.ts";
 
-const USAGE = `npm run bench -- cold [--with HEAD,../other-checkout] [--clients 64] [--rounds 5]
+const USAGE = `npm run bench -- cold [--with HEAD,../other-checkout] [--clients 64] [--rounds 4]
 
 The first puts to fresh clusters of this checkout, and of other commits or checkouts. Each round starts one cluster of each.
 The figures are medians, with their ranges. Linux only.`;
 
-const flags = readFlags(USAGE, { with: "HEAD", clients: 64, rounds: 5 });
+const flags = readFlags(USAGE, { with: "HEAD", clients: 64, rounds: 4 });
 const others = flags.with.split(",");
 
 const isCheckout = (name: string): boolean => existsSync(join(name, "bin/raft-lite.js"));
