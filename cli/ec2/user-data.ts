@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { packageFile } from "../package-files.ts";
 import type { PlacedNode } from "./model.ts";
 import type { NodeName } from "./names.ts";
 import { bundleKey, CA_FILE, CERTIFICATE_FILE, CLIENT_PORT, KEEP_ID_FILE, PEER_PORT } from "./names.ts";
@@ -122,7 +123,7 @@ function plain(name: string, value: string): string {
 }
 
 function script(name: "boot" | "fetch"): string {
-  return readFileSync(new URL(`bundle/${name}`, import.meta.url), "utf8");
+  return readFileSync(packageFile(`cli/ec2/bundle/${name}`), "utf8");
 }
 
 /** One entry of `write_files`. */

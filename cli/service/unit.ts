@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { usageError } from "../../shared/config/usage-error.ts";
+import { packageFile } from "../package-files.ts";
 
 /** A node as a service of this machine. All paths are absolute. */
 export interface Service {
@@ -21,7 +22,7 @@ export interface Service {
 
 export const SERVICE_USER = "raft-lite";
 
-const EC2_UNIT = new URL("../ec2/bundle/raft-lite.service", import.meta.url);
+const EC2_UNIT = packageFile("cli/ec2/bundle/raft-lite.service");
 /** Hidden by ProtectHome. */
 const HOMES = /^\/(home|root|run\/user)(\/|$)/;
 /** Hidden by PrivateTmp. */

@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { packageVersion } from "../../../ec2-node/options/version.ts";
+import { packageFile, RUNS_FROM_SOURCES } from "../../package-files.ts";
 import type { BundleName } from "../model.ts";
 
 /** The release that instances get: one .tar.gz with the node's command line and its installer. */
@@ -19,17 +19,17 @@ export function loadBundle(): Promise<Bundle> {
 }
 
 async function load(): Promise<Bundle> {
-  const bytes = import.meta.url.endsWith(".ts") ? await build() : readFileSync(PREBUILT);
+  const bytes = RUNS_FROM_SOURCES ? await build() : readFileSync(PREBUILT);
   const sha256 = createHash("sha256").update(bytes).digest("hex");
   return { bytes, sha256, version: packageVersion() };
 }
 
 /** scripts/build.ts writes it, below dist/. */
-const PREBUILT = new URL("../../../ec2-node/aws/bundle/raft-lite.tar.gz", import.meta.url);
+const PREBUILT = packageFile("ec2-node/aws/bundle/raft-lite.tar.gz");
 
 /** The script is imported by a computed name, because the package does not contain it. */
 async function build(): Promise<Uint8Array> {
-  const script = pathToFileURL(join(import.meta.dirname, "../../../scripts/build-bundle.ts"));
+  const script = pathToFileURL(packageFile("scripts/build-bundle.ts"));
   const { buildBundle } = (await import(script.href)) as { buildBundle: () => Promise<Uint8Array> };
   return buildBundle();
 }

@@ -1,11 +1,12 @@
 import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, extname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { LOCAL_HOST } from "../../../ec2-node/defaults.ts";
 import type { ChaosAction } from "../../../shared/chaos.ts";
 import { RaftLiteError } from "../../../shared/errors.ts";
 import { failure } from "../../commands/command-command.ts";
+import { packageModule } from "../../package-files.ts";
 import { requestJson } from "../../support/http-json.ts";
 import { quoted } from "../../support/shell-text.ts";
 import type { HarnessEvents, LabHarness } from "./harness.ts";
@@ -73,8 +74,7 @@ export async function openEdgeHarness(scratch: string, events: HarnessEvents): P
 }
 
 function writeProject(directory: string): void {
-  // The source in a checkout, the compiled file in the package.
-  const entry = join(import.meta.dirname, `../../../exports/worker${extname(import.meta.filename)}`);
+  const entry = packageModule("exports/worker");
   const lines = [
     'import { DurableObject } from "cloudflare:workers";',
     `import { createRaftObject, createRaftWorker } from ${JSON.stringify(entry)};`,
