@@ -1,3 +1,4 @@
+import { flushCompileCache } from "node:module";
 import type { Command } from "commander";
 import { DEFAULT_HOST, DEFAULT_PORT } from "../../ec2-node/defaults.ts";
 import type { ManagedMachine } from "../node/node-process.ts";
@@ -55,6 +56,8 @@ export function nodeCommand(machine?: ManagedMachine): Command {
       );
       // Loaded now, so that the other commands start without it.
       const { runNodeProcess } = await import("../node/node-process.ts");
+      // Node by itself writes the cache only at a clean end, so a node that was killed would compile everything again.
+      flushCompileCache();
       process.exitCode = await runNodeProcess(options, command, machine).catch(async (error: unknown) => {
         const { explainRestored } = await import("../node/restored-lines.ts");
         return explainRestored(error, command, options);

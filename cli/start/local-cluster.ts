@@ -2,7 +2,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { HttpServer } from "../../ec2-node/http/server.ts";
 import type { ChaosOperation } from "../../shared/http/admin/chaos-route.ts";
 import type { ChaosResult } from "../chaos/messages.ts";
-import { holdPorts } from "../chaos/stopped-ports.ts";
 import { WIPED_EXIT_CODE } from "../node/supervision.ts";
 import { commandLine } from "../support/shell-text.ts";
 import { NodeChild } from "./node-child.ts";
@@ -11,6 +10,9 @@ import type { StartScreen } from "./start-screen.ts";
 
 /** The time to send the response before the request ends its process or port. */
 const ANSWER_MS = 50;
+
+/** The HTTP server takes long to load, and this process needs it only when all nodes are stopped. */
+const loadStoppedPorts = () => import("../chaos/stopped-ports.ts");
 
 interface LocalMember {
   readonly node: LocalNode;
@@ -75,6 +77,7 @@ export class LocalCluster {
       this.#screen.note(["No node is left."]);
       this.#end.resolve(1);
     } else if (this.#heldPorts.length === 0) {
+      const { holdPorts } = await loadStoppedPorts();
       this.#heldPorts = await holdPorts(this.#options, stopped, (id, wish) => this.#carryOut(id, wish, null));
     }
   }
@@ -91,6 +94,8 @@ export class LocalCluster {
       member.cut = wish === "cut";
       member.child?.send({ type: "links", isCutOff: member.cut });
     } else if (wish !== "state") {
+      // Before the node goes, so that its port is not closed meanwhile.
+      if (wish === "stop") await loadStoppedPorts();
       const answersFirst = asker === null || asker === member;
       const done = this.#inTurn(async () => {
         if (answersFirst) await sleep(ANSWER_MS);

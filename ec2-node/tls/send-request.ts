@@ -1,8 +1,6 @@
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
-import { request as requestHttp } from "node:http";
 import type { RequestOptions } from "node:https";
-import { request as requestHttps } from "node:https";
 
 /** Sends a request over HTTP or HTTPS, and resolves when the response begins. `options.timeout` ends it after so long a silence. */
 export async function sendRequest(
@@ -10,7 +8,10 @@ export async function sendRequest(
   options: RequestOptions,
   body?: string | Buffer,
 ): Promise<IncomingMessage> {
-  const request = (url.startsWith("https:") ? requestHttps : requestHttp)(url, options);
+  // An import of node:http reads all its getters, and those for WebSocket load all of fetch.
+  const request = url.startsWith("https:")
+    ? process.getBuiltinModule("node:https").request(url, options)
+    : process.getBuiltinModule("node:http").request(url, options);
   if (options.timeout)
     request.on("timeout", () => request.destroy(Object.assign(new Error(), { name: "TimeoutError" })));
   // An error after the response has begun is caught where the response is read.

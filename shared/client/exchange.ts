@@ -42,8 +42,9 @@ export type Exchanged =
 /**
  * No cache on the way may answer for the node. Older Workers have no `cache` option and refuse it, see
  * https://developers.cloudflare.com/workers/configuration/compatibility-flags/ ("cache_option_enabled").
+ * A function, because Node loads all of fetch at the first use of `Request`.
  */
-const NOT_CACHED: RequestInit = "cache" in Request.prototype ? { cache: "no-store" } : {};
+const notCached = (): RequestInit => ("cache" in Request.prototype ? { cache: "no-store" } : {});
 
 /**
  * Sends one request and reads the whole reply, so that its connection is free for the next one. `patienceMs` is how
@@ -62,7 +63,7 @@ export async function exchange(
   try {
     const init = { method, body: body ?? null, redirect: "manual", signal: patience.signal } as const;
     const allHeaders = { ...connection.headers, ...headers };
-    const request = new Request(url + target, { ...NOT_CACHED, ...init, headers: allHeaders });
+    const request = new Request(url + target, { ...notCached(), ...init, headers: allHeaders });
     const exchanged = await Promise.race([givenUp, received(connection.send, request, patience)]);
     return exchanged ?? { type: patience.reason === "timeout" ? "late" : "over" };
   } finally {
