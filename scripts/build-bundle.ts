@@ -6,6 +6,7 @@ import type { Plugin } from "rolldown";
 import { rolldown } from "rolldown";
 import type { WriteEntry } from "tar";
 import { create } from "tar";
+import { licencesOf } from "./licences.ts";
 
 /** Makes the bundle that instances are given (cli/ec2/bundle): the same bytes from the same sources. */
 
@@ -28,12 +29,12 @@ const GZIP_OS_UNKNOWN = 255;
 
 /** Resolves with the bytes of a .tar.gz. Throws when a dependency in it has no licence file. */
 export async function buildBundle(): Promise<Uint8Array> {
-  const { code, packages } = await bundleProgram();
+  const { code, modules } = await bundleProgram();
   const directory = mkdtempSync(join(tmpdir(), "raft-lite-bundle-"));
   try {
     writeFileSync(join(directory, "raft-lite.mjs"), code);
     copyFileSync(join(ROOT, "LICENSE"), join(directory, "LICENSE"));
-    writeFileSync(join(directory, "THIRD-PARTY-LICENSES"), packages.map(licenceText).join("\n"));
+    writeFileSync(join(directory, "THIRD-PARTY-LICENSES"), licencesOf(modules));
     for (const [name] of FILES) copyFileSync(join(SOURCES, name), join(directory, name));
     const modes = new Map(FILES);
     const names = readdirSync(directory).sort();
@@ -52,8 +53,7 @@ export async function buildBundle(): Promise<Uint8Array> {
   }
 }
 
-/** `packages`: the directories of the packages that are part of the program. */
-async function bundleProgram(): Promise<{ readonly code: string; readonly packages: readonly string[] }> {
+async function bundleProgram(): Promise<{ readonly code: string; readonly modules: readonly string[] }> {
   const build = await rolldown({
     input: join(SOURCES, "main.ts"),
     cwd: ROOT,
@@ -67,10 +67,7 @@ async function bundleProgram(): Promise<{ readonly code: string; readonly packag
     const { output } = await build.generate({ format: "esm", codeSplitting: false, comments: false });
     const [program, ...more] = output;
     if (more.length > 0) throw new Error(`more than one file: ${more.map(({ fileName }) => fileName)}`);
-    const found = program.moduleIds.flatMap(
-      (id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id.replaceAll("\\", "/"))?.[0] ?? [],
-    );
-    return { code: program.code, packages: [...new Set(found)].sort() };
+    return { code: program.code, modules: program.moduleIds };
   } finally {
     await build.close();
   }
@@ -82,20 +79,8 @@ const packageVersionBakedIn: Plugin = {
   load: {
     filter: { id: /ec2-node\/options\/version\.ts$/ },
     handler() {
-      const { version } = readPackage(ROOT);
+      const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
       return { code: `export const packageVersion = () => ${JSON.stringify(version)};`, moduleType: "js" };
     },
   },
 };
-
-function licenceText(directory: string): string {
-  const { name, version } = readPackage(directory);
-  const file = readdirSync(directory).find((one) => /^licen[cs]e(\.|$)/i.test(one));
-  if (file === undefined) throw new Error(`${name} ${version} has no file with its licence`);
-  const title = `${name} ${version}`;
-  return `${title}\n${"-".repeat(title.length)}\n\n${readFileSync(join(directory, file), "utf8").trim()}\n`;
-}
-
-function readPackage(directory: string): { readonly name: string; readonly version: string } {
-  return JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
-}

@@ -3,7 +3,6 @@ import { isIP } from "node:net";
 import { NODE_USAGES } from "../../ec2-node/tls/identity.ts";
 import { keyText } from "../../ec2-node/tls/pem-files.ts";
 import { APPLE_MAX_DAYS } from "../../ec2-node/tls/settings.ts";
-import { RaftLiteError } from "../../shared/errors.ts";
 
 /** A certificate and its private key, as PEM. */
 export interface Issued {
@@ -20,7 +19,7 @@ const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const DAY_MS = 24 * 3_600_000;
 const CA_DAYS = 7300;
 
-/** A new CA that can sign certificates of nodes, and no further CAs. Throws `library-missing`. */
+/** A new CA that can sign certificates of nodes, and no further CAs. */
 export async function createCa(): Promise<Issued> {
   const x509 = await loadLibrary();
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
@@ -73,14 +72,8 @@ function validFor(days: number): { notBefore: Date; notAfter: Date } {
   return { notBefore: new Date(from), notAfter: new Date(from + Math.min((days + 1) * DAY_MS, mostMs)) };
 }
 
-/** Optional dependencies, which no node loads. The second needs the first. */
+/** Loaded only when a certificate is made, which most commands of `ec2` never do. The second needs the first. */
 async function loadLibrary(): Promise<typeof import("@peculiar/x509")> {
-  try {
-    await import("reflect-metadata");
-    return await import("@peculiar/x509");
-  } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw cause;
-    const message = "making certificates needs @peculiar/x509: install raft-lite without --omit=optional";
-    throw new RaftLiteError("library-missing", message, { cause });
-  }
+  await import("reflect-metadata");
+  return import("@peculiar/x509");
 }

@@ -121,7 +121,7 @@ export function ec2Command(): Command {
 
 /** Runs a command until it ends or the user stops it. All flags are checked before the SDK is loaded. */
 async function run<Chosen extends Ec2CommandName>(name: Chosen, options: Options<Chosen>): Promise<void> {
-  const commands = await loadCommands();
+  const commands = await import("../ec2/commands/commands.ts");
   const command = commands[name] as (options: object, tools: Tools) => Promise<number>;
   const stop = new AbortController();
   const { promise: stopped, resolve, reject } = Promise.withResolvers<number>();
@@ -133,24 +133,4 @@ async function run<Chosen extends Ec2CommandName>(name: Chosen, options: Options
     reject(new RaftLiteError("interrupted", message));
   });
   process.exitCode = await Promise.race([command(options, commands.realTools(stop.signal)), stopped]);
-}
-
-/**
- * Loads the commands of `ec2` and the AWS SDK, an optional dependency that no other command loads. Throws `sdk-missing`
- * where the SDK is not installed.
- */
-async function loadCommands(): Promise<Ec2Commands> {
-  try {
-    return await import("../ec2/commands/commands.ts");
-  } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    const missing =
-      code === "ERR_MODULE_NOT_FOUND" ? /'(@(?:aws-sdk|smithy)\/[^/']+)/.exec(message)?.[1] : undefined;
-    if (missing === undefined) throw error;
-    throw new RaftLiteError(
-      "sdk-missing",
-      `the AWS SDK is not installed (${missing}): it is an optional dependency of raft-lite, so install without --omit=optional`,
-      { cause: error },
-    );
-  }
 }
