@@ -19,13 +19,15 @@ const FIRST_STEPS = /^```sh\n(npm init.*?)npm install/ms.exec(
   readFileSync(join(CHECKOUT, "docs/guides/embedding.md"), "utf8"),
 )![1]!;
 
-const PINNED = "the pinned Node";
+export const PINNED = "the pinned Node";
 export const RUNTIME_NAMES: readonly string[] = [...VERSIONS.map((version) => `Node ${version}`), PINNED];
 
 /** An empty project with the packed package installed. */
 export class Project {
   readonly home = mkdtempSync(join(tmpdir(), "raft-lite-package-"));
   readonly directory = join(this.home, "project with a space");
+  /** The package's own folder. */
+  readonly installed = join(this.directory, "node_modules/raft-lite");
   readonly tarball: string;
   readonly #runtimes = new Map<string, Runtime>();
 
@@ -40,17 +42,10 @@ export class Project {
 
   #prepare(): string {
     const tarball = pack(this.home);
-    this.#install(this.directory, tarball, "--omit=optional");
+    this.#install(this.directory, tarball);
     this.#runtimes.set(PINNED, { node: PINNED_NODE, options: [] });
     for (const version of VERSIONS) this.#runtimes.set(`Node ${version}`, this.#installNode(version));
     return tarball;
-  }
-
-  /** A second project, which has what is optional, too. */
-  withOptional(): string {
-    const directory = join(this.home, "with optional");
-    this.#install(directory, this.tarball);
-    return directory;
   }
 
   /** One of RUNTIME_NAMES. */
@@ -76,10 +71,10 @@ export class Project {
     rmSync(this.home, { recursive: true, force: true });
   }
 
-  #install(directory: string, ...words: string[]): void {
+  #install(directory: string, spec: string): void {
     run("mkdir", ["-p", directory], this.home);
     run("sh", ["-ec", FIRST_STEPS], directory);
-    run("npm", ["install", "--no-audit", "--no-fund", "--prefer-offline", ...words], directory);
+    run("npm", ["install", "--no-audit", "--no-fund", "--prefer-offline", spec], directory);
   }
 
   #installNode(version: string): Runtime {

@@ -1,18 +1,21 @@
-import { spawnSync } from "node:child_process";
-import { copyFileSync, existsSync, globSync, readFileSync, statSync } from "node:fs";
-import { dirname, join, relative, sep } from "node:path";
+import { copyFileSync, existsSync, globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { rolldown } from "rolldown";
 import { afterAll, beforeAll, describe, expect } from "vitest";
-import { importsOf } from "../../../scripts/imports.ts";
 import { call, post } from "../../support/process/http.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import { entryFiles } from "../support/public-api.ts";
 import { exerciseTally } from "../support/tally-cluster.ts";
 import { blocksOf } from "./blocks-of.ts";
+import { testCredentials, testLoading, testQuickUses } from "./command-line-tests.ts";
+import { EC2_USE, LAB_USES, QUICK_USES } from "./command-uses.ts";
+import { testContents } from "./contents-tests.ts";
 import { DeployedWorker } from "./deployed-worker.ts";
-import { Project, RUNTIME_NAMES, run } from "./project.ts";
+import { InstalledCommand } from "./installed-command.ts";
+import { PINNED, Project, RUNTIME_NAMES, run } from "./project.ts";
 
 /** The package as programs get it: packed, and installed in an empty project. */
 
@@ -30,87 +33,26 @@ const BUNDLE = "dist/ec2-node/aws/bundle";
 const PLATFORM_TYPES = join(CHECKOUT, "node_modules/@cloudflare/workers-types");
 
 describe("what is in it", () => {
-  const installed = () => join(project.directory, "node_modules/raft-lite");
-  const files = () =>
-    globSync("**/*", { cwd: installed() })
-      .map((file) => file.split(sep).join("/"))
-      .filter((file) => statSync(join(installed(), file)).isFile());
-
-  test("is what runs, what describes it, and nothing else", () => {
-    const places = new Set(files().map((file) => file.replace(/\/.*/, "/")));
-    expect([...places].sort()).toEqual(["LICENSE", "README.md", "bin/", "dist/", "docs/", "package.json"]);
-    const kinds = new Set(files().map((file) => /(\.d\.ts|\.[a-z]+|[A-Z]+|[a-z]+)$/.exec(file)?.[0]));
-    expect([...kinds].sort()).toEqual([
-      ".d.ts",
-      ".gz",
-      ".js",
-      ".json",
-      ".md",
-      ".service",
-      "LICENSE",
-      "boot",
-      "fetch",
-    ]);
-    expect(files().filter((file) => /(^|\/)(test|bench|scripts|examples)\//.test(file))).toEqual([]);
-  });
-
-  test("is small", () => {
-    const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
-    const packed = statSync(project.tarball).size;
-    console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
-    expect(packed).toBeLessThan(1_450_000);
-    expect(unpacked).toBeLessThan(3_850_000);
-  });
-
-  test("names no file that is not there", () => {
-    const compiled = files().filter((file) => /^dist\/.*\.[jt]s$/.test(file));
-    const missing = compiled.flatMap((file) =>
-      importsOf(file, readFileSync(join(installed(), file), "utf8")).flatMap(({ specifier }) => {
-        if (!specifier?.startsWith(".")) return [];
-        const target = join(dirname(file), specifier);
-        // A compiler reads declarations beside the JavaScript that declarations name.
-        const wanted = file.endsWith(".d.ts") ? [target, target.replace(/\.js$/, ".d.ts")] : [target];
-        return wanted.every((path) => compiled.includes(path)) ? [] : [`${file} names ${specifier}`];
-      }),
-    );
-    expect(missing).toEqual([]);
-    expect(compiled.length).toBeGreaterThan(300);
-  });
-
-  test("depends on three packages, and these on none, where what is optional is left out", () => {
-    const packages = globSync("node_modules/*", { cwd: project.directory })
-      .map((path) => relative("node_modules", path))
-      .sort();
-    expect(packages).toEqual(["commander", "itty-router", "raft-lite", "srvx"]);
-  });
-
-  const ec2 = (directory: string) => {
-    const env = { ...process.env, AWS_ENDPOINT_URL: "http://127.0.0.1:1", AWS_REGION: "us-east-1" };
-    const credentials = { AWS_ACCESS_KEY_ID: "none", AWS_SECRET_ACCESS_KEY: "none" };
-    const { status, stderr } = spawnSync("npx", ["raft-lite", "ec2", "status"], {
-      cwd: directory,
-      env: { ...env, ...credentials },
-      encoding: "utf8",
-    });
-    return { status, said: stderr.split("\n").filter((line) => line.startsWith("raft-lite: ")) };
-  };
-
-  test("has the AWS SDK as an optional dependency, which `ec2` asks for", () => {
-    expect(ec2(project.directory)).toEqual({
-      status: 1,
-      said: [expect.stringMatching(/^raft-lite: the AWS SDK is not installed \(@aws-sdk\/client-ec2\)/)],
-    });
-    expect(ec2(project.withOptional())).toEqual({
-      status: 1,
-      said: ["raft-lite: cannot reach AWS in us-east-1: nobody listens there"],
-    });
-  });
+  testContents(() => project);
 
   test("is as publint and are-the-types-wrong want it", () => {
     run(tool("publint"), ["run", "--strict", project.tarball], project.home);
     // ESM alone: a CommonJS program of Node 22.12 or newer requires it as it is.
     run(tool("attw"), [project.tarball, "--profile", "esm-only"], project.home);
   });
+});
+
+describe("its command line", () => {
+  const open = (sandbox: Sandbox) => new InstalledCommand(sandbox, project, PINNED);
+
+  test("has no command without a use in command-uses.ts", async ({ sandbox }) => {
+    const used = new Set([...QUICK_USES, ...LAB_USES, EC2_USE].flatMap(({ commands }) => commands));
+    expect((await open(sandbox).commands()).sort()).toEqual([...used].sort());
+  });
+
+  testQuickUses(open);
+  testCredentials(open, ["environment", "sso-renewed"]);
+  testLoading(open);
 });
 
 describe("its types", () => {

@@ -1,0 +1,31 @@
+import { afterAll, beforeAll, describe } from "vitest";
+import { whyNoMoto } from "../../cli/ec2/support/moto.ts";
+import type { Sandbox } from "../../support/process/sandbox-test.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { testCredentials, testQuickUses } from "./command-line-tests.ts";
+import { EC2_USE, LAB_USES, runUse } from "./command-uses.ts";
+import { InstalledCommand } from "./installed-command.ts";
+import { PINNED, Project, RUNTIME_NAMES } from "./project.ts";
+
+/** The uses of the installed command line for which tarball.test.ts has no time. */
+
+const WHY_NOT = whyNoMoto();
+if (WHY_NOT !== null) console.warn(`not tested against an emulator of AWS: ${WHY_NOT}`);
+
+let project: Project;
+
+beforeAll(() => {
+  project = new Project();
+});
+
+afterAll(() => project?.dispose());
+
+describe.each(RUNTIME_NAMES)("under %s", (name) => {
+  const open = (sandbox: Sandbox) => new InstalledCommand(sandbox, project, name);
+
+  if (name === PINNED) test.for(LAB_USES)("$name", (use, { sandbox }) => runUse(use, open(sandbox)));
+  else testQuickUses(open);
+
+  testCredentials(open);
+  test.skipIf(WHY_NOT !== null)(EC2_USE.name, ({ sandbox }) => runUse(EC2_USE, open(sandbox)));
+});

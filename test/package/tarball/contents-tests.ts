@@ -1,0 +1,102 @@
+import { globSync, readFileSync, statSync } from "node:fs";
+import { dirname, join, relative, sep } from "node:path";
+import { expect, test } from "vitest";
+import type { Import } from "../../../scripts/imports.ts";
+import { importsOf } from "../../../scripts/imports.ts";
+import { getOrAdd } from "../../../shared/get-or-add.ts";
+import type { Project } from "./project.ts";
+
+/** The tests of the installed files. */
+export function testContents(project: () => Project): void {
+  const installed = () => project().installed;
+  const read = (file: string) => readFileSync(join(installed(), file), "utf8");
+  // The chunks of the AWS SDK take long to parse.
+  const parsed = new Map<string, Import[]>();
+  const imports = (file: string) => getOrAdd(parsed, file, () => importsOf(file, read(file)));
+  const files = () =>
+    globSync("**/*", { cwd: installed() })
+      .map((file) => file.split(sep).join("/"))
+      .filter((file) => statSync(join(installed(), file)).isFile());
+
+  test("is what runs, what describes it, and nothing else", () => {
+    const places = new Set(files().map((file) => file.replace(/\/.*/, "/")));
+    expect([...places].sort()).toEqual(["LICENSE", "README.md", "bin/", "dist/", "docs/", "package.json"]);
+    const kinds = new Set(files().map((file) => /(\.d\.ts|\.[a-z]+|[A-Z]+|[a-z]+)$/.exec(file)?.[0]));
+    expect([...kinds].sort()).toEqual([
+      ".d.ts",
+      ".gz",
+      ".js",
+      ".json",
+      ".md",
+      ".service",
+      "LICENSE",
+      "LICENSES",
+      "boot",
+      "fetch",
+    ]);
+    expect(files().filter((file) => /(^|\/)(test|bench|scripts|examples)\//.test(file))).toEqual([]);
+  });
+
+  test("is small", () => {
+    const unpacked = files().reduce((sum, file) => sum + statSync(join(installed(), file)).size, 0);
+    const packed = statSync(project().tarball).size;
+    console.log(`${files().length} files, ${packed} bytes packed, ${unpacked} bytes unpacked`);
+    expect(packed).toBeLessThan(2_400_000);
+    expect(unpacked).toBeLessThan(8_900_000);
+    const all = globSync("node_modules/**", { cwd: project().directory });
+    const onDisk = all.reduce((sum, path) => sum + 512 * statSync(join(project().directory, path)).blocks, 0);
+    console.log(`${onDisk} bytes on the disk with its dependencies`);
+    expect(onDisk).toBeLessThan(13_000_000);
+  });
+
+  test("names no file that is not there", () => {
+    const compiled = files().filter((file) => /^dist\/.*\.[jt]s$/.test(file));
+    const missing = compiled.flatMap((file) =>
+      imports(file).flatMap(({ specifier }) => {
+        if (!specifier?.startsWith(".")) return [];
+        const target = join(dirname(file), specifier);
+        // A compiler reads declarations beside the JavaScript that declarations name.
+        const wanted = file.endsWith(".d.ts") ? [target, target.replace(/\.js$/, ".d.ts")] : [target];
+        return wanted.every((path) => compiled.includes(path)) ? [] : [`${file} names ${specifier}`];
+      }),
+    );
+    expect(missing).toEqual([]);
+    expect(compiled.length).toBeGreaterThan(300);
+  });
+
+  test("holds no compiled file that nothing reaches", () => {
+    const startedByPath = ["bin/raft-lite.js", "dist/cli/lock/watchdog-main.js"];
+    const reached = new Set([
+      ...startedByPath,
+      ...files().filter((file) => file.startsWith("dist/exports/")),
+    ]);
+    for (const file of reached) {
+      for (const { specifier } of imports(file)) {
+        if (!specifier?.startsWith(".") || !specifier.endsWith(".js")) continue;
+        const target = join(dirname(file), specifier);
+        reached.add(target);
+        if (file.endsWith(".d.ts")) reached.add(target.replace(/\.js$/, ".d.ts"));
+      }
+    }
+    expect(files().filter((file) => /\.[jt]s$/.test(file) && !reached.has(file))).toEqual([]);
+  });
+
+  test("has the licence of every package that is bundled into the command line", () => {
+    const code = files()
+      .filter((file) => /^dist\/cli\/.*\.js$/.test(file))
+      .map(read)
+      .join("");
+    // The bundler names each module in a comment.
+    const bundled = new Set(code.match(/(?<=^\/\/ .*node_modules\/)(@[^/]+\/)?[^/]+(?!.*node_modules)/gm));
+    const listed = new Set(read("dist/cli/THIRD-PARTY-LICENSES").match(/^\S+(?= \d+\.\d+\.\d+$)/gm));
+    expect([...bundled]).toEqual(expect.arrayContaining(["@aws-sdk/client-ec2", "@peculiar/x509"]));
+    expect([...bundled].filter((name) => !listed.has(name))).toEqual([]);
+  });
+
+  test("depends on three packages, and these on none", () => {
+    const packages = globSync("node_modules/*", { cwd: project().directory })
+      .map((path) => relative("node_modules", path))
+      .sort();
+    expect(packages).toEqual(["commander", "itty-router", "raft-lite", "srvx"]);
+  });
+}
