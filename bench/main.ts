@@ -5,6 +5,7 @@ const BENCHMARKS = new Map<string, readonly [what: string, run: () => Promise<un
   ["etcd", ["rates, failover and memory beside etcd; the default", () => import("./run.ts")]],
   ["report", ["writes the results of etcd into docs/benchmarks.md", () => import("./report.ts")]],
   ["commits", ["a put at this checkout and at other commits", () => import("./commits.ts")]],
+  ["package", ["size, memory and start of the installed package", () => import("./package.ts")]],
   ["tls", ["a put with and without TLS", () => import("./tls.ts")]],
   ["blocking-readers", ["thousands of blocking reads", () => import("./blocking-readers.ts")]],
   ["heavy", ["very large requests", () => import("./heavy.ts")]],
