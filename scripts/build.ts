@@ -31,15 +31,6 @@ for (const path of declarations) {
 }
 for (const path of globSync("dist/**/*.d.ts")) if (!declarations.has(path)) rmSync(path);
 
-// The compiler also writes JavaScript for modules of which only types are used. It stays only beside a declaration.
-const modules = new Set([...declarations].map((path) => path.replace(/\.d\.ts$/, ".js")));
-for (const path of modules) {
-  for (const { specifier } of importsOf(path, readFileSync(path, "utf8"))) {
-    if (specifier?.startsWith(".")) modules.add(join(dirname(path), specifier));
-  }
-}
-for (const path of globSync("dist/**/*.js")) if (!modules.has(path)) rmSync(path);
-
 await buildCommandLine();
 
 // The bundle that instances download, and the scripts that are part of their user data.
