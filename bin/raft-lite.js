@@ -71,10 +71,12 @@ if (canRun()) {
 /** The same process, from its beginning, with V8's flags; goes on without them where Node has no way to do that. */
 function beginAgainWithFlags() {
   const canBegin = typeof process.execve === "function" && process.platform !== "win32";
-  if (!RUNS_LONG || !canBegin || process.execArgv.includes(V8_FLAGS[0]) || process.channel !== undefined)
-    return;
   const { execPath, execArgv, argv, env } = process;
-  process.execve(execPath, [execPath, ...execArgv, ...V8_FLAGS, ...argv.slice(1)], env);
+  if (!RUNS_LONG || execArgv.includes(V8_FLAGS[0])) return;
+  // Only the nodes of `start` need the flags, and they are started with its `execArgv`.
+  if (argv[2] === "start" && canRun()) execArgv.push(...V8_FLAGS);
+  else if (canBegin && process.channel === undefined)
+    process.execve(execPath, [execPath, ...execArgv, ...V8_FLAGS, ...argv.slice(1)], env);
 }
 
 /** Asks for what is needed and not for a version: SQLite without a flag, and types that are stripped unasked. */

@@ -6,6 +6,10 @@ export function errorLine(error: unknown): string {
   if (error instanceof RaftLiteError) return printable(`raft-lite: ${error.message}`);
   if (!(error instanceof Error)) return printable(`raft-lite: unexpected failure: ${String(error)}`);
   const code = (error as NodeJS.ErrnoException).code;
+  const missing = code === "ERR_MODULE_NOT_FOUND" ? /package '([^']+)'/.exec(error.message)?.[1] : undefined;
+  // The package has all that its commands need. A checkout has some of it among its devDependencies.
+  if (missing !== undefined)
+    return printable(`raft-lite: ${missing} is not installed: run npm ci without --omit=dev`);
   const known = code === undefined || error.message.includes(code) ? "" : ` (${code})`;
   return printable(`raft-lite: ${error.name}: ${error.message}${known}`);
 }

@@ -244,6 +244,12 @@ describe("the launcher of the package", () => {
     expect(output.stderr).toBe("");
   });
 
+  test("start has the flags for its nodes, on every platform", async () => {
+    const output = launchPackage("", "start");
+    expect(await once(output.process, "close")).toEqual([0, null]);
+    expect(output.stdout).toMatch(/^flags --min-semi-space-size=16,.*--no-parallel-scavenge/m);
+  });
+
   test("keeps the options that Node was given", async () => {
     const child = ["--max-old-space-size=64", join(home, "bin/raft-lite.js"), "return"];
     const output = run(process.execPath, child, "--no-experimental-sqlite");

@@ -1,0 +1,13 @@
+import { spawnSync } from "node:child_process";
+import { expect, test } from "vitest";
+
+const OUTPUT = new URL("../../../cli/support/output.ts", import.meta.url).href;
+
+test("a missing dependency is named, with the way to install it", () => {
+  // In a process of its own, because vitest would resolve the import itself.
+  const program = `import("@absent/library").catch((await import("${OUTPUT}")).printError)`;
+  const { stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], {
+    encoding: "utf8",
+  });
+  expect(stderr).toContain("raft-lite: @absent/library is not installed: run npm ci without --omit=dev\n");
+});
