@@ -92,7 +92,9 @@ export function windowIsOpen(
   if (progress.inflight.length >= limits.maxInflightMessages) return false;
   let bytes = 0;
   for (const message of progress.inflight) bytes += message.bytes;
-  return bytes < limits.maxInflightBytes * (progress.maxBytes / limits.maxMessageBytes);
+  // A limit of 0 or Infinity would make the quotient NaN.
+  const share = progress.maxBytes < limits.maxMessageBytes ? progress.maxBytes / limits.maxMessageBytes : 1;
+  return bytes < share * limits.maxInflightBytes;
 }
 
 /** Entries up to `last` were sent. `bytes` undefined: their size is not known, and such messages go one at a time. */

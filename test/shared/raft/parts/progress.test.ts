@@ -102,6 +102,15 @@ describe("while replicating", () => {
     expect(windowIsOpen(progress, window)).toBe(false);
   });
 
+  test.each([0, Number.POSITIVE_INFINITY])(
+    "the window is whole with messages of at most %d bytes",
+    (maxBytes) => {
+      const progress = { ...replicate(), maxBytes };
+      recordSent(progress, 10, 99, 1);
+      expect(windowIsOpen(progress, { ...window, maxMessageBytes: maxBytes })).toBe(true);
+    },
+  );
+
   test("a message of unknown size is alone, and its acknowledgement says where to go on", () => {
     const progress = replicate();
     recordSent(progress, 50, undefined, 1);
