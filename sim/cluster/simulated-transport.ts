@@ -74,8 +74,12 @@ export function createSimulatedTransport(
     const isShared = pipelines && lane !== undefined && to !== undefined && to.id !== WITHOUT_PIPELINE;
     const stream = isShared ? getOrAdd(streams, key, () => new SimulatedStream()) : new SimulatedStream();
     const { calls } = stream;
-    if (calls.length >= MAX_PIPELINED_CALLS)
-      throw new Error(`${machine.id} pipelines too many calls to ${address}`);
+    if (calls.length >= MAX_PIPELINED_CALLS) {
+      // The node would take an error of `post` for a failed call.
+      scheduler.after(0, () => {
+        throw new Error(`${machine.id} pipelines too many calls to ${address}`);
+      });
+    }
     if (calls.length > 0 && to !== undefined) {
       if (lane === "entries") counts.add("pipelined calls with entries");
       for (const { type } of readExchange(body, to.id).messages ?? [])

@@ -1,0 +1,36 @@
+import { expect, test } from "vitest";
+import { MAX_PIPELINED_CALLS } from "../../../shared/node/ports.ts";
+import { MachineClock } from "../../../sim/cluster/machine-clock.ts";
+import type { Endpoint } from "../../../sim/cluster/network.ts";
+import { SimulatedNetwork } from "../../../sim/cluster/network.ts";
+import { Scheduler } from "../../../sim/cluster/scheduler.ts";
+import { createSimulatedTransport } from "../../../sim/cluster/simulated-transport.ts";
+import { Counts } from "../../../sim/counts.ts";
+import { Random } from "../../../sim/random.ts";
+
+const ADDRESS = "http://b.example";
+const silent = (id: string): Endpoint => ({ id, port: "silent", receive() {}, connectionClosed() {} });
+
+test("too many calls on a stream end the simulation, although a node catches a call's errors", async () => {
+  const scheduler = new Scheduler(20);
+  const counts = new Counts();
+  const network = new SimulatedNetwork(scheduler, new Random(1, "transport"), counts, {
+    ...{ minDelayMs: 1, maxDelayMs: 1 },
+    ...{ lossRate: 0, duplicateRate: 0, longDelayRate: 0, longDelayMs: 0 },
+  });
+  network.add(silent("B"), [ADDRESS]);
+  const transport = createSimulatedTransport(
+    silent("A"),
+    new MachineClock(scheduler, { rate: 1, offsetMs: 0 }),
+    { deliver: (task) => task() },
+    { scheduler, network, counts, witness: { leaves() {} } },
+    true,
+  );
+  const post = async () => transport.post(ADDRESS, "{}", 100, "entries");
+  const runCalls = async (count: number) => {
+    for (let call = 0; call < count; call++) post().catch(() => {});
+    while (await scheduler.step());
+  };
+  await runCalls(MAX_PIPELINED_CALLS);
+  await expect(runCalls(MAX_PIPELINED_CALLS + 1)).rejects.toThrow("A pipelines too many calls");
+});
