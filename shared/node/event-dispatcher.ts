@@ -110,12 +110,12 @@ export class EventDispatcher {
     if (question !== null) this.#peers.rpc.post(question, false);
   }
 
-  #onCallFailed({ peer, messages, neverArrived }: CallFailed, now: number): void {
+  #onCallFailed({ peer, messages, neverArrived, isSameLoss }: CallFailed, now: number): void {
     for (const message of messages) {
       if (message.type === "SnapshotRequest") this.#snapshotReceiver.recordFailure(now);
       if (message.type === "Forward") this.#clients.commands.recordFailedCall(message, neverArrived, now);
     }
-    this.#context.raft.step({ type: "unreachable", peer }, now);
+    if (!isSameLoss) this.#context.raft.step({ type: "unreachable", peer }, now);
   }
 
   /**

@@ -35,6 +35,8 @@ export interface CallFailed {
   readonly peer: NodeId;
   readonly messages: readonly NodeMessage[];
   readonly neverArrived: boolean;
+  /** It was pipelined behind a call that has failed. A leader halves its messages once for all of them. */
+  readonly isSameLoss?: boolean;
 }
 
 export type LoopEvent = RaftEvent | NodeMessage | CallFailed;

@@ -23,6 +23,8 @@ interface LaneState {
   calledAt: number;
   /** The newest call went on a stream that takes further ones, in order. */
   isOrdered: boolean;
+  /** A call has failed since the newest one began. */
+  hasFailed: boolean;
 }
 
 /** The calls in flight to one peer. Decides when a lane may begin another. */
@@ -64,6 +66,12 @@ export class CallWindow {
     state.bytes += bytes;
     state.calledAt = startedAt;
     state.isOrdered = isOrdered;
+    state.hasFailed = false;
+  }
+
+  /** Whether the lane's calls in flight were all sent before its last failure. */
+  hasFailed(lane: Lane): boolean {
+    return this.#lanes[lane].hasFailed;
   }
 
   end({ lane, startedAt, bytes }: CallInFlight, succeeded: boolean, now: number): void {
@@ -71,6 +79,7 @@ export class CallWindow {
     state.calls--;
     state.bytes -= bytes;
     if (!succeeded) {
+      state.hasFailed = true;
       this.#quickestMs = Number.POSITIVE_INFINITY;
       this.#quickestBeforeMs = Number.POSITIVE_INFINITY;
       return;
@@ -85,5 +94,5 @@ export class CallWindow {
 }
 
 function idleLane(): LaneState {
-  return { calls: 0, bytes: 0, calledAt: Number.NEGATIVE_INFINITY, isOrdered: false };
+  return { calls: 0, bytes: 0, calledAt: Number.NEGATIVE_INFINITY, isOrdered: false, hasFailed: false };
 }

@@ -137,9 +137,10 @@ export class PeerRpc {
     const isOut = this.#rollbackDetector.problem !== null;
     const call = { lane, startedAt, bytes: messages.reduce((sum, one) => sum + payloadBytes(one), 0) };
     const end = (failed: { neverArrived: boolean } | null) => {
+      const isSameLoss = failed !== null && link.window.hasFailed(lane);
       link.window.end(call, failed === null, this.#context.clock.now());
-      this.#directory.moved.recordOutcome(peer, failed === null);
-      if (failed) this.#context.enqueue({ type: "call-failed", peer, messages, ...failed });
+      if (!isSameLoss) this.#directory.moved.recordOutcome(peer, failed === null);
+      if (failed) this.#context.enqueue({ type: "call-failed", peer, messages, ...failed, isSameLoss });
       else this.#context.schedule();
     };
     const timeoutMs = this.#callTimeoutMs * (lane === "entries" ? 2 : 1);

@@ -1,5 +1,7 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { RaftNode } from "../../../../../shared/node/node.ts";
+import { MovedPeers } from "../../../../../shared/node/peers/discovery/moved-peers.ts";
+import { Raft } from "../../../../../shared/raft/raft.ts";
 import { TEXT_SCHEMA } from "../../../../../shared/storage/entry.ts";
 import { SimulatedNetwork } from "../../../../../sim/cluster/network.ts";
 import { Scheduler } from "../../../../../sim/cluster/scheduler.ts";
@@ -73,6 +75,23 @@ test("puts are as quick while a follower is cut off", async () => {
   const durations = load(leader, put);
   await run(500);
   expect(quantile(durations, 0.9)).toBeLessThan(1.25);
+});
+
+test("a stream that breaks with many calls counts as one loss", async () => {
+  const { leader, followers, network, counts, load, run } = await cluster(80);
+  const posts = vi.spyOn(network, "post");
+  load(leader, (node) => node.execute(TEXT_SCHEMA, Buffer.from("SET marked=1"), options));
+  await run(400);
+  const steps = vi.spyOn(Raft.prototype, "step");
+  const outcomes = vi.spyOn(MovedPeers.prototype, "recordOutcome");
+  const [, , , newest] = posts.mock.calls.findLast(
+    ([, address, body]) => network.at(address) === followers[0] && Buffer.from(body).includes("marked"),
+  )!;
+  newest.failed("broken");
+  await run(400);
+  expect(counts.entries()).toContainEqual(["broken pipelines", 1]);
+  expect(steps.mock.calls.filter(([{ type }]) => type === "unreachable")).toHaveLength(1);
+  expect(outcomes.mock.calls.filter(([, reached]) => !reached)).toHaveLength(1);
 });
 
 test("no client of five busy nodes starves", async () => {
