@@ -54,6 +54,9 @@ import type {
 /** Bytes that an entry counts for in windows and limits, in addition to its payload. */
 export const entryOverheadBytes = 64;
 
+/** So many messages in flight to a follower may be queued for its disk or its link. */
+const backlogMessages = 4;
+
 export function becomeLeader(core: Core): void {
   const { state } = core;
   invariant(state.role.type === "candidate", "only a candidate becomes leader", () => state.role.type);
@@ -321,6 +324,9 @@ function isCommitNoticeDue(core: Core, leader: LeaderState, progress: Progress):
 
 function flushPeer(core: Core, leader: LeaderState, progress: Progress): void {
   const { state, settings } = core;
+  // Behind a backlog new entries are late, so they do not stand in for a heartbeat.
+  const hasBacklog = progress.inflight.length >= backlogMessages;
+  if (hasBacklog) sendDueHeartbeat(core, leader, progress);
   let sent = false;
   const hasEntries = progress.nextIndex > state.log.start;
   const lastIndex = lastIndexFor(core, progress);
@@ -333,7 +339,11 @@ function flushPeer(core: Core, leader: LeaderState, progress: Progress): void {
     recordSent(progress, range.last, bytes, state.now);
     sent = true;
   }
-  if (sent || isQuietFollower(leader, progress)) return;
+  if (!sent && !hasBacklog) sendDueHeartbeat(core, leader, progress);
+}
+
+function sendDueHeartbeat(core: Core, leader: LeaderState, progress: Progress): void {
+  if (isQuietFollower(leader, progress)) return;
   const due =
     leader.heartbeatDue || progress.sentRound < leader.round || isCommitNoticeDue(core, leader, progress);
   if (!due) return;

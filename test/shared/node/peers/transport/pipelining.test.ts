@@ -15,7 +15,7 @@ const put = (node: RaftNode) => node.execute(TEXT_SCHEMA, Buffer.from("SET x=1")
 const read = (node: RaftNode) => node.read(options);
 
 /** Whole nodes in virtual time. The simulator's machine C takes one call at a time, so it is left out. */
-async function cluster(roundTripMs: number, ids = ["A", "B", "D"]) {
+async function cluster(roundTripMs: number, ids = ["A", "B", "D"], syncMs = 0.4) {
   const random = new Random(1, "pipelining");
   const scheduler = new Scheduler(20);
   const counts = new Counts();
@@ -23,7 +23,7 @@ async function cluster(roundTripMs: number, ids = ["A", "B", "D"]) {
   const delays = { minDelayMs: 0.48 * roundTripMs, maxDelayMs: 0.52 * roundTripMs };
   const network = new SimulatedNetwork(scheduler, random, counts, { ...calm, ...delays });
   const pauses = { meanGapMs: 1e12, lengthMs: [0, 0] } as const;
-  const conditions = { ...idle, pauses, syncMs: [0.2, 0.6], busyCommands: 8 } as const;
+  const conditions = { ...idle, pauses, syncMs: [0.5 * syncMs, 1.5 * syncMs], busyCommands: 8 } as const;
   const addresses = new Map(ids.map((id) => [id, `http://${id.toLowerCase()}.example`]));
   const ground = { scheduler, network, counts, conditions, addresses, onEvent: () => {} };
   const nodes = ids.map((id) => new SteadyNode(id, ground, random.fork(id)));
@@ -75,6 +75,16 @@ test("puts are as quick while a follower is cut off", async () => {
   const durations = load(leader, put);
   await run(500);
   expect(quantile(durations, 0.9)).toBeLessThan(1.25);
+});
+
+test("a read that comes with a put does not wait for the entries queued for a slow disk", async () => {
+  const { leader, load, run } = await cluster(2, undefined, 3);
+  const durations = load(leader, (node) => {
+    void put(node);
+    return read(node);
+  });
+  await run(100);
+  expect(quantile(durations, 0.5)).toBeLessThan(1.75);
 });
 
 test("a stream that breaks with many calls counts as one loss", async () => {
