@@ -1,5 +1,7 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { RaftNode } from "../../../../../shared/node/node.ts";
+import { MovedPeers } from "../../../../../shared/node/peers/discovery/moved-peers.ts";
+import { Raft } from "../../../../../shared/raft/raft.ts";
 import { TEXT_SCHEMA } from "../../../../../shared/storage/entry.ts";
 import { SimulatedNetwork } from "../../../../../sim/cluster/network.ts";
 import { Scheduler } from "../../../../../sim/cluster/scheduler.ts";
@@ -13,7 +15,7 @@ const put = (node: RaftNode) => node.execute(TEXT_SCHEMA, Buffer.from("SET x=1")
 const read = (node: RaftNode) => node.read(options);
 
 /** Whole nodes in virtual time. The simulator's machine C takes one call at a time, so it is left out. */
-async function cluster(roundTripMs: number, ids = ["A", "B", "D"]) {
+async function cluster(roundTripMs: number, ids = ["A", "B", "D"], syncMs = 0.4) {
   const random = new Random(1, "pipelining");
   const scheduler = new Scheduler(20);
   const counts = new Counts();
@@ -21,7 +23,7 @@ async function cluster(roundTripMs: number, ids = ["A", "B", "D"]) {
   const delays = { minDelayMs: 0.48 * roundTripMs, maxDelayMs: 0.52 * roundTripMs };
   const network = new SimulatedNetwork(scheduler, random, counts, { ...calm, ...delays });
   const pauses = { meanGapMs: 1e12, lengthMs: [0, 0] } as const;
-  const conditions = { ...idle, pauses, syncMs: [0.2, 0.6], busyCommands: 8 } as const;
+  const conditions = { ...idle, pauses, syncMs: [0.5 * syncMs, 1.5 * syncMs], busyCommands: 8 } as const;
   const addresses = new Map(ids.map((id) => [id, `http://${id.toLowerCase()}.example`]));
   const ground = { scheduler, network, counts, conditions, addresses, onEvent: () => {} };
   const nodes = ids.map((id) => new SteadyNode(id, ground, random.fork(id)));
@@ -73,6 +75,33 @@ test("puts are as quick while a follower is cut off", async () => {
   const durations = load(leader, put);
   await run(500);
   expect(quantile(durations, 0.9)).toBeLessThan(1.25);
+});
+
+test("a read that comes with a put does not wait for the entries queued for a slow disk", async () => {
+  const { leader, load, run } = await cluster(2, undefined, 3);
+  const durations = load(leader, (node) => {
+    void put(node);
+    return read(node);
+  });
+  await run(100);
+  expect(quantile(durations, 0.5)).toBeLessThan(1.75);
+});
+
+test("a stream that breaks with many calls counts as one loss", async () => {
+  const { leader, followers, network, counts, load, run } = await cluster(80);
+  const posts = vi.spyOn(network, "post");
+  load(leader, (node) => node.execute(TEXT_SCHEMA, Buffer.from("SET marked=1"), options));
+  await run(400);
+  const steps = vi.spyOn(Raft.prototype, "step");
+  const outcomes = vi.spyOn(MovedPeers.prototype, "recordOutcome");
+  const [, , , newest] = posts.mock.calls.findLast(
+    ([, address, body]) => network.at(address) === followers[0] && Buffer.from(body).includes("marked"),
+  )!;
+  newest.failed("broken");
+  await run(400);
+  expect(counts.entries()).toContainEqual(["broken pipelines", 1]);
+  expect(steps.mock.calls.filter(([{ type }]) => type === "unreachable")).toHaveLength(1);
+  expect(outcomes.mock.calls.filter(([, reached]) => !reached)).toHaveLength(1);
 });
 
 test("no client of five busy nodes starves", async () => {
