@@ -14,9 +14,15 @@ interface Call {
 export class Child<Own extends Functions> {
   readonly #process: ChildProcess;
 
-  constructor(file: string) {
-    this.#process = fork(join(import.meta.dirname, file));
+  /** `wrapper`: a command that replaces itself by the words after it, such as `unshare`. */
+  constructor(file: string, wrapper: readonly string[] = []) {
+    const [execPath, ...execArgv] = [...wrapper, process.execPath, ...process.execArgv];
+    this.#process = fork(join(import.meta.dirname, file), { execPath: execPath!, execArgv });
     this.#rest();
+  }
+
+  get pid(): number {
+    return this.#process.pid!;
   }
 
   /** Rejects when the process ends, as it does after an error that no code caught. */

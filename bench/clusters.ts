@@ -1,5 +1,5 @@
 import type { ChildProcess } from "node:child_process";
-import { spawn, spawnSync } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,8 +7,12 @@ import { join, resolve } from "node:path";
 import type { ReservedPorts } from "../cli/lab/harness/ports.ts";
 import { reservePorts } from "../cli/lab/harness/ports.ts";
 import { until } from "../test/support/process/until.ts";
-import type { Dialect } from "./requests.ts";
+import { Child } from "./child.ts";
+import type { Route } from "./relay.ts";
+import type { relays } from "./relay-child.ts";
+import type { Dialect, Scenario } from "./requests.ts";
 import type { System } from "./results.ts";
+import { OURS } from "./results.ts";
 
 export const MEMBERS = [0, 1, 2];
 /** statfs(2): a file system in memory, where a sync costs nothing. */
@@ -22,42 +26,83 @@ export abstract class BenchCluster {
   abstract readonly dialect: Dialect;
   readonly directory: string;
   readonly #processes: ChildProcess[] = [];
+  readonly #relays: Disposable[] = [];
+  /** Three each: for clients, for peers, and for relays. */
   #reserved: ReservedPorts | undefined;
+  #isDistant = false;
 
   constructor() {
     const isInMemory = statfsSync(tmpdir()).type === TMPFS;
     this.directory = mkdtempSync(join(isInMemory ? process.cwd() : tmpdir(), "raft-lite-bench-"));
   }
 
-  /** Six ports: for clients, and for peers where these are others. */
-  protected get ports(): readonly number[] {
-    return this.#reserved?.ports ?? [];
-  }
-
   protected abstract commandLine(member: number): readonly [command: string, args: readonly string[]];
   protected abstract findLeader(): Promise<number | null>;
-  /** One write through a member. Rejects when it was not acknowledged in time. */
-  abstract put(member: number, value: number, timeoutMs: number): Promise<void>;
   /** The present term: it rises with every election. */
   abstract term(): Promise<number>;
 
+  /** Whether the cluster can take this load. */
+  serves(_scenario: Scenario): boolean {
+    return true;
+  }
+
+  /** One write through a member. Rejects when it was not acknowledged in time. */
+  async put(member: number, value: number, timeoutMs: number): Promise<void> {
+    await this.call(member, "/v1/kv/key", { method: "PUT", body: String(value) }, timeoutMs);
+  }
+
   /** The member's port for clients. */
   port(member: number): number {
-    return this.ports[member]!;
+    return this.#reserved!.ports[member]!;
+  }
+
+  /** The port on which the member listens for its peers. */
+  protected peerPort(member: number): number {
+    return this.#reserved!.ports[3 + member]!;
+  }
+
+  /** The port that the member's peers dial. */
+  protected dialedPort(member: number): number {
+    return this.#isDistant ? this.#reserved!.ports[6 + member]! : this.peerPort(member);
   }
 
   pid(member: number): number {
     return this.#processes[member]!.pid!;
   }
 
-  /** Resolves with the leader. */
-  async start(): Promise<number> {
-    this.#reserved = await reservePorts(6);
-    for (const member of MEMBERS) this.#spawn(member);
+  /** Resolves with the leader. `roundTripMs` is added between the members, and not for clients. */
+  async start(roundTripMs = 0): Promise<number> {
+    await this.prepare(roundTripMs);
+    await this.launch();
     return this.ready();
   }
 
-  #spawn(member: number): void {
+  /** The part of `start` before any member runs. */
+  async prepare(roundTripMs = 0): Promise<void> {
+    this.#reserved = await reservePorts(9);
+    this.#isDistant = roundTripMs > 0;
+    if (this.#isDistant) await this.setApart(roundTripMs / 2);
+  }
+
+  /** Delays what the members send to each other. */
+  protected async setApart(delayMs: number): Promise<void> {
+    await this.relay(MEMBERS.map((of) => ({ from: this.dialedPort(of), to: this.peerPort(of), delayMs })));
+  }
+
+  /** Opens relays in a process that ends with the cluster, and resolves with its id. */
+  protected async relay(routes: readonly Route[], wrapper: readonly string[] = []): Promise<number> {
+    const child = new Child<typeof relays>("relay-child.ts", wrapper);
+    this.#relays.push(child);
+    await child.call("open", this.directory, routes);
+    return child.pid;
+  }
+
+  /** Starts the members' processes. */
+  async launch(): Promise<void> {
+    for (const member of MEMBERS) this.spawn(member);
+  }
+
+  protected spawn(member: number): void {
     const [command, args] = this.commandLine(member);
     this.#processes[member] = spawn(command, args, { stdio: "ignore", cwd: this.directory });
   }
@@ -71,26 +116,32 @@ export abstract class BenchCluster {
     this.#processes[member]?.kill(signal);
   }
 
-  /** Waits for the end of a member that was signalled, and starts it again. */
+  /** Waits for the end of a member that was signalled. */
+  async ended(member: number): Promise<void> {
+    await gone(this.#processes[member]!);
+  }
+
+  /** Starts a member that was signalled again, after its end. */
   async restart(member: number): Promise<void> {
-    const old = this.#processes[member];
-    if (old !== undefined) await gone(old);
-    this.#spawn(member);
+    await this.ended(member);
+    this.spawn(member);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#processes.map((process) => gone(process, "SIGKILL")));
+    for (const relay of this.#relays) relay[Symbol.dispose]();
     this.#reserved?.release();
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
   }
 
-  protected async call(member: number, path: string, body?: unknown, timeoutMs = 1000): Promise<Answer> {
-    const init = {
-      method: body === undefined ? "GET" : "POST",
-      body: JSON.stringify(body),
-      signal: AbortSignal.timeout(timeoutMs),
-    };
-    const reply = await fetch(`http://127.0.0.1:${this.port(member)}${path}`, init);
+  protected async call(
+    member: number,
+    path: string,
+    init: RequestInit = {},
+    timeoutMs = 1000,
+  ): Promise<Answer> {
+    const signal = AbortSignal.timeout(timeoutMs);
+    const reply = await fetch(`http://127.0.0.1:${this.port(member)}${path}`, { ...init, signal });
     if (reply.status !== 200) throw new Error(`HTTP ${reply.status}: ${await reply.text()}`);
     return (await reply.json()) as Answer;
   }
@@ -103,7 +154,7 @@ interface RaftLiteStatus {
 }
 
 export class RaftLiteCluster extends BenchCluster {
-  readonly name = "Raft Lite";
+  name: System = OURS;
   readonly dialect = "raft-lite";
   /** The folder whose sources the nodes run. */
   checkout = resolve(import.meta.dirname, "..");
@@ -115,15 +166,19 @@ export class RaftLiteCluster extends BenchCluster {
     this.#nodeOptions = nodeOptions;
   }
 
+  protected override peerPort(member: number): number {
+    return this.port(member);
+  }
+
   protected commandLine(member: number): readonly [string, readonly string[]] {
     const id = "ABC".charAt(member);
     const peers = MEMBERS.filter((other) => other !== member).map(
-      (other) => `http://127.0.0.1:${this.ports[other]}`,
+      (other) => `http://127.0.0.1:${this.dialedPort(other)}`,
     );
     const program = join(this.checkout, "bin/raft-lite.js");
     const flags = flagsOf({
       id,
-      port: String(this.ports[member]),
+      port: String(this.port(member)),
       host: "127.0.0.1",
       peers: peers.join(","),
       "data-dir": join(this.directory, id),
@@ -146,13 +201,9 @@ export class RaftLiteCluster extends BenchCluster {
   async term(): Promise<number> {
     return Number((await this.call(0, "/status?log=0")).term);
   }
-
-  async put(member: number, value: number, timeoutMs: number): Promise<void> {
-    await this.call(member, "/command", { cmd: `SET key=${value}` }, timeoutMs);
-  }
 }
 
-function flagsOf(flags: Readonly<Record<string, string>>): string[] {
+export function flagsOf(flags: Readonly<Record<string, string>>): string[] {
   return Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
 }
 
@@ -162,54 +213,4 @@ async function gone(process: ChildProcess, signal?: NodeJS.Signals): Promise<voi
   const exit = once(process, "exit");
   if (signal !== undefined) process.kill(signal);
   await exit;
-}
-
-/** null when etcd is not installed (Debian: apt-get install etcd-server). */
-export function etcdVersion(): string | null {
-  const { status, stdout } = spawnSync("etcd", ["--version"], { encoding: "utf8" });
-  return status === 0 ? (/etcd Version: (\S+)/.exec(stdout)?.[1] ?? "unknown") : null;
-}
-
-/** etcd with its defaults (heartbeat 100 ms, election timeout 1000 ms), called through its JSON gateway. */
-export class EtcdCluster extends BenchCluster {
-  readonly name = "etcd";
-  readonly dialect = "etcd";
-
-  protected commandLine(member: number): readonly [string, readonly string[]] {
-    const peerUrl = (of: number) => `http://127.0.0.1:${this.ports[3 + of]}`;
-    const clientUrl = `http://127.0.0.1:${this.ports[member]}`;
-    const flags = flagsOf({
-      name: `m${member}`,
-      "data-dir": join(this.directory, `m${member}`),
-      "listen-peer-urls": peerUrl(member),
-      "initial-advertise-peer-urls": peerUrl(member),
-      "listen-client-urls": clientUrl,
-      "advertise-client-urls": clientUrl,
-      "initial-cluster": MEMBERS.map((of) => `m${of}=${peerUrl(of)}`).join(","),
-      "initial-cluster-state": "new",
-    });
-    return ["etcd", flags];
-  }
-
-  protected async findLeader(): Promise<number | null> {
-    const statuses = await Promise.all(
-      MEMBERS.map((member) => this.call(member, "/v3/maintenance/status", {})),
-    );
-    const leaders = new Set(statuses.map(({ leader }) => leader));
-    const indexes = statuses.map(({ raftIndex }) => Number(raftIndex));
-    // The members' indexes may differ by a few entries at any time.
-    if (leaders.size !== 1 || Math.max(...indexes) - Math.min(...indexes) > 10) return null;
-    const [leader] = leaders;
-    const found = statuses.findIndex(({ header }) => (header as { member_id?: string }).member_id === leader);
-    return found < 0 ? null : found;
-  }
-
-  async term(): Promise<number> {
-    return Number((await this.call(0, "/v3/maintenance/status", {})).raftTerm);
-  }
-
-  async put(member: number, value: number, timeoutMs: number): Promise<void> {
-    const base64 = (text: string) => Buffer.from(text).toString("base64");
-    await this.call(member, "/v3/kv/put", { key: base64("key"), value: base64(String(value)) }, timeoutMs);
-  }
 }

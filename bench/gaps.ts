@@ -12,7 +12,7 @@ import type { GapRow } from "./results.ts";
 
 const PUT_EVERY_MS = 5;
 /** Puts are sent for so long before the leader ends, and again after the first later put is acknowledged. */
-const STEADY_MS = 1000;
+const STEADY_MS = 500;
 const ANSWER_WITHIN_MS = 1000;
 const RETRY_PAUSE_MS = 10;
 /** A put without an acknowledgement by then counts as hanging. */

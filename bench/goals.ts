@@ -1,14 +1,24 @@
 import { sum } from "./figures.ts";
-import type { GapRow, Goal, MemoryRow, Results, SpeedFigures, SpeedRow } from "./results.ts";
+import type { Scenario } from "./requests.ts";
+import { BATCH, loadName, PUT, READ } from "./requests.ts";
+import type { Distance, GapRow, Goal, MemoryRow, Results, SpeedRow } from "./results.ts";
+import { ETCD, OURS } from "./results.ts";
 
-/** The project's goals, judged by one run. Most are relative to etcd in the same run. */
-export function judge({ speed, gaps, memory }: Pick<Results, "speed" | "gaps" | "memory">): Goal[] {
+/** etcd's processor time for a put at 64 clients, divided by Raft Lite's. */
+export const LEAST_COST_RATIO = 2;
+
+/** The project's goals, judged by one run. Those on loopback are relative to etcd in the same run. */
+export function judge(results: Pick<Results, "speed" | "distance" | "gaps" | "memory">): Goal[] {
+  const { speed, distance, gaps, memory } = results;
+  const puts = rowOf(speed, { workload: PUT, clients: 64, at: "leader" });
   const goals: (Goal | null)[] = [
-    ratio("puts at 64 clients", find(speed, "put", 64), 3),
-    compare("p99 of puts at 64 clients", find(speed, "put", 64), "p99Ms"),
-    compare("p50 of puts of one client", find(speed, "put", 1), "p50Ms"),
-    ratio("linearizable reads at 64 clients", find(speed, "read", 64), 3),
-    ratio("puts in batches of 100", find(speed, "batch of 100", 16), 5),
+    ratio(puts, "serversUs", LEAST_COST_RATIO),
+    ratio(puts, "perSecond", 1.5),
+    compare(puts, "p99Ms"),
+    compare(rowOf(speed, { workload: PUT, clients: 1, at: "leader" }), "p50Ms"),
+    ratio(rowOf(speed, { workload: READ, clients: 64, at: "leader" }), "perSecond", 1.5),
+    ratio(rowOf(speed, { workload: BATCH, clients: 16, at: "leader" }), "perSecond", 1.5),
+    ...(distance?.rows.map((row) => distanceGoal(row, distance)) ?? []),
     ...memory.map(memoryGoal),
     gapGoal(gaps),
     hangGoal(gaps),
@@ -16,50 +26,54 @@ export function judge({ speed, gaps, memory }: Pick<Results, "speed" | "gaps" | 
   return goals.filter((goal) => goal !== null);
 }
 
-function find(speed: readonly SpeedRow[], workload: string, clients: number): SpeedRow | undefined {
-  return speed.find(
-    (row) => row.workload.name === workload && row.clients === clients && row.at === "leader",
-  );
+export function rowOf(rows: readonly SpeedRow[], scenario: Scenario): SpeedRow | undefined {
+  return rows.find((row) => loadName(row) === loadName(scenario));
 }
 
-function both(row: SpeedRow | undefined): { ours: SpeedFigures; theirs: SpeedFigures } | null {
-  const ours = row?.systems["Raft Lite"];
-  const theirs = row?.systems.etcd;
-  return ours && theirs ? { ours, theirs } : null;
-}
-
-function ratio(name: string, row: SpeedRow | undefined, wanted: number): Goal | null {
-  const figures = both(row);
-  if (figures === null) return null;
-  const times = figures.ours.perSecond.median / figures.theirs.perSecond.median;
+/** How many times better than etcd. */
+function ratio(row: SpeedRow | undefined, figure: "perSecond" | "serversUs", wanted: number): Goal | null {
+  const [ours, theirs] = [OURS, ETCD].map((name) => row?.systems[name]?.[figure].median);
+  if (row === undefined || ours === undefined || theirs === undefined) return null;
+  const isRate = figure === "perSecond";
+  const times = isRate ? ours / theirs : theirs / ours;
   return {
-    name,
-    measured: `${times.toFixed(2)} × etcd`,
+    name: `${loadName(row)}: ${isRate ? "rate over etcd's" : "etcd's processor time over Raft Lite's"}`,
+    measured: `${times.toFixed(2)} ×`,
     wanted: `at least ${wanted} ×`,
     met: times >= wanted,
   };
 }
 
-function compare(name: string, row: SpeedRow | undefined, figure: "p50Ms" | "p99Ms"): Goal | null {
-  const figures = both(row);
-  if (figures === null) return null;
-  const [ours, theirs] = [figures.ours[figure].median, figures.theirs[figure].median];
+function compare(row: SpeedRow | undefined, figure: "p50Ms" | "p99Ms"): Goal | null {
+  const [ours, theirs] = [OURS, ETCD].map((name) => row?.systems[name]?.[figure].median);
+  if (row === undefined || ours === undefined || theirs === undefined) return null;
   return {
-    name,
+    name: `${loadName(row)}: ${figure.slice(0, 3)}`,
     measured: `${ours.toFixed(2)} ms`,
-    wanted: `below ${theirs.toFixed(2)} ms`,
+    wanted: `below etcd's ${theirs.toFixed(2)} ms`,
     met: ours < theirs,
+  };
+}
+
+function distanceGoal(row: SpeedRow, { roundTripMs }: Distance): Goal {
+  const roundTrips = row.systems[OURS]!.p50Ms.median / roundTripMs;
+  // A follower's put takes one round trip to the leader, and one from there to a majority.
+  const most = row.at === "follower" ? 2.6 : 1.3;
+  return {
+    name: `${loadName(row)}, ${roundTripMs} ms between the nodes: p50`,
+    measured: `${roundTrips.toFixed(2)} round trips`,
+    wanted: `at most ${most}`,
+    met: roundTrips <= most,
   };
 }
 
 const MOST_MIB = 200;
 
-function memoryGoal({ system, puts, putsPerWrite, afterMiB }: MemoryRow): Goal | null {
-  if (system !== "Raft Lite") return null;
+function memoryGoal({ system, puts, afterMiB }: MemoryRow): Goal | null {
+  if (system !== OURS) return null;
   const largest = Math.max(...afterMiB);
-  const how = putsPerWrite === 1 ? "one by one" : `in batches of ${putsPerWrite}`;
   return {
-    name: `a node's memory after ${puts.toLocaleString("en")} puts, ${how}`,
+    name: `a node's memory after ${puts.toLocaleString("en")} puts`,
     measured: `${largest.toFixed(0)} MiB`,
     wanted: `at most ${MOST_MIB} MiB`,
     met: largest <= MOST_MIB,
@@ -68,7 +82,7 @@ function memoryGoal({ system, puts, putsPerWrite, afterMiB }: MemoryRow): Goal |
 
 function gapGoal(gaps: readonly GapRow[]): Goal | null {
   const of = (system: string) => gaps.find((row) => row.system === system && row.way === "kill -9");
-  const [ours, theirs] = [of("Raft Lite"), of("etcd")];
+  const [ours, theirs] = [of(OURS), of(ETCD)];
   if (!ours || !theirs) return null;
   const part = theirs.gapMs.median / ours.gapMs.median;
   return {
@@ -80,7 +94,7 @@ function gapGoal(gaps: readonly GapRow[]): Goal | null {
 }
 
 function hangGoal(gaps: readonly GapRow[]): Goal | null {
-  const own = gaps.filter(({ system }) => system === "Raft Lite");
+  const own = gaps.filter(({ system }) => system === OURS);
   if (own.length === 0) return null;
   const hung = sum(own.map((row) => row.hung));
   const sent = sum(own.map((row) => row.sent));

@@ -5,11 +5,12 @@ import { answerCalls } from "./child.ts";
 import { quantiles } from "./figures.ts";
 import { HttpReplyReader } from "./http-reply.ts";
 import type { Dialect, Workload } from "./requests.ts";
-import { requestsOf } from "./requests.ts";
+import { etcdCallsOf, httpRequestsOf } from "./requests.ts";
+import { GrpcConnection } from "./systems/grpc.ts";
 
 /**
- * The load generator, the same for every system, in a process of its own. Each client is a kept-open connection that sends its
- * next request when the last reply is complete. The requests are made beforehand, so that a request costs little here.
+ * The load generator, the same for every system, in a process of its own. Each client sends its next request when the last
+ * reply is complete. Connections stay open. The requests are made beforehand, so that a request costs little here.
  */
 
 export interface Job {
@@ -27,7 +28,7 @@ export interface Job {
 }
 
 export interface LoadResult {
-  /** Requests answered with 200 during the measurement, and its length. */
+  /** Requests that succeeded during the measurement, and its length. */
   readonly count: number;
   readonly elapsedMs: number;
   readonly failed: number;
@@ -41,6 +42,18 @@ export interface LoadResult {
 /** The reads of all sockets go here: their bytes are not needed after the read. */
 const received = Buffer.allocUnsafe(256 << 10);
 
+/** gRPC's clients share connections, as in etcd's own benchmark tool. An HTTP/1.1 client has one of its own. */
+const CLIENTS_PER_GRPC_CONNECTION = 8;
+
+/** A measurement without any reply goes on until the first one, for so long at most. */
+const STALL_MS = 10_000;
+
+interface Tally {
+  /** Counts a reply; `problem` is null for a success. Returns whether the client goes on. */
+  answered(sentAt: number, problem: string | null): boolean;
+  fail(problem: string): void;
+}
+
 /** Of the job that was begun last. */
 let result: Promise<LoadResult>;
 
@@ -49,11 +62,9 @@ function begin(job: Job): Promise<void> {
   const warm = Promise.withResolvers<void>();
   const done = Promise.withResolvers<LoadResult>();
   result = done.promise;
-  const requests = requestsOf(job.dialect, job.workload);
   const latencies: number[] = [];
-  const sockets: Socket[] = [];
-  let next = Math.floor(Math.random() * requests.length);
   let measuring = false;
+  let isOverdue = false;
   let ended = false;
   let count = 0;
   let failed = 0;
@@ -62,6 +73,7 @@ function begin(job: Job): Promise<void> {
   let cpuAtStart = process.cpuUsage();
 
   const fail = (why: string) => {
+    if (ended) return;
     failed++;
     failure ??= why;
   };
@@ -79,48 +91,86 @@ function begin(job: Job): Promise<void> {
     for (const timer of timers) clearTimeout(timer);
     const elapsedMs = performance.now() - startedAt;
     const { user, system } = process.cpuUsage(cpuAtStart);
-    for (const socket of sockets) socket.destroy();
+    closeClients();
     const [p50Ms = 0, p99Ms = 0] = quantiles(latencies, 0.5, 0.99);
     done.resolve({ count, elapsedMs, failed, failure, p50Ms, p99Ms, cpuUs: user + system });
   };
 
-  const open = (port: number) => {
+  const answered = (sentAt: number, problem: string | null) => {
+    if (problem !== null) fail(problem);
+    else if (measuring && !ended) {
+      count++;
+      latencies.push(performance.now() - sentAt);
+      if (count === job.requests || isOverdue) end();
+    }
+    return !ended;
+  };
+
+  const closeClients = (job.dialect === "etcd" ? openGrpcClients : openHttpClients)(job, { answered, fail });
+  const endOnceAnswered = () => {
+    isOverdue = true;
+    if (count > 0) end();
+  };
+  const endMs = job.warmUpMs + job.measureMs;
+  const timers = [
+    setTimeout(measure, job.warmUpMs),
+    setTimeout(endOnceAnswered, endMs),
+    setTimeout(end, endMs + STALL_MS),
+  ];
+  return warm.promise;
+}
+
+/** Gives the requests in turn, from a random one on. */
+function cycle<Request>(requests: readonly Request[]): () => Request {
+  let next = Math.floor(Math.random() * requests.length);
+  return () => requests[next++ % requests.length]!;
+}
+
+/** Returns the function that closes them. */
+function openHttpClients({ workload, clients, ports, ca }: Job, tally: Tally): () => void {
+  const next = cycle(httpRequestsOf(workload));
+  const sockets = Array.from({ length: clients }, (_, client) => {
     const reader = new HttpReplyReader();
     let sentAt = 0;
     const send = () => {
       sentAt = performance.now();
-      socket.write(requests[next]!);
-      next = next + 1 === requests.length ? 0 : next + 1;
+      socket.write(next());
     };
     const onread = {
       buffer: received,
       callback: (bytes: number, buffer: Uint8Array) => {
         const status = reader.take(buffer as Buffer, bytes);
-        if (status === null || ended) return true;
-        const now = performance.now();
-        if (status !== 200) fail(`HTTP ${status}: ${reader.text}`);
-        else if (measuring) {
-          count++;
-          latencies.push(now - sentAt);
-          if (count === job.requests) end();
-        }
-        if (!ended) send();
+        if (status === null) return true;
+        if (tally.answered(sentAt, status === 200 ? null : `HTTP ${status}: ${reader.text}`)) send();
         return true;
       },
     };
-    const options = { host: "127.0.0.1", port, onread };
-    const socket: Socket = job.ca === undefined ? connect(options) : connectTls({ ...options, ca: job.ca });
-    socket.setNoDelay(true).on(job.ca === undefined ? "connect" : "secureConnect", send);
-    socket.on("error", (error) => fail(error.message));
-    socket.on("close", () => {
-      if (!ended) fail("a connection was closed");
-    });
-    sockets.push(socket);
+    const options = { host: "127.0.0.1", port: ports[client % ports.length]!, onread };
+    const socket: Socket = ca === undefined ? connect(options) : connectTls({ ...options, ca });
+    socket.setNoDelay(true).on(ca === undefined ? "connect" : "secureConnect", send);
+    socket.on("error", (error) => tally.fail(error.message));
+    return socket.on("close", () => tally.fail("a connection was closed"));
+  });
+  return () => {
+    for (const socket of sockets) socket.destroy();
   };
+}
 
-  for (let client = 0; client < job.clients; client++) open(job.ports[client % job.ports.length]!);
-  const timers = [setTimeout(measure, job.warmUpMs), setTimeout(end, job.warmUpMs + job.measureMs)];
-  return warm.promise;
+function openGrpcClients({ workload, clients, ports }: Job, tally: Tally): () => void {
+  const next = cycle(etcdCallsOf(workload));
+  const length = ports.length * Math.ceil(clients / ports.length / CLIENTS_PER_GRPC_CONNECTION);
+  const connections = Array.from({ length }, (_, at) => new GrpcConnection(ports[at % ports.length]!));
+  const send = (connection: GrpcConnection) => {
+    const sentAt = performance.now();
+    connection.call(next(), (reply) => {
+      const goesOn = tally.answered(sentAt, reply instanceof Error ? reply.message : null);
+      if (goesOn && connection.isOpen) send(connection);
+    });
+  };
+  for (let client = 0; client < clients; client++) send(connections[client % length]!);
+  return () => {
+    for (const connection of connections) connection.close();
+  };
 }
 
 export const loadGenerator = { begin, result: () => result };

@@ -2,8 +2,8 @@ import { refuse } from "./flags.ts";
 
 /** `npm run bench -- [NAME] [flags]`. Each benchmark is a script that reads its own flags when it is imported. */
 const BENCHMARKS = new Map<string, readonly [what: string, run: () => Promise<unknown>]>([
-  ["etcd", ["rates, failover and memory beside etcd; the default", () => import("./run.ts")]],
-  ["report", ["writes the results of etcd into docs/benchmarks.md", () => import("./report.ts")]],
+  ["compare", ["speed, failover and memory beside etcd and Consul; the default", () => import("./run.ts")]],
+  ["report", ["writes the results of compare into the docs and the README", () => import("./report.ts")]],
   ["commits", ["a put at this checkout and at other commits", () => import("./commits.ts")]],
   ["tls", ["a put with and without TLS", () => import("./tls.ts")]],
   ["blocking-readers", ["thousands of blocking reads", () => import("./blocking-readers.ts")]],
@@ -21,7 +21,8 @@ const USAGE = [
 
 const first = process.argv[2];
 const isNamed = first !== undefined && !first.startsWith("-");
-const [, run] = BENCHMARKS.get(isNamed ? first : "etcd") ?? refuse(`there is no benchmark "${first}"`, USAGE);
+const [, run] =
+  BENCHMARKS.get(isNamed ? first : "compare") ?? refuse(`there is no benchmark "${first}"`, USAGE);
 if (isNamed) process.argv.splice(2, 1);
 else if (process.argv.includes("--help")) console.log(`${USAGE}\n`);
 await run();

@@ -1,14 +1,22 @@
 import type { Spread } from "./figures.ts";
-import type { Results, SpeedFigures, SpeedRow, System } from "./results.ts";
+import type { Results, SpeedRow, System } from "./results.ts";
+import { CONSUL, ETCD, FLOOR, OURS } from "./results.ts";
+import { versionsOf } from "./tables.ts";
 
 /** Results as an SVG picture: a small chart for each figure. */
 
-const COLOURS: Readonly<Record<System, string>> = { "Raft Lite": "#1a6fb5", etcd: "#c8641b" };
+const COLOURS: Readonly<Record<System, string>> = {
+  [OURS]: "#1a6fb5",
+  [ETCD]: "#c8641b",
+  [CONSUL]: "#8a4f9e",
+  [FLOOR]: "#a5a5a5",
+};
+const OTHER_CHECKOUT = "#8dbbe0";
 const INK = "#222";
 const FAINT = "#999";
 
 const PANEL_WIDTH = 330;
-const PANEL_HEIGHT = 270;
+const PANEL_HEIGHT = 240;
 /** The plot within its panel. */
 const LEFT = 14;
 const RIGHT = PANEL_WIDTH - 14;
@@ -25,13 +33,11 @@ interface Bar {
   readonly value: Spread;
 }
 
-type Figure = "perSecond" | "p50Ms" | "p99Ms";
+type Figure = "perSecond" | "p50Ms" | "p99Ms" | "serversUs";
 
 interface Panel {
   readonly title: string;
   readonly bars: readonly Bar[];
-  /** What the labels count; "" where they are names. */
-  readonly axis: string;
 }
 
 export function plotOf(results: Results): string {
@@ -47,7 +53,7 @@ export function plotOf(results: Results): string {
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}"`,
     ` font-family="system-ui, 'DejaVu Sans', sans-serif" font-size="11" fill="${INK}">`,
-    "<title>Raft Lite and etcd: puts, reads, batches and gaps</title>",
+    "<title>Raft Lite beside others: rates, processor time, latency, gaps, start and memory</title>",
     `<rect width="${width}" height="${height}" fill="white"/>`,
     head(results),
     ...body,
@@ -55,60 +61,74 @@ export function plotOf(results: Results): string {
   ].join("\n");
 }
 
-function panelsOf({ speed, gaps }: Results): Panel[] {
-  const panels: Panel[] = [];
-  for (const [workload, title] of [
-    ["put", "Puts"],
-    ["read", "Linearizable reads"],
-  ] as const) {
-    const rows = speed.filter((row) => row.workload.name === workload && row.at === "leader");
-    panels.push(
-      byClients(`${title} a second`, rows, "perSecond"),
-      byClients(`${title}, p50, ms`, rows, "p50Ms"),
-      byClients(`${title}, p99, ms`, rows, "p99Ms"),
-    );
-  }
+function panelsOf({ speed, distance, gaps, starts, memory }: Results): Panel[] {
+  const busy = speed.filter(({ clients, workload }) => clients > 1 && workload.putsPerWrite === 1);
   const batches = speed.filter(({ workload }) => workload.putsPerWrite > 1);
-  panels.push(byClients("Puts a second, in batches of 100", batches, "perSecond"));
-  const others = speed.filter(
-    ({ at, workload: { readPercent } }) => at === "all" || (readPercent > 0 && readPercent < 100),
-  );
-  const names = barsOf(others, "perSecond", ({ workload, at }) =>
-    at === "all" ? `${workload.name}s at all nodes` : workload.name,
-  );
-  panels.push({ title: "64 clients, other loads, a second", bars: names, axis: "" });
-  const bars = gaps.map(({ system, way, gapMs }) => ({ system, label: way, value: gapMs }));
-  panels.push({ title: "Gap when the leader goes, ms", bars, axis: "" });
+  const exactly = (value: number): Spread => ({ median: value, min: value, max: value });
+  const panels: Panel[] = [
+    { title: "Requests a second, 64 clients ↑", bars: barsOf(busy, "perSecond") },
+    { title: "Servers' processor time, 64 clients, µs ↓", bars: barsOf(busy, "serversUs") },
+    { title: "p99, 64 clients, ms ↓", bars: barsOf(busy, "p99Ms") },
+    {
+      title: "p50, one client, ms ↓",
+      bars: barsOf(
+        speed.filter(({ clients }) => clients === 1),
+        "p50Ms",
+      ),
+    },
+    { title: "Puts a second in transactions ↑", bars: barsOf(batches, "perSecond") },
+    {
+      title: `p50, members ${distance?.roundTripMs} ms apart, ms ↓`,
+      bars: barsOf(distance?.rows ?? [], "p50Ms"),
+    },
+    {
+      title: "Gap when the leader goes, ms ↓",
+      bars: gaps.map(({ system, way, gapMs }) => ({ system, label: way, value: gapMs })),
+    },
+    {
+      title: "Cold start ↓",
+      bars: starts.flatMap(({ system, firstWriteMs, coldPutUs }) => [
+        { system, label: "first write, ms", value: firstWriteMs },
+        { system, label: "a cold put, µs", value: coldPutUs },
+      ]),
+    },
+    {
+      title: "Memory of the largest member, MiB ↓",
+      bars: memory.flatMap(({ system, puts, freshMiB, afterMiB }) => [
+        { system, label: "fresh", value: exactly(Math.max(...freshMiB)) },
+        { system, label: `after ${short(puts)} puts`, value: exactly(Math.max(...afterMiB)) },
+      ]),
+    },
+  ];
   return panels.filter(({ bars }) => bars.length > 0);
 }
 
-function byClients(title: string, rows: readonly SpeedRow[], figure: Figure): Panel {
-  return { title, bars: barsOf(rows, figure, ({ clients }) => String(clients)), axis: "clients" };
-}
-
-function barsOf(rows: readonly SpeedRow[], figure: Figure, label: (row: SpeedRow) => string): Bar[] {
-  return rows.flatMap((row) => {
-    const systems = Object.entries(row.systems) as [System, SpeedFigures][];
-    return systems.map(([system, figures]) => ({ system, label: label(row), value: figures[figure] }));
+function barsOf(rows: readonly SpeedRow[], figure: Figure): Bar[] {
+  return rows.flatMap(({ workload, at, systems }) => {
+    const label = workload.name + { leader: "", follower: " at a follower", all: " at all members" }[at];
+    return Object.entries(systems).map(([system, figures]) => ({ system, label, value: figures[figure] }));
   });
 }
 
-function head({ date, machine, settings }: Results): string {
+function colourOf(system: System): string {
+  return COLOURS[system] ?? OTHER_CHECKOUT;
+}
+
+function head(results: Results): string {
+  const { date, machine, settings, systems } = results;
   const facts = [
     date.slice(0, 10),
     `Node ${machine.node}`,
-    machine.etcd === null ? "no etcd" : `etcd ${machine.etcd}, JSON gateway`,
+    ...versionsOf(results),
     machine.processors,
-    `${settings.rounds} rounds of ${settings.roundMs / 1000} s in turn`,
     `load average ${machine.loadBefore.toFixed(1)} … ${machine.loadAfter.toFixed(1)}`,
+    "↑ more is better, ↓ less is better",
   ];
-  const legend = (Object.entries(COLOURS) as [System, string][])
-    .filter(([system]) => system === "Raft Lite" || machine.etcd !== null)
-    .map(
-      ([system, colour], position) =>
-        `<rect x="${760 + 110 * position}" y="16" width="12" height="12" fill="${colour}"/>` +
-        `<text x="${778 + 110 * position}" y="26">${system}</text>`,
-    );
+  let x = COLUMNS * PANEL_WIDTH;
+  const legend = systems.toReversed().map(({ name }) => {
+    x -= 36 + name.length * LETTER_WIDTH;
+    return `<rect x="${x}" y="16" width="12" height="12" fill="${colourOf(name)}"/>${text(x + 18, 26, "", name)}`;
+  });
   return [
     `<text x="16" y="27" font-size="17" font-weight="600">Raft Lite: three nodes, ${settings.valueBytes}-byte values</text>`,
     `<text x="16" y="47" fill="#666">${xml(facts.join(" · "))}</text>`,
@@ -117,18 +137,17 @@ function head({ date, machine, settings }: Results): string {
 }
 
 /** A bar for each figure, with its median above it, and the range of the rounds as a line. */
-function draw({ title, bars, axis }: Panel): string {
-  const systems = [...new Set(bars.map(({ system }) => system))];
+function draw({ title, bars }: Panel): string {
   const labels = [...new Set(bars.map(({ label }) => label))];
   const largest = Math.max(...bars.map(({ value }) => value.max));
   const height = (value: number) => round((value / largest) * (BOTTOM - TOP));
   const step = (RIGHT - LEFT) / labels.length;
-  const width = Math.min(36, (0.8 * step) / systems.length);
+  const systemsAt = (at: string) => bars.filter(({ label }) => label === at).map(({ system }) => system);
+  const width = Math.min(40, (0.9 * step) / (bars.length / labels.length + 0.5));
   const centre = (label: string) => LEFT + step * (labels.indexOf(label) + 0.5);
   const parts = [
     text(LEFT, TOP - 20, 'font-size="13" font-weight="600"', title),
     `<line x1="${LEFT}" x2="${RIGHT}" y1="${BOTTOM}" y2="${BOTTOM}" stroke="${FAINT}"/>`,
-    text((LEFT + RIGHT) / 2, BOTTOM + 32, `text-anchor="middle" fill="${FAINT}"`, axis),
   ];
   for (const label of labels) {
     const rows = label.length * LETTER_WIDTH > step ? splitLabel(label) : [label];
@@ -137,12 +156,13 @@ function draw({ title, bars, axis }: Panel): string {
     });
   }
   for (const { system, label, value } of bars) {
+    const systems = systemsAt(label);
     const x = round(centre(label) + (systems.indexOf(system) - (systems.length - 1) / 2) * width);
     const [low, middle, high] = [value.min, value.median, value.max].map((one) => BOTTOM - height(one));
     parts.push(
-      `<rect x="${x - width / 2 + 1}" y="${middle}" width="${width - 2}" height="${height(value.median)}" fill="${COLOURS[system]}"/>`,
+      `<rect x="${round(x - width / 2 + 1)}" y="${middle}" width="${round(width - 2)}" height="${height(value.median)}" fill="${colourOf(system)}"/>`,
       `<line x1="${x}" x2="${x}" y1="${low}" y2="${high}" stroke="${INK}" stroke-opacity="0.45"/>`,
-      text(x, high! - 4, 'text-anchor="middle" font-size="10"', short(value.median)),
+      text(x, high! - 4, 'text-anchor="middle" font-size="9"', short(value.median)),
     );
   }
   return parts.join("");
@@ -158,8 +178,8 @@ function splitLabel(label: string): [string, string] {
 }
 
 function short(value: number): string {
-  if (value >= 10_000) return `${Number((value / 1000).toFixed(value < 100_000 ? 1 : 0))}k`;
-  return value < 10 ? String(Number(value.toFixed(2))) : Math.round(value).toLocaleString("en");
+  if (value >= 1000) return `${Number((value / 1000).toFixed(value < 10_000 ? 1 : 0))}k`;
+  return String(Number(value.toFixed(value < 1 ? 2 : value < 10 ? 1 : 0)));
 }
 
 function round(value: number): number {

@@ -1,7 +1,10 @@
 import { randomBytes } from "node:crypto";
+import { ETCD_CALLS } from "./systems/etcd-calls.ts";
+import type { GrpcCall } from "./systems/grpc.ts";
 
-/** The clients' requests to each system, as the bytes of HTTP requests. */
+/** The clients' requests to each system. */
 
+/** Consul gets the requests of Raft Lite. */
 export type Dialect = "raft-lite" | "etcd";
 
 export interface Workload {
@@ -9,6 +12,8 @@ export interface Workload {
   /** The other requests are writes. */
   readonly readPercent: number;
   readonly putsPerWrite: number;
+  /** Several puts go to `/v1/txn`, which Consul has too, and not to Raft Lite's own route for batches. */
+  readonly isTransaction?: boolean;
   /** If not `KEY_COUNT` and `VALUE_BYTES`. */
   readonly keys?: number;
   readonly valueBytes?: number;
@@ -17,11 +22,25 @@ export interface Workload {
 export interface Scenario {
   readonly workload: Workload;
   readonly clients: number;
-  /** All clients use the leader, or are spread over all members. */
-  readonly at: "leader" | "all";
+  /** All clients use the leader or one follower, or are spread over all members. */
+  readonly at: "leader" | "follower" | "all";
 }
 
 export const PUT: Workload = { name: "put", readPercent: 0, putsPerWrite: 1 };
+export const READ: Workload = { name: "read", readPercent: 100, putsPerWrite: 1 };
+/** Consul 1.7 takes no more operations in a transaction. */
+export const BATCH: Workload = {
+  name: "transaction of 64 puts",
+  readPercent: 0,
+  putsPerWrite: 64,
+  isTransaction: true,
+};
+
+/** As in "put at a follower, 16 clients". */
+export function loadName({ workload, clients, at }: Scenario): string {
+  const where = { leader: "", follower: " at a follower", all: " at all members" }[at];
+  return `${workload.name}${where}, ${clients} ${clients === 1 ? "client" : "clients"}`;
+}
 
 /** The number of keys, and the size of every value. */
 export const KEY_COUNT = 10_000;
@@ -30,10 +49,17 @@ export const VALUE_BYTES = 256;
 /** It has no common divisor with the number of keys, so every key is read. */
 const READ_STRIDE = 7919;
 
-/** The requests of a workload. Clients send them in turn, again and again. */
-export function requestsOf(dialect: Dialect, workload: Workload): Buffer[] {
+/** The requests of a workload, as their bytes. Clients send them in turn, again and again. */
+export function httpRequestsOf(workload: Workload): Buffer[] {
+  return spelled(workload, workload.isTransaction ? { ...HTTP, batch: transaction } : HTTP);
+}
+
+export function etcdCallsOf(workload: Workload): GrpcCall[] {
+  return spelled(workload, ETCD_CALLS);
+}
+
+function spelled<Request>(workload: Workload, spell: Spelling<Request>): Request[] {
   const { readPercent, putsPerWrite, keys = KEY_COUNT, valueBytes = VALUE_BYTES } = workload;
-  const spell = DIALECTS[dialect];
   // Keys get several values each, so that every put changes its key.
   const count = Math.ceil(Math.max(keys, 2 * KEY_COUNT) / putsPerWrite);
   return Array.from({ length: count }, (_, position) => {
@@ -55,37 +81,27 @@ interface Put {
   readonly value: string;
 }
 
-interface Spelling {
-  put(put: Put): Buffer;
+interface Spelling<Request> {
+  put(put: Put): Request;
   /** All of them or none. */
-  batch(puts: readonly Put[]): Buffer;
+  batch(puts: readonly Put[]): Request;
   /** Linearizable. */
-  read(key: string): Buffer;
+  read(key: string): Request;
 }
 
-const DIALECTS: Readonly<Record<Dialect, Spelling>> = {
-  "raft-lite": {
-    put: ({ key, value }) => request("PUT", `/v1/kv/${key}`, value),
-    batch(puts) {
-      const ops = puts.map(({ key, value }) => ({ put: key, value }));
-      return request("POST", "/v1/kv", JSON.stringify({ atomic: true, ops }));
-    },
-    read: (key) => request("GET", `/v1/kv/${key}`, null),
+const HTTP: Spelling<Buffer> = {
+  put: ({ key, value }) => request("PUT", `/v1/kv/${key}`, value),
+  batch(puts) {
+    const ops = puts.map(({ key, value }) => ({ put: key, value }));
+    return request("POST", "/v1/kv", JSON.stringify({ atomic: true, ops }));
   },
-  etcd: {
-    put: ({ key, value }) => json("/v3/kv/put", { key: base64(key), value: base64(value) }),
-    batch(puts) {
-      const success = puts.map(({ key, value }) => ({
-        requestPut: { key: base64(key), value: base64(value) },
-      }));
-      return json("/v3/kv/txn", { success });
-    },
-    read: (key) => json("/v3/kv/range", { key: base64(key) }),
-  },
+  // Without the parameter, Consul's leader answers without asking a majority.
+  read: (key) => request("GET", `/v1/kv/${key}?consistent`, null),
 };
 
-function json(path: string, body: unknown): Buffer {
-  return request("POST", path, JSON.stringify(body));
+function transaction(puts: readonly Put[]): Buffer {
+  const operations = puts.map(({ key, value }) => ({ KV: { Verb: "set", Key: key, Value: base64(value) } }));
+  return request("PUT", "/v1/txn", JSON.stringify(operations));
 }
 
 function request(method: string, path: string, body: string | null): Buffer {

@@ -5,25 +5,27 @@ import type { Scenario } from "./requests.ts";
 export interface Results {
   readonly date: string;
   readonly machine: Machine;
+  /** In the order of the tables. Only other products have a version. */
+  readonly systems: readonly { readonly name: System; readonly version: string | null }[];
   readonly settings: {
     readonly quick: boolean;
     readonly rounds: number;
     readonly roundMs: number;
-    /** `puts`: before everything. `each`: before the rounds of each load, with that load. */
+    /** `puts`: before everything, for Raft Lite. `each`: before the rounds of each load, with that load. */
     readonly warmUpSeconds: { readonly puts: number; readonly each: number };
     readonly valueBytes: number;
     readonly keys: number;
   };
   readonly speed: readonly SpeedRow[];
+  readonly distance: Distance | null;
   readonly gaps: readonly GapRow[];
+  readonly starts: readonly StartRow[];
   readonly memory: readonly MemoryRow[];
   readonly goals: readonly Goal[];
 }
 
 export interface Machine {
   readonly node: string;
-  /** Version of etcd; null when it is not installed. */
-  readonly etcd: string | null;
   readonly system: string;
   readonly processors: string;
   /** Load averages of a minute, before and after the run. Other work on the machine makes the figures unreliable. */
@@ -31,10 +33,30 @@ export interface Machine {
   readonly loadAfter: number;
 }
 
-export type System = "Raft Lite" | "etcd";
+/** One of the names below, or that of another checkout. */
+export type System = string;
+
+export const OURS = "Raft Lite";
+export const ETCD = "etcd";
+export const CONSUL = "Consul";
+export const FLOOR = "floor";
 
 export interface SpeedRow extends Scenario {
-  readonly systems: Partial<Record<System, SpeedFigures>>;
+  readonly systems: Readonly<Record<System, SpeedFigures>>;
+}
+
+export interface Distance {
+  /** Between the members: as it was set, and as an echo through a relay took. */
+  readonly roundTripMs: number;
+  readonly echoMs: number;
+  readonly rows: readonly SpeedRow[];
+}
+
+export interface StartRow {
+  readonly system: System;
+  readonly firstWriteMs: Spread;
+  /** Processor time of a put at all members, in the first second of 64 clients. */
+  readonly coldPutUs: Spread;
 }
 
 /** Over all rounds. Processor times are user and system time of the whole process per request, in microseconds. */
@@ -43,9 +65,9 @@ export interface SpeedFigures {
   readonly perSecond: Spread;
   readonly p50Ms: Spread;
   readonly p99Ms: Spread;
+  /** All three members together. */
+  readonly serversUs: Spread;
   readonly leaderUs: Spread;
-  /** Both followers together. */
-  readonly followersUs: Spread;
   readonly clientUs: Spread;
   readonly failed: number;
 }
@@ -72,7 +94,6 @@ export interface MemoryRow {
   readonly freshMiB: readonly number[];
   readonly afterMiB: readonly number[];
   readonly mostMiB: readonly number[];
-  readonly putsPerSecond: number;
 }
 
 export interface Goal {

@@ -1,93 +1,76 @@
 import { writeFileSync } from "node:fs";
 import { cpus, loadavg, release, type } from "node:os";
 import type { BenchCluster } from "./clusters.ts";
-import { EtcdCluster, etcdVersion, RaftLiteCluster } from "./clusters.ts";
+import { contendersOf, HOW_TO_INSTALL, withClusters } from "./contenders.ts";
+import { measureDistance } from "./distance.ts";
+import { fillCompileCache, measureStarts } from "./first-write.ts";
 import { readFlags, refuse } from "./flags.ts";
 import { measureGaps } from "./gaps.ts";
 import { judge } from "./goals.ts";
-import { load } from "./load.ts";
 import { measureMemory } from "./memory.ts";
-import { plotOf } from "./plot.ts";
-import type { Scenario, Workload } from "./requests.ts";
-import { KEY_COUNT, PUT, VALUE_BYTES } from "./requests.ts";
+import type { Scenario } from "./requests.ts";
+import { BATCH, KEY_COUNT, PUT, READ, VALUE_BYTES } from "./requests.ts";
 import type { MemoryRow, Results, SpeedRow } from "./results.ts";
-import { measureSpeed } from "./speed.ts";
-import { printTable, tablesOf } from "./tables.ts";
+import { FLOOR, OURS } from "./results.ts";
+import { fillKeys, measureOnce, measureSpeed } from "./speed.ts";
+import { factsOf, printTable, tablesOf } from "./tables.ts";
 
-const USAGE = `npm run bench -- [--quick] [--rounds 5] [--seconds 2] [--runs 10] [--only speed,gaps,memory] [--json FILE] [--svg FILE]
+const PARTS = ["speed", "distance", "gaps", "start", "memory"];
 
-Three nodes with their default settings, beside a 3-member etcd where one is installed (Debian: apt-get install
-etcd-server), called through its JSON gateway. The two take turns, round by round, after half a minute of puts each, in which
-V8 compiles the nodes' code. --quick: less of everything and no such warm-up, in under a minute.`;
+const USAGE = `npm run bench -- [--quick] [--only ${PARTS.join(",")}] [--beside etcd,consul,floor]
+                 [--with COMMIT,FOLDER] [--rounds 5] [--seconds 1] [--runs 5] [--json FILE]
+
+Three nodes with their default settings take turns with etcd over gRPC, with Consul, and with the floor of three bare Node
+processes. It takes under seven minutes. Linux only. A product that is not installed is left out:
+${HOW_TO_INSTALL}.
+  --quick    less of everything and hardly a warm-up, in about a minute
+  --beside   the others to measure, or none
+  --with     further contenders: commits, other checkouts or installed packages of Raft Lite
+  --rounds   of each load; --seconds is the length of one on loopback
+  --runs     of each way to lose the leader
+  --json     writes the results, for npm run bench -- report FILE`;
 
 const quick = process.argv.includes("--quick");
-const less = { rounds: 1, seconds: 0.7, runs: 1 };
-const usual = { rounds: 5, seconds: 2, runs: 10 };
-const texts = { only: "speed,gaps,memory", json: "", svg: "" };
+const less = { rounds: 1, seconds: 0.5, runs: 1 };
+const usual = { rounds: 5, seconds: 1, runs: 5 };
+const texts = { only: PARTS.join(","), beside: "etcd,consul,floor", with: "", json: "" };
 const flags = readFlags(USAGE, { quick, ...(quick ? less : usual), ...texts });
+const parts = flags.only.split(",");
+const unknown = parts.find((part) => !PARTS.includes(part));
+if (unknown !== undefined) refuse(`--only knows ${PARTS.join(", ")}, not ${unknown}`, USAGE);
+
 const { rounds } = flags;
 const roundMs = 1000 * flags.seconds;
-const warmUpMs = quick ? 200 : 400;
-const warmUpSeconds = quick ? { puts: 2, each: 0.5 } : { puts: 30, each: 4 };
-const memoryPuts = quick ? 100_000 : 1_000_000;
-const parts = flags.only.split(",");
-const unknown = parts.find((part) => !["speed", "gaps", "memory"].includes(part));
-if (unknown !== undefined) refuse(`--only knows speed, gaps, memory, not ${unknown}`, USAGE);
+/** For the parts whose figures vary little. */
+const fewRounds = Math.min(rounds, 3);
+const warmUpSeconds = quick ? { puts: 1.5, each: 0.2 } : { puts: 20, each: 1.5 };
+const memoryPuts = quick ? 32_000 : 320_000;
 
-const READ: Workload = { name: "read", readPercent: 100, putsPerWrite: 1 };
-const BATCH: Workload = { name: "batch of 100", readPercent: 0, putsPerWrite: 100 };
-const MIXED = [90, 50].map((percent) => ({ ...PUT, name: `${percent} % reads`, readPercent: percent }));
-
-function scenarios(): Scenario[] {
-  const atLeader = (workload: Workload, ...counts: readonly number[]): Scenario[] =>
-    counts.map((clients) => ({ workload, clients, at: "leader" }));
-  if (quick) return [...atLeader(PUT, 1, 64), ...atLeader(READ, 1, 64), ...atLeader(BATCH, 16)];
-  return [
-    ...atLeader(PUT, 1, 16, 64, 256),
-    ...atLeader(READ, 1, 16, 64, 256),
-    ...atLeader(BATCH, 1, 16),
-    ...MIXED.flatMap((workload) => atLeader(workload, 64)),
-    ...[PUT, READ].map((workload): Scenario => ({ workload, clients: 64, at: "all" })),
-  ];
-}
-
-/** Each part has fresh clusters. */
-async function withBoth<Result>(
-  work: (clusters: readonly BenchCluster[]) => Promise<Result>,
-): Promise<Result> {
-  await using own = new RaftLiteCluster();
-  await using other = etcd === null ? null : new EtcdCluster();
-  const clusters = other === null ? [own] : [own, other];
-  for (const cluster of clusters) await cluster.start();
-  return await work(clusters);
-}
+const SCENARIOS: readonly Scenario[] = [
+  { workload: PUT, clients: 64, at: "leader" },
+  { workload: PUT, clients: 1, at: "leader" },
+  { workload: PUT, clients: 64, at: "all" },
+  { workload: READ, clients: 64, at: "leader" },
+  { workload: BATCH, clients: 16, at: "leader" },
+];
 
 async function speed(clusters: readonly BenchCluster[]): Promise<SpeedRow[]> {
-  const rows: SpeedRow[] = [];
   for (const cluster of clusters) {
-    const ports = [cluster.port(await cluster.ready())];
-    const job = { dialect: cluster.dialect, workload: PUT, ports, clients: 64, warmUpMs: 0 };
-    // Requests are sent in turn: so many puts write every key.
-    await load({ ...job, requests: KEY_COUNT, measureMs: 120_000 });
-    await load({ ...job, measureMs: 1000 * warmUpSeconds.puts });
+    if (cluster.name !== FLOOR) await fillKeys(cluster, KEY_COUNT);
+    // V8 compiles the nodes' code meanwhile. The others need only the warm-up of each load.
+    if (cluster.name.startsWith(OURS))
+      await measureOnce(cluster, SCENARIOS[0]!, { warmUpMs: 0, roundMs: 1000 * warmUpSeconds.puts });
   }
-  const firstWarmUpMs = 1000 * warmUpSeconds.each;
-  for (const scenario of scenarios()) {
-    const row = await measureSpeed(clusters, scenario, { rounds, roundMs, warmUpMs, firstWarmUpMs });
-    rows.push(row);
-    const rates = Object.entries(row.systems).map(
-      ([name, { perSecond, p99Ms }]) =>
-        `${name} ${perSecond.median.toFixed(0)}/s p99 ${p99Ms.median.toFixed(1)} ms`,
-    );
-    progress(`${row.workload.name}, ${row.clients} clients, ${row.at}: ${rates.join(", ")}`);
-  }
+  const settings = { rounds, roundMs, warmUpMs: quick ? 100 : 200, firstWarmUpMs: 1000 * warmUpSeconds.each };
+  const rows: SpeedRow[] = [];
+  for (const scenario of SCENARIOS) rows.push(await measureSpeed(clusters, scenario, settings, progress));
   return rows;
 }
 
 async function memory(clusters: readonly BenchCluster[]): Promise<MemoryRow[]> {
   const rows: MemoryRow[] = [];
   for (const cluster of clusters) {
-    const row = await measureMemory(cluster, memoryPuts, 100);
+    const row = await measureMemory(cluster, memoryPuts);
     rows.push(row);
     progress(`memory of ${cluster.name}: ${row.afterMiB.map((mib) => mib.toFixed(0)).join(", ")} MiB`);
   }
@@ -95,32 +78,35 @@ async function memory(clusters: readonly BenchCluster[]): Promise<MemoryRow[]> {
 }
 
 function progress(line: string): void {
-  process.stderr.write(`  ${line}\n`);
+  process.stderr.write(`${process.uptime().toFixed(0).padStart(4)} s  ${line}\n`);
 }
 
-const etcd = etcdVersion();
-if (etcd === null) progress("etcd is not installed (Debian: apt-get install etcd-server): own figures only");
-const node = process.version;
-const system = `${type()} ${release()}`;
-const processors = `${cpus().length} × ${cpus()[0]?.model.trim()}`;
+const contenders = contendersOf(flags, USAGE);
+const products = contenders.filter(({ name }) => name !== FLOOR);
+const has = (part: string) => parts.includes(part);
 const loadBefore = loadavg()[0]!;
+if (has("start") || has("memory")) for (const contender of contenders) await fillCompileCache(contender);
 const measured = {
-  speed: parts.includes("speed") ? await withBoth(speed) : [],
-  gaps: parts.includes("gaps") ? await withBoth((both) => measureGaps(both, flags.runs, progress)) : [],
-  memory: parts.includes("memory") ? await withBoth(memory) : [],
+  speed: has("speed") ? await withClusters(contenders, speed) : [],
+  distance: has("distance") ? await measureDistance(products, fewRounds, progress) : null,
+  gaps: has("gaps") ? await withClusters(products, (all) => measureGaps(all, flags.runs, progress)) : [],
+  starts: has("start") ? await measureStarts(products, fewRounds, progress) : [],
+  memory: has("memory") ? await withClusters(products, memory) : [],
 };
-const loadAfter = loadavg()[0]!;
 const results: Results = {
   date: new Date().toISOString(),
-  machine: { node, etcd, system, processors, loadBefore, loadAfter },
+  machine: {
+    node: process.version,
+    system: `${type()} ${release()}`,
+    processors: `${cpus().length} × ${cpus()[0]?.model.trim()}`,
+    loadBefore,
+    loadAfter: loadavg()[0]!,
+  },
+  systems: contenders.map(({ name, version }) => ({ name, version: version ?? null })),
   settings: { quick, rounds, roundMs, warmUpSeconds, valueBytes: VALUE_BYTES, keys: KEY_COUNT },
   ...measured,
   goals: judge(measured),
 };
-for (const table of tablesOf(results)) printTable(table);
-console.log(`Node ${node}, etcd ${etcd ?? "not installed"}, ${processors}, ${system}`);
-console.log(
-  `${rounds} rounds of ${roundMs / 1000} s; load average ${loadBefore.toFixed(1)} before, ${loadAfter.toFixed(1)} after`,
-);
 if (flags.json) writeFileSync(flags.json, `${JSON.stringify(results, null, 2)}\n`);
-if (flags.svg) writeFileSync(flags.svg, plotOf(results));
+for (const table of tablesOf(results)) printTable(table);
+console.log(factsOf(results));

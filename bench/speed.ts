@@ -4,6 +4,7 @@ import { inTurn, spread, sum } from "./figures.ts";
 import { load } from "./load.ts";
 import { cpuUsOf } from "./process-usage.ts";
 import type { Scenario } from "./requests.ts";
+import { BATCH, loadName } from "./requests.ts";
 import type { SpeedFigures, SpeedRow } from "./results.ts";
 
 interface SpeedSettings {
@@ -18,13 +19,26 @@ interface SpeedSettings {
 /** One system in one round. */
 export type Sample = Record<keyof SpeedFigures, number>;
 
-const FIGURES = ["perSecond", "p50Ms", "p99Ms", "leaderUs", "followersUs", "clientUs"] as const;
+const FIGURES = ["perSecond", "p50Ms", "p99Ms", "serversUs", "leaderUs", "clientUs"] as const;
 
+/** Writes each of so many keys, so that reads find them. */
+export async function fillKeys(cluster: BenchCluster, keys: number): Promise<void> {
+  const ports = [cluster.port(await cluster.ready())];
+  // One client, so that no request is unanswered at the end. One more request, because the requests begin anywhere in their cycle.
+  const requests = Math.ceil(keys / BATCH.putsPerWrite) + 1;
+  const job = { dialect: cluster.dialect, workload: { ...BATCH, keys }, ports, clients: 1, requests };
+  const { failure } = await load({ ...job, warmUpMs: 0, measureMs: 120_000 });
+  if (failure !== null) throw new Error(`${cluster.name}: ${failure}`);
+}
+
+/** Measures those of the clusters that can take the load. */
 export async function measureSpeed(
-  clusters: readonly BenchCluster[],
+  all: readonly BenchCluster[],
   scenario: Scenario,
   settings: SpeedSettings,
+  progress: (line: string) => void,
 ): Promise<SpeedRow> {
+  const clusters = all.filter((cluster) => cluster.serves(scenario));
   // V8 has compiled the code for the load before.
   for (const cluster of clusters) {
     await measureOnce(cluster, scenario, { warmUpMs: 0, roundMs: settings.firstWarmUpMs });
@@ -32,10 +46,13 @@ export async function measureSpeed(
   const samples = await inTurn(clusters, settings.rounds, (cluster) =>
     measureOnce(cluster, scenario, settings),
   );
-  return {
-    ...scenario,
-    systems: Object.fromEntries([...samples].map(([{ name }, own]) => [name, figuresOf(own)])),
-  };
+  const systems = [...samples].map(([{ name }, own]) => [name, figuresOf(own)] as const);
+  const texts = systems.map(
+    ([name, { perSecond, p50Ms }]) =>
+      `${name} ${perSecond.median.toFixed(0)}/s, p50 ${p50Ms.median.toFixed(1)} ms`,
+  );
+  progress(`${loadName(scenario)}: ${texts.join("; ")}`);
+  return { ...scenario, systems: Object.fromEntries(systems) };
 }
 
 function figuresOf(samples: readonly Sample[]): SpeedFigures {
@@ -55,13 +72,15 @@ export async function measureOnce(
   const followers = MEMBERS.filter((member) => member !== leader);
   const term = await cluster.term();
   const cpuUs = (members: readonly number[]) => sum(members.map((member) => cpuUsOf(cluster.pid(member))));
-  let before = { leader: 0, followers: 0 };
-  const ports = (at === "leader" ? [leader] : MEMBERS).map((member) => cluster.port(member));
+  let before = { leader: 0, all: 0 };
+  const ports = { leader: [leader], follower: followers.slice(0, 1), all: MEMBERS }[at].map((member) =>
+    cluster.port(member),
+  );
   const job = { dialect: cluster.dialect, workload, ports, clients, warmUpMs, measureMs: roundMs };
   const result = await load(job, () => {
-    before = { leader: cpuUs([leader]), followers: cpuUs(followers) };
+    before = { leader: cpuUs([leader]), all: cpuUs(MEMBERS) };
   });
-  const after = { leader: cpuUs([leader]), followers: cpuUs(followers) };
+  const after = { leader: cpuUs([leader]), all: cpuUs(MEMBERS) };
   if (result.count === 0) throw new Error(`${cluster.name} answered nothing: ${result.failure}`);
   if (result.failure !== null) console.error(`${cluster.name}: ${result.failed} failed: ${result.failure}`);
   const termAfter = await cluster.term();
@@ -71,7 +90,7 @@ export async function measureOnce(
     p50Ms: result.p50Ms,
     p99Ms: result.p99Ms,
     leaderUs: (after.leader - before.leader) / result.count,
-    followersUs: (after.followers - before.followers) / result.count,
+    serversUs: (after.all - before.all) / result.count,
     clientUs: result.cpuUs / result.count,
     failed: result.failed,
   };

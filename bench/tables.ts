@@ -1,5 +1,17 @@
-import { rangeText, sum, whole } from "./figures.ts";
-import type { GapRow, Goal, MemoryRow, Results, SpeedRow, System } from "./results.ts";
+import { rangeText, whole } from "./figures.ts";
+import { loadName } from "./requests.ts";
+import type {
+  Distance,
+  GapRow,
+  Goal,
+  MemoryRow,
+  Results,
+  SpeedFigures,
+  SpeedRow,
+  StartRow,
+  System,
+} from "./results.ts";
+import { OURS } from "./results.ts";
 
 export interface Table {
   readonly title: string;
@@ -7,55 +19,106 @@ export interface Table {
   readonly rows: readonly (readonly (string | number)[])[];
 }
 
-const SYSTEMS: readonly System[] = ["Raft Lite", "etcd"];
-
 export function tablesOf(results: Results): Table[] {
   const tables = [
-    ratesTable(results.speed),
-    processorTable(results.speed),
+    speedTable(results.speed),
+    ...(results.distance === null ? [] : [distanceTable(results.distance)]),
     gapsTable(results.gaps),
+    startsTable(results.starts),
     memoryTable(results.memory),
     goalsTable(results.goals),
   ];
   return tables.filter(({ rows }) => rows.length > 0);
 }
 
-function ratesTable(speed: readonly SpeedRow[]): Table {
+/** As in "etcd 3.4.16", for each of the other products. */
+export function versionsOf({ systems }: Results): string[] {
+  return systems.flatMap(({ name, version }) => (version === null ? [] : `${name} ${version}`));
+}
+
+/** What was measured, and where. */
+export function factsOf(results: Results): string {
+  const { node, processors, system, loadBefore, loadAfter } = results.machine;
+  const { quick, rounds, roundMs, warmUpSeconds, valueBytes, keys } = results.settings;
+  return [
+    `${quick ? "A quick run" : "Measured"} with ${[`Node ${node}`, ...versionsOf(results)].join(", ")} on ${processors}, ${system}.`,
+    `The load average was ${loadBefore.toFixed(1)} before and ${loadAfter.toFixed(1)} after. Values have ${valueBytes} bytes, on ${whole(keys)} keys.`,
+    `A load on loopback runs for ${rounds} × ${roundMs / 1000} s, after ${warmUpSeconds.each} s of warm-up. Raft Lite first gets ${warmUpSeconds.puts} s of puts.`,
+    "Figures are medians (least … greatest).",
+  ].join("\n");
+}
+
+/** A line for each system of each load. The load is named in its first line. */
+function linesOf(
+  rows: readonly SpeedRow[],
+  cells: (figures: SpeedFigures, row: SpeedRow) => string[],
+): string[][] {
+  return rows.flatMap((row) =>
+    Object.entries(row.systems).map(([system, figures], position) => [
+      position === 0 ? loadName(row) : "",
+      withFailures(system, figures),
+      ...cells(figures, row),
+    ]),
+  );
+}
+
+function withFailures(system: System, { failed }: SpeedFigures): string {
+  return failed === 0 ? system : `${system} (**${whole(failed)} failed**)`;
+}
+
+function speedTable(speed: readonly SpeedRow[]): Table {
   return {
-    title: "Requests a second (puts a second in batches), and milliseconds",
-    head: ["load", "clients", "Raft Lite /s", "etcd /s", "ratio", "Raft Lite p50 / p99", "etcd p50 / p99"],
-    rows: speed.map((row) => {
-      const [ours, theirs] = SYSTEMS.map((system) => row.systems[system]);
-      const latency = (figures: typeof ours) =>
-        figures ? `${ms(figures.p50Ms.median)} / ${ms(figures.p99Ms.median)}` : "";
-      const times = ours && theirs ? (ours.perSecond.median / theirs.perSecond.median).toFixed(2) : "";
-      const rates = [ours, theirs].map((figures) => (figures ? rangeText(figures.perSecond, whole) : ""));
-      return [loadName(row), String(row.clients), ...rates, times, latency(ours), latency(theirs)];
-    }),
+    title: "On loopback: rate, latency, and processor time of a request",
+    head: [
+      "load",
+      "",
+      "puts or reads a second",
+      "p50 / p99, ms",
+      "three servers, µs",
+      "× Raft Lite",
+      "of these the leader, µs",
+      "client, µs",
+    ],
+    rows: linesOf(speed, ({ perSecond, p50Ms, p99Ms, serversUs, leaderUs, clientUs }, { systems }) => [
+      rangeText(perSecond, whole),
+      `${ms(p50Ms.median)} / ${ms(p99Ms.median)}`,
+      whole(serversUs.median),
+      (serversUs.median / systems[OURS]!.serversUs.median).toFixed(2),
+      whole(leaderUs.median),
+      whole(clientUs.median),
+    ]),
   };
 }
 
-function processorTable(speed: readonly SpeedRow[]): Table {
+function distanceTable({ roundTripMs, echoMs, rows }: Distance): Table {
   return {
-    title: "Processor time of a request, µs: leader + both followers + client",
-    head: ["load", "clients", "Raft Lite", "etcd", "etcd / Raft Lite"],
-    rows: speed.map((row) => {
-      const times = SYSTEMS.map((system) => row.systems[system]).map((figures) =>
-        figures ? [figures.leaderUs.median, figures.followersUs.median, figures.clientUs.median] : undefined,
-      );
-      const text = (parts: number[] | undefined) =>
-        parts ? `${parts.map((part) => part.toFixed(0)).join(" + ")} = ${sum(parts).toFixed(0)}` : "";
-      const [ours, theirs] = times;
-      const ratio = ours && theirs ? (sum(theirs) / sum(ours)).toFixed(2) : "";
-      return [loadName(row), String(row.clients), ...times.map(text), ratio];
-    }),
+    title: `With a round trip of ${roundTripMs} ms between the members (an echo through the relay took ${ms(echoMs)} ms)`,
+    head: ["load", "", "p50, ms", "in round trips", "p99, ms", "a second"],
+    rows: linesOf(rows, ({ p50Ms, p99Ms, perSecond }) => [
+      rangeText(p50Ms, ms),
+      (p50Ms.median / roundTripMs).toFixed(2),
+      ms(p99Ms.median),
+      whole(perSecond.median),
+    ]),
+  };
+}
+
+function startsTable(starts: readonly StartRow[]): Table {
+  return {
+    title: "A cold start of three members",
+    head: ["", "to the first write, ms", "a put in the first second of 64 clients: three servers, µs"],
+    rows: starts.map(({ system, firstWriteMs, coldPutUs }) => [
+      system,
+      rangeText(firstWriteMs, whole),
+      rangeText(coldPutUs, whole),
+    ]),
   };
 }
 
 function gapsTable(gaps: readonly GapRow[]): Table {
   return {
     title: "Longest gap between acknowledged writes when the leader goes, ms",
-    head: ["", "median (min … max)", "runs", "puts", "sent again", "never acknowledged"],
+    head: ["", "gap", "runs", "puts", "sent again", "never acknowledged"],
     rows: gaps.map(({ system, way, gapMs, runs, sent, retried, hung }) => [
       `${system}, ${way}`,
       rangeText(gapMs, whole),
@@ -68,13 +131,12 @@ function memoryTable(memory: readonly MemoryRow[]): Table {
   const list = (mebibytes: readonly number[]) => mebibytes.map(whole).join(", ");
   return {
     title: "Resident memory, MiB: leader, followers",
-    head: ["", "fresh", "after", "at most", "puts/s meanwhile"],
-    rows: memory.map(({ system, puts, keys, putsPerWrite, freshMiB, afterMiB, mostMiB, putsPerSecond }) => [
+    head: ["", "fresh", "after", "at most"],
+    rows: memory.map(({ system, puts, keys, putsPerWrite, freshMiB, afterMiB, mostMiB }) => [
       `${system}: ${whole(puts)} puts on ${whole(keys)} keys, ${putsPerWrite} a write`,
       list(freshMiB),
       list(afterMiB),
       list(mostMiB),
-      whole(putsPerSecond),
     ]),
   };
 }
@@ -87,11 +149,7 @@ function goalsTable(goals: readonly Goal[]): Table {
   };
 }
 
-function loadName({ workload, at }: SpeedRow): string {
-  return at === "leader" ? workload.name : `${workload.name}, spread over all`;
-}
-
-function ms(value: number): string {
+export function ms(value: number): string {
   return value < 10 ? value.toFixed(2) : value.toFixed(1);
 }
 

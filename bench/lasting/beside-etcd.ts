@@ -1,10 +1,13 @@
 import { logStartAt } from "../../test/system/compat/support/long-log.ts";
-import { EtcdCluster, etcdVersion, RaftLiteCluster } from "../clusters.ts";
+import { RaftLiteCluster } from "../clusters.ts";
+import { HOW_TO_INSTALL } from "../contenders.ts";
 import { inTurn, sum, whole } from "../figures.ts";
+import { LEAST_COST_RATIO } from "../goals.ts";
 import { load } from "../load.ts";
 import { PUT } from "../requests.ts";
 import type { Goal } from "../results.ts";
 import { measureOnce } from "../speed.ts";
+import { EtcdCluster, etcdVersion } from "../systems/etcd.ts";
 import { noted } from "./harness.ts";
 
 const SCENARIO = { workload: PUT, clients: 64, at: "leader" } as const;
@@ -12,12 +15,11 @@ const SCENARIO = { workload: PUT, clients: 64, at: "leader" } as const;
 const ROUNDS = 20;
 const WARM_UP_PUTS = 600_000;
 const ROUND_PUTS = 25_000;
-const LEAST_RATIO = 3.3;
 
 /** Processor time of a put at all three members, while Raft Lite's nodes shorten their logs. */
 export async function* besideEtcd(scale: number): AsyncGenerator<Goal> {
   const version = etcdVersion();
-  if (version === null) throw new Error("etcd is not installed (Debian: apt-get install etcd-server)");
+  if (version === null) throw new Error(`etcd is not installed (${HOW_TO_INSTALL})`);
   await using own = new RaftLiteCluster();
   await using other = new EtcdCluster();
   const ports = [own.port(await own.start())];
@@ -32,7 +34,7 @@ export async function* besideEtcd(scale: number): AsyncGenerator<Goal> {
   const samples = await inTurn([own, other], ROUNDS, async (cluster) => {
     const sample = await measureOnce(cluster, SCENARIO, { warmUpMs: 400, roundMs });
     if (sample.failed > 0) throw new Error(`${sample.failed} puts to ${cluster.name} failed`);
-    return sample.leaderUs + sample.followersUs;
+    return sample.serversUs;
   });
   const passed = (await logStartAt(url)) - before;
   if (passed === 0) throw new Error("too few puts for a round of compaction: raise --scale");
@@ -42,7 +44,7 @@ export async function* besideEtcd(scale: number): AsyncGenerator<Goal> {
   yield {
     name: `processor time of a put, etcd ${version} / Raft Lite`,
     measured: `${theirs.toFixed(1)} µs / ${ours.toFixed(1)} µs = ${(theirs / ours).toFixed(2)}`,
-    wanted: `at least ${LEAST_RATIO}`,
-    met: theirs / ours >= LEAST_RATIO,
+    wanted: `at least ${LEAST_COST_RATIO}`,
+    met: theirs / ours >= LEAST_COST_RATIO,
   };
 }

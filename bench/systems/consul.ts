@@ -1,0 +1,144 @@
+import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { reservePorts } from "../../cli/lab/harness/ports.ts";
+import { BenchCluster, MEMBERS } from "../clusters.ts";
+import type { Route } from "../relay.ts";
+import { CONSUL } from "../results.ts";
+
+const HOST = "127.0.0.1";
+/** Runs the words after it in a network namespace of their own. It needs no root. */
+const IN_NEW_NETWORK = [
+  "unshare",
+  "-Urn",
+  "sh",
+  "-c",
+  'PATH=$PATH:/sbin ip link set lo up && exec "$@"',
+  "sh",
+];
+
+/** null when Consul is not on the PATH. */
+export function consulVersion(): string | null {
+  const { status, stdout } = spawnSync("consul", ["version"], { encoding: "utf8" });
+  return status === 0 ? (/Consul v(\S+)/.exec(stdout)?.[1] ?? "unknown") : null;
+}
+
+/** Whether this machine lets Consul's servers be set apart. */
+export function hasNetworkNamespaces(): boolean {
+  const [command, ...args] = IN_NEW_NETWORK;
+  return spawnSync(command!, [...args, "nsenter", "--version"]).status === 0;
+}
+
+interface RaftStats {
+  readonly state: string;
+  readonly term: string;
+  readonly last_log_index: string;
+  readonly applied_index: string;
+  readonly latest_configuration: string;
+}
+
+/** Three Consul servers. They get the same HTTP requests as Raft Lite. */
+export class ConsulCluster extends BenchCluster {
+  readonly name = CONSUL;
+  readonly dialect = "raft-lite";
+  readonly #version: string;
+  #gossipPorts: readonly number[] = [];
+  /** For each distant server, a process in its network namespace. */
+  #networks: readonly number[] = [];
+
+  constructor(version: string) {
+    super();
+    this.#version = version;
+  }
+
+  override async prepare(roundTripMs = 0): Promise<void> {
+    // A reservation holds the UDP port, which gossip needs itself.
+    const gossip = await reservePorts(MEMBERS.length);
+    gossip.release();
+    this.#gossipPorts = gossip.ports;
+    await super.prepare(roundTripMs);
+    for (const member of MEMBERS)
+      writeFileSync(join(this.directory, `m${member}.json`), JSON.stringify(this.#settings(member)));
+  }
+
+  /**
+   * A server always advertises the port on which it listens, so a relay cannot take that port beside it. Each server gets a
+   * network namespace in which relays hold the ports of the other two. Unix sockets lead from one namespace to the next.
+   * UDP does not get through, and gossip falls back to TCP.
+   */
+  protected override async setApart(delayMs: number): Promise<void> {
+    const routesOf = (member: number): Route[] =>
+      MEMBERS.flatMap((of) =>
+        [this.peerPort(of), this.#gossipPorts[of]!].map((port) =>
+          of === member
+            ? { from: socketOf(port), to: port, delayMs: 0 }
+            : { from: port, to: socketOf(port), delayMs },
+        ),
+      );
+    this.#networks = await Promise.all(MEMBERS.map((member) => this.relay(routesOf(member), IN_NEW_NETWORK)));
+    await this.relay(MEMBERS.map((of) => ({ from: this.port(of), to: socketOf(this.port(of)), delayMs: 0 })));
+  }
+
+  /** docs/benchmarks.md gives the reasons for what differs from the defaults. */
+  #settings(member: number): object {
+    const [major = 0, minor = 0] = this.#version.split(".").map(Number);
+    // Earlier versions refuse the name.
+    const grpcOverTls = major > 1 || minor >= 14 ? { grpc_tls: -1 } : {};
+    return {
+      server: true,
+      bootstrap_expect: MEMBERS.length,
+      node_name: `m${member}`,
+      data_dir: `m${member}`,
+      bind_addr: HOST,
+      client_addr: HOST,
+      advertise_addr: HOST,
+      advertise_addr_wan: HOST,
+      addresses: this.#networks.length > 0 ? { http: `unix://${socketOf(this.port(member))}` } : {},
+      ports: {
+        http: this.port(member),
+        server: this.peerPort(member),
+        serf_lan: this.#gossipPorts[member],
+        ...{ serf_wan: -1, dns: -1, https: -1, grpc: -1, ...grpcOverTls },
+      },
+      retry_join: this.#gossipPorts.filter((_, of) => of !== member).map((port) => `${HOST}:${port}`),
+      retry_interval: "100ms",
+      disable_update_check: true,
+      connect: { enabled: false },
+      performance: { raft_multiplier: 1 },
+      limits: { http_max_conns_per_client: 10_000 },
+    };
+  }
+
+  protected commandLine(member: number): readonly [string, readonly string[]] {
+    const args = ["agent", `-config-file=m${member}.json`];
+    const network = this.#networks[member];
+    if (network === undefined) return ["consul", args];
+    return [
+      "nsenter",
+      [`--target=${network}`, "--user", "--net", "--preserve-credentials", "consul", ...args],
+    ];
+  }
+
+  protected async findLeader(): Promise<number | null> {
+    const stats = await Promise.all(MEMBERS.map((member) => this.#stats(member)));
+    const leader = stats.findIndex(({ state }) => state === "Leader");
+    if (leader < 0) return null;
+    const { last_log_index, latest_configuration } = stats[leader]!;
+    // A server that was down for long comes back without a vote at first.
+    const voters = latest_configuration.match(/Suffrage:Voter/g)?.length;
+    const isLevel = stats.every(({ applied_index }) => applied_index === last_log_index);
+    return voters === MEMBERS.length && isLevel ? leader : null;
+  }
+
+  async term(): Promise<number> {
+    return Number((await this.#stats(0)).term);
+  }
+
+  async #stats(member: number): Promise<RaftStats> {
+    return ((await this.call(member, "/v1/agent/self")) as { Stats: { raft: RaftStats } }).Stats.raft;
+  }
+}
+
+function socketOf(port: number): string {
+  return `${port}.sock`;
+}

@@ -1,0 +1,46 @@
+import type { GrpcCall } from "./grpc.ts";
+import { bytesField, fieldsOf } from "./protobuf.ts";
+
+/** Calls of etcd's v3 API. The numbers are those of the fields in its rpc.proto. */
+
+interface Put {
+  readonly key: string;
+  readonly value: string;
+}
+
+export const ETCD_CALLS = {
+  put: (put: Put): GrpcCall => ({ path: "/etcdserverpb.KV/Put", message: putRequest(put) }),
+  /** A TxnRequest without comparisons: each put is a `request_put` in `success`. */
+  batch: (puts: readonly Put[]): GrpcCall => ({
+    path: "/etcdserverpb.KV/Txn",
+    message: Buffer.concat(puts.map((put) => bytesField(2, bytesField(2, putRequest(put))))),
+  }),
+  /** Linearizable, because `serializable` is not set. */
+  read: (key: string): GrpcCall => ({ path: "/etcdserverpb.KV/Range", message: bytesField(1, key) }),
+};
+
+function putRequest({ key, value }: Put): Buffer {
+  return Buffer.concat([bytesField(1, key), bytesField(2, value)]);
+}
+
+export const STATUS_CALL: GrpcCall = { path: "/etcdserverpb.Maintenance/Status", message: Buffer.alloc(0) };
+
+export interface EtcdStatus {
+  readonly member: bigint;
+  /** 0 without a leader. */
+  readonly leader: bigint;
+  readonly index: number;
+  readonly term: number;
+}
+
+export function statusOf(response: Buffer): EtcdStatus {
+  const fields = fieldsOf(response);
+  // A field with the value 0 is not sent.
+  const numberAt = (number: number, of = fields) => (of.get(number) ?? 0n) as bigint;
+  return {
+    member: numberAt(2, fieldsOf(fields.get(1) as Buffer)),
+    leader: numberAt(4),
+    index: Number(numberAt(5)),
+    term: Number(numberAt(6)),
+  };
+}

@@ -1,0 +1,70 @@
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+import { BenchCluster, flagsOf, MEMBERS } from "../clusters.ts";
+import { ETCD } from "../results.ts";
+import type { EtcdStatus } from "./etcd-calls.ts";
+import { ETCD_CALLS, STATUS_CALL, statusOf } from "./etcd-calls.ts";
+import type { GrpcCall } from "./grpc.ts";
+import { GrpcConnection } from "./grpc.ts";
+
+/** null when etcd is not on the PATH. */
+export function etcdVersion(): string | null {
+  const { status, stdout } = spawnSync("etcd", ["--version"], { encoding: "utf8" });
+  return status === 0 ? (/etcd Version: (\S+)/.exec(stdout)?.[1] ?? "unknown") : null;
+}
+
+/** etcd with its defaults (heartbeat 100 ms, election timeout 1000 ms), called over gRPC. */
+export class EtcdCluster extends BenchCluster {
+  readonly name = ETCD;
+  readonly dialect = "etcd";
+  readonly #connections: GrpcConnection[] = [];
+
+  protected commandLine(member: number): readonly [string, readonly string[]] {
+    const url = (port: number) => `http://127.0.0.1:${port}`;
+    const flags = flagsOf({
+      name: `m${member}`,
+      "data-dir": join(this.directory, `m${member}`),
+      "listen-peer-urls": url(this.peerPort(member)),
+      "initial-advertise-peer-urls": url(this.dialedPort(member)),
+      "listen-client-urls": url(this.port(member)),
+      "advertise-client-urls": url(this.port(member)),
+      "initial-cluster": MEMBERS.map((of) => `m${of}=${url(this.dialedPort(of))}`).join(","),
+      "initial-cluster-state": "new",
+    });
+    return ["etcd", flags];
+  }
+
+  protected async findLeader(): Promise<number | null> {
+    const statuses = await Promise.all(MEMBERS.map((member) => this.#status(member)));
+    const indexes = statuses.map(({ index }) => index);
+    // The members' indexes may differ by a few entries at any time.
+    if (Math.max(...indexes) - Math.min(...indexes) > 10) return null;
+    const found = statuses.findIndex(({ member }) => statuses.every(({ leader }) => leader === member));
+    return found < 0 ? null : found;
+  }
+
+  async term(): Promise<number> {
+    return (await this.#status(0)).term;
+  }
+
+  override async put(member: number, value: number, timeoutMs: number): Promise<void> {
+    await this.#call(member, ETCD_CALLS.put({ key: "key", value: String(value) }), timeoutMs);
+  }
+
+  async #status(member: number): Promise<EtcdStatus> {
+    return statusOf(await this.#call(member, STATUS_CALL, 1000));
+  }
+
+  /** A connection ends with its member's process. */
+  #call(member: number, call: GrpcCall, timeoutMs: number): Promise<Buffer> {
+    if (!this.#connections[member]?.isOpen) this.#connections[member] = new GrpcConnection(this.port(member));
+    return new Promise((resolve, reject) => {
+      const timer = setTimeout(() => reject(new Error(`no reply within ${timeoutMs} ms`)), timeoutMs);
+      this.#connections[member]!.call(call, (reply) => {
+        clearTimeout(timer);
+        if (reply instanceof Error) reject(reply);
+        else resolve(reply);
+      });
+    });
+  }
+}

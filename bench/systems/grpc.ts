@@ -1,0 +1,189 @@
+import type { Socket } from "node:net";
+import { connect } from "node:net";
+
+/**
+ * Unary gRPC calls over one HTTP/2 connection (RFC 9113). It writes the frames itself, so that a call costs the load generator
+ * about as much as an HTTP/1.1 request: the generator shares its cores with the servers.
+ *
+ * The headers of replies are not decoded. A unary call that fails has no message, and that tells it from one that succeeds.
+ */
+
+export interface GrpcCall {
+  readonly path: string;
+  readonly message: Buffer;
+}
+
+type OnReply = (reply: Buffer | Error) => void;
+
+const PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+const FRAME = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, windowUpdate: 8 } as const;
+const FLAG = { endStream: 1, ack: 1, endHeaders: 4 } as const;
+const FRAME_HEAD_BYTES = 9;
+const MOST_FRAME_BYTES = 16_384;
+const FIRST_WINDOW_BYTES = 65_535;
+/** A message is sent when all of it fits the window. A server may leave half of the window closed. */
+const MOST_MESSAGE_BYTES = 32_000;
+/** A flag for compression, and the length. */
+const MESSAGE_HEAD_BYTES = 5;
+/** RFC 7541: `:method: POST` and `:scheme: http` in the static table, and the first index of the dynamic one. */
+const POST_OVER_HTTP = [0x83, 0x86];
+const NEWEST_HEADER = 62;
+const NOTHING = Buffer.alloc(0);
+
+export class GrpcConnection {
+  readonly #socket: Socket;
+  readonly #unsent: { readonly call: GrpcCall; readonly onReply: OnReply }[] = [];
+  readonly #streams = new Map<number, { readonly onReply: OnReply; body: Buffer }>();
+  /** The server's dynamic table, the newest header first. A few paths never fill it. */
+  readonly #indexed: string[] = [];
+  #output: Buffer[] = [];
+  #input: Buffer = NOTHING;
+  #isReading = false;
+  #nextStream = 1;
+  #sendWindow = FIRST_WINDOW_BYTES;
+  #receivedBytes = 0;
+  #failure: Error | null = null;
+
+  constructor(port: number) {
+    this.#socket = connect({ host: "127.0.0.1", port, noDelay: true });
+    this.#socket.on("data", (bytes: Buffer) => this.#read(bytes));
+    this.#socket.on("error", (error) => this.#fail(error));
+    this.#socket.on("close", () => this.#fail(new Error("a connection was closed")));
+    this.#output.push(PREFACE);
+    this.#frame(FRAME.settings, 0, 0, NOTHING);
+  }
+
+  get isOpen(): boolean {
+    return this.#failure === null;
+  }
+
+  /** `onReply` is called once, and never before this returns. A reply may have up to 64 KB. */
+  call(call: GrpcCall, onReply: OnReply): void {
+    if (call.message.length > MOST_MESSAGE_BYTES)
+      throw new RangeError(`a message may have ${MOST_MESSAGE_BYTES} bytes, not ${call.message.length}`);
+    if (this.#failure !== null) return void setImmediate(onReply, this.#failure);
+    this.#unsent.push({ call, onReply });
+    // The calls that follow the replies of one read go out in one write.
+    if (!this.#isReading) this.#flush();
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+
+  #flush(): void {
+    while (this.#unsent.length > 0) {
+      const { call, onReply } = this.#unsent[0]!;
+      if (MESSAGE_HEAD_BYTES + call.message.length > this.#sendWindow) break;
+      this.#unsent.shift();
+      this.#openStream(call, onReply);
+    }
+    if (this.#output.length > 0) this.#socket.write(Buffer.concat(this.#output));
+    this.#output = [];
+  }
+
+  #openStream({ path, message }: GrpcCall, onReply: OnReply): void {
+    const stream = this.#nextStream;
+    this.#nextStream += 2;
+    this.#streams.set(stream, { onReply, body: NOTHING });
+    const headers = [
+      ...POST_OVER_HTTP,
+      ...this.#header(":path", path),
+      ...this.#header(":authority", "127.0.0.1"),
+      ...this.#header("content-type", "application/grpc"),
+      ...this.#header("te", "trailers"),
+    ];
+    this.#frame(FRAME.headers, FLAG.endHeaders, stream, Buffer.from(headers));
+    const body = Buffer.allocUnsafe(MESSAGE_HEAD_BYTES + message.length);
+    body[0] = 0;
+    body.writeUInt32BE(message.length, 1);
+    body.set(message, MESSAGE_HEAD_BYTES);
+    this.#sendWindow -= body.length;
+    for (let at = 0; at < body.length; at += MOST_FRAME_BYTES) {
+      const end = at + MOST_FRAME_BYTES;
+      this.#frame(FRAME.data, end >= body.length ? FLAG.endStream : 0, stream, body.subarray(at, end));
+    }
+  }
+
+  /** Spelled out once and by its index afterwards, as gRPC's own clients do. No two headers here have the same value. */
+  #header(name: string, value: string): number[] {
+    const age = this.#indexed.indexOf(value);
+    if (age >= 0) return [0x80 | (NEWEST_HEADER + age)];
+    this.#indexed.unshift(value);
+    return [0x40, name.length, ...Buffer.from(name), value.length, ...Buffer.from(value)];
+  }
+
+  #frame(type: number, flags: number, stream: number, payload: Buffer): void {
+    const head = Buffer.allocUnsafe(FRAME_HEAD_BYTES);
+    head.writeUIntBE(payload.length, 0, 3);
+    head[3] = type;
+    head[4] = flags;
+    head.writeUInt32BE(stream, 5);
+    this.#output.push(head, payload);
+  }
+
+  #read(bytes: Buffer): void {
+    const input = this.#input.length === 0 ? bytes : Buffer.concat([this.#input, bytes]);
+    let at = 0;
+    this.#isReading = true;
+    while (at + FRAME_HEAD_BYTES <= input.length) {
+      const start = at + FRAME_HEAD_BYTES;
+      const end = start + input.readUIntBE(at, 3);
+      if (end > input.length) break;
+      this.#take(input[at + 3]!, input[at + 4]!, input.readUInt32BE(at + 5), input.subarray(start, end));
+      at = end;
+    }
+    this.#isReading = false;
+    this.#input = input.subarray(at);
+    this.#flush();
+  }
+
+  #take(type: number, flags: number, stream: number, payload: Buffer): void {
+    switch (type) {
+      case FRAME.data:
+        this.#takeData(stream, payload);
+        break;
+      case FRAME.headers:
+      case FRAME.reset:
+        if (type === FRAME.reset || flags & FLAG.endStream) this.#endStream(stream, type === FRAME.reset);
+        break;
+      case FRAME.settings:
+      case FRAME.ping:
+        if (!(flags & FLAG.ack)) this.#frame(type, FLAG.ack, 0, type === FRAME.ping ? payload : NOTHING);
+        break;
+      case FRAME.windowUpdate:
+        if (stream === 0) this.#sendWindow += payload.readUInt32BE(0);
+        break;
+      case FRAME.goAway:
+        // The open calls may still be answered. The server closes the connection after them.
+        this.#failure ??= new Error("the server takes no more calls");
+        break;
+    }
+  }
+
+  #takeData(stream: number, payload: Buffer): void {
+    const open = this.#streams.get(stream);
+    if (open) open.body = open.body.length === 0 ? payload : Buffer.concat([open.body, payload]);
+    this.#receivedBytes += payload.length;
+    if (this.#receivedBytes < MOST_FRAME_BYTES) return;
+    const increment = Buffer.allocUnsafe(4);
+    increment.writeUInt32BE(this.#receivedBytes);
+    this.#frame(FRAME.windowUpdate, 0, 0, increment);
+    this.#receivedBytes = 0;
+  }
+
+  #endStream(stream: number, isReset: boolean): void {
+    const open = this.#streams.get(stream);
+    this.#streams.delete(stream);
+    if (open === undefined) return;
+    const isAnswered = !isReset && open.body.length >= MESSAGE_HEAD_BYTES;
+    open.onReply(isAnswered ? open.body.subarray(MESSAGE_HEAD_BYTES) : new Error("a gRPC call was refused"));
+  }
+
+  #fail(error: Error): void {
+    this.#failure ??= error;
+    const open = [...this.#streams.values(), ...this.#unsent.splice(0)];
+    this.#streams.clear();
+    for (const { onReply } of open) onReply(error);
+  }
+}

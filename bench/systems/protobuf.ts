@@ -1,0 +1,40 @@
+/** As much of Protocol Buffers' encoding as etcd's messages need. */
+
+const VARINT = 0;
+const BYTES = 2;
+/** By wire type. */
+const FIXED_BYTES: Readonly<Record<number, number>> = { 1: 8, 5: 4 };
+
+/** A field that holds text, bytes or a message. A message is its fields, one after the other. */
+export function bytesField(number: number, value: string | Buffer): Buffer {
+  const bytes = typeof value === "string" ? Buffer.from(value) : value;
+  return Buffer.concat([Buffer.from([...varint(8 * number + BYTES), ...varint(bytes.length)]), bytes]);
+}
+
+function varint(value: number): number[] {
+  return value < 0x80 ? [value] : [0x80 | (value & 0x7f), ...varint(value >>> 7)];
+}
+
+/** The last value of each field, by its number. Throws for a damaged message. */
+export function fieldsOf(message: Buffer): Map<number, bigint | Buffer> {
+  let at = 0;
+  const take = (length: number): Buffer => {
+    if (at + length > message.length) throw new Error("a protobuf message is cut short");
+    at += length;
+    return message.subarray(at - length, at);
+  };
+  const takeVarint = (): bigint => {
+    const byte = take(1)[0]!;
+    return byte < 0x80 ? BigInt(byte) : BigInt(byte & 0x7f) | (takeVarint() << 7n);
+  };
+  const fields = new Map<number, bigint | Buffer>();
+  while (at < message.length) {
+    const tag = Number(takeVarint());
+    const [number, type] = [tag >>> 3, tag & 7];
+    if (type === VARINT) fields.set(number, takeVarint());
+    else if (type === BYTES) fields.set(number, take(Number(takeVarint())));
+    else if (type in FIXED_BYTES) fields.set(number, take(FIXED_BYTES[type]!));
+    else throw new Error(`a protobuf message has the unknown wire type ${type}`);
+  }
+  return fields;
+}
