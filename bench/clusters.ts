@@ -24,6 +24,8 @@ type Answer = Readonly<Record<string, unknown>>;
 export abstract class BenchCluster {
   abstract readonly name: System;
   abstract readonly dialect: Dialect;
+  /** The members run on V8, which compiles their code under load. */
+  readonly warmsUp: boolean = false;
   readonly directory: string;
   readonly #processes: ChildProcess[] = [];
   readonly #relays: Disposable[] = [];
@@ -156,6 +158,7 @@ interface RaftLiteStatus {
 export class RaftLiteCluster extends BenchCluster {
   name: System = OURS;
   readonly dialect = "raft-lite";
+  override readonly warmsUp = true;
   /** The folder whose sources the nodes run. */
   checkout = resolve(import.meta.dirname, "..");
   readonly #nodeOptions: readonly string[];

@@ -2,7 +2,6 @@ import { contendersOf, withClusters } from "./contenders.ts";
 import { inTurn, sum, whole } from "./figures.ts";
 import { readFlags } from "./flags.ts";
 import { PUT } from "./requests.ts";
-import { OURS } from "./results.ts";
 import type { Sample } from "./speed.ts";
 import { measureOnce } from "./speed.ts";
 import { markdownHead, markdownRow } from "./tables.ts";
@@ -26,7 +25,7 @@ const scenario = { workload: PUT, clients: flags.clients, at: "leader" } as cons
 
 const samples = await withClusters(contendersOf(flags, USAGE), async (clusters) => {
   for (const cluster of clusters) {
-    const seconds = cluster.name.startsWith(OURS) ? flags["warm-up"] : 2;
+    const seconds = cluster.warmsUp ? flags["warm-up"] : 2;
     await measureOnce(cluster, scenario, { warmUpMs: 0, roundMs: 1000 * seconds });
   }
   return await inTurn(clusters, flags.rounds, (cluster) =>

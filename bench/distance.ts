@@ -8,7 +8,7 @@ import { openRelay } from "./relay.ts";
 import type { Scenario } from "./requests.ts";
 import { PUT, READ } from "./requests.ts";
 import type { Distance, SpeedRow } from "./results.ts";
-import { CONSUL, OURS } from "./results.ts";
+import { CONSUL } from "./results.ts";
 import { fillKeys, measureOnce, measureSpeed } from "./speed.ts";
 import { hasNetworkNamespaces } from "./systems/consul.ts";
 
@@ -42,8 +42,7 @@ export async function measureDistance(
     async (clusters) => {
       for (const cluster of clusters) {
         await fillKeys(cluster, KEYS);
-        if (cluster.name.startsWith(OURS))
-          await measureOnce(cluster, WARM_UP, { warmUpMs: 0, roundMs: 2000 });
+        if (cluster.warmsUp) await measureOnce(cluster, WARM_UP, { warmUpMs: 0, roundMs: 2000 });
       }
       const measured: SpeedRow[] = [];
       for (const scenario of SCENARIOS)

@@ -14,15 +14,16 @@ const PUT_EVERY_MS = 5;
 /** Puts are sent for so long before the leader ends, and again after the first later put is acknowledged. */
 const STEADY_MS = 500;
 const ANSWER_WITHIN_MS = 1000;
-const RETRY_PAUSE_MS = 10;
+/** The pause doubles, because the retries of a long gap would take the processor from the election. */
+const RETRY_PAUSE_MS = { first: 10, most: 500 };
 /** A put without an acknowledgement by then counts as hanging. */
 const HANGS_AFTER_MS = 15_000;
 const RECOVER_WITHIN_MS = 30_000;
 
-const WAYS = [
-  { way: "kill -9", signal: "SIGKILL" },
-  { way: "clean stop", signal: "SIGTERM" },
-] as const;
+const SIGNALS: Readonly<Record<GapRow["way"], NodeJS.Signals>> = {
+  "kill -9": "SIGKILL",
+  "clean stop": "SIGTERM",
+};
 
 interface Gap {
   readonly gapMs: number;
@@ -33,12 +34,13 @@ interface Gap {
 
 export async function measureGaps(
   clusters: readonly BenchCluster[],
+  ways: readonly GapRow["way"][],
   runs: number,
   onRun: (line: string) => void,
 ): Promise<GapRow[]> {
-  const rows = WAYS.flatMap(({ way, signal }) => clusters.map((cluster) => ({ way, signal, cluster })));
-  const measured = await inTurn(rows, runs, async ({ way, signal, cluster }) => {
-    const gap = await measureGap(cluster, signal);
+  const rows = ways.flatMap((way) => clusters.map((cluster) => ({ way, cluster })));
+  const measured = await inTurn(rows, runs, async ({ way, cluster }) => {
+    const gap = await measureGap(cluster, SIGNALS[way]);
     onRun(`${cluster.name}, ${way}: ${gap.gapMs.toFixed(0)} ms, ${gap.hung} puts hung`);
     return gap;
   });
@@ -77,7 +79,7 @@ async function measureGap(cluster: BenchCluster, signal: NodeJS.Signals): Promis
         return;
       }
       if (member === number) retried++;
-      await sleep(RETRY_PAUSE_MS);
+      await sleep(Math.min(RETRY_PAUSE_MS.first * 2 ** (member - number), RETRY_PAUSE_MS.most));
     }
     hung++;
   };

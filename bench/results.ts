@@ -11,7 +11,7 @@ export interface Results {
     readonly quick: boolean;
     readonly rounds: number;
     readonly roundMs: number;
-    /** `puts`: before everything, for Raft Lite. `each`: before the rounds of each load, with that load. */
+    /** For Raft Lite. `puts`: before everything. `each`: before the rounds of each load, with that load. */
     readonly warmUpSeconds: { readonly puts: number; readonly each: number };
     readonly valueBytes: number;
     readonly keys: number;

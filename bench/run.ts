@@ -11,7 +11,7 @@ import { measureMemory } from "./memory.ts";
 import type { Scenario } from "./requests.ts";
 import { BATCH, KEY_COUNT, PUT, READ, VALUE_BYTES } from "./requests.ts";
 import type { MemoryRow, Results, SpeedRow } from "./results.ts";
-import { FLOOR, OURS } from "./results.ts";
+import { FLOOR } from "./results.ts";
 import { fillKeys, measureOnce, measureSpeed } from "./speed.ts";
 import { factsOf, printTable, tablesOf } from "./tables.ts";
 
@@ -43,13 +43,14 @@ const { rounds } = flags;
 const roundMs = 1000 * flags.seconds;
 /** For the parts whose figures vary little. */
 const fewRounds = Math.min(rounds, 3);
-const warmUpSeconds = quick ? { puts: 1.5, each: 0.2 } : { puts: 20, each: 1.5 };
+const warmUpSeconds = quick ? { puts: 1.5, each: 0.3 } : { puts: 20, each: 4 };
+const ways = quick ? (["kill -9"] as const) : (["kill -9", "clean stop"] as const);
 const memoryPuts = quick ? 32_000 : 320_000;
 
 const SCENARIOS: readonly Scenario[] = [
   { workload: PUT, clients: 64, at: "leader" },
   { workload: PUT, clients: 1, at: "leader" },
-  { workload: PUT, clients: 64, at: "all" },
+  ...(quick ? [] : [{ workload: PUT, clients: 64, at: "all" } as const]),
   { workload: READ, clients: 64, at: "leader" },
   { workload: BATCH, clients: 16, at: "leader" },
 ];
@@ -57,8 +58,7 @@ const SCENARIOS: readonly Scenario[] = [
 async function speed(clusters: readonly BenchCluster[]): Promise<SpeedRow[]> {
   for (const cluster of clusters) {
     if (cluster.name !== FLOOR) await fillKeys(cluster, KEY_COUNT);
-    // V8 compiles the nodes' code meanwhile. The others need only the warm-up of each load.
-    if (cluster.name.startsWith(OURS))
+    if (cluster.warmsUp)
       await measureOnce(cluster, SCENARIOS[0]!, { warmUpMs: 0, roundMs: 1000 * warmUpSeconds.puts });
   }
   const settings = { rounds, roundMs, warmUpMs: quick ? 100 : 200, firstWarmUpMs: 1000 * warmUpSeconds.each };
@@ -89,7 +89,9 @@ if (has("start") || has("memory")) for (const contender of contenders) await fil
 const measured = {
   speed: has("speed") ? await withClusters(contenders, speed) : [],
   distance: has("distance") ? await measureDistance(products, fewRounds, progress) : null,
-  gaps: has("gaps") ? await withClusters(products, (all) => measureGaps(all, flags.runs, progress)) : [],
+  gaps: has("gaps")
+    ? await withClusters(products, (all) => measureGaps(all, ways, flags.runs, progress))
+    : [],
   starts: has("start") ? await measureStarts(products, fewRounds, progress) : [],
   memory: has("memory") ? await withClusters(products, memory) : [],
 };

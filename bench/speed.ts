@@ -12,12 +12,14 @@ interface SpeedSettings {
   readonly roundMs: number;
   /** Load before every round, not measured. */
   readonly warmUpMs: number;
-  /** Load before the first round, not measured. */
+  /** Load before the first round, not measured. A cluster that does not warm up gets `SHORT_WARM_UP_MS` at most. */
   readonly firstWarmUpMs: number;
 }
 
 /** One system in one round. */
 export type Sample = Record<keyof SpeedFigures, number>;
+
+const SHORT_WARM_UP_MS = 1000;
 
 const FIGURES = ["perSecond", "p50Ms", "p99Ms", "serversUs", "leaderUs", "clientUs"] as const;
 
@@ -39,9 +41,9 @@ export async function measureSpeed(
   progress: (line: string) => void,
 ): Promise<SpeedRow> {
   const clusters = all.filter((cluster) => cluster.serves(scenario));
-  // V8 has compiled the code for the load before.
   for (const cluster of clusters) {
-    await measureOnce(cluster, scenario, { warmUpMs: 0, roundMs: settings.firstWarmUpMs });
+    const roundMs = Math.min(settings.firstWarmUpMs, cluster.warmsUp ? Infinity : SHORT_WARM_UP_MS);
+    await measureOnce(cluster, scenario, { warmUpMs: 0, roundMs });
   }
   const samples = await inTurn(clusters, settings.rounds, (cluster) =>
     measureOnce(cluster, scenario, settings),

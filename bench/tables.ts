@@ -43,7 +43,7 @@ export function factsOf(results: Results): string {
   return [
     `${quick ? "A quick run" : "Measured"} with ${[`Node ${node}`, ...versionsOf(results)].join(", ")} on ${processors}, ${system}.`,
     `The load average was ${loadBefore.toFixed(1)} before and ${loadAfter.toFixed(1)} after. Values have ${valueBytes} bytes, on ${whole(keys)} keys.`,
-    `A load on loopback runs for ${rounds} × ${roundMs / 1000} s, after ${warmUpSeconds.each} s of warm-up. Raft Lite first gets ${warmUpSeconds.puts} s of puts.`,
+    `A load on loopback runs for ${rounds} × ${roundMs / 1000} s. Raft Lite warms up with ${warmUpSeconds.puts} s of puts, and ${warmUpSeconds.each} s of each load.`,
     "Figures are medians (least … greatest).",
   ].join("\n");
 }

@@ -127,7 +127,7 @@ const LAYERS: readonly Layer[] = [
     path: "test",
     imports: [
       ...open("shared", "ec2-node", "cli", "worker", "sim", "scripts", "bin", "exports", "examples", "page"),
-      ...open("test/verification/fuzz/portable", "bench/edge-bill.ts"),
+      ...open("test/verification/fuzz/portable", "bench"),
     ],
     packages: ["node:*", "cloudflare:*", "*"],
   },
