@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { BenchCluster } from "./clusters.ts";
 import { load } from "./load.ts";
 import { memoryOf } from "./process-usage.ts";
-import { BATCH, KEY_COUNT } from "./requests.ts";
+import { KEY_COUNT, TRANSACTION } from "./requests.ts";
 import type { MemoryRow } from "./results.ts";
 
 const CLIENTS = 16;
@@ -12,7 +12,7 @@ const WITHIN_MS = 30 * 60_000;
 
 /** Resident memory of fresh members, and after so many puts. */
 export async function measureMemory(cluster: BenchCluster, puts: number): Promise<MemoryRow> {
-  const { putsPerWrite } = BATCH;
+  const { putsPerWrite } = TRANSACTION;
   const leader = await cluster.ready();
   const members = [leader, (leader + 1) % 3, (leader + 2) % 3];
   const mebibytes = (which: "now" | "most") =>
@@ -20,7 +20,7 @@ export async function measureMemory(cluster: BenchCluster, puts: number): Promis
   const freshMiB = mebibytes("now");
   const ports = [cluster.port(leader)];
   const requests = Math.ceil(puts / putsPerWrite);
-  const job = { dialect: cluster.dialect, workload: BATCH, ports, clients: CLIENTS, requests };
+  const job = { dialect: cluster.dialect, workload: TRANSACTION, ports, clients: CLIENTS, requests };
   const { count, failure } = await load({ ...job, warmUpMs: 0, measureMs: WITHIN_MS });
   if (failure !== null) throw new Error(`${cluster.name}: ${failure}`);
   await sleep(SETTLE_MS);

@@ -76,7 +76,7 @@ function panelsOf({ speed, distance, gaps, starts, memory }: Results): Panel[] {
         "p50Ms",
       ),
     },
-    { title: "Puts a second in transactions ↑", bars: barsOf(batches, "perSecond") },
+    { title: "Puts a second, many in a request ↑", bars: barsOf(batches, "perSecond") },
     {
       title: `p50, members ${distance?.roundTripMs} ms apart, ms ↓`,
       bars: barsOf(distance?.rows ?? [], "p50Ms"),

@@ -28,8 +28,9 @@ export interface Scenario {
 
 export const PUT: Workload = { name: "put", readPercent: 0, putsPerWrite: 1 };
 export const READ: Workload = { name: "read", readPercent: 100, putsPerWrite: 1 };
+export const BATCH: Workload = { name: "batch of 64 puts", readPercent: 0, putsPerWrite: 64 };
 /** Consul 1.7 takes no more operations in a transaction. */
-export const BATCH: Workload = {
+export const TRANSACTION: Workload = {
   name: "transaction of 64 puts",
   readPercent: 0,
   putsPerWrite: 64,

@@ -9,7 +9,7 @@ import { measureGaps } from "./gaps.ts";
 import { judge } from "./goals.ts";
 import { measureMemory } from "./memory.ts";
 import type { Scenario } from "./requests.ts";
-import { BATCH, KEY_COUNT, PUT, READ, VALUE_BYTES } from "./requests.ts";
+import { BATCH, KEY_COUNT, PUT, READ, TRANSACTION, VALUE_BYTES } from "./requests.ts";
 import type { MemoryRow, Results, SpeedRow } from "./results.ts";
 import { FLOOR } from "./results.ts";
 import { fillKeys, measureOnce, measureSpeed } from "./speed.ts";
@@ -18,7 +18,7 @@ import { factsOf, printTable, tablesOf } from "./tables.ts";
 const PARTS = ["speed", "distance", "gaps", "start", "memory"];
 
 const USAGE = `npm run bench -- [--quick] [--only ${PARTS.join(",")}] [--beside etcd,consul,floor]
-                 [--with COMMIT,FOLDER] [--rounds 5] [--seconds 1] [--runs 5] [--json FILE]
+                 [--with COMMIT,FOLDER] [--rounds 4] [--seconds 1] [--runs 5] [--json FILE]
 
 Three nodes with their default settings take turns with etcd over gRPC, with Consul, and with the floor of three bare Node
 processes. It takes under seven minutes. Linux only. A product that is not installed is left out:
@@ -32,7 +32,7 @@ ${HOW_TO_INSTALL}.
 
 const quick = process.argv.includes("--quick");
 const less = { rounds: 1, seconds: 0.5, runs: 1 };
-const usual = { rounds: 5, seconds: 1, runs: 5 };
+const usual = { rounds: 4, seconds: 1, runs: 5 };
 const texts = { only: PARTS.join(","), beside: "etcd,consul,floor", with: "", json: "" };
 const flags = readFlags(USAGE, { quick, ...(quick ? less : usual), ...texts });
 const parts = flags.only.split(",");
@@ -50,9 +50,12 @@ const memoryPuts = quick ? 32_000 : 320_000;
 const SCENARIOS: readonly Scenario[] = [
   { workload: PUT, clients: 64, at: "leader" },
   { workload: PUT, clients: 1, at: "leader" },
-  ...(quick ? [] : [{ workload: PUT, clients: 64, at: "all" } as const]),
   { workload: READ, clients: 64, at: "leader" },
+  { workload: TRANSACTION, clients: 16, at: "leader" },
+];
+const NOT_IN_QUICK: readonly Scenario[] = [
   { workload: BATCH, clients: 16, at: "leader" },
+  { workload: PUT, clients: 64, at: "all" },
 ];
 
 async function speed(clusters: readonly BenchCluster[]): Promise<SpeedRow[]> {
@@ -63,7 +66,8 @@ async function speed(clusters: readonly BenchCluster[]): Promise<SpeedRow[]> {
   }
   const settings = { rounds, roundMs, warmUpMs: quick ? 100 : 200, firstWarmUpMs: 1000 * warmUpSeconds.each };
   const rows: SpeedRow[] = [];
-  for (const scenario of SCENARIOS) rows.push(await measureSpeed(clusters, scenario, settings, progress));
+  for (const scenario of quick ? SCENARIOS : [...SCENARIOS, ...NOT_IN_QUICK])
+    rows.push(await measureSpeed(clusters, scenario, settings, progress));
   return rows;
 }
 

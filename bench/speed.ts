@@ -4,7 +4,7 @@ import { inTurn, spread, sum } from "./figures.ts";
 import { load } from "./load.ts";
 import { cpuUsOf } from "./process-usage.ts";
 import type { Scenario } from "./requests.ts";
-import { BATCH, loadName } from "./requests.ts";
+import { loadName, TRANSACTION } from "./requests.ts";
 import type { SpeedFigures, SpeedRow } from "./results.ts";
 
 interface SpeedSettings {
@@ -27,8 +27,8 @@ const FIGURES = ["perSecond", "p50Ms", "p99Ms", "serversUs", "leaderUs", "client
 export async function fillKeys(cluster: BenchCluster, keys: number): Promise<void> {
   const ports = [cluster.port(await cluster.ready())];
   // One client, so that no request is unanswered at the end. One more request, because the requests begin anywhere in their cycle.
-  const requests = Math.ceil(keys / BATCH.putsPerWrite) + 1;
-  const job = { dialect: cluster.dialect, workload: { ...BATCH, keys }, ports, clients: 1, requests };
+  const requests = Math.ceil(keys / TRANSACTION.putsPerWrite) + 1;
+  const job = { dialect: cluster.dialect, workload: { ...TRANSACTION, keys }, ports, clients: 1, requests };
   const { failure } = await load({ ...job, warmUpMs: 0, measureMs: 120_000 });
   if (failure !== null) throw new Error(`${cluster.name}: ${failure}`);
 }

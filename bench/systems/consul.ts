@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { reservePorts } from "../../cli/lab/harness/ports.ts";
 import { BenchCluster, MEMBERS } from "../clusters.ts";
 import type { Route } from "../relay.ts";
+import type { Scenario } from "../requests.ts";
 import { CONSUL } from "../results.ts";
 
 const HOST = "127.0.0.1";
@@ -49,6 +50,10 @@ export class ConsulCluster extends BenchCluster {
   constructor(version: string) {
     super();
     this.#version = version;
+  }
+
+  override serves({ workload }: Scenario): boolean {
+    return workload.putsPerWrite === 1 || workload.isTransaction === true;
   }
 
   override async prepare(roundTripMs = 0): Promise<void> {

@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import { createServer } from "node:http2";
 import type { AddressInfo } from "node:net";
+import { createServer as createTcpServer } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { expect, onTestFinished, test } from "vitest";
 import { GrpcConnection } from "../../bench/systems/grpc.ts";
@@ -49,6 +50,18 @@ test("concurrent calls that exceed a frame and both windows get their own replie
   const { call } = await open();
   const texts = [..."abcdefghijklmnopqrstuvwxyz"].map((letter) => letter.repeat(20_000));
   expect(await Promise.all(texts.map((text) => call("/echo", text)))).toEqual(texts);
+});
+
+test("calls wait while the server keeps its window closed", async () => {
+  const server = createTcpServer();
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const connection = new GrpcConnection((server.address() as AddressInfo).port);
+  onTestFinished(() => void server.close());
+  for (const letter of "WXYZ")
+    connection.call({ path: "/a", message: Buffer.alloc(20_000, letter) }, () => {});
+  const [socket] = await once(server, "connection");
+  const sent = String(await buffer(socket.end()));
+  expect([..."WXYZ"].filter((letter) => sent.includes(letter.repeat(100)))).toEqual([..."WXY"]);
 });
 
 test("a ping is answered, and an empty reply is a success", async () => {

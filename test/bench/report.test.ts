@@ -6,7 +6,7 @@ import { writeDocuments } from "../../bench/documents.ts";
 import { spread } from "../../bench/figures.ts";
 import { judge } from "../../bench/goals.ts";
 import { plotOf } from "../../bench/plot.ts";
-import { BATCH, httpRequestsOf, PUT, READ } from "../../bench/requests.ts";
+import { httpRequestsOf, PUT, READ, TRANSACTION } from "../../bench/requests.ts";
 import type { Results, SpeedFigures, SpeedRow } from "../../bench/results.ts";
 import { summaryOf } from "../../bench/summary.ts";
 import { markdownTable, tablesOf } from "../../bench/tables.ts";
@@ -137,7 +137,7 @@ test("a report changes nothing when a page has no place for it", () => {
 
 test("the requests that Consul shares ask for a consistent read, and fit its transactions", () => {
   expect(String(httpRequestsOf(READ)[0])).toMatch(/^GET \/v1\/kv\/\S+\?consistent /);
-  const [head, body] = String(httpRequestsOf(BATCH)[0]).split("\r\n\r\n");
+  const [head, body] = String(httpRequestsOf(TRANSACTION)[0]).split("\r\n\r\n");
   expect(head).toMatch(/^PUT \/v1\/txn /);
   expect(JSON.parse(body!)).toHaveLength(64);
 });

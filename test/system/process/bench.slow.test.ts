@@ -18,7 +18,7 @@ test.skipIf(process.platform !== "linux")(
       `TMPDIR=${sandbox.directory}`,
     ];
     const bench = sandbox.run("bench", "env", [...variables, PINNED_NODE, ...args]);
-    expect((await bench.ended(110_000)).code).toBe(0);
+    expect((await bench.ended(280_000)).code).toBe(0);
     expect(bench.stderr).toMatch(/etcd is not installed.*consul is not installed/s);
     const { speed, distance } = JSON.parse(
       readFileSync(join(sandbox.directory, "results.json"), "utf8"),
@@ -36,6 +36,7 @@ test.skipIf(process.platform !== "linux")(
     expect(put).toBeGreaterThan(19);
     expect(atFollower).toBeGreaterThan(38);
   },
+  300_000,
 );
 
 test.for([
