@@ -60,7 +60,7 @@ for (const [{ title }, rounds] of results) {
   if (rounds.flat().some(({ failed }) => failed > 0)) process.exitCode = 1;
   const cells = [0, 1].flatMap((period) => {
     const samples = rounds.map((round) => round[period]!);
-    const times = samples.map(({ leaderUs, followersUs }) => leaderUs + followersUs);
+    const times = samples.map(({ serversUs }) => serversUs);
     return [times, samples.map(({ perSecond }) => perSecond)].map((all) => rangeText(spread(all), whole));
   });
   console.log(markdownRow([title, ...cells]));

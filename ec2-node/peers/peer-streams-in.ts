@@ -34,7 +34,7 @@ const UPGRADED = [
 ].join("\r\n");
 
 /** A call whose reply has not been written. `isLast`: the stream ends after this reply. */
-interface OpenCall {
+interface UnansweredCall {
   reply: ExchangeReply | null;
   readonly isLast: boolean;
 }
@@ -90,7 +90,7 @@ export class PeerStreamsIn {
     };
     let timer: NodeJS.Timeout | undefined;
     /** Oldest first. */
-    const calls: OpenCall[] = [];
+    const calls: UnansweredCall[] = [];
     const writeReplies = () => {
       // A caller that does not read its replies gets no further ones.
       while (calls[0]?.reply && !socket.destroyed && !socket.writableNeedDrain) {
@@ -114,7 +114,7 @@ export class PeerStreamsIn {
           socket.destroy();
           return;
         }
-        const call: OpenCall = { reply: null, isLast: false };
+        const call: UnansweredCall = { reply: null, isLast: false };
         calls.push(call);
         void this.#options.exchange(body, from).then((reply) => {
           call.reply = reply;

@@ -8,7 +8,7 @@ import type { SimulatedProcess } from "./simulated-process.ts";
 import { readExchange } from "./wire-exchange.ts";
 import type { World } from "./world.ts";
 
-interface Surroundings extends Pick<World, "scheduler" | "network" | "counts"> {
+interface TransportSurroundings extends Pick<World, "scheduler" | "network" | "counts"> {
   readonly witness: Pick<Witness, "leaves">;
 }
 
@@ -20,7 +20,7 @@ const PIPELINED: Readonly<Record<string, string>> = {
   ReadIndex: "pipelined calls with forwarded reads",
 };
 
-interface StreamCall {
+interface AwaitedReply {
   readonly timeoutMs: number;
   readonly resolve: (reply: TransportReply) => void;
   readonly reject: (error: TransportError) => void;
@@ -31,7 +31,7 @@ interface StreamCall {
 /** One connection. Requests and replies arrive in order, so nothing arrives behind one that was lost. */
 class SimulatedStream {
   /** In flight, oldest first. */
-  readonly calls: StreamCall[] = [];
+  readonly calls: AwaitedReply[] = [];
   /** The requests that wait for earlier ones, by their number. */
   readonly #held = new Map<number, () => void>();
   #sent = 0;
@@ -56,7 +56,7 @@ export function createSimulatedTransport(
   machine: Endpoint,
   clock: MachineClock,
   process: Pick<SimulatedProcess, "deliver">,
-  { scheduler, network, witness, counts }: Surroundings,
+  { scheduler, network, witness, counts }: TransportSurroundings,
   pipelines: boolean,
 ): Transport {
   /** Those with calls in flight, by lane and address. */
@@ -86,7 +86,7 @@ export function createSimulatedTransport(
         if (PIPELINED[type]) counts.add(PIPELINED[type]);
     }
     const release = () => streams.get(key) === stream && streams.delete(key);
-    const fail = (call: StreamCall, failure: TransportFailure) =>
+    const fail = (call: AwaitedReply, failure: TransportFailure) =>
       process.deliver(() => {
         // Nearly every timeout comes after the reply, and an error is costly to make.
         if (!calls.includes(call)) return;
@@ -97,7 +97,7 @@ export function createSimulatedTransport(
           one.reject(new TransportError(cause, `${address}: ${cause}`));
         }
       });
-    const awaitReply = (call: StreamCall) =>
+    const awaitReply = (call: AwaitedReply) =>
       scheduler.after(clock.trueMs(call.timeoutMs), () => fail(call, "timeout"));
     const takeReplies = () => {
       const [oldest] = calls;
@@ -109,7 +109,7 @@ export function createSimulatedTransport(
       else if (calls[0] !== oldest) awaitReply(calls[0]);
     };
     return new Promise((resolve, reject) => {
-      const call: StreamCall = { timeoutMs, resolve, reject };
+      const call: AwaitedReply = { timeoutMs, resolve, reject };
       if (calls.push(call) === 1) awaitReply(call);
       const replied = (reply: TransportReply) =>
         process.deliver(() => {
