@@ -9,6 +9,6 @@ export function cuttable(transport: Transport, isCutOff: () => boolean): Transpo
         ? Promise.reject(new TransportError("timeout", "this node is cut off"))
         : transport.post(address, body, timeoutMs, lane),
     carriesBytes: (address) => transport.carriesBytes?.(address) ?? false,
-    ...(transport.pipelines && { pipelines: transport.pipelines.bind(transport) }),
+    pipelines: (address, lane) => transport.pipelines?.(address, lane) ?? false,
   };
 }

@@ -23,9 +23,6 @@ import type { NodeMessage, ResumedTerm } from "./wire/messages.ts";
  */
 const COMMIT_NOTICE_MS = 2;
 
-/** The window of a node that pipelines its calls. Every node's clients add some eight messages in a round trip. */
-const PIPELINED_INFLIGHT_MESSAGES = 64;
-
 /** Ids of reads and calls are made from the boot number, and must stay below 2^53. An object may start millions of times. */
 const BOOTS_IN_IDS = 2 ** 21;
 
@@ -199,7 +196,6 @@ function restoreRaft(
   const settings = {
     ...defaultLimits,
     commitNoticeMs: COMMIT_NOTICE_MS,
-    ...(host.transport.pipelines && { maxInflightMessages: PIPELINED_INFLIGHT_MESSAGES }),
     ...options.limits,
     ...timings,
     electionPriority: options.electionPriority ?? "normal",

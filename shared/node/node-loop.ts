@@ -234,7 +234,7 @@ export class NodeLoop {
     // The cluster may have become quiet after a request came that still waits.
     if (raft.quiet && this.clients.waiting > 0) raft.step({ type: "wake" }, now);
     this.clients.router.route(now);
-    const work = raft.takeWork();
+    const work = raft.takeWork(this.peers.rpc.pipelinesTo);
     this.#deadline = work.deadline;
     this.#workHandler.handle(work);
   }

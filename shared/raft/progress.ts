@@ -58,6 +58,12 @@ interface CatchUpRound {
 /** The least value of `maxBytes` on a slow link. */
 const leastBytes = 16 << 10;
 
+/**
+ * A pipelined follower's window has so many times the messages: every node's clients add some eight in a round trip.
+ * Any other follower gets fewer and fuller messages, which cost less.
+ */
+const pipelinedWindows = 16;
+
 export function createProgress(id: NodeId, nextIndex: LogIndex, now: number, maxBytes: number): Progress {
   return {
     id,
@@ -86,10 +92,12 @@ export function createProgress(id: NodeId, nextIndex: LogIndex, now: number, max
 export function windowIsOpen(
   progress: Progress,
   limits: Readonly<Record<"maxInflightMessages" | "maxInflightBytes" | "maxMessageBytes", number>>,
+  isPipelined = false,
 ): boolean {
   if (progress.paused || progress.lost !== null) return false;
   if (progress.state === "probe") return true;
-  if (progress.inflight.length >= limits.maxInflightMessages) return false;
+  if (progress.inflight.length >= limits.maxInflightMessages * (isPipelined ? pipelinedWindows : 1))
+    return false;
   let bytes = 0;
   for (const message of progress.inflight) bytes += message.bytes;
   // A limit of 0 or Infinity would make the quotient NaN.

@@ -260,11 +260,14 @@ export class Raft {
     advanceTransfer(core);
   }
 
-  /** Returns what the host must do after the events since the last call. Each item is returned once. */
-  takeWork(): Work {
+  /**
+   * Returns what the host must do after the events since the last call. Each item is returned once. `pipelinesTo`:
+   * whether messages to a peer leave without waiting for earlier ones. Such a peer has a larger window of messages.
+   */
+  takeWork(pipelinesTo?: (peer: NodeId) => boolean): Work {
     const core = this.#core;
     const { state, out } = core;
-    flushLeader(core);
+    flushLeader(core, pipelinesTo);
     trackLeaderless(core);
     const persist = this.#takePersist();
     const work: Work = {

@@ -54,9 +54,6 @@ import type {
 /** Bytes that an entry counts for in windows and limits, in addition to its payload. */
 export const entryOverheadBytes = 64;
 
-/** So many messages in flight to a follower may be queued for its disk or its link. */
-const backlogMessages = 4;
-
 export function becomeLeader(core: Core): void {
   const { state } = core;
   invariant(state.role.type === "candidate", "only a candidate becomes leader", () => state.role.type);
@@ -291,12 +288,13 @@ export function excludePause(core: Core, leader: LeaderState, lateMs: number): v
 }
 
 /** Sends each follower what is due: new entries, a commit index, a confirmation round or a heartbeat. */
-export function flushLeader(core: Core): void {
+export function flushLeader(core: Core, pipelinesTo?: (peer: NodeId) => boolean): void {
   const { state } = core;
   if (state.role.type !== "leader" || state.quiet) return;
   const leader = state.role;
   if (leader.heartbeatDue && !leader.roundOpen) leader.round++;
-  for (const progress of leader.progress) flushPeer(core, leader, progress);
+  for (const progress of leader.progress)
+    flushPeer(core, leader, progress, pipelinesTo?.(progress.id) ?? false);
   leader.heartbeatDue = false;
   leader.roundOpen = false;
   const isUnsent = leader.progress.some((progress) => unsentCommit(core, progress) > 0);
@@ -322,15 +320,15 @@ function isCommitNoticeDue(core: Core, leader: LeaderState, progress: Progress):
   return progress.awaitedCommit > progress.sentCommit;
 }
 
-function flushPeer(core: Core, leader: LeaderState, progress: Progress): void {
+function flushPeer(core: Core, leader: LeaderState, progress: Progress, isPipelined: boolean): void {
   const { state, settings } = core;
   // Behind a backlog new entries are late, so they do not stand in for a heartbeat.
-  const hasBacklog = progress.inflight.length >= backlogMessages;
+  const hasBacklog = progress.inflight.length >= settings.maxInflightMessages;
   if (hasBacklog) sendDueHeartbeat(core, leader, progress);
   let sent = false;
   const hasEntries = progress.nextIndex > state.log.start;
   const lastIndex = lastIndexFor(core, progress);
-  while (hasEntries && progress.nextIndex <= lastIndex && windowIsOpen(progress, settings)) {
+  while (hasEntries && progress.nextIndex <= lastIndex && windowIsOpen(progress, settings, isPipelined)) {
     const range = nextRange(core, progress, lastIndex);
     const bytes = bytesOf(state.log, range);
     // Entries whose sizes are not known go one message at a time.

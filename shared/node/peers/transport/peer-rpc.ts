@@ -105,6 +105,10 @@ export class PeerRpc {
     return this.#links.get(peer)?.window.opensAt("control") ?? Number.NEGATIVE_INFINITY;
   }
 
+  /** Whether entries leave for `peer` while earlier ones are in flight. */
+  readonly pipelinesTo = (peer: NodeId): boolean =>
+    Number.isFinite(this.#links.get(peer)?.window.pacedUntil("entries"));
+
   /** When entries can next leave for a majority, if they need a pipelined lane to reach one. Otherwise null. */
   get majorityPacedUntil(): number | null {
     const { raft, id: self } = this.#context;

@@ -82,6 +82,12 @@ describe("while replicating", () => {
     expect(progress).toMatchObject({ nextIndex: 13, matchIndex: 10 });
   });
 
+  test("a pipelined follower's window has sixteen times the messages", () => {
+    const progress = replicate();
+    while (windowIsOpen(progress, window, true)) recordSent(progress, progress.nextIndex, 1, 1);
+    expect(progress.inflight).toHaveLength(16 * window.maxInflightMessages);
+  });
+
   test("a window of bytes closes when it is filled or overfilled", () => {
     const progress = replicate();
     recordSent(progress, 10, 99, 1);

@@ -77,15 +77,18 @@ test("puts are as quick while a follower is cut off", async () => {
   expect(quantile(durations, 0.9)).toBeLessThan(1.25);
 });
 
-test("a read that comes with a put does not wait for the entries queued for a slow disk", async () => {
-  const { leader, load, run } = await cluster(2, undefined, 3);
-  const durations = load(leader, (node) => {
-    void put(node);
-    return read(node);
-  });
-  await run(100);
-  expect(quantile(durations, 0.5)).toBeLessThan(1.75);
-});
+test.each([2, 6])(
+  "a read that comes with a put does not wait for the entries queued for a slow disk, %i ms away",
+  async (ms) => {
+    const { leader, load, run } = await cluster(ms, undefined, 1.5 * ms);
+    const durations = load(leader, (node) => {
+      void put(node);
+      return read(node);
+    });
+    await run(50 * ms);
+    expect(quantile(durations, 0.5)).toBeLessThan(1.75);
+  },
+);
 
 test("a stream that breaks with many calls counts as one loss", async () => {
   const { leader, followers, network, counts, load, run } = await cluster(80);
