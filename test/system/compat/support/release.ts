@@ -43,7 +43,7 @@ export function unpackRelease(
   return { name, folder };
 }
 
-export function hasCommit(name: string): boolean {
+function hasCommit(name: string): boolean {
   return git("cat-file", "-e", `${name}^{commit}`).status === 0;
 }
 
