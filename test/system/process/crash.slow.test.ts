@@ -156,7 +156,8 @@ test.concurrent.for(["the others go on without it", "the others were restarted m
       b.start();
       c.start();
     }
-    await b.insist("SET x=5");
+    // A command that times out during the long election is sent again, so its index may be 1.
+    const { index } = await b.insist("SET x=5");
     const { clusterId } = (await b.status()).raft;
 
     for (const wire of [toB, toC]) {
@@ -164,7 +165,7 @@ test.concurrent.for(["the others go on without it", "the others were restarted m
       wire.heal();
     }
     a.start();
-    await until("A holds what the others committed", async () => (await a.status()).commitIndex === 0);
+    await until("A holds what the others committed", async () => (await a.status()).commitIndex === index);
     expect((await a.status()).raft.clusterId).toBe(clusterId);
     expect((await a.status()).raft.problem).toBeNull();
     expect(await a.get("x")).toBe("5");
