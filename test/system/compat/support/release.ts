@@ -43,10 +43,6 @@ export function unpackRelease(
   return { name, folder };
 }
 
-function hasCommit(name: string): boolean {
-  return git("cat-file", "-e", `${name}^{commit}`).status === 0;
-}
-
 /** Puts what a node of that commit needs into an existing folder, with the dependencies of this checkout. */
 export function unpackCommit(commit: string, folder: string): void {
   // The released commits have their command line in ec2-node.
