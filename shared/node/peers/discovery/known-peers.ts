@@ -241,7 +241,7 @@ export class KnownPeers {
     return this.configuration?.slots.length ?? this.list.size;
   }
 
-  protected isLearner(): boolean {
+  isLearner(): boolean {
     const { storeId } = this.#options;
     return this.configuration?.learners?.some((learner) => learner.storeId === storeId) === true;
   }
