@@ -87,7 +87,8 @@ export class Lulls {
 
   #cutOff({ id, node }: SimulatedMachine): void {
     const { counts, monitor, network, scheduler } = this.#cluster;
-    if (node?.isQuiet !== true) return;
+    // `during` may prolong a lull beyond the faults, and nothing would end this cut in time.
+    if (node?.isQuiet !== true || this.#cluster.faultsHaveEnded) return;
     monitor.does(id, "is cut off");
     counts.add("quiet nodes cut off");
     const cut = isolated(id);

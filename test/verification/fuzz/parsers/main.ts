@@ -6,7 +6,10 @@ import { fuzzParser, PARSERS, replayLine } from "./parsers.ts";
 
 /** `npm run fuzz`. The parsers run in a thread, so that an input that hangs one or fills its memory can still be named. */
 
+/** Of processor time: at a low priority the thread may hardly run for so long. */
 const HANGS_AFTER_MS = 30_000;
+/** By the clock, for a hang that takes no processor time. */
+const STALLS_AFTER_MS = 600_000;
 
 const text = { type: "string" } as const;
 const { values } = parseArgs({ options: { count: text, seed: text, parser: text, input: text } });
@@ -38,10 +41,14 @@ function supervise(): void {
       process.exitCode = code;
     });
   let before = "";
+  let moved = { usage: process.cpuUsage(), at: performance.now() };
   setInterval(() => {
-    if (place.join() === before) fail("The parser hangs");
+    if (place.join() !== before) moved = { usage: process.cpuUsage(), at: performance.now() };
     before = place.join();
-  }, HANGS_AFTER_MS).unref();
+    const { user, system } = process.cpuUsage(moved.usage);
+    if (user + system > 1000 * HANGS_AFTER_MS || performance.now() - moved.at > STALLS_AFTER_MS)
+      fail("The parser hangs");
+  }, 1000).unref();
 }
 
 async function fuzzAll(place: Uint32Array): Promise<void> {
