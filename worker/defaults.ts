@@ -70,6 +70,10 @@ export const SNAPSHOT_AFTER_BYTES = 16 << 10;
 /** An object has 128 MB in all, and holds a command several times: as text, in the log's tail, in messages. */
 export const MAX_WAITING_BYTES = 8 << 20;
 
+/** The memory for the large results of calls: in the single cluster, and in each of the many members of groups. */
+export const KEPT_RESULT_BYTES = 4 << 20;
+export const MEMBER_KEPT_RESULT_BYTES = 256 << 10;
+
 /**
  * How many calls to nodes elsewhere run at a time. The platform opens no more connections for an object, and a call
  * that waits there keeps its place even after it was aborted.

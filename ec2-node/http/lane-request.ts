@@ -44,7 +44,7 @@ const LENGTH = /^\d{1,7}$/;
 function requestLine(): RegExp {
   const segmentStart = "(?!\\.|%2[eE])";
   const key = `/${segmentStart}(?:${CHARACTER}|/${segmentStart})*`;
-  const parameter = "(?:raw|stale|consistent|timeout=\\w{1,12}|cas=\\d{1,16}|flags=\\d{1,16})";
+  const parameter = "(?:raw|stale|consistent|timeout=[\\w-]{1,64}|cas=\\d{1,16}|flags=\\d{1,16})";
   const target = `/(?:command|v1/kv(?:${key})?)(?:\\?${parameter}(?:&${parameter})*)?`;
   return new RegExp(`^(GET|PUT|POST|DELETE) (${target}) HTTP/1\\.1$`);
 }

@@ -43,6 +43,18 @@ export function wholeRequest(host: HttpHost, request: HttpRequest): Request {
   return host.wholeRequest?.(request) ?? (request as Request);
 }
 
+/** The reply with further headers. */
+export function withHeaders(
+  host: HttpHost,
+  reply: Response,
+  headers: Readonly<Record<string, string>>,
+): Response {
+  if (host.withHeaders !== undefined) return host.withHeaders(reply, headers);
+  const copy = new Response(reply.body, reply);
+  for (const [name, value] of Object.entries(headers)) copy.headers.set(name, value);
+  return copy;
+}
+
 /** Reads the rest of a body that was refused half way. */
 export type BodyReader = ReadableStreamDefaultReader<Uint8Array>;
 

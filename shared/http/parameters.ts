@@ -1,5 +1,7 @@
+import { splitTimeout } from "../call-id.ts";
 import type { RequestOptions } from "../node/api.ts";
 import { DEFAULT_TIMEOUT_MS, MAX_TIMEOUT_MS } from "../node/defaults.ts";
+import { clientCallOf } from "./call.ts";
 import type { RoutedRequest } from "./context.ts";
 import { httpError } from "./http-error.ts";
 
@@ -23,7 +25,8 @@ export function parametersOf(url: string): URLSearchParams {
 /** How long the caller waits and whether the leader may be asked on its behalf. */
 export function requestOptions(request: RoutedRequest): RequestOptions {
   const options = { timeoutMs: timeoutMs(request), forward: mayForward(request) };
-  return request.call === undefined ? options : { ...options, call: request.call };
+  const call = request.call ?? clientCallOf(request.parameters);
+  return call === undefined ? options : { ...options, call };
 }
 
 /** `?log=`: how many of the newest commands to show; `all` is Infinity. */
@@ -38,7 +41,7 @@ export function logLimit(request: RoutedRequest): number {
 export function timeoutMs(request: Query, absentMs = DEFAULT_TIMEOUT_MS): number {
   const text = parameter(request, "timeout");
   if (text === undefined) return absentMs;
-  const [, digits, unit] = /^(\d{1,9})(ms|s)?$/.exec(text) ?? [];
+  const [, digits, unit] = /^(\d{1,9})(ms|s)?$/.exec(splitTimeout(text).timeout) ?? [];
   const ms = Number(digits) * (unit === "s" ? 1000 : 1);
   if (!(ms >= 1 && ms <= MAX_TIMEOUT_MS)) throw badValue("timeout", text, "500, 500ms or 5s, 1 ms to 60 s");
   return ms;

@@ -1,3 +1,4 @@
+import { TIME_HEADER } from "../call-id.ts";
 import { RaftLiteError } from "../errors.ts";
 import { printable } from "../printable.ts";
 import { problemText } from "../problem-text.ts";
@@ -53,5 +54,6 @@ export function headersOf({ status, details }: RaftLiteError): Record<string, st
   if (status === 401) headers["www-authenticate"] = 'Bearer realm="raft-lite"';
   if (status === 405 && Array.isArray(details.allow)) headers.allow = details.allow.join(", ");
   if (status === 429) headers["retry-after"] = "1";
+  if (status === 503 && typeof details.time === "number") headers[TIME_HEADER] = String(details.time);
   return headers;
 }

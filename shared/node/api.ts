@@ -19,7 +19,7 @@ export interface RequestOptions {
   readonly timeoutMs: number;
   /** false: answer `not-leader` (403, with `leader` and `leaderUrl`) instead of forwarding the request to the leader. */
   readonly forward: boolean;
-  /** In a group: the command takes effect once, however many members are given this call. */
+  /** The command takes effect once, however many members are given this call. */
   readonly call?: CallId | undefined;
 }
 
@@ -32,6 +32,8 @@ export interface CommandOutcome<Result = unknown> {
   readonly leader: NodeId;
   /** What the state machine returned. */
   readonly result: Result;
+  /** For a call: the log's time, by which its caller can date the next one. */
+  readonly time?: number;
 }
 
 export interface ReadPoint {
@@ -132,7 +134,7 @@ export interface LazyStatus extends Omit<NodeStatus, "log"> {
 export type Health =
   /**
    * `quiet`: the cluster is idle and sends no heartbeats; the next request wakes it. `diskFull`: new values are refused
-   * here. `warning`: an intermediary refuses calls between nodes, or the leader cannot commit.
+   * here. `warning`: an intermediary refuses calls between nodes, the leader cannot commit, or the log's time is far ahead.
    */
   | { readonly healthy: true; readonly quiet?: true; readonly diskFull?: true; readonly warning?: string }
   /** `reason` says what is missing, e.g. "no leader heard for 2.1 s". */
@@ -180,6 +182,7 @@ export interface NodeApi {
    * - `overloaded` 429, `stopping` 503, `command-too-large` 413, `unknown-command` 400
    * - `storage-full` 507, except for deletions
    * - `older-members` 409, until all members are known to support the command
+   * - `call-expired` and `call-too-early` 503 with the log's `time`, and `result-lost` 500, only for a call
    * - `program-too-old` 503, if this node's program cannot apply the committed log
    */
   execute(schema: number, bytes: Uint8Array, options: RequestOptions): Promise<CommandOutcome>;

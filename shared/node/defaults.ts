@@ -47,6 +47,12 @@ export const NO_CONTACT_MS = 2 ** 31 - 1;
  */
 export const DEFAULT_MAX_WAITS = 20_000;
 
+/** The longest lifetime of a call. A call whose `until` is further ahead was dated by a wrong clock. */
+export const MAX_CALL_MS = 360_000;
+
+/** The memory for the large results of calls, from which a repeated call is answered. */
+export const DEFAULT_KEPT_RESULT_BYTES = 32 << 20;
+
 /** When the log is compacted, and how much of it is kept. */
 export interface CompactionLimits {
   /** A round begins when this many new entries, or bytes, can be scanned. */

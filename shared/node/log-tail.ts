@@ -61,6 +61,11 @@ export class LogTail {
     return this.#first + this.#entries.length - this.#gone - 1;
   }
 
+  /** The latest time of any entry that this log has held. */
+  get lastTime(): number {
+    return this.#time;
+  }
+
   /** The time for the next entry. It never decreases along the log, even if a leader's clock is behind. */
   nextTime(wallTime: number): number {
     return Math.max(this.#time, wallTime);

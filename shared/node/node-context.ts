@@ -9,6 +9,7 @@ import { PeerRecords } from "../storage/peer-records.ts";
 import { CatchUp } from "./catch-up.ts";
 import { DiskQuota } from "./disk-quota.ts";
 import { isHibernating } from "./hibernation.ts";
+import { clockWarning, LogClock } from "./log-clock.ts";
 import { LogTail } from "./log-tail.ts";
 import type { NodeOptions } from "./node-options.ts";
 import { NodeReporter } from "./observe/node-reporter.ts";
@@ -71,10 +72,11 @@ export class NodeContext {
   /** `draining`: pending client requests are answered, and new ones are refused. */
   state: "new" | "running" | "stopping" | "draining" | "stopped" | "failed" = "new";
   /**
-   * The wall-clock time at the start of this turn. All entries of one turn get this time. Reading the clock for each
-   * entry could make the time decrease along the log.
+   * `logTime` at the start of this turn. All entries of one turn get this time. Reading the clock for each entry could
+   * make the time decrease along the log.
    */
   wallTime = 0;
+  readonly #logClock: LogClock;
   readonly #loop: Loop;
   #events: LoopEvent[] = [];
   #isScheduled = false;
@@ -87,6 +89,7 @@ export class NodeContext {
     this.#loop = loop;
     this.reporter = new NodeReporter(options, this.clock, options.stateMachine);
     this.tail = new LogTail(log, options.tailBytes);
+    this.#logClock = new LogClock(log.lastTime, this.clock.wallTime(), this.clock.now());
     const { storage, stateMachine } = options;
     this.applier = new Applier(
       storage,
@@ -137,6 +140,16 @@ export class NodeContext {
   /** The number of entries after `matchIndex`. The log of a restored cluster does not begin at 1. */
   lagOf(matchIndex: LogIndex): number {
     return Math.max(0, this.view.lastIndex - Math.max(matchIndex, this.log.firstIndex - 1));
+  }
+
+  /** The time that a new entry would get at this node (log-clock.ts). */
+  logTime(): number {
+    return this.#logClock.read(this.tail.lastTime, this.clock.wallTime(), this.clock.now());
+  }
+
+  /** See `clockWarning`. */
+  get clockWarning(): string | null {
+    return clockWarning(this.tail.lastTime, this.clock.wallTime());
   }
 
   /** Whether the node runs turns. */

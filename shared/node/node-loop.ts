@@ -53,6 +53,7 @@ export class NodeLoop {
   readonly #alarmReasons: AlarmReasons;
   #deadline = 0;
   #isTooOld = false;
+  #isLogAhead = false;
   readonly #discoveryDone = Promise.withResolvers<void>();
 
   private constructor(
@@ -185,7 +186,7 @@ export class NodeLoop {
   #runOnce(): void {
     const context = this.context;
     const now = context.clock.now();
-    context.wallTime = Math.max(context.clock.wallTime(), context.resumed?.since ?? Number.NEGATIVE_INFINITY);
+    context.wallTime = Math.max(context.logTime(), context.resumed?.since ?? Number.NEGATIVE_INFINITY);
     context.reporter.turnBegins(now);
     this.#receive(now);
     this.#step(now);
@@ -211,6 +212,7 @@ export class NodeLoop {
     const { outside } = directory;
     if (outside !== null) this.clients.rejectAll((outcome) => notAMemberError(outside.message, outcome));
     this.#refuseIfProgramTooOld();
+    this.#reportClock();
     if (outside === null && this.#mustStayAwake) this.context.raft.step({ type: "stay-awake" }, now);
   }
 
@@ -327,6 +329,15 @@ export class NodeLoop {
     if (!this.#isTooOld) reporter.report({ type: "program-too-old", problem });
     this.#isTooOld = true;
     this.clients.rejectAll((outcome) => oldProgramError(problem, outcome));
+  }
+
+  /** Reports once that the log's time is far ahead of this node's clock. */
+  #reportClock(): void {
+    if (this.#isLogAhead) return;
+    const { clockWarning, reporter } = this.context;
+    if (clockWarning === null) return;
+    this.#isLogAhead = true;
+    reporter.report({ type: "notice", message: `Warning: ${clockWarning}` });
   }
 
   /** Whether this node has a cluster id that is not in its storage yet. */

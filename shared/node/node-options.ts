@@ -67,6 +67,8 @@ export interface NodeOptions {
   readonly flushAfterMs?: number;
   /** The fewest bytes of entries that are applied before a volatile state machine's state is stored. Default: 256 KiB. */
   readonly snapshotAfterBytes?: number;
+  /** The memory for the large results of calls, from which a repeated call is answered. Default: 32 MiB. */
+  readonly keptResultBytes?: number | undefined;
   /** When the log is compacted (compaction.ts). */
   readonly compaction?: Partial<CompactionLimits> | undefined;
   /** Bytes of applied entries that stay in memory for followers that are behind. Default: 2 MiB. */

@@ -140,7 +140,9 @@ export class StatusReader {
     const spaceProblem = this.#spaceProblem();
     if (spaceProblem !== null) return { healthy: false, reason: spaceProblem };
     const disk = diskQuota.isFull ? ({ diskFull: true } as const) : {};
-    if (view.quiet && !raft.hasGivenUp) return { healthy: true, quiet: true, ...disk };
+    const { clockWarning } = this.#context;
+    if (view.quiet && !raft.hasGivenUp)
+      return { healthy: true, quiet: true, ...disk, ...(clockWarning !== null && { warning: clockWarning }) };
     const callProblem = commits.callProblem();
     const cause = directory.problem() ?? callProblem;
     const because = cause === null ? "" : ` (${cause})`;
@@ -156,7 +158,7 @@ export class StatusReader {
     if (writeProblem !== null && view.role === "Leader") return { healthy: false, reason: writeProblem };
     const behind = catchUp.problem;
     if (behind !== null) return { healthy: false, reason: `${behind}${because}` };
-    const warning = writeProblem ?? callProblem;
+    const warning = writeProblem ?? callProblem ?? clockWarning;
     return { healthy: true, ...disk, ...(warning !== null && { warning }) };
   }
 

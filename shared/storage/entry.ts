@@ -1,3 +1,4 @@
+import type { CallId } from "../call-id.ts";
 import type { Entry } from "../raft/types.ts";
 
 /**
@@ -12,14 +13,7 @@ export interface Origin {
   readonly floor: number;
 }
 
-/**
- * A client's command that may be sent to several members, and takes effect once. `until`: in milliseconds since the epoch.
- * An entry of the call with a later time does nothing.
- */
-export interface CallId {
-  readonly id: string;
-  readonly until: number;
-}
+export type { CallId };
 
 /** No node's id begins with it. */
 export const CALL_MARK = "#";

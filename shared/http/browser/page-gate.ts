@@ -1,4 +1,5 @@
 import type { HttpHost } from "../host.ts";
+import { withHeaders } from "../host.ts";
 import type { HttpRequest } from "../request.ts";
 import type { PageRules } from "./page-rules.ts";
 import { admitPage } from "./page-rules.ts";
@@ -53,8 +54,5 @@ function readableBy(host: HttpHost, origin: string, reply: Response): Response {
     "access-control-expose-headers": "*",
     vary: "origin",
   };
-  if (host.withHeaders !== undefined) return host.withHeaders(reply, headers);
-  const readable = new Response(reply.body, reply);
-  for (const [name, value] of Object.entries(headers)) readable.headers.set(name, value);
-  return readable;
+  return withHeaders(host, reply, headers);
 }

@@ -1,7 +1,9 @@
+import { TIME_HEADER } from "../../call-id.ts";
 import { RaftLiteError } from "../../errors.ts";
 import type { CommandOutcome, RequestOptions } from "../../node/api.ts";
 import { isRefusal, refusalError } from "../../refusal.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
+import { withHeaders } from "../host.ts";
 import { requestOptions } from "../parameters.ts";
 import { publicError } from "../reply.ts";
 
@@ -19,7 +21,7 @@ type PreparedCommand = Uint8Array | Response;
  * result. Every error says whether the command may have been carried out.
  */
 export function clientCommand(
-  { node }: RouteContext,
+  { node, host }: RouteContext,
   schema: number,
   prepare: (request: RoutedRequest, options: RequestOptions) => PreparedCommand | Promise<PreparedCommand>,
   answer: (outcome: CommandOutcome) => Response | Promise<Response>,
@@ -35,7 +37,9 @@ export function clientCommand(
       outcome = "unknown";
       const committed = await node.execute(schema, bytes, options);
       if (isRefusal(committed.result)) throw refusalError(committed.result);
-      return answer(committed);
+      const { time } = committed;
+      if (time === undefined) return answer(committed);
+      return withHeaders(host, await answer(committed), { [TIME_HEADER]: String(time) });
     } catch (error) {
       throw withOutcome(error, outcome);
     }

@@ -15,7 +15,7 @@ import { firstIndex } from "../kv/consul-index.ts";
 import { blocking, isStaleRead } from "../kv/kv-parameters.ts";
 import { kvReply, readHeaders } from "../kv/kv-reply.ts";
 import { refuseStrayParameters } from "../kv/write-guards.ts";
-import { requestOptions } from "../parameters.ts";
+import { badParameter, requestOptions } from "../parameters.ts";
 import { percentDecoded } from "../percent-decoded.ts";
 import { jsonReply, jsonText } from "../reply.ts";
 import { NS_PER_MS, parseSessionTerms } from "./session-terms.ts";
@@ -27,7 +27,9 @@ export function createSessionRoute(context: LockContext): RouteHandler {
   return (request) => {
     refuseStrayParameters(request, SESSION);
     // Every member that is given a call must answer with the same id.
-    const id = request.call?.id ?? crypto.randomUUID();
+    const id = requestOptions(request).call?.id ?? crypto.randomUUID();
+    if (!isSessionId(id))
+      throw badParameter("timeout", "a request that creates a session cannot name a call");
     const encode = (body: Uint8Array) => {
       const session = { id, owner: request.access.owner, ...parseSessionTerms(bodyText(body), context.node) };
       return encodeSessionCommand({ type: "create", session });

@@ -1,4 +1,5 @@
 import type { RaftLiteError } from "../../errors.ts";
+import type { CallId } from "../../storage/entry.ts";
 import type {
   CommandOutcome,
   ReadPoint,
@@ -13,6 +14,7 @@ import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import { unknownCommandError } from "../state-machine/common-version.ts";
 import { BlockingQueries } from "./blocking-queries.ts";
+import { callRefusal } from "./call-admission.ts";
 import { CommandRouter } from "./command-router.ts";
 import { LeaderTimers } from "./leader-timers.ts";
 import { MemberRequests } from "./member-requests.ts";
@@ -74,7 +76,7 @@ export class ClientRequests {
     const { call, forward } = options;
     if (call !== undefined && applier.dedup.calls.indexOf(call.id) !== undefined)
       return this.#repeat(call.id);
-    const refusal = this.#refusal(options, bytes.length);
+    const refusal = this.#refusal(options, bytes.length) ?? (call && this.#callRefusal(call));
     if (refusal) return Promise.reject(refusal);
     if (own.stateMachine.since?.(schema, bytes) === null)
       return Promise.reject(unknownCommandError(own.stateMachine, command));
@@ -87,12 +89,20 @@ export class ClientRequests {
     });
   }
 
+  #callRefusal(call: CallId): RaftLiteError | null {
+    const { applier } = this.#context;
+    return callRefusal(call, applier.dedup.calls, {
+      applied: applier.appliedTime,
+      current: this.#context.logTime(),
+    });
+  }
+
   /** A call that has taken effect gets its first result. */
   async #repeat(id: string): Promise<CommandOutcome> {
     const { applier, view } = this.#context;
     const first = applier.dedup.calls.outcomeOf(id);
     if (first === null) throw resultLostError();
-    return { ...first, leader: view.leader ?? this.router.served.leader };
+    return { ...first, leader: view.leader ?? this.router.served.leader, time: this.#context.logTime() };
   }
 
   async read(options: RequestOptions): Promise<ReadPoint> {

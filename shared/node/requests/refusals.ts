@@ -102,10 +102,23 @@ export function isLogChanged(error: unknown): boolean {
   return error instanceof RaftLiteError && error.code === "log-changed";
 }
 
-/** An earlier entry of the call may have taken effect, and its id be forgotten. */
-export function callExpiredError(lateMs: number): RaftLiteError {
-  const message = `the call reached the log ${Math.ceil(lateMs / 1000)} s after its time limit, by the leader's clock; it may have been carried out before`;
-  return new RaftLiteError("call-expired", message, { status: 503, details: { outcome: "unknown" } });
+/**
+ * The outcome is that of this attempt. An earlier one may have taken effect, and its id be forgotten. `time`: the log's,
+ * by which the caller can date a new call.
+ */
+export function callExpiredError(until: number, time: number): RaftLiteError {
+  const message = `the call came ${Math.ceil((time - until) / 1000)} s after its time limit, by the log's time; this attempt was not executed`;
+  return new RaftLiteError("call-expired", message, { status: 503, details: { outcome: "none", time } });
+}
+
+export function callTooEarlyError(until: number, time: number): RaftLiteError {
+  const message = `the call's time limit is ${Math.ceil((until - time) / 1000)} s ahead of the log's time; this attempt was not executed`;
+  return new RaftLiteError("call-too-early", message, { status: 503, details: { outcome: "none", time } });
+}
+
+export function tooManyCallsError(count: number): RaftLiteError {
+  const message = `this node keeps the ids of ${count} recent writes, and has no room for more: try again soon`;
+  return new RaftLiteError("overloaded", message, { status: 429 });
 }
 
 export function resultLostError(): RaftLiteError {

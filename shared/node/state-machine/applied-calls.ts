@@ -1,58 +1,81 @@
-import type { LogIndex, Term } from "../../raft/types.ts";
+import type { LogIndex } from "../../raft/types.ts";
 import type { CallId, LogEntry } from "../../storage/entry.ts";
 import { CALL_MARK } from "../../storage/entry.ts";
-import { stateFromText, stateToText } from "./state-text.ts";
+import { DEFAULT_KEPT_RESULT_BYTES, MAX_CALL_MS } from "../defaults.ts";
+import type { FirstOutcome } from "./call-results.ts";
+import { LargeResults, outcomeFromText, outcomeToText } from "./call-results.ts";
 
 /**
  * The calls that have taken effect, by their ids, so that a call takes effect once at whichever members it is repeated.
  * An id is needed only until the log's time passes the call's `until`, because a later entry of that call does nothing.
  * So when a node forgets an id does not change what it applies.
  *
+ * A leader's wrong clock can move the log's time ahead while the caller still waits. So a node also keeps each id for
+ * the call's lifetime by its own monotonic clock.
+ *
  * They are stored in the table `sessions` (command-dedup.ts), and so travel in snapshots. A flush packs its new ids into
- * one row. One more row holds the newest results.
+ * rows, with the small results. One more row holds the newest large results.
  */
 
 /** A row of the table `sessions`. Here `boot` is the latest `until` in the row. */
 export type DedupRow = { node: string; boot: number; applied: string };
 
-/** What the first entry of a call gave its client. */
-export interface FirstOutcome {
-  readonly index: LogIndex;
-  readonly ordinal: number;
-  readonly term: Term;
-  readonly result: unknown;
+/** Release b6b6f25 writes no outcome here, and ignores it. */
+type StoredCall = [id: string, index: LogIndex, until: number, outcome?: string];
+
+/** Calls that are stored in one row, and forgotten together. */
+interface CallRow {
+  readonly calls: StoredCall[];
+  /** The latest `until` of the calls. */
+  until: number;
+  /** By the monotonic clock. */
+  keptUntil: number;
+  /** `changed`: the storage has an earlier version. */
+  state: "new" | "stored" | "changed";
 }
 
-type StoredCall = readonly [id: string, index: LogIndex, until: number];
-
 const RESULTS_ROW = `${CALL_MARK}results`;
-/** Of their text and ids. */
-const MOST_RESULT_BYTES = 256 << 10;
-
-const encoder = new TextEncoder();
+/** The longest outcome that is kept with its id, in characters. That of a put has about a hundred. */
+const MAX_SMALL_OUTCOME = 256;
+const MAX_CALLS_IN_ROW = 128;
 
 export class AppliedCalls {
   readonly #calls = new Map<string, StoredCall>();
-  /** The stored ids, by the names of their rows. */
-  readonly #rows = new Map<string, { readonly until: number; readonly ids: readonly string[] }>();
-  #unwritten: StoredCall[] = [];
-  /** `FirstOutcome`s as text, the oldest first. */
-  readonly #results = new Map<string, string>();
-  #resultBytes = 0;
-  #areResultsWritten = true;
+  /** By their names. */
+  readonly #rows = new Map<string, CallRow>();
+  /** The rows that take new calls. One that is dated far ahead has a row apart, so that it keeps no other ids alive. */
+  #open: { near?: CallRow; far?: CallRow } = {};
+  readonly #largeResults: LargeResults;
+  readonly #maxResultBytes: number;
+
+  constructor(maxResultBytes = DEFAULT_KEPT_RESULT_BYTES) {
+    this.#maxResultBytes = maxResultBytes;
+    this.#largeResults = new LargeResults(maxResultBytes);
+  }
 
   /** Takes a stored row, if it is one of this class's. */
   load({ node, boot, applied }: DedupRow): boolean {
     if (!node.startsWith(CALL_MARK)) return false;
     if (node === RESULTS_ROW) {
-      for (const [id, text] of JSON.parse(applied) as [string, string][]) this.#addResult(id, text);
-      this.#areResultsWritten = true;
+      this.#largeResults.load(applied);
       return true;
     }
     const calls = JSON.parse(applied) as StoredCall[];
     for (const call of calls) this.#calls.set(call[0], call);
-    this.#rows.set(node, { until: boot, ids: calls.map(([id]) => id) });
+    this.#rows.set(node, { calls, until: boot, keptUntil: Number.NEGATIVE_INFINITY, state: "stored" });
     return true;
+  }
+
+  /** The number of ids that are kept. */
+  get size(): number {
+    return this.#calls.size;
+  }
+
+  /** How many of the ids are in rows that are needed beyond `time`. */
+  countBeyond(time: number): number {
+    let count = 0;
+    for (const { until, calls } of this.#rows.values()) if (until >= time) count += calls.length;
+    return count;
   }
 
   /** The entry by which the call took effect; undefined: none has, or the id is forgotten. */
@@ -62,92 +85,69 @@ export class AppliedCalls {
 
   /** null: the call is unknown, or its result is no longer kept. */
   outcomeOf(id: string): FirstOutcome | null {
-    const text = this.#results.get(id);
-    return text === undefined ? null : (stateFromText(text) as FirstOutcome);
+    const text = this.#calls.get(id)?.[3] ?? this.#largeResults.get(id);
+    return text === undefined ? null : outcomeFromText(text);
   }
 
-  add({ id, until }: CallId, { index, ordinal, term }: LogEntry, result: unknown): void {
+  /** `now`: by the monotonic clock; absent for an entry that is applied again at a start. */
+  add({ id, until }: CallId, entry: LogEntry, result: unknown, now = Number.NEGATIVE_INFINITY): void {
     // A volatile state machine is given its entries again at a start.
     if (this.#calls.has(id)) return;
-    const call: StoredCall = [id, index, until];
+    const { index, ordinal, term } = entry;
+    const text = outcomeToText({ index, ordinal, term, result }, this.#maxResultBytes);
+    const isSmall = text !== null && text.length <= MAX_SMALL_OUTCOME;
+    const call: StoredCall = isSmall ? [id, index, until, text] : [id, index, until];
+    if (text !== null && !isSmall) this.#largeResults.add(id, text);
     this.#calls.set(id, call);
-    this.#unwritten.push(call);
-    const text = textOf({ index, ordinal, term, result });
-    if (text !== null) this.#addResult(id, text);
+    const lifetimeMs = until - entry.data.time;
+    const row = this.#openRow(lifetimeMs > MAX_CALL_MS ? "far" : "near", index);
+    row.calls.push(call);
+    row.until = Math.max(row.until, until);
+    row.keptUntil = Math.max(row.keptUntil, now + Math.min(lifetimeMs, MAX_CALL_MS));
   }
 
-  #addResult(id: string, text: string): void {
-    const bytes = sizeOf(id, text);
-    if (bytes > MOST_RESULT_BYTES) return;
-    this.#results.set(id, text);
-    this.#resultBytes += bytes;
-    this.#areResultsWritten = false;
-    for (const oldest of this.#results.keys()) {
-      if (this.#resultBytes <= MOST_RESULT_BYTES) break;
-      this.#removeResult(oldest);
-    }
-  }
-
-  #removeResult(id: string): void {
-    const text = this.#results.get(id);
-    if (text === undefined) return;
-    this.#results.delete(id);
-    this.#resultBytes -= sizeOf(id, text);
-    this.#areResultsWritten = false;
+  #openRow(kind: "near" | "far", index: LogIndex): CallRow {
+    const open = this.#open[kind];
+    if (open !== undefined && open.calls.length < MAX_CALLS_IN_ROW) return open;
+    const row: CallRow = { calls: [], until: 0, keptUntil: Number.NEGATIVE_INFINITY, state: "new" };
+    this.#rows.set(`${CALL_MARK}${index}`, row);
+    this.#open[kind] = row;
+    return row;
   }
 
   /** Results may hold deleted data. The ids stay. */
   eraseResults(): void {
-    for (const id of this.#results.keys()) this.#removeResult(id);
+    this.#largeResults.clear();
+    for (const row of this.#rows.values()) {
+      if (row.state === "stored" && row.calls.some((call) => call.length > 3)) row.state = "changed";
+      for (const call of row.calls) call.length = 3;
+    }
   }
 
   /**
    * The rows to write, and with null those to delete. `replayTime`: no start applies an entry with an earlier time, so the
-   * calls that had expired by then are forgotten.
+   * calls that had expired by then are forgotten. `now`: by the monotonic clock.
    */
-  takeChanges(replayTime: number): Map<string, DedupRow | null> {
+  takeChanges(replayTime: number, now: number): Map<string, DedupRow | null> {
     const changes = new Map<string, DedupRow | null>();
-    for (const [name, { until, ids }] of this.#rows) {
-      if (until >= replayTime) continue;
-      for (const id of ids) this.#forget(id);
-      this.#rows.delete(name);
-      changes.set(name, null);
+    this.#open = {};
+    for (const [name, row] of this.#rows) {
+      if (row.until < replayTime && row.keptUntil <= now) {
+        for (const [id] of row.calls) this.#forget(id);
+        this.#rows.delete(name);
+        if (row.state !== "new") changes.set(name, null);
+      } else if (row.state !== "stored") {
+        row.state = "stored";
+        changes.set(name, { node: name, boot: row.until, applied: JSON.stringify(row.calls) });
+      }
     }
-    for (const [id, , until] of this.#unwritten) if (until < replayTime) this.#forget(id);
-    const live = this.#unwritten.filter(([id]) => this.#calls.has(id));
-    this.#unwritten = [];
-    if (live.length > 0) {
-      const node = `${CALL_MARK}${live[0]![1]}`;
-      const until = live.reduce((latest, call) => Math.max(latest, call[2]), 0);
-      this.#rows.set(node, { until, ids: live.map(([id]) => id) });
-      changes.set(node, { node, boot: until, applied: JSON.stringify(live) });
-    }
-    if (!this.#areResultsWritten)
-      changes.set(RESULTS_ROW, { node: RESULTS_ROW, boot: 0, applied: JSON.stringify([...this.#results]) });
-    this.#areResultsWritten = true;
+    const results = this.#largeResults.takeChanged();
+    if (results !== null) changes.set(RESULTS_ROW, { node: RESULTS_ROW, boot: 0, applied: results });
     return changes;
   }
 
   #forget(id: string): void {
     this.#calls.delete(id);
-    this.#removeResult(id);
+    this.#largeResults.remove(id);
   }
-}
-
-function sizeOf(id: string, text: string): number {
-  return id.length + encoder.encode(text).length;
-}
-
-/** null: the result is too large to keep, or is not plain data. */
-function textOf(outcome: FirstOutcome): string | null {
-  let text = "";
-  try {
-    for (const part of stateToText(outcome, true)) {
-      text += part;
-      if (text.length > MOST_RESULT_BYTES) return null;
-    }
-  } catch {
-    return null;
-  }
-  return text;
 }

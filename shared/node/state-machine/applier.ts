@@ -37,6 +37,7 @@ export interface FlushLimits {
   readonly flushEntries?: number | undefined;
   readonly flushAfterMs?: number | undefined;
   readonly snapshotAfterBytes?: number | undefined;
+  readonly keptResultBytes?: number | undefined;
 }
 
 interface ApplierHooks {
@@ -71,6 +72,8 @@ export class Applier {
   readonly #cannotCopy: ApplierHooks["cannotCopy"];
   readonly #eraser: Eraser;
   #appliedTime = 0;
+  /** When entries were applied last, by the monotonic clock. */
+  #appliedAt = 0;
   #tablesProblem: string | null = null;
   readonly #flushEntries: number;
   readonly #flushAfterMs: number;
@@ -119,7 +122,7 @@ export class Applier {
     this.#appliedTerm = term;
     const placed = log.configurations.findLast((one) => one.index <= this.#applied);
     this.#version = new CommonVersion(stateMachine, placed?.configuration);
-    this.dedup = CommandDedup.open(storage, volatile ? sessions : null);
+    this.dedup = CommandDedup.open(storage, volatile ? sessions : null, limits.keptResultBytes);
     const state = { storage, stateMachine, log, storedState: this.#storedState, dedup: this.dedup };
     this.#eraser = new Eraser({ ...state, erasing, fail });
   }
@@ -146,6 +149,11 @@ export class Applier {
   /** Of the last applied entry; 0 where it is not known, because it was applied before the start. */
   get appliedTerm(): Term {
     return this.#appliedTerm;
+  }
+
+  /** Of the last applied entry; 0 where it is not known, as `appliedTerm`. */
+  get appliedTime(): number {
+    return this.#appliedTime;
   }
 
   /**
@@ -274,6 +282,7 @@ export class Applier {
       this.#storedState.takePart(this.#applied, this.#appliedTerm, this.dedup);
       return;
     }
+    this.#appliedAt = now;
     let bytes = 0;
     const last = Math.min(this.#target, this.#applied + entriesPerTurn);
     while (this.#applied < last && bytes < bytesPerTurn) {
@@ -301,16 +310,20 @@ export class Applier {
     if (skipped === "expired") each(entry, CALL_EXPIRED);
     if (skipped !== null) return;
     const result = this.#version.apply(entry);
+    const isNew = entry.index > this.reportedIndex;
     if (this.#eraser.isDeletion(entry) && !isRefusal(result)) {
       this.#eraser.erase(entry, result);
       this.#unflushedBytes = 0;
-    } else this.dedup.record(entry, result);
-    if (entry.index > this.reportedIndex) each(entry, result);
+    } else this.dedup.record(entry, result, isNew ? this.#appliedAt : undefined);
+    if (isNew) each(entry, result);
   }
 
-  /** The time of the entry `replayFrom`, once all that is applied is flushed. */
+  /**
+   * The time of the entry `replayFrom`, once all that is applied is flushed. A state that is never stored needs no
+   * stored id, because a start meets every call's first entry again.
+   */
   get #replayTime(): number {
-    return this.#stateMachine.volatile ? (this.#storedState?.time ?? 0) : this.#appliedTime;
+    return this.#storedState?.time ?? this.#appliedTime;
   }
 
   /**
@@ -332,7 +345,7 @@ export class Applier {
     this.#unflushedBytes = 0;
     this.#tableCopies?.recordFlushed();
     this.#stateMachine.flush();
-    this.dedup.flush(this.#replayTime);
+    this.dedup.flush(this.#replayTime, this.#appliedAt);
     this.#log.saveApplied(this.#applied);
   }
 }

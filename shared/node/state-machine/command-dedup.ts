@@ -15,7 +15,7 @@ const TABLES = `
 `;
 /** The same tables, as a snapshot reads them. */
 export const SESSION_TABLES: readonly TableToRead[] = [
-  { table: "sessions", columns: ["node", "boot", "applied"], first: "", together: 100 },
+  { table: "sessions", columns: ["node", "boot", "applied"], first: "", together: 16 },
   { table: "sessions_sum", columns: ["id", "checksum"], first: 0, together: 1 },
 ];
 const READ = "SELECT node, boot, applied FROM sessions ORDER BY node";
@@ -35,14 +35,15 @@ const WRITE_SUM = "INSERT OR REPLACE INTO sessions_sum (id, checksum) VALUES (1,
  * process that accepted them has ended, and it is no longer known whether they were applied.
  */
 export class CommandDedup {
-  readonly calls = new AppliedCalls();
+  readonly calls: AppliedCalls;
   /** The stored rows of `calls`, as they count for the checksum. */
   readonly #callRows = new Map<string, DedupRow>();
   readonly #storage: DurableStorage;
   readonly #byNode = new Map<string, AppliedCommands>();
   readonly #changed = new Set<string>();
 
-  private constructor(storage: DurableStorage) {
+  private constructor(storage: DurableStorage, keptResultBytes: number | undefined) {
+    this.calls = new AppliedCalls(keptResultBytes);
     this.#storage = storage;
   }
 
@@ -50,8 +51,12 @@ export class CommandDedup {
    * Loads the stored state, or the dump `earlier` if it is given. Throws `storage-damaged` if the stored rows fail
    * their checksum.
    */
-  static open(storage: DurableStorage, earlier: SessionsDump | null = null): CommandDedup {
-    const dedup = new CommandDedup(storage);
+  static open(
+    storage: DurableStorage,
+    earlier: SessionsDump | null = null,
+    keptResultBytes?: number,
+  ): CommandDedup {
+    const dedup = new CommandDedup(storage, keptResultBytes);
     const stored: (readonly [string, AppliedCommands])[] = [];
     for (const row of readRows(storage)) {
       if (dedup.calls.load(row)) dedup.#callRows.set(row.node, digestOf(row));
@@ -74,11 +79,11 @@ export class CommandDedup {
     return (this.calls.indexOf(call.id) ?? index) < index ? "repeated" : null;
   }
 
-  /** Notes a command that was not skipped. */
-  record(entry: LogEntry, result: unknown): void {
+  /** Notes a command that was not skipped. `now`: see `AppliedCalls.add`. */
+  record(entry: LogEntry, result: unknown, now?: number): void {
     const { origin } = entry.data;
     const call = callOf(origin);
-    if (call !== null) this.calls.add(call, entry, result);
+    if (call !== null) this.calls.add(call, entry, result, now);
     else if (origin !== null && origin.node[0] !== RESTORED_MARK) this.add(origin);
   }
 
@@ -109,9 +114,9 @@ export class CommandDedup {
     this.#changed.add(origin.node);
   }
 
-  /** Inside the node's transaction. `replayTime`: see `AppliedCalls.takeChanges`. */
-  flush(replayTime = 0): void {
-    const ofCalls = this.calls.takeChanges(replayTime);
+  /** Inside the node's transaction. For the arguments see `AppliedCalls.takeChanges`. */
+  flush(replayTime = 0, now = 0): void {
+    const ofCalls = this.calls.takeChanges(replayTime, now);
     if (this.#changed.size === 0 && ofCalls.size === 0) return;
     const { sql } = this.#storage;
     for (const [name, row] of ofCalls) {

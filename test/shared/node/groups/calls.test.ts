@@ -31,6 +31,7 @@ describe.for(REGISTERS)("with $name", (registers) => {
         expect(await group.execute(second, machine, call)).toEqual({
           ...outcome,
           leader: expect.any(String),
+          time: expect.any(Number),
         });
         await group.answer(machine.read());
         expect(group.stateOf(machine).k).toBe("third");
@@ -119,7 +120,7 @@ describe.for(REGISTERS)("with $name", (registers) => {
     const call = group.newCall(-1);
     await expect(group.execute(second, group.B, call)).rejects.toMatchObject({
       code: "call-expired",
-      details: { outcome: "unknown" },
+      details: { outcome: "none", time: expect.any(Number) },
     });
     await group.settle();
     await group.restart();
@@ -185,7 +186,7 @@ describe.for(REGISTERS)("with $name", (registers) => {
 
   test.for([
     "UPDATE sessions SET applied = replace(applied, 'call-2', 'call-9') WHERE node <> '#results'",
-    "UPDATE sessions SET applied = '[]' WHERE node = '#results'",
+    "UPDATE sessions SET applied = replace(applied, 'ordinal', 'ordinax')",
     "UPDATE sessions SET boot = 1 WHERE node <> '#results'",
     "DELETE FROM sessions WHERE node = (SELECT min(node) FROM sessions)",
   ])("a start detects: %s", async (damage) => {

@@ -37,6 +37,7 @@ export class Group extends World {
         isDurableObject: () => true,
         electionPriority: machine.id === "A" ? "normal" : "low",
         flushAfterMs: 30_000,
+        keptResultBytes: 256 << 10,
         ...options,
       };
       await machine.start();

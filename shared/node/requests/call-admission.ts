@@ -1,0 +1,36 @@
+import type { RaftLiteError } from "../../errors.ts";
+import type { CallId } from "../../storage/entry.ts";
+import { MAX_CALL_MS } from "../defaults.ts";
+import type { AppliedCalls } from "../state-machine/applied-calls.ts";
+import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusals.ts";
+
+/** Ids that may be needed at a time. With their results they take about 300 bytes each. */
+const MAX_CALLS = 500_000;
+/** Ids of calls that are dated far ahead. A caller learns the log's time from its first answer, so each adds few. */
+const MAX_EARLY_CALLS = 1000;
+
+export interface LogTimes {
+  /** Of the last applied entry. */
+  readonly applied: number;
+  /** What a new entry would get here. */
+  readonly current: number;
+}
+
+/**
+ * Why a node does not accept a call that it has not applied; null: it does. No id is forgotten to make room, so the
+ * memory for ids is bounded here.
+ */
+export function callRefusal(
+  { until }: CallId,
+  calls: Pick<AppliedCalls, "size" | "countBeyond">,
+  { applied, current }: LogTimes,
+): RaftLiteError | null {
+  // The applied log is committed, so no entry of this call can take effect any more, at any member.
+  if (applied > until) return callExpiredError(until, Math.max(applied, current));
+  const horizon = current + MAX_CALL_MS;
+  if (until > horizon && calls.countBeyond(horizon) >= MAX_EARLY_CALLS)
+    return callTooEarlyError(until, current);
+  return calls.size >= MAX_CALLS && calls.countBeyond(current) >= MAX_CALLS
+    ? tooManyCallsError(MAX_CALLS)
+    : null;
+}

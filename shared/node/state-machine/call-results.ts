@@ -1,0 +1,94 @@
+import type { LogIndex, Term } from "../../raft/types.ts";
+import { stateFromText, stateToText } from "./state-text.ts";
+
+/** What the first entry of a call gave its client. */
+export interface FirstOutcome {
+  readonly index: LogIndex;
+  readonly ordinal: number;
+  readonly term: Term;
+  readonly result: unknown;
+}
+
+/** The results share one row, which every flush with a new one rewrites. */
+const MAX_STORED_BYTES = 256 << 10;
+
+const encoder = new TextEncoder();
+
+/** null: the outcome is longer than `maxLength`, or is not plain data. */
+export function outcomeToText(outcome: FirstOutcome, maxLength: number): string | null {
+  let text = "";
+  try {
+    for (const part of stateToText(outcome, true)) {
+      text += part;
+      if (text.length > maxLength) return null;
+    }
+  } catch {
+    return null;
+  }
+  return text;
+}
+
+export function outcomeFromText(text: string): FirstOutcome {
+  return stateFromText(text) as FirstOutcome;
+}
+
+/** The outcomes of calls that are too long to be kept with their ids. The newest are in memory, and fewer in the storage. */
+export class LargeResults {
+  /** By the calls' ids, the oldest first. */
+  readonly #results = new Map<string, { readonly text: string; readonly bytes: number }>();
+  readonly #maxBytes: number;
+  #bytes = 0;
+  #isWritten = true;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Takes what `takeChanged` has returned. */
+  load(stored: string): void {
+    for (const [id, text] of JSON.parse(stored) as [string, string][]) this.add(id, text);
+    this.#isWritten = true;
+  }
+
+  get(id: string): string | undefined {
+    return this.#results.get(id)?.text;
+  }
+
+  add(id: string, text: string): void {
+    const bytes = id.length + encoder.encode(text).length;
+    if (bytes > this.#maxBytes) return;
+    this.#results.set(id, { text, bytes });
+    this.#bytes += bytes;
+    this.#isWritten = false;
+    for (const oldest of this.#results.keys()) {
+      if (this.#bytes <= this.#maxBytes) break;
+      this.remove(oldest);
+    }
+  }
+
+  remove(id: string): void {
+    const result = this.#results.get(id);
+    if (result === undefined) return;
+    this.#results.delete(id);
+    this.#bytes -= result.bytes;
+    this.#isWritten = false;
+  }
+
+  clear(): void {
+    for (const id of this.#results.keys()) this.remove(id);
+  }
+
+  /** The text to store; null: it has not changed. */
+  takeChanged(): string | null {
+    if (this.#isWritten) return null;
+    this.#isWritten = true;
+    const stored: [string, string][] = [];
+    let room = MAX_STORED_BYTES;
+    for (const [id, { text, bytes }] of [...this.#results].reverse()) {
+      if (bytes > room) continue;
+      room -= bytes;
+      stored.push([id, text]);
+    }
+    return JSON.stringify(stored.reverse());
+  }
+}
