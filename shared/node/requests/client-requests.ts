@@ -80,7 +80,7 @@ export class ClientRequests {
     if (refusal) return Promise.reject(refusal);
     if (own.stateMachine.since?.(schema, bytes) === null)
       return Promise.reject(unknownCommandError(own.stateMachine, command));
-    if (this.versionGate.has(command)) return this.versionGate.execute(command, options);
+    if (this.versionGate.has(command, options)) return this.versionGate.execute(command, options);
     reporter.counters.commands++;
     return new Promise((resolve, reject) => {
       const deadline = clock.now() + options.timeoutMs;

@@ -1,4 +1,4 @@
-import { KNOWN_LEVEL } from "../../raft/level.ts";
+import { KNOWN_LEVEL, LEVEL_WITH_GROUPS } from "../../raft/level.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { CommandOutcome, NodeApi, RequestOptions } from "../api.ts";
 import type { NodeContext } from "../node-context.ts";
@@ -30,17 +30,18 @@ export class VersionGate {
   }
 
   /** Whether the command must be held, according to this node's log. */
-  has(command: Command): boolean {
+  has(command: Command, request: RequestOptions): boolean {
     const { options, raft } = this.#context;
-    return this.#needsLevel(command) || isNewer(options.stateMachine, command, raft.configuration);
+    return this.#needsLevel(command, request) || isNewer(options.stateMachine, command, raft.configuration);
   }
 
   /**
    * Uses the applied level: an uncommitted entry that raises it may be replaced, by a leader that would misread the
    * command.
    */
-  #needsLevel({ schema, bytes }: Command): boolean {
+  #needsLevel({ schema, bytes }: Command, { call }: RequestOptions): boolean {
     const { options, applier } = this.#context;
+    if (call !== undefined && applier.level < LEVEL_WITH_GROUPS) return true;
     return (
       applier.level < KNOWN_LEVEL && (options.stateMachine.levelOf?.(schema, bytes) ?? 0) > applier.level
     );
@@ -60,11 +61,14 @@ export class VersionGate {
     for (;;) {
       this.#context.wake();
       const { leader } = this.#context.view;
-      if (leader !== null && this.#needsLevel(command)) this.#askForLevel(leader);
+      if (leader !== null && this.#needsLevel(command, options)) this.#askForLevel(leader);
+      // The caller can send the command without its call, and should not lose a second each time.
+      if (options.call !== undefined && this.#peers.directory.levels.hasMemberBelow(LEVEL_WITH_GROUPS))
+        throw olderMembersError();
       const left = deadline - clock.now();
       const waitMs = leader === null ? left : Math.min(left, PATIENCE_MS);
       const end = await this.#requests.wait((wake) => this.#subscribe(wake), { waitMs });
-      const isEarly = this.has(command);
+      const isEarly = this.has(command, options);
       const timeoutMs = deadline - clock.now();
       if (!isEarly && timeoutMs > 0)
         return await this.#requests.execute(command.schema, command.bytes, { ...options, timeoutMs });

@@ -66,6 +66,12 @@ export class MemberLevels {
       .map((level) => ({ level, knownBy: this.#membersWhere((id) => this.of(id) >= level) }));
   }
 
+  /** Whether the cluster is below `level`, and a member has reported that it does not understand that level. */
+  hasMemberBelow(level: number): boolean {
+    if (this.inForce >= level) return false;
+    return this.#membersWhere((id) => (this.#levels.get(id) ?? level) < level).length > 0;
+  }
+
   /** Whether all members support membership changes. The cluster's level then rises as soon as a change needs it. */
   get allowChanges(): boolean {
     return this.inForce > FIRST_LEVEL || this.#membersWhere((id) => this.of(id) === FIRST_LEVEL).length === 0;
