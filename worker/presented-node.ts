@@ -18,6 +18,7 @@ export function presented(
   });
   return {
     id: node.id,
+    acceptsCalls: node.acceptsCalls,
     get firstIndex() {
       return node.firstIndex;
     },

@@ -30,7 +30,7 @@ export interface ClientOptions {
   readonly fetch?: Send | undefined;
   /** How long a call may take, with all its attempts; 10,000 ms by default. */
   readonly timeoutMs?: number | undefined;
-  /** Send a write again when it is not known whether it was carried out. It may then be carried out twice. */
+  /** Send a write again also where it may then be executed twice, as at nodes of an earlier release. */
   readonly retryUnknown?: boolean | undefined;
 }
 
@@ -81,8 +81,8 @@ export function createClient(options: ClientOptions): Client {
 
 /**
  * Every method rejects with ClientError; with UnknownOutcomeError when a write may have been carried out; and with the
- * signal's reason after an abort that has certainly changed nothing. Requests that may be repeated are, until
- * `timeoutMs` is over.
+ * signal's reason after an abort that has certainly changed nothing. A request without a result is sent again until
+ * `timeoutMs` is over, and a write takes effect once.
  */
 export class Client {
   /** Without `retryUnknown`, because locks and updates must know the outcome of their writes. */

@@ -3,7 +3,7 @@ import { RaftLiteError } from "../errors.ts";
 /**
  * Whether a call may have changed the store. `none`: certainly not, and it will not do so later. `unknown`: it may have
  * been carried out, or may yet be. `applied`: it was carried out once and the state machine failed on it. Changes that
- * it had made before the failure stay.
+ * it had made before the failure stay. With the code `result-lost` it did not fail, but its result is no longer kept.
  */
 export type Outcome = "none" | "unknown" | "applied";
 
@@ -50,8 +50,8 @@ export class ClientError extends RaftLiteError {
 }
 
 /**
- * It is not known whether a write was carried out. It was not sent again, because a second copy could overwrite a newer
- * value of another client. Read before you write again, or write with `cas`.
+ * It is not known whether a write was executed: no node gave its result in time, or the nodes run an earlier release, at
+ * which a second copy could take effect too. Read before you write again, or write with `cas`.
  */
 export class UnknownOutcomeError extends ClientError {
   override readonly name = "UnknownOutcomeError";

@@ -1,6 +1,6 @@
 import { joinBytes } from "../join-bytes.ts";
 import { Limit } from "./limit.ts";
-import { wasNeverSent } from "./never-sent.ts";
+import { SendRecord } from "./never-sent.ts";
 import type { Nodes } from "./nodes.ts";
 
 /** Sends requests: `fetch`, a service binding's, or a node's own handler. */
@@ -72,15 +72,17 @@ export async function exchange(
 }
 
 async function received(send: Send, request: Request, patience: Limit): Promise<Exchanged> {
+  const record = new SendRecord(request.url);
   let hasBegun = false;
   try {
     const response = await send(request);
     hasBegun = true;
+    record.recordResponse();
     patience.stopTimer();
     const body = await readBody(response, patience.signal);
     return { type: "reply", reply: { status: response.status, headers: response.headers, body } };
   } catch (cause) {
-    return { type: !hasBegun && wasNeverSent(cause) ? "unsent" : "lost", cause };
+    return { type: !hasBegun && record.provesUnsent(cause) ? "unsent" : "lost", cause };
   }
 }
 

@@ -1,10 +1,42 @@
 import { members } from "../json.ts";
 
 /**
- * Whether a rejection of `fetch` proves that the request was not sent, because no connection could be opened.
+ * The origins that have answered, and have refused no connection since. The runtime's pool, which all clients share,
+ * may hold a connection to them.
+ */
+const pooledOrigins = new Set<string>();
+
+/** Tells of one request whether a rejection of `fetch` proves that it was not sent. Made before the request is sent. */
+export class SendRecord {
+  readonly #origin: string;
+  readonly #mayReuseConnection: boolean;
+
+  constructor(url: string) {
+    this.#origin = /^[^/]*\/\/[^/]*/.exec(url)?.[0] ?? url;
+    this.#mayReuseConnection = pooledOrigins.has(this.#origin);
+  }
+
+  recordResponse(): void {
+    pooledOrigins.add(this.#origin);
+  }
+
+  /**
+   * Bun and Deno send a request again by themselves when a reused connection breaks. So there a refused connection may be
+   * that of a second copy.
+   */
+  provesUnsent(error: unknown): boolean {
+    if (wasNeverSent(error)) return true;
+    if (!isUnconnectedInBunOrDeno(error)) return false;
+    pooledOrigins.delete(this.#origin);
+    return !this.#mayReuseConnection;
+  }
+}
+
+/**
+ * Whether a rejection of Node's `fetch` (undici) proves that the request was not sent, because no connection could be
+ * opened. It rejects with "fetch failed" and the system's error as `cause`. The `syscall` of that error is `getaddrinfo`
+ * or `connect` before anything is written, and `read` or `write` after it.
  *
- * Only Node's fetch (undici) reports this. It rejects with "fetch failed" and the system's error as `cause`. The
- * `syscall` of that error is `getaddrinfo` or `connect` before anything is written, and `read` or `write` after it.
  * Node's fetch never sends a request twice by itself, so the refused connection is not that of a second copy
  * (test/shared/client/never-sent.test.ts checks it). Browsers and Workers report a refused connection like one that
  * broke half way. So there every failure counts as "perhaps sent".
@@ -20,10 +52,17 @@ function isBeforeConnection(cause: unknown): boolean {
   return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }
 
+/** Bun has the system's error in the error itself. Deno has only a message. Any other form counts as "perhaps sent". */
+function isUnconnectedInBunOrDeno(error: unknown): boolean {
+  const { code, message, cause } = members(error);
+  if (code === "ConnectionRefused" || isBeforeConnection(error)) return true;
+  return /: client error \(Connect\): /.test(String(members(cause).message ?? message));
+}
+
 /** Why a connection failed, in a few words. */
 export function networkReason(error: unknown): string {
   const { cause, message: outer } = members(error);
-  const { code, message: inner } = members(cause);
+  const { code = members(error).code, message: inner } = members(cause);
   if (code === "ECONNREFUSED") return "connection refused";
   if (code === "ENOTFOUND" || code === "EAI_AGAIN") return "no such host";
   if (code === "UND_ERR_CONNECT_TIMEOUT") return "no connection in time";

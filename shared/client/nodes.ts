@@ -8,6 +8,8 @@ export interface KnownNode {
   failures: number;
   /** Until this time other nodes are asked first. */
   restsUntil: number;
+  /** Until this time writes name no call, because the node runs a release that refuses it. */
+  plainUntil: number;
 }
 
 export type Preference = "leader" | "anyone";
@@ -33,11 +35,28 @@ export class Nodes {
   #leaderNamedAt = Number.NEGATIVE_INFINITY;
   #searchedAt = Number.NEGATIVE_INFINITY;
   #searchPauseMs = FIRST_SEARCH_PAUSE_MS;
+  /** The log's time in the newest reply that had it, with this machine's clocks at that moment. */
+  #logTime: { readonly time: number; readonly wall: number; readonly monotonic: number } | null = null;
   /** Random, so that clients begin with different nodes. */
   #turn = Math.floor(Math.random() * 1024);
 
   constructor(urls: readonly string[]) {
-    this.all = urls.map((url) => ({ url, id: null, failures: 0, restsUntil: Number.NEGATIVE_INFINITY }));
+    const never = Number.NEGATIVE_INFINITY;
+    this.all = urls.map((url) => ({ url, id: null, failures: 0, restsUntil: never, plainUntil: never }));
+  }
+
+  /**
+   * An estimate of the time of the cluster's log. The wall clock may step back, and the monotonic one may pause while
+   * the machine sleeps. So the later of the two counts.
+   */
+  logTime(): number {
+    if (this.#logTime === null) return Date.now();
+    const { time, wall, monotonic } = this.#logTime;
+    return time + Math.max(Date.now() - wall, performance.now() - monotonic);
+  }
+
+  recordLogTime(time: number): void {
+    this.#logTime = { time, wall: Date.now(), monotonic: performance.now() };
   }
 
   /** The best node that is not in `tried`; null when all are. Without a leader the nodes take turns. */

@@ -1,3 +1,4 @@
+import { timeoutWithCall } from "../call-id.ts";
 import type { Attempt } from "./errors.ts";
 import { ClientError, UnknownOutcomeError } from "./errors.ts";
 import type { ClientRequest, Connection, Reply } from "./exchange.ts";
@@ -7,6 +8,7 @@ import type { KnownNode, Preference } from "./nodes.ts";
 import { searchLeader } from "./search.ts";
 import type { RetrySafety, RetryVerdict } from "./verdict.ts";
 import { classify } from "./verdict.ts";
+import { WriteCalls } from "./write-calls.ts";
 
 /** The content of a reply that answers the call. */
 export interface CallResponse<Value> {
@@ -45,6 +47,8 @@ const READ_PATIENCE_MS = 2_000;
 /** Time for the answer to arrive after the node's own timeout, because only that answer states a write's outcome. */
 const ON_THE_WAY_MS = 500;
 const KEPT_ATTEMPTS = 20;
+/** Requests that follow a refused call at once. With more, a node that refuses every call would be asked without a pause. */
+const MAX_RESENDS = 2;
 
 /**
  * Carries out one call. Asks one node after the other, as long as that is safe and there is time.
@@ -64,18 +68,20 @@ export async function perform<Value>(
   /** The nodes asked since the last pause. */
   const tried = new Set<KnownNode>();
   let rounds = 0;
-  /** Some request of this call may have been carried out, or may yet be. */
-  let isUnknown = false;
+  const mayRepeat = call.safety === "guarded-write" || retryUnknown;
+  const write = call.safety === "read" ? null : new WriteCalls(nodes, mayRepeat);
   let last: RetryVerdict | null = null;
+  /** What the call ends with if no node of this round has its result. */
+  let final: RetryVerdict | null = null;
 
   try {
     if (call.ask === "leader" && nodes.beginSearch(performance.now())) await searchLeader(caller, limit);
     for (;;) {
       const node = await nextNode();
-      if (node === null) throw ended(last);
+      if (node === null) throw final === null ? ended(last) : error("", final);
       const answer = await ask(node);
       if (answer === null) continue;
-      if (!answer.refused || !isUnknown) return answer.value;
+      if (!answer.refused || !write?.isOtherUnknown) return answer.value;
       // A write was sent twice, and the second copy was refused: perhaps because the first one was carried out.
       throw error(": its condition does not hold any more, perhaps by its own doing", {
         code: "unsettled",
@@ -90,7 +96,7 @@ export async function perform<Value>(
   async function nextNode(): Promise<KnownNode | null> {
     if (last !== null && last.pauseMs > 0) await sleep(last.pauseMs, limit.signal);
     let node = pick(call);
-    if (node === null) {
+    if (node === null && final === null) {
       await sleep(backoffMs(rounds++), limit.signal);
       tried.clear();
       node = pick(call);
@@ -104,21 +110,25 @@ export async function perform<Value>(
   }
 
   /** Resolves with null when there is no answer and another request may be sent. */
-  async function ask(node: KnownNode): Promise<CallResponse<Value> | null> {
+  async function ask(node: KnownNode, resends = 0): Promise<CallResponse<Value> | null> {
     const { message, safety, holdMs = 0, read } = call;
     // Half of the time that is left, so that a node without a majority leaves time for the others.
     const longestMs = safety === "read" ? READ_PATIENCE_MS : LONGEST_NODE_WAIT_MS;
     const waitMs = Math.max(1, Math.floor(Math.min(longestMs, limit.remainingMs / 2)));
     const patienceMs = waitMs + holdMs + ON_THE_WAY_MS;
-    const target = `${message.target}${message.target.includes("?") ? "&" : "?"}timeout=${waitMs}`;
+    const named = write?.callFor(node, limit.remainingMs) ?? null;
+    const timeout = named === null ? waitMs : timeoutWithCall(waitMs, named);
+    const target = `${message.target}${message.target.includes("?") ? "&" : "?"}timeout=${timeout}`;
     tried.add(node);
     const startedAt = performance.now();
     const exchanged = await exchange(caller, node.url, { ...message, target }, patienceMs, limit);
     if (exchanged.type === "over") {
       const outcome = safety === "read" ? "none" : "unknown";
+      write?.recordUnknown(named);
       note({ node: node.url, status: null, said: "no answer until then", outcome });
       throw ended(null);
     }
+    const hasTime = named !== null && write!.readTime(exchanged);
     const answer = exchanged.type === "reply" ? read(exchanged.reply) : null;
     if (answer !== null) {
       nodes.recordAnswer(node);
@@ -126,27 +136,37 @@ export async function perform<Value>(
       return answer;
     }
     const now = performance.now();
-    const verdict = classify(exchanged, safety, retryUnknown, patienceMs);
-    last = verdict;
+    const verdict = classify(exchanged, safety, mayRepeat || named !== null, patienceMs);
     const { outcome, said } = verdict;
-    note({ node: node.url, status: verdict.replyStatus, said, outcome });
+    if (outcome === "unknown") write?.recordUnknown(named);
+    const step = named === null ? "retry" : write!.recordError(node, verdict, hasTime);
+    if (step === "resend" && resends < MAX_RESENDS && limit.reason === null)
+      return await ask(node, resends + 1);
+    // The refusal of a call says nothing about the write. The failure that has left its outcome unknown does.
+    const isAboutWrite = step !== "last-round" || outcome !== "none";
+    if (isAboutWrite) {
+      last = verdict;
+      note({ node: node.url, status: verdict.replyStatus, said, outcome });
+    }
+    if (step === "last-round" && final?.outcome !== "applied") final = last ?? verdict;
+    if (step !== "retry") return null;
     if (verdict.nodeFailed) nodes.recordFailure(node, now - startedAt, now);
     if (typeof verdict.details.leader === "string") nodes.recordLeaderId(verdict.details.leader, now);
     // No retry could follow a pause that is longer than the time left.
-    if (!verdict.again || call.isOnce || verdict.pauseMs >= limit.remainingMs) throw error("", verdict);
+    if (!verdict.again || call.isOnce || verdict.pauseMs >= limit.remainingMs)
+      throw error("", final ?? verdict);
     return null;
   }
 
   function note(attempt: Attempt): void {
     attempts.push(attempt);
     if (attempts.length > KEPT_ATTEMPTS) attempts.shift();
-    if (attempt.outcome === "unknown") isUnknown = true;
   }
 
   /** The error when the time is over or the call was aborted. `last`: the verdict before the pause when it ended. */
   function ended(last: RetryVerdict | null): unknown {
     if (limit.reason === "aborted") {
-      if (!isUnknown) return signal?.reason;
+      if (!write?.isUnknown) return signal?.reason;
       return error(": the call was aborted", { code: "aborted", cause: signal?.reason });
     }
     return error(`: no answer within ${timeoutMs} ms`, last ?? { code: "timeout" });
@@ -157,7 +177,11 @@ export async function perform<Value>(
     const options = { status, details, cause, attempts, retryAfterMs: pauseMs };
     const said = new Map(attempts.map((attempt) => [attempt.node, attempt.said]));
     const heard = [...said].map(([node, words]) => `; ${node}: ${words}`).join("");
-    if (isUnknown) {
+    if (code === "result-lost") {
+      const message = `the write was executed once, and its result is no longer kept${heard}`;
+      return new ClientError(code, message, "applied", options);
+    }
+    if (write?.isUnknown) {
       const message = `the write may have been carried out, or may yet be${why}${heard}`;
       return new UnknownOutcomeError(code, message, options);
     }

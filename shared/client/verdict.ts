@@ -5,7 +5,7 @@ import type { Exchanged, Reply } from "./exchange.ts";
 import { networkReason } from "./never-sent.ts";
 
 /**
- * Whether a request without an answer may be sent again.
+ * Whether a request without an answer may be sent again, if it names no call (write-calls.ts).
  *
  * - `read`: always, because it changes nothing.
  * - `write`: only when the earlier request has certainly changed nothing and never will.
@@ -37,21 +37,20 @@ export interface RetryVerdict {
 export type Unanswered = Exclude<Exchanged, { type: "over" }>;
 
 /**
- * Decides whether to retry after an error reply, or after no reply. `retryUnknown`: the caller allows that a write is
- * sent again although it may then be carried out twice.
+ * Decides whether to retry after an error reply, or after no reply. `mayRepeat`: a write may be sent again although
+ * this request may have taken effect.
  */
 export function classify(
   exchanged: Unanswered,
   safety: RetrySafety,
-  retryUnknown: boolean,
+  mayRepeat: boolean,
   patienceMs: number,
 ): RetryVerdict {
   const found =
     exchanged.type === "reply" ? classifyReply(exchanged.reply) : classifySilence(exchanged, patienceMs);
   // A read may be `applied` too, because it may be a command of the program's own state machine.
   const outcome = safety === "read" && found.outcome !== "applied" ? "none" : found.outcome;
-  const mayRepeat = outcome === "none" || safety === "guarded-write" || retryUnknown;
-  return { ...found, outcome, again: found.again && mayRepeat };
+  return { ...found, outcome, again: found.again && (outcome === "none" || mayRepeat) };
 }
 
 function classifySilence(

@@ -9,8 +9,8 @@ import type { RetrySafety } from "./verdict.ts";
 
 /**
  * POST /v1/kv as calls. Single writes use it too, not PUT and DELETE. HTTP calls those two idempotent, so a proxy may
- * repeat them by itself when a node dies (nginx does), and would overwrite newer values. A POST is not repeated. And
- * its answer contains the index of the write, which the next `cas` can use.
+ * repeat them by itself when a node dies (nginx does), and would overwrite newer values. A POST is not repeated, which
+ * matters at nodes of an earlier release. And its answer contains the index of the write, which the next `cas` can use.
  */
 
 export interface PutOperation {

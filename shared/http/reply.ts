@@ -49,11 +49,14 @@ export function publicError(cause: unknown): RaftLiteError {
   return new RaftLiteError("internal", message, { status: 500, cause });
 }
 
+/** In an error's details: the log's time, for the header `raft-time`. A symbol keeps it out of the body. */
+export const LOG_TIME = Symbol("log time");
+
 export function headersOf({ status, details }: RaftLiteError): Record<string, string> {
   const headers: Record<string, string> = { "content-type": PROBLEM_TYPE };
   if (status === 401) headers["www-authenticate"] = 'Bearer realm="raft-lite"';
   if (status === 405 && Array.isArray(details.allow)) headers.allow = details.allow.join(", ");
   if (status === 429) headers["retry-after"] = "1";
-  if (status === 503 && typeof details.time === "number") headers[TIME_HEADER] = String(details.time);
+  if (LOG_TIME in details) headers[TIME_HEADER] = String(details[LOG_TIME]);
   return headers;
 }

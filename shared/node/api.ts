@@ -174,6 +174,8 @@ export interface NodeApi {
   readonly id: NodeId;
   /** Index of the cluster's first entry. Above 1 in a cluster that was made from a backup. Left out: 1. */
   readonly firstIndex?: LogIndex;
+  /** `execute` honours `RequestOptions.call`. Default: it does not, and the routes refuse a request that names a call. */
+  readonly acceptsCalls?: boolean;
   /**
    * Commits and applies one command. Throws:
    *

@@ -32,6 +32,7 @@ import { unavailableError } from "./requests/refusals.ts";
 
 /** A running node: the interface for its host, clients and peers. The work is done in its loop (node-loop.ts). */
 export class RaftNode implements NodeApi {
+  readonly acceptsCalls = true;
   readonly #refusals = new RefusalCounts();
   readonly #options: NodeOptions;
   #loop!: NodeLoop;

@@ -4,8 +4,8 @@ import type { CommandOutcome, RequestOptions } from "../../node/api.ts";
 import { isRefusal, refusalError } from "../../refusal.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withHeaders } from "../host.ts";
-import { requestOptions } from "../parameters.ts";
-import { publicError } from "../reply.ts";
+import { badParameter, requestOptions } from "../parameters.ts";
+import { LOG_TIME, publicError } from "../reply.ts";
 
 /**
  * Whether a failed command may have been carried out. `none`: certainly not, it may be sent again as it is. `unknown`:
@@ -28,22 +28,33 @@ export function clientCommand(
 ): RouteHandler {
   return async (request) => {
     let outcome: WriteOutcome = "none";
+    let time: number | undefined;
     try {
       const options = requestOptions(request);
+      if (options.call !== undefined && !node.acceptsCalls)
+        throw badParameter("timeout", "this node cannot execute a request that names a call");
       const prepared = prepare(request, options);
       // Awaiting a plain value would cost each put a microtask.
       const bytes = prepared instanceof Promise ? await prepared : prepared;
       if (!(bytes instanceof Uint8Array)) return bytes;
       outcome = "unknown";
       const committed = await node.execute(schema, bytes, options);
+      time = committed.time;
       if (isRefusal(committed.result)) throw refusalError(committed.result);
-      const { time } = committed;
       if (time === undefined) return answer(committed);
       return withHeaders(host, await answer(committed), { [TIME_HEADER]: String(time) });
     } catch (error) {
-      throw withOutcome(error, outcome);
+      throw withLogTime(withOutcome(error, outcome), time);
     }
   };
+}
+
+/** `time`: of the call whose result the error is. A node gives the time of a misdated call in the error's details. */
+function withLogTime(error: RaftLiteError, time: number | undefined): RaftLiteError {
+  const { code, message, status, details, cause } = error;
+  const logTime = time ?? details.time;
+  if (typeof logTime !== "number") return error;
+  return new RaftLiteError(code, message, { status, details: { ...details, [LOG_TIME]: logTime }, cause });
 }
 
 /** Every 5xx says whether the command may have been carried out; an outcome that the node has set takes precedence. */

@@ -144,12 +144,11 @@ test("a write that no majority confirms is unknown, one that no leader took is n
   await get(client.put("x", "1"));
   await world.until(() => world.machines.every((machine) => machine.store.get("x") !== null));
   // The leader appends it and reaches no follower.
-  world.isolate(world.leader);
+  for (const machine of world.machines) world.isolate(machine);
   await expect(get(client.put("x", "2", { timeoutMs: 1_000 }))).rejects.toMatchObject({
     outcome: "unknown",
     code: expect.stringMatching(/^(timeout|no-leader)$/),
   });
-  for (const machine of world.machines) world.isolate(machine);
   await world.run(3_000);
   await expect(get(client.put("x", "3", { timeoutMs: 1_000 }))).rejects.toMatchObject({
     outcome: "none",

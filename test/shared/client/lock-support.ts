@@ -3,8 +3,11 @@ import { Client } from "../../../shared/client/client.ts";
 import type { Send } from "../../../shared/client/exchange.ts";
 import { realCluster } from "./real-cluster.ts";
 
-/** Real nodes in virtual time, and two clients. The requests of `client` go through `link.send`, which a test replaces. */
-export async function twoClients(ids: readonly string[] = ["A"]) {
+/**
+ * Real nodes in virtual time, and two clients. The requests of `client` go through `link.send`, which a test replaces.
+ * `earlier`: to `client` the nodes look like a release that refuses a request with a call.
+ */
+export async function twoClients(ids: readonly string[] = ["A"], release: "current" | "earlier" = "current") {
   const cluster = await realCluster(ids);
   onTestFinished(() => {
     vi.unstubAllGlobals();
@@ -14,11 +17,16 @@ export async function twoClients(ids: readonly string[] = ["A"]) {
   const wall = { aheadMs: Date.now() };
   vi.spyOn(Date, "now").mockImplementation(() => Math.floor(world.now) + wall.aheadMs);
   const link = { send };
+  const refusal = { status: 400, headers: { "raft-code": "bad-parameter", "raft-outcome": "none" } };
+  const fetch: Send = async (request) =>
+    release === "earlier" && request.url.includes("-call-")
+      ? new Response("", refusal)
+      : await link.send(request);
   return {
     ...cluster,
     link,
     wall,
-    client: new Client({ nodes, fetch: (request) => link.send(request) }),
+    client: new Client({ nodes, fetch }),
     other: new Client({ nodes, fetch: send }),
     sessions: (): string[] => [...world.leader.store.sessions.keys()],
     /** `instead` gets the next request of `client` whose URL contains `path`. */

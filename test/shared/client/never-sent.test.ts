@@ -3,7 +3,7 @@ import { once } from "node:events";
 import type { AddressInfo, Socket } from "node:net";
 import { createServer } from "node:net";
 import { describe, expect, test, vi } from "vitest";
-import { networkReason, wasNeverSent } from "../../../shared/client/never-sent.ts";
+import { networkReason, SendRecord, wasNeverSent } from "../../../shared/client/never-sent.ts";
 
 /** What Node's own fetch reports for a failed request, with real sockets. The retries of writes rely on it. */
 
@@ -129,4 +129,21 @@ describe("by what the error holds", () => {
     expect(wasNeverSent(error)).toBe(expected);
     expect(networkReason(error)).not.toBe("");
   });
+});
+
+test.each([
+  ["Bun", Object.assign(new TypeError("Unable to connect"), { code: "ECONNREFUSED", syscall: "connect" })],
+  [
+    "Deno",
+    new TypeError("fetch failed", {
+      cause: new Error("error sending request: client error (Connect): refused"),
+    }),
+  ],
+])("%s: a refused connection proves nothing while an earlier one may have been reused", (runtime, error) => {
+  const request = () => new SendRecord(`http://${runtime}.test/v1/kv`);
+  expect(request().provesUnsent(error)).toBe(true);
+  expect(request().provesUnsent(new TypeError("client error (SendRequest): connection closed"))).toBe(false);
+  request().recordResponse();
+  expect([request(), request()].map((record) => record.provesUnsent(error))).toEqual([false, false]);
+  expect(request().provesUnsent(error)).toBe(true);
 });

@@ -21,14 +21,17 @@ export const A = "http://a.test";
 export const B = "http://b.test";
 export const C = "http://c.test/prefix";
 
-/** A network in which a script stands for every node, and remembers what it was asked. */
+/** A network in which a script stands for every node, and remembers what it was asked. By default the nodes know no calls. */
 export class ScriptedNetwork {
   readonly seen: Seen[] = [];
   script: Script;
+  /** The nodes that refuse a request that names a call, as earlier releases do. The script does not see that request. */
+  earlier: readonly string[];
   readonly #nodes: readonly string[];
 
   constructor(nodes: readonly string[], script: Script) {
     this.#nodes = nodes;
+    this.earlier = nodes;
     this.script = script;
   }
 
@@ -45,6 +48,8 @@ export class ScriptedNetwork {
       body: await request.text(),
       signal: request.signal,
     };
+    if (this.earlier.includes(node) && !/^\d*$/.test(searchParams.get("timeout") ?? ""))
+      return await problem(400, "bad-parameter", { parameter: "timeout" })(seen);
     this.seen.push(seen);
     return await this.script(seen);
   };

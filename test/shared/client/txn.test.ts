@@ -37,8 +37,8 @@ test("a transaction does all or nothing, with exact flags", async () => {
   });
 });
 
-test("a transaction is sent again only if it reads, or was certainly not carried out", async () => {
-  const { client, get, intercept } = await twoClients();
+test("at an earlier release a transaction is sent again only if it reads, or was certainly not executed", async () => {
+  const { client, get, intercept } = await twoClients(["A"], "earlier");
   const write = () => get(client.txn([{ verb: "set", key: "x", value: "1" }]));
   const answer = (status: number, outcome: string) =>
     intercept(

@@ -17,10 +17,15 @@ test("update creates, changes, leaves and deletes a key, keeps its flags, and le
   expect([await get(client.keys("")), sessions()]).toEqual([[], []]);
 });
 
-test.each([true, false])(
-  "no answer, and another client adds one too; the write had arrived: %s",
-  async (arrives) => {
-    const { client, other, get, send, intercept } = await twoClients();
+test.each([
+  [true, "current"],
+  [false, "current"],
+  [true, "earlier"],
+  [false, "earlier"],
+] as const)(
+  "no answer, and another client adds one too; the write had arrived: %s, release: %s",
+  async (arrives, release) => {
+    const { client, other, get, send, intercept } = await twoClients(["A"], release);
     intercept("/txn", async (request) => {
       if (arrives) await send(request);
       await other.update("n", addOne);
@@ -32,7 +37,7 @@ test.each([true, false])(
 );
 
 test("a proxy's second copy does not create a key again that was deleted meanwhile", async () => {
-  const { client, other, get, send, intercept } = await twoClients();
+  const { client, other, get, send, intercept } = await twoClients(["A"], "earlier");
   intercept("/txn", async (request) => {
     await send(request.clone());
     await other.delete("n");
@@ -43,7 +48,7 @@ test("a proxy's second copy does not create a key again that was deleted meanwhi
 });
 
 test("a write that was given up is refused when it comes late, during the call and after it", async () => {
-  const { client, get, send, intercept } = await twoClients();
+  const { client, get, send, intercept } = await twoClients(["A"], "earlier");
   let late: Request | undefined;
   intercept("/txn", (request) => {
     late = request;
@@ -59,7 +64,10 @@ test("a write that was given up is refused when it comes late, during the call a
 });
 
 test.each(["timeout", "unsettled"])("an outcome that cannot be found out is unknown: %s", async (why) => {
-  const { client, other, get, send, intercept, link, nodes, sessions, world } = await twoClients();
+  const { client, other, get, send, intercept, link, nodes, sessions, world } = await twoClients(
+    ["A"],
+    "earlier",
+  );
   intercept("/txn", async (request) => {
     await send(request);
     if (why === "timeout") link.send = breakOff;

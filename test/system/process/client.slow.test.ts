@@ -46,7 +46,7 @@ class KeyWriter {
 }
 
 describe.each(HOSTS)("%s", (_host, start) => {
-  test("the leader dies during writes: what was acknowledged is there, what is unknown is called so", async ({
+  test("the leader dies during writes: what was acknowledged is there, and no outcome is unknown", async ({
     sandbox,
   }) => {
     const cluster = await start(sandbox, "ABC");
@@ -95,7 +95,52 @@ describe.each(HOSTS)("%s", (_host, start) => {
     expect(lists(({ notExecuted }) => notExecuted).filter((key) => found.has(key))).toEqual([]);
     const known = new Set(lists(({ acknowledged, unknown }) => [...acknowledged, ...unknown]));
     expect([...found].filter((key) => !known.has(key))).toEqual([]);
-    // Only a request that was at the killed leader ends as "unknown": at most one for each writer.
-    expect(lists(({ unknown }) => unknown).length).toBeLessThanOrEqual(2 * writers.length);
+    expect(lists(({ unknown }) => unknown)).toEqual([]);
+  });
+
+  test("16 callers lose responses while the leader is killed again and again: no error, no second effect", async ({
+    sandbox,
+  }) => {
+    const cluster = await start(sandbox, "ABC");
+    await cluster.leader();
+    let lost = 0;
+    const losing = async (request: Request) => {
+      const response = await fetch(request);
+      if (request.method === "GET" || Math.random() >= 0.2) return response;
+      await response.arrayBuffer();
+      lost++;
+      throw new TypeError("fetch failed");
+    };
+    const client = new Client({
+      nodes: cluster.nodes.map(({ url }) => url),
+      fetch: losing,
+      timeoutMs: 60_000,
+    });
+    let writes = 0;
+    let isOver = false;
+    const callers = Promise.all(
+      Array.from({ length: 16 }, async (_, caller) => {
+        await client.put(`n${caller}`, "0");
+        for (let count = 0; !isOver; count++, writes++) {
+          // A second execution would find the next number, and return false.
+          const { result } = await client.command(`CAS n${caller} ${count} ${count + 1}`);
+          expect(result).toBe(true);
+        }
+      }),
+    );
+    const more = (wanted: number) =>
+      Promise.race([callers, until(`${wanted} writes`, () => writes >= wanted)]);
+    for (let kills = 0; kills < 4; kills++) {
+      await more(writes + 100);
+      const leader = await cluster.leader();
+      await leader.kill();
+      await more(writes + 50);
+      await leader.start();
+    }
+    isOver = true;
+    await callers;
+    const counts = (await client.list("n")).map((entry) => Number(entry.text()));
+    expect(counts.reduce((sum, count) => sum + count)).toBe(writes);
+    expect(lost).toBeGreaterThan(50);
   });
 });

@@ -1,0 +1,112 @@
+import type { CallId } from "../call-id.ts";
+import { createCallId, TIME_HEADER } from "../call-id.ts";
+import type { Exchanged } from "./exchange.ts";
+import type { KnownNode, Nodes } from "./nodes.ts";
+import type { RetryVerdict } from "./verdict.ts";
+
+/** With the margin it stays below the longest lifetime that a node expects (MAX_CALL_MS). */
+const MAX_LIFETIME_MS = 300_000;
+/** Allows for an estimate of the log's time that is behind. */
+const MARGIN_MS = 5_000;
+/** A node of an earlier release gets plain writes for this time. Then it may have been upgraded. */
+const PLAIN_WRITES_MS = 30_000;
+
+/**
+ * What a write does after a request without a result:
+ *
+ * - `resend`: it asks the same node again at once, with a new call or without one.
+ * - `last-round`: this node cannot give the result, and never will. It asks the others once, and then gives up.
+ * - `retry`: it follows the verdict.
+ */
+export type NextStep = "resend" | "last-round" | "retry";
+
+/**
+ * Names the requests of one write. All requests with the same call take effect once, and get the first result
+ * (shared/call-id.ts). Nodes of an earlier release refuse a call, and get *plain* requests, each of which can take effect.
+ *
+ * The write leaves its call, for another one or for a plain request, only if that call has certainly had no effect, or
+ * if the caller can bear a second one.
+ */
+export class WriteCalls {
+  readonly #nodes: Nodes;
+  #mayRepeat: boolean;
+  #call: CallId | null = null;
+  /** A request of the current call may have taken effect. */
+  #isCallUnknown = false;
+  /** A plain request, or one of an earlier call, may have taken effect. The current call knows nothing of that. */
+  isOtherUnknown = false;
+  /** The cluster's level has no calls yet. */
+  #isLevelTooLow = false;
+
+  /** `mayRepeat`: a second effect is impossible or allowed. */
+  constructor(nodes: Nodes, mayRepeat: boolean) {
+    this.#nodes = nodes;
+    this.#mayRepeat = mayRepeat;
+  }
+
+  get isUnknown(): boolean {
+    return this.#isCallUnknown || this.isOtherUnknown;
+  }
+
+  get #mayLeaveCall(): boolean {
+    return !this.#isCallUnknown || this.#mayRepeat;
+  }
+
+  /** The call for the next request; null: it is plain. */
+  callFor(node: KnownNode, remainingMs: number): CallId | null {
+    const isPlain = this.#isLevelTooLow || performance.now() < node.plainUntil;
+    if (isPlain && this.#mayLeaveCall) {
+      this.#leaveCall();
+      return null;
+    }
+    const lifetimeMs = Math.min(remainingMs, MAX_LIFETIME_MS) + MARGIN_MS;
+    this.#call ??= createCallId(Math.ceil(this.#nodes.logTime() + lifetimeMs));
+    return this.#call;
+  }
+
+  #leaveCall(): void {
+    this.isOtherUnknown ||= this.#isCallUnknown;
+    this.#isCallUnknown = false;
+    this.#call = null;
+  }
+
+  /** Learns the log's time from a reply, and returns whether the reply has it. */
+  readTime(exchanged: Exchanged): boolean {
+    const text = exchanged.type === "reply" ? exchanged.reply.headers.get(TIME_HEADER) : null;
+    if (text === null || !/^\d{1,14}$/.test(text)) return false;
+    this.#nodes.recordLogTime(Number(text));
+    return true;
+  }
+
+  /** A request that may have taken effect has ended. `call`: the one that it has named. */
+  recordUnknown(call: CallId | null): void {
+    if (call === null) this.isOtherUnknown = true;
+    else this.#isCallUnknown = true;
+  }
+
+  /** A request with the current call was answered by an error. `hasTime`: the reply has the log's time. */
+  recordError(node: KnownNode, { code, outcome }: RetryVerdict, hasTime: boolean): NextStep {
+    if (code === "result-lost" && outcome === "applied") {
+      this.#isCallUnknown = true;
+      this.#mayRepeat = false;
+      return "last-round";
+    }
+    if (code === "call-expired" || code === "call-too-early") {
+      if (!hasTime || !this.#mayLeaveCall) return "last-round";
+      this.#leaveCall();
+      return "resend";
+    }
+    if (hasTime && outcome !== "unknown") {
+      // The error is the call's result, so it holds for all of its requests.
+      this.#isCallUnknown = false;
+      this.#leaveCall();
+      return "retry";
+    }
+    if (outcome !== "none") return "retry";
+    // The timeout is the only parameter of a write.
+    if (code === "bad-parameter") node.plainUntil = performance.now() + PLAIN_WRITES_MS;
+    else if (code === "older-members") this.#isLevelTooLow = true;
+    else return "retry";
+    return this.#mayLeaveCall ? "resend" : "last-round";
+  }
+}

@@ -1,0 +1,124 @@
+import fc from "fast-check";
+import { expect, test, vi } from "vitest";
+import { splitTimeout } from "../../../shared/call-id.ts";
+import { UnknownOutcomeError } from "../../../shared/client/errors.ts";
+import type { Script, Seen } from "./support.ts";
+import {
+  A,
+  B,
+  broken,
+  C,
+  failure,
+  inTurn,
+  json,
+  problem,
+  scripted,
+  settle,
+  status,
+  success,
+  useVirtualTimeInEachTest,
+  written,
+} from "./support.ts";
+
+/** The client among nodes of which only some know calls. */
+
+useVirtualTimeInEachTest();
+
+const callOf = ({ query }: Seen) => splitTimeout(query.get("timeout") ?? "").call?.id;
+const refusesCalls = problem(400, "bad-parameter", { parameter: "timeout" });
+const onlyPlain =
+  (refusal: Script): Script =>
+  (request) =>
+    callOf(request) === undefined ? written(9) : refusal(request);
+
+function recorded(script: Script, nodes = [A]) {
+  const { client, network } = scripted(
+    (request) => (request.path === "/status" ? status("N") : script(request)),
+    { nodes },
+  );
+  network.earlier = [];
+  return { client, named: () => network.calls.map((request) => callOf(request) !== undefined) };
+}
+
+test("a node of an earlier release is offered a call once, and again when it may have been upgraded", async () => {
+  const { client, named } = recorded(onlyPlain(refusesCalls));
+  for (let n = 0; n < 2; n++) await success(client.put("x", "5"));
+  await vi.advanceTimersByTimeAsync(31_000);
+  await success(client.put("x", "5"));
+  expect(named()).toEqual([true, false, false, true, false]);
+});
+
+test("a cluster below the level of calls gets a plain write", async () => {
+  const { client, named } = recorded(onlyPlain(problem(409, "older-members", { outcome: "none" })));
+  await success(client.put("x", "5"));
+  expect(named()).toEqual([true, false]);
+});
+
+test("a call that may have taken effect is not followed by a plain write, and fails at once", async () => {
+  const { client, named } = recorded(inTurn(broken, onlyPlain(refusesCalls)), [A, B, C]);
+  const startedAt = performance.now();
+  expect(await failure(client.put("x", "5"))).toMatchObject({ outcome: "unknown", code: "unreachable" });
+  expect(named()).toEqual([true, true, true]);
+  expect(performance.now() - startedAt).toBeLessThan(1000);
+});
+
+test("a result that one node has lost is asked of the others, and the write is never made anew", async () => {
+  const lost = problem(500, "result-lost", { outcome: "unknown", applied: true });
+  expect(
+    await success(
+      recorded(
+        inTurn(lost, () => written(9)),
+        [A, B],
+      ).client.put("x", "5"),
+    ),
+  ).toMatchObject({ ok: true });
+  const { client, named } = recorded(inTurn(lost, onlyPlain(refusesCalls)), [A, B]);
+  expect(await failure(client.put("x", "5", { retryUnknown: true }))).toMatchObject({
+    code: "result-lost",
+    outcome: "applied",
+  });
+  expect(named()).toEqual([true, true]);
+});
+
+test("a node that fails after the write has taken effect is asked for the same call again", async () => {
+  const calls = new Set<string | undefined>();
+  const fails: Script = () => json({ code: "internal", outcome: "unknown" }, 500, { "raft-time": "1000" });
+  const script = inTurn(fails, () => written(9));
+  const { client } = recorded((request) => calls.add(callOf(request)) && script(request));
+  await success(client.put("x", "5"));
+  expect(calls.size).toBe(1);
+});
+
+test("whichever release answers each request, a write takes effect once at most, and its outcome is true", async () => {
+  const fate = fc.record({
+    node: fc.constantFrom("current", "current", "earlier", "older-members", "expired"),
+    arrives: fc.boolean(),
+    isHeard: fc.boolean(),
+  });
+  const property = fc.asyncProperty(fc.array(fate, { maxLength: 8 }), async (fates) => {
+    const applied = new Set<unknown>();
+    const answer = (node: string, request: Seen) => {
+      const call = callOf(request);
+      if (call !== undefined && node === "earlier") return refusesCalls(request);
+      if (call !== undefined && node === "older-members")
+        return problem(409, node, { outcome: "none" })(request);
+      if (call !== undefined && node === "expired")
+        return json({ code: "call-expired", outcome: "none" }, 503, { "raft-time": "1000" });
+      applied.add(call ?? {});
+      return written(9);
+    };
+    let turn = 0;
+    const { client } = recorded(
+      (request) => {
+        const { node, arrives, isHeard } = fates[turn++] ?? { node: "current", arrives: true, isHeard: true };
+        const reply = arrives && answer(node, request);
+        return reply && isHeard ? reply : broken(request);
+      },
+      [A, B, C],
+    );
+    const settled = await settle(client.put("x", "5"));
+    if ("value" in settled) expect(applied.size).toBe(1);
+    else expect(applied.size).toBeLessThanOrEqual(settled.error instanceof UnknownOutcomeError ? 1 : 0);
+  });
+  await fc.assert(property, { numRuns: 300 });
+});
