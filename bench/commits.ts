@@ -1,17 +1,18 @@
 import { contendersOf, withClusters } from "./contenders.ts";
 import { inTurn, sum, whole } from "./figures.ts";
 import { readFlags } from "./flags.ts";
+import { measureLibrary } from "./library-load.ts";
 import { PUT } from "./requests.ts";
 import type { Sample } from "./speed.ts";
 import { measureOnce } from "./speed.ts";
 import { markdownHead, markdownRow } from "./tables.ts";
 
 const USAGE = `npm run bench -- commits [--with HEAD,HEAD~5,FOLDER] [--beside etcd,consul,floor] [--clients 64] [--rounds 30]
-                         [--seconds 1] [--warm-up 25]
+                         [--seconds 1] [--warm-up 25] [--library] [--follower]
 
 A put to the nodes of this checkout, and to those of other commits or checkouts. All take turns in short rounds, because a
 machine's speed changes within seconds. The figures are means. V8 compiles the nodes' code during the seconds of --warm-up.
-Linux only.`;
+--library sends the puts through createClient, and --follower sends them to a follower. Linux only.`;
 
 const flags = readFlags(USAGE, {
   with: "HEAD",
@@ -20,16 +21,23 @@ const flags = readFlags(USAGE, {
   rounds: 30,
   seconds: 1,
   "warm-up": 25,
+  library: false as boolean,
+  follower: false as boolean,
 });
-const scenario = { workload: PUT, clients: flags.clients, at: "leader" } as const;
+const scenario = {
+  workload: PUT,
+  clients: flags.clients,
+  at: flags.follower ? "follower" : "leader",
+} as const;
+const measure = flags.library ? measureLibrary : measureOnce;
 
 const samples = await withClusters(contendersOf(flags, USAGE), async (clusters) => {
   for (const cluster of clusters) {
     const seconds = cluster.warmsUp ? flags["warm-up"] : 2;
-    await measureOnce(cluster, scenario, { warmUpMs: 0, roundMs: 1000 * seconds });
+    await measure(cluster, scenario, { warmUpMs: 0, roundMs: 1000 * seconds });
   }
   return await inTurn(clusters, flags.rounds, (cluster) =>
-    measureOnce(cluster, scenario, { warmUpMs: 200, roundMs: 1000 * flags.seconds }),
+    measure(cluster, scenario, { warmUpMs: 200, roundMs: 1000 * flags.seconds }),
   );
 });
 

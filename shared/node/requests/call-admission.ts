@@ -5,7 +5,7 @@ import type { AppliedCalls } from "../state-machine/applied-calls.ts";
 import { callExpiredError, callTooEarlyError, tooManyCallsError } from "./refusals.ts";
 
 /** Ids that may be needed at a time. With their results they take about 300 bytes each. */
-const MAX_CALLS = 500_000;
+export const MAX_CALLS = { process: 500_000, object: 100_000 } as const;
 /** Ids of calls that are dated far ahead. A caller learns the log's time from its first answer, so each adds few. */
 const MAX_EARLY_CALLS = 1000;
 
@@ -24,13 +24,14 @@ export function callRefusal(
   { until }: CallId,
   calls: Pick<AppliedCalls, "size" | "countBeyond">,
   { applied, current }: LogTimes,
+  maxCalls: number = MAX_CALLS.process,
 ): RaftLiteError | null {
   // The applied log is committed, so no entry of this call can take effect any more, at any member.
   if (applied > until) return callExpiredError(until, Math.max(applied, current));
   const horizon = current + MAX_CALL_MS;
   if (until > horizon && calls.countBeyond(horizon) >= MAX_EARLY_CALLS)
     return callTooEarlyError(until, current);
-  return calls.size >= MAX_CALLS && calls.countBeyond(current) >= MAX_CALLS
-    ? tooManyCallsError(MAX_CALLS)
+  return calls.size >= maxCalls && calls.countBeyond(current) >= maxCalls
+    ? tooManyCallsError(maxCalls)
     : null;
 }

@@ -14,7 +14,7 @@ import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import { unknownCommandError } from "../state-machine/common-version.ts";
 import { BlockingQueries } from "./blocking-queries.ts";
-import { callRefusal } from "./call-admission.ts";
+import { callRefusal, MAX_CALLS } from "./call-admission.ts";
 import { CommandRouter } from "./command-router.ts";
 import { LeaderTimers } from "./leader-timers.ts";
 import { MemberRequests } from "./member-requests.ts";
@@ -90,11 +90,14 @@ export class ClientRequests {
   }
 
   #callRefusal(call: CallId): RaftLiteError | null {
-    const { applier } = this.#context;
-    return callRefusal(call, applier.dedup.calls, {
-      applied: applier.appliedTime,
-      current: this.#context.logTime(),
-    });
+    const { applier, options } = this.#context;
+    const times = { applied: applier.appliedTime, current: this.#context.logTime() };
+    return callRefusal(
+      call,
+      applier.dedup.calls,
+      times,
+      MAX_CALLS[options.isDurableObject ? "object" : "process"],
+    );
   }
 
   /** A call that has taken effect gets its first result. */
