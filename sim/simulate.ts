@@ -27,6 +27,7 @@ import { fillDisks } from "./faults/full-disks.ts";
 import { Lulls } from "./faults/lulls.ts";
 import { MemberChanges } from "./faults/member-changes.ts";
 import { repeatCalls } from "./faults/repeated-calls.ts";
+import { setObjectsBack, textWrite } from "./faults/set-backs.ts";
 import { Monitor } from "./invariants/monitor.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
@@ -214,6 +215,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
 
     check("linearizability", () => clients.judge(history.records));
     check("answers-follow-log", () => clients.compare?.(history.records, monitor.log) ?? null);
+    if (serves && objects) await setObjectsBack(seed, cluster, textWrite);
   }
 
   function check(invariant: InvariantName, refute: () => string | null): void {

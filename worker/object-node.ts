@@ -21,6 +21,7 @@ import {
 } from "./defaults.ts";
 import { drain } from "./drain.ts";
 import { Failures } from "./failures.ts";
+import { withGroupAdvice } from "./group-advice.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "./headers.ts";
 import type { Environment } from "./load-environment.ts";
 import { loadEnvironment, missingSql } from "./load-environment.ts";
@@ -270,7 +271,8 @@ export class ObjectNode<Machine extends StateMachine> {
     return this.#removal;
   }
 
-  #recordFailure(error: unknown): RaftLiteError {
+  #recordFailure(thrown: unknown): RaftLiteError {
+    const error = this.#identity?.group === undefined ? thrown : withGroupAdvice(thrown);
     if (error instanceof RaftLiteError && error.code === REMOVED) return this.#recordRemoval();
     const refusal = error instanceof RaftLiteError ? error : this.#failed();
     const backoffMs = failures.record(this.#key, refusal, Date.now());

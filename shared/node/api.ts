@@ -134,7 +134,8 @@ export interface LazyStatus extends Omit<NodeStatus, "log"> {
 export type Health =
   /**
    * `quiet`: the cluster is idle and sends no heartbeats; the next request wakes it. `diskFull`: new values are refused
-   * here. `warning`: an intermediary refuses calls between nodes, the leader cannot commit, or the log's time is far ahead.
+   * here. `warning`: an intermediary refuses calls between nodes, the leader cannot commit, the log's time is far
+   * ahead, or a member of the group is out.
    */
   | { readonly healthy: true; readonly quiet?: true; readonly diskFull?: true; readonly warning?: string }
   /** `reason` says what is missing, e.g. "no leader heard for 2.1 s". */

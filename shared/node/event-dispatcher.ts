@@ -56,6 +56,9 @@ export class EventDispatcher {
         reporter.counters.messages++;
         this.#onMessage(event, now);
         return;
+      case "LogsDiffer":
+        this.#peers.divergence.take(event);
+        return;
       case "MembersRequest":
         this.#clients.members.answer(event, now);
         return;
@@ -100,10 +103,12 @@ export class EventDispatcher {
     return { ...response, results: response.results.filter(({ outcome }) => outcome !== "appended") };
   }
 
-  #onMessage(message: Message, now: number): void {
+  #onMessage(received: Message, now: number): void {
     const { raft, catchUp } = this.#context;
     // Another exchange may have bound this node to a cluster since the message arrived.
-    if (!this.#peers.directory.admits(message)) return;
+    if (!this.#peers.directory.admits(received)) return;
+    const message = this.#peers.divergence.check(received);
+    if (message === null) return;
     raft.step({ type: "message", message }, now);
     if (message.type === "ReadIndexResponse") catchUp.recordReadIndex(message, now);
     const question = message.type === "AppendEntries" ? catchUp.recordAppend(message, now) : null;

@@ -79,7 +79,7 @@ export class NodeLoop {
       },
       failed: (error) => this.#fail(error),
     });
-    this.#persistAndSend = new PersistAndSend(context, this.#groupCommit, this.peers.rpc);
+    this.#persistAndSend = new PersistAndSend(context, this.#groupCommit, this.peers);
     this.#snapshotSender = new SnapshotSender(context, this.peers.rpc);
     this.#snapshotReceiver = new SnapshotReceiver(context, this.peers.rpc);
     this.backups = new Backups(context);

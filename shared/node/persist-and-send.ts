@@ -2,6 +2,8 @@ import type { LogIndex, OutgoingMessage, Persist, Work } from "../raft/types.ts"
 import type { LogEntry } from "../storage/entry.ts";
 import type { GroupCommit, QueuedWrite } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
+import type { DivergenceDetector } from "./peers/identity/divergence-detector.ts";
+import type { Peers } from "./peers/peers.ts";
 import type { PeerRpc } from "./peers/transport/peer-rpc.ts";
 import type { NodeMessage } from "./wire/messages.ts";
 
@@ -22,6 +24,7 @@ export class PersistAndSend {
   readonly #context: NodeContext;
   readonly #groupCommit: GroupCommit;
   readonly #rpc: PeerRpc;
+  readonly #divergence: DivergenceDetector;
   /** Messages that wait for a write, by its number. */
   #waiting: { readonly number: number; readonly messages: readonly NodeMessage[] }[] = [];
   #issued = 0;
@@ -30,10 +33,11 @@ export class PersistAndSend {
   /** The entries of the last message, reused for the next follower that gets the same range. */
   #filled: Filled = NOTHING;
 
-  constructor(context: NodeContext, groupCommit: GroupCommit, rpc: PeerRpc) {
+  constructor(context: NodeContext, groupCommit: GroupCommit, { rpc, divergence }: Peers) {
     this.#context = context;
     this.#groupCommit = groupCommit;
     this.#rpc = rpc;
+    this.#divergence = divergence;
   }
 
   /** Number of the newest write that is durable. */
@@ -71,7 +75,7 @@ export class PersistAndSend {
   }
 
   #fill(message: OutgoingMessage): NodeMessage {
-    if (message.type !== "AppendEntries") return message;
+    if (message.type !== "AppendEntries") return this.#divergence.withFingerprint(message);
     const { range, upTo, maxBytes, logClusterId, quiesce, snapshot } = message;
     const limit = upTo ? maxBytes : Number.POSITIVE_INFINITY;
     // Field by field: with every group of commands there is one for each follower.
@@ -88,6 +92,7 @@ export class PersistAndSend {
       heartbeatMs: message.heartbeatMs,
       round: message.round,
       pastCommit: this.#context.catchUp.pastCommit,
+      fingerprint: this.#divergence.fingerprintAt(message.prevLogIndex),
     };
     const named = logClusterId === undefined ? filled : { ...filled, logClusterId };
     if (snapshot) return { ...named, snapshot };

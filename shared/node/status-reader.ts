@@ -7,7 +7,7 @@ import type { Health, LazyStatus, LogLine, Metric, MetricFamily, PeerStatus } fr
 import { bytesLeft, lackingSpaceText } from "./disk-quota.ts";
 import type { GroupCommit } from "./group-commit.ts";
 import type { NodeContext } from "./node-context.ts";
-import { contradictionText, logProblem, oldProgramText } from "./observe/log-problem.ts";
+import { logProblem, oldProgramText } from "./observe/log-problem.ts";
 import { counter, gauge } from "./observe/metrics.ts";
 import type { Observation, SeenEvents } from "./observe/observation.ts";
 import type { Peers } from "./peers/peers.ts";
@@ -77,6 +77,7 @@ export class StatusReader {
           .map((peer) => peerStatus(peer, this.#context, health.problemAt(peer.address))),
         problem:
           rollbackDetector.problem ??
+          this.#peers.divergence.problem ??
           logProblem(view) ??
           this.#spaceProblem() ??
           (applier.problem === null ? directory.problem() : oldProgramText(applier.problem)),
@@ -131,11 +132,16 @@ export class StatusReader {
   }
 
   health(): Health {
+    const health = this.#ownHealth();
+    const absent = this.#peers.absentMembers();
+    if (absent === null || !health.healthy) return health;
+    return { ...health, warning: health.warning === undefined ? absent : `${health.warning}; ${absent}` };
+  }
+
+  #ownHealth(): Health {
     const { clock, raft, applier, view, diskQuota, catchUp } = this.#context;
-    const { directory, rollbackDetector, commits } = this.#peers;
-    if (rollbackDetector.problem !== null) return { healthy: false, reason: rollbackDetector.problem };
-    if (view.contradictedBy !== null)
-      return { healthy: false, reason: contradictionText(view.contradictedBy) };
+    const { directory, dataProblem, commits } = this.#peers;
+    if (dataProblem !== null) return { healthy: false, reason: dataProblem };
     if (applier.problem !== null) return { healthy: false, reason: oldProgramText(applier.problem) };
     const spaceProblem = this.#spaceProblem();
     if (spaceProblem !== null) return { healthy: false, reason: spaceProblem };

@@ -46,6 +46,10 @@ export function onAppendEntries(core: Core, message: AppendEntries): void {
     rejectAppend(core, message, 0);
     return;
   }
+  if (message.differsAt === message.prevLogIndex) {
+    rejectAppend(core, message, message.prevLogIndex - 1);
+    return;
+  }
   if (message.prevLogIndex >= state.commitIndex) {
     if (termAt(state.log, message.prevLogIndex) !== message.prevLogTerm) {
       rejectAppend(core, message, findConflictByTerm(state.log, message.prevLogIndex, message.prevLogTerm));
@@ -58,6 +62,7 @@ export function onAppendEntries(core: Core, message: AppendEntries): void {
   let first = 0;
   for (const entry of message.entries) {
     if (entry.index <= state.commitIndex) continue;
+    if (entry.index === message.differsAt) truncateLog(core, entry.index);
     if (entry.index <= state.log.lastIndex) {
       if (termAt(state.log, entry.index) === entry.term) continue;
       // Only a real conflict removes entries (paper 5.3). A short or late message must not.

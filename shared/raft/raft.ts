@@ -35,11 +35,12 @@ import {
   quorumContactDeadline,
   resumeTerm,
 } from "./replication.ts";
-import { createTermLog } from "./term-log.ts";
+import { createTermLog, termAt } from "./term-log.ts";
 import { advanceTransfer, onStorageStalled, startTransfer } from "./transfer.ts";
 import type {
   ChangeRefusal,
   Configuration,
+  Entry,
   HardState,
   LogIndex,
   Message,
@@ -352,6 +353,22 @@ export class Raft {
    */
   get snapshotFrom(): NodeId | null {
     return this.#core.state.snapshotFrom;
+  }
+
+  get commitIndex(): LogIndex {
+    return this.#core.state.commitIndex;
+  }
+
+  /** 0 at index 0; undefined past the last entry. */
+  termAt(index: LogIndex): Term | undefined {
+    return termAt(this.#core.state.log, index);
+  }
+
+  /** An entry that was appended since the last `takeWork`, so that the host does not have it yet. */
+  untakenEntryAt(index: LogIndex): Entry | undefined {
+    const { unpersisted } = this.#core.state;
+    const first = unpersisted[0]?.index;
+    return first === undefined || index < first ? undefined : unpersisted[index - first];
   }
 
   get durableIndex(): LogIndex {

@@ -124,6 +124,8 @@ export interface AppendEntries extends AppendEntriesHeader {
   readonly entries: readonly Entry[];
   /** The leader's commit index one election timeout ago. The node loop adds and reads it, for health checks alone. */
   readonly pastCommit?: LogIndex;
+  /** From the receiver's node loop: its uncommitted entry at this index conflicts with the leader's, despite equal terms. */
+  readonly differsAt?: LogIndex;
 }
 
 /** Paper 5.3, as the leader's core emits it: with a range, which the node loop replaces with the entries at once. */

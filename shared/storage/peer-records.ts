@@ -1,4 +1,4 @@
-import type { LogIndex, Term } from "../raft/types.ts";
+import type { LogIndex, NodeId, Term } from "../raft/types.ts";
 import { damaged, readable, rowChecksum } from "./entry-row.ts";
 import type { DurableStorage, SqlStorage } from "./port.ts";
 
@@ -19,6 +19,8 @@ const TABLE = `CREATE TABLE IF NOT EXISTS raft_peers (
 interface StoredPeers {
   readonly stores: readonly KnownStore[];
   readonly problem: string | null;
+  /** Peers that take no part. Earlier releases ignore it. */
+  readonly out?: readonly NodeId[];
   /** The node was removed from its cluster. */
   readonly isRemoved?: true;
 }
@@ -29,13 +31,16 @@ export class PeerRecords {
   readonly stores: Map<string, KnownStore>;
   /** What is wrong with this node's data, in words that follow "its data directory". null: nothing. */
   problem: string | null;
+  /** Peers that have said that they take no part. */
+  readonly out: Set<NodeId>;
   isRemoved: boolean;
   readonly #sql: SqlStorage;
 
-  private constructor(sql: SqlStorage, { stores, problem, isRemoved }: StoredPeers) {
+  private constructor(sql: SqlStorage, { stores, problem, out, isRemoved }: StoredPeers) {
     this.#sql = sql;
     this.stores = new Map(stores.map((known) => [known.storeId, known]));
     this.problem = problem;
+    this.out = new Set(out);
     this.isRemoved = isRemoved === true;
   }
 
@@ -58,6 +63,7 @@ export class PeerRecords {
     const records = JSON.stringify({
       stores: [...this.stores.values()],
       problem: this.problem,
+      ...(this.out.size > 0 && { out: [...this.out] }),
       ...(this.isRemoved && { isRemoved: true as const }),
     } satisfies StoredPeers);
     this.#sql.exec(

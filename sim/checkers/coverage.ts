@@ -1,4 +1,5 @@
 import { Faults } from "../faults/faults.ts";
+import { SET_BACK_EVENTS } from "../faults/set-backs.ts";
 import { mustOccurInGroups } from "../groups/simulate-group.ts";
 import { mustOccurWithQuota } from "../space/simulate-space.ts";
 import { mustOccurWithLocks } from "../workloads/locks/coverage.ts";
@@ -85,6 +86,7 @@ export const mustOccur: readonly string[] = [
   "objects: alarms",
   "objects: caught up by an alarm",
   "objects: rested as a minority",
+  ...SET_BACK_EVENTS,
   ...mustOccurInGroups,
   "crashes with unsynced writes",
   "failed nodes",

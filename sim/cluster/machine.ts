@@ -119,9 +119,7 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     this.#world = world;
     this.#witness = witness;
     this.#random = options.random;
-    const delay = (done: () => void) =>
-      this.process?.later(this.#random.between(0.1, options.longestSyncMs) * this.diskSlowdown, done);
-    this.#storage = copied?.copy({ delay }) ?? new CrashingStorage({ delay });
+    this.#storage = this.#diskFrom(copied);
   }
 
   get id(): NodeId {
@@ -267,6 +265,19 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
 
   copyDisk(): CrashingStorage {
     return this.#storage.copy({});
+  }
+
+  /** Ends the process, and gives the machine a copy of `disk`, or an empty one. */
+  replaceDisk(disk: CrashingStorage | null): void {
+    this.crash(false);
+    this.#storage.close();
+    this.#storage = this.#diskFrom(disk);
+  }
+
+  #diskFrom(copied: CrashingStorage | null): CrashingStorage {
+    const delay = (done: () => void) =>
+      this.process?.later(this.#random.between(0.1, this.options.longestSyncMs) * this.diskSlowdown, done);
+    return copied?.copy({ delay }) ?? new CrashingStorage({ delay });
   }
 
   /** Destroys the machine and its disk permanently. */

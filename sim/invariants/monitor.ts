@@ -71,7 +71,7 @@ export class Monitor {
   readonly log = new CommittedLog();
   readonly names = new MachineNames();
   readonly #checkStatus: ReturnType<typeof statusCheck>;
-  readonly #options: MonitorOptions;
+  #options: MonitorOptions;
   readonly #counts: Counts;
   /** Where each state machine started last, or what it has applied since. */
   readonly #reached = new Map<NodeId, LogIndex>();
@@ -113,6 +113,12 @@ export class Monitor {
     if (watched?.includes(invariant) === false) return;
     this.violation ??= new Violation(invariant, detail, now(), cause === undefined ? undefined : { cause });
   };
+
+  /** From now on no other invariants are reported. For a fault that breaks Raft's assumptions. */
+  watchOnly(invariants: readonly InvariantName[]): void {
+    const watched = invariants.filter((one) => this.#options.watched?.includes(one) !== false);
+    this.#options = { ...this.#options, watched };
+  }
 
   shown(status: NodeStatus, id = status.node): void {
     const { durable, commit } = this.logs.of(id);

@@ -18,6 +18,7 @@ import { withPage } from "../with-page.ts";
 import { checkUpgrade } from "./change-sockets.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import { forwardToGroup, forwardToMember } from "./forward.ts";
+import { groupHealth } from "./group-health.ts";
 import { decodeGroupName } from "./group-name.ts";
 import type { GroupTarget } from "./handle.ts";
 import { execute } from "./handle.ts";
@@ -102,6 +103,8 @@ export class GroupFront {
       whole,
     );
     if (isForChanges(request)) checkUpgrade(request);
+    if (member === undefined && route === "/health" && whole.method === "GET")
+      return await groupHealth(targetOf(name), request, base);
     if (member === undefined) return await forwardToGroup(targetOf(name), request, base);
     return await forwardToMember(targetOf(name), member, request, base);
   }

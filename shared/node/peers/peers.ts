@@ -3,9 +3,11 @@ import { quorumValue, withoutOpenSlots } from "../../raft/quorum.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { damaged } from "../../storage/entry-row.ts";
 import type { NodeContext } from "../node-context.ts";
-import { logProblem } from "../observe/log-problem.ts";
+import { contradictionText, logProblem } from "../observe/log-problem.ts";
 import { mintId } from "../ports.ts";
 import { PeerDirectory } from "./discovery/peer-directory.ts";
+import { DivergenceDetector } from "./identity/divergence-detector.ts";
+import { GROUP_ADVICE } from "./identity/out-text.ts";
 import { FOREIGN_CLUSTER } from "./identity/peer-refusals.ts";
 import { RollbackDetector } from "./identity/rollback-detector.ts";
 import { CommitWatch } from "./transport/commit-watch.ts";
@@ -17,6 +19,7 @@ import { PeerRpc } from "./transport/peer-rpc.ts";
 export class Peers {
   readonly directory: PeerDirectory;
   readonly rollbackDetector: RollbackDetector;
+  readonly divergence: DivergenceDetector;
   readonly health: PeerHealth;
   readonly majority: MajorityWatch;
   readonly commits: CommitWatch;
@@ -34,6 +37,9 @@ export class Peers {
     this.majority = new MajorityWatch(context, this.directory, this.health, this.rollbackDetector);
     this.commits = new CommitWatch(context, this.directory, this.health);
     this.rpc = new PeerRpc(context, this.directory, this.health, this.rollbackDetector, this.commits);
+    this.divergence = new DivergenceDetector(context, this.rollbackDetector, (message) =>
+      this.rpc.post(message, false),
+    );
   }
 
   /** Throws `foreign-cluster` if this node was started to join another cluster than that of its data. */
@@ -77,10 +83,29 @@ export class Peers {
     return address !== null && this.health.answersAt(address);
   }
 
+  /** Why this node's data must not be served, not even as stale; null if it may be. */
+  get dataProblem(): string | null {
+    const { contradictedBy } = this.#context.view;
+    const contradiction = contradictedBy === null ? null : contradictionText(contradictedBy);
+    return this.rollbackDetector.problem ?? contradiction ?? this.divergence.problem;
+  }
+
+  /** In a group: which other members take no part or cannot be called, in one line. null: none, or this is no group. */
+  absentMembers(): string | null {
+    if (this.#context.options.founding === undefined) return null;
+    const notes = this.directory.peers().flatMap(({ id, address }) => {
+      if (id !== null && this.rollbackDetector.isOut(id))
+        return `member ${id} takes no part: its storage has lost data or differs. ${GROUP_ADVICE}`;
+      return this.health.answersAt(address) ? [] : `member ${id} ${this.health.problemAt(address)}`;
+    });
+    return notes.length === 0 ? null : notes.join("; ");
+  }
+
   /** Why no leader is known, as far as this node can tell. */
   whyNoLeader(): string | null {
     return (
       this.rollbackDetector.problem ??
+      this.divergence.problem ??
       logProblem(this.#context.view) ??
       this.directory.problem() ??
       this.majority.cause()

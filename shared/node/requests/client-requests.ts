@@ -27,6 +27,7 @@ import {
   oldProgramError,
   overloadedError,
   resultLostError,
+  takesNoPartError,
   tooLargeError,
   unavailableError,
 } from "./refusals.ts";
@@ -103,6 +104,8 @@ export class ClientRequests {
   /** A call that has taken effect gets its first result. */
   async #repeat(id: string): Promise<CommandOutcome> {
     const { applier, view } = this.#context;
+    const { dataProblem } = this.#peers;
+    if (dataProblem !== null) throw takesNoPartError(dataProblem, "unknown");
     const first = applier.dedup.calls.outcomeOf(id);
     if (first === null) throw resultLostError();
     return { ...first, leader: view.leader ?? this.router.served.leader, time: this.#context.logTime() };
@@ -142,6 +145,8 @@ export class ClientRequests {
   undecided(): Undecided | null {
     const { outside } = this.#peers.directory;
     if (outside !== null) throw notAMemberError(outside.message, "none");
+    const { dataProblem } = this.#peers;
+    if (dataProblem !== null) throw takesNoPartError(dataProblem, "none");
     const { problem } = this.#context.applier;
     if (problem !== null) throw oldProgramError(problem, "none");
     this.requireData();
@@ -161,6 +166,8 @@ export class ClientRequests {
   #refusal(options: RequestOptions, bytes: number): RaftLiteError | null {
     const { id, isOpen, view, options: limits } = this.#context;
     if (!isOpen) return unavailableError("stopping", id, "none");
+    const { problem } = this.#peers.rollbackDetector;
+    if (problem !== null) return takesNoPartError(problem, "none");
     if (bytes > MAX_COMMAND_BYTES) return tooLargeError(bytes, MAX_COMMAND_BYTES);
     const { role, leader } = view;
     if (!options.forward && role !== "Leader") {

@@ -71,6 +71,11 @@ export function notAMemberError(reason: string, outcome: "none" | "unknown"): Ra
   return new RaftLiteError(NOT_A_MEMBER, reason, { status: 503, details: { outcome } });
 }
 
+/** At a node whose storage has lost data, or differs from the others'. It follows no leader. */
+export function takesNoPartError(problem: string, outcome: "none" | "unknown"): RaftLiteError {
+  return noLeaderError("this node serves no client", outcome, problem);
+}
+
 /** At a node whose program cannot apply what is committed. */
 export function oldProgramError(problem: string, outcome: "none" | "unknown"): RaftLiteError {
   return new RaftLiteError("program-too-old", oldProgramText(problem), { status: 503, details: { outcome } });

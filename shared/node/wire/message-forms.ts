@@ -2,7 +2,7 @@ import { fromBase64 } from "../../base64.ts";
 import type { AppendEntries, Entry, LogIndex, NodeId, RoleName, Term } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { badMessage, MessageFields } from "./fields.ts";
-import type { ForwardedCommand, ForwardResult, MemberStatus, NodeMessage } from "./messages.ts";
+import type { Fingerprint, ForwardedCommand, ForwardResult, MemberStatus, NodeMessage } from "./messages.ts";
 import type { PackedReader, PackedWriter } from "./packed.ts";
 import { decodeEntries, decodePayload, packEntries, unpackEntries } from "./wire-entry.ts";
 
@@ -22,6 +22,7 @@ interface Draft {
   quiesce?: true;
   snapshot?: true;
   entries?: readonly Entry[];
+  fingerprint?: Fingerprint | undefined;
 }
 
 interface MessagePart {
@@ -121,6 +122,39 @@ function last(name: string, kind: "name" | "count"): MessagePart {
     },
   };
 }
+
+/** The end of a packed message, as `last`. It has as many of its numbers as are known. */
+const fingerprint: MessagePart = {
+  read: (fields, draft) => {
+    if (!fields.has("fingerprint")) return;
+    const given = fields.object("fingerprint");
+    draft.fingerprint = {
+      index: given.count("index"),
+      term: given.count("term"),
+      ...(given.has("time") && { time: given.count("time") }),
+      ...(given.has("time") && given.has("checksum") && { checksum: given.count("checksum") }),
+    };
+  },
+  pack: ({ type, pastCommit, fingerprint: given }, writer) => {
+    // A reader would take its first number for the missing field before it.
+    if (given === undefined || (type === "AppendEntries" && pastCommit === undefined)) return;
+    writer.number(given.index);
+    writer.number(given.term);
+    if (given.time === undefined) return;
+    writer.number(given.time);
+    if (given.checksum !== undefined) writer.number(given.checksum);
+  },
+  unpack: (reader, draft) => {
+    if (reader.atEnd) return;
+    const read: { -readonly [Name in keyof Fingerprint]: Fingerprint[Name] } = {
+      index: reader.count(),
+      term: reader.count(),
+    };
+    if (!reader.atEnd) read.time = reader.count();
+    if (!reader.atEnd) read.checksum = reader.count();
+    draft.fingerprint = read;
+  },
+};
 
 const HAS_CLUSTER = 0x1;
 const QUIESCE = 0x2;
@@ -290,6 +324,7 @@ const PACKED_FORMS: Readonly<Record<string, PackedForm>> = {
       clusterAndRequests,
       entries,
       last("pastCommit", "count"),
+      fingerprint,
     ],
   },
   AppendEntriesResponse: {
@@ -302,6 +337,7 @@ const PACKED_FORMS: Readonly<Record<string, PackedForm>> = {
       count("conflictTerm"),
       count("prevLogIndex"),
       count("round"),
+      fingerprint,
     ],
   },
   Forward: { kind: 3, parts: [count("boot"), count("call"), commands, last("toRun", "name")] },
@@ -341,6 +377,7 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
     count("lastLogIndex"),
     count("lastLogTerm"),
     flags(["may", "preVote"], ["may", "leadershipTransfer"], ["only", "lowPriority"]),
+    fingerprint,
   ],
   RequestVoteResponse: [
     term,
@@ -361,7 +398,8 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
   LevelRequest: [],
   SnapshotRequest: [count("snapshot"), count("offset"), count("maxBytes"), count("after")],
   ReadIndex: [term, count("readId")],
-  ReadIndexResponse: [term, count("readId"), field("readIndex", "countOrNull")],
+  ReadIndexResponse: [term, count("readId"), field("readIndex", "countOrNull"), fingerprint],
+  LogsDiffer: [term, count("index"), fingerprint],
 };
 
 /** null for a type of message that this version does not know. */

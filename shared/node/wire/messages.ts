@@ -118,8 +118,31 @@ interface LevelRequest extends Addressed {
   readonly type: "LevelRequest";
 }
 
+/** What tells an entry from another one with the same index and term (divergence-detector.ts). */
+export interface Fingerprint {
+  readonly index: LogIndex;
+  readonly term: Term;
+  /** Absent before the start of a compacted log. */
+  readonly time?: number;
+  /** Of its kind, origin and command. Absent up to the start of a compacted log. */
+  readonly checksum?: number;
+}
+
+/** Commit b6b6f25 and earlier ones send no fingerprints, and skip them. */
+export type Fingerprinted<Sent extends Message> = Sent & { readonly fingerprint?: Fingerprint | undefined };
+
+/** The sender's entry at `index` is not the receiver's, although both logs passed Raft's own check. */
+export interface LogsDiffer extends Addressed {
+  readonly type: "LogsDiffer";
+  readonly term: Term;
+  readonly index: LogIndex;
+  /** From a leader whose entry is committed: that entry. */
+  readonly fingerprint?: Fingerprint | undefined;
+}
+
 export type NodeMessage =
   | Message
+  | LogsDiffer
   | Forward
   | ForwardResponse
   | SnapshotRequest
@@ -213,6 +236,8 @@ export interface ResumedTerm {
   readonly time: number;
   /** No entry that it has appended since then has an earlier time. */
   readonly since: number;
+  /** The leader sends fingerprints, so a follower that compares them needs none of the above. */
+  readonly hasFingerprints?: true;
 }
 
 export interface ExchangeRequest extends Introduction, LeaderNotes {

@@ -63,7 +63,12 @@ export function decodeRequestHead(fields: MessageFields): RequestHead {
 }
 
 function decodeResumed(fields: MessageFields): ResumedTerm {
-  return { ...decodePosition(fields), time: fields.count("time"), since: fields.count("since") };
+  return {
+    ...decodePosition(fields),
+    time: fields.count("time"),
+    since: fields.count("since"),
+    ...(fields.booleanOr("hasFingerprints", false) && { hasFingerprints: true }),
+  };
 }
 
 function decodePart(fields: MessageFields): CallPart {

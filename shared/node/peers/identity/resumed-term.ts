@@ -4,17 +4,22 @@ import type { LogStore } from "../../../storage/log-store.ts";
 import type { ResumedTerm } from "../../wire/messages.ts";
 
 /**
- * Detects a leader that resumed its term (raft/hibernation.ts) from storage that was set back. It would give an index
- * and a term to a second entry, which Raft's log matching cannot tell from the first.
+ * Only for exchanges with members of commit b6b6f25, which neither send nor compare fingerprints
+ * (divergence-detector.ts). Detects a leader that resumed its term (raft/hibernation.ts) from storage that was set back.
  *
  * The leader's calls name the end of its log at its start, and a time below which it stamps no new entry. So an entry's
- * time shows whether it is from before that start, and a follower needs to store nothing about the leader's starts. A
- * boot number would not do, because it is set back with the storage.
+ * time shows whether it is from before that start.
  */
 
 export function describeResumption(log: LogStore, wallTime: number): ResumedTerm {
   const { lastIndex: index, lastTime: time } = log;
-  return { term: log.hardState.term, index, time, since: Math.max(wallTime, time + 1) };
+  return {
+    term: log.hardState.term,
+    index,
+    time,
+    since: Math.max(wallTime, time + 1),
+    hasFingerprints: true,
+  };
 }
 
 /** Reads the log, with the entries that are not written yet. */

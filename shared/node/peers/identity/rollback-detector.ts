@@ -3,6 +3,7 @@ import type { LogIndex, NodeId, Term } from "../../../raft/types.ts";
 import type { KnownStore, PeerRecords } from "../../../storage/peer-records.ts";
 import type { NodeContext } from "../../node-context.ts";
 import type { Histories, Introduction, RequestHead } from "../../wire/messages.ts";
+import { divergenceProblem, outText } from "./out-text.ts";
 import type { PeerRefusal } from "./peer-refusals.ts";
 import { REMOVED } from "./peer-refusals.ts";
 import { findLostEntry } from "./resumed-term.ts";
@@ -59,7 +60,32 @@ export class RollbackDetector {
   /** Why this node takes no part, in one line; null when it does. */
   get problem(): string | null {
     const { problem } = this.#records;
-    return problem === null ? null : problemText(this.#context.id, problem);
+    return problem === null ? null : this.#outText(this.#context.id, problem);
+  }
+
+  /** Whether this node, or a peer as far as this node has heard, takes no part. */
+  isOut(id: NodeId): boolean {
+    return id === this.#context.id ? this.#records.problem !== null : this.#records.out.has(id);
+  }
+
+  get isAnyPeerOut(): boolean {
+    return (
+      this.#context.raft.configuration?.slots.some(({ id }) => id !== null && this.#records.out.has(id)) ===
+      true
+    );
+  }
+
+  /** Records whether a peer takes part. The record is stored, because a health check wakes no peer to ask it. */
+  recordOut(peer: NodeId, isOut: boolean): void {
+    const { out } = this.#records;
+    if (out.has(peer) === isOut) return;
+    if (isOut) out.add(peer);
+    else out.delete(peer);
+    this.#saveNow();
+  }
+
+  #outText(id: NodeId, problem: string): string {
+    return outText(id, problem, this.#context.options.founding !== undefined);
   }
 
   /**
@@ -117,9 +143,10 @@ export class RollbackDetector {
     this.#compare(peer);
     const { problem } = this;
     if (problem !== null) return { code: "older-copy", message: problem };
+    if (this.#records.stores.has(peer.storeId)) this.recordOut(peer.id, peer.problem !== undefined);
     if (peer.problem !== undefined) {
       this.#forgetRun(peer);
-      return { code: "older-copy", message: problemText(peer.id, peer.problem) };
+      return { code: "older-copy", message: this.#outText(peer.id, peer.problem) };
     }
     if (peer.run === undefined || this.#copies.get(peer.storeId) !== peer.run) return null;
     return {
@@ -172,22 +199,28 @@ export class RollbackDetector {
     this.#saveAndThen(() => {
       this.#isUnproven = false;
       this.#announcedAt = Number.NEGATIVE_INFINITY;
-      const message = problemText(id, problem);
+      const message = this.#outText(id, problem);
       reporter.report({ type: "refused", peer: null, address: null, code: "older-copy", message });
     });
   }
 
-  /** An entry that the caller has lost, if it has resumed its term from an older copy. null: there is none. */
+  /** An entry that a caller of b6b6f25 has lost, if it has resumed its term from an older copy. null: there is none. */
   lostEntryOf({ resumed }: RequestHead): LogIndex | null {
-    if (resumed === undefined || resumed.since === this.#checkedResumption) return null;
+    if (resumed === undefined || resumed.hasFingerprints || resumed.since === this.#checkedResumption)
+      return null;
     const lost = findLostEntry(this.#context.log, this.#context.tail, resumed);
     if (lost === null) this.#checkedResumption = resumed.since;
     return lost;
   }
 
-  /** This node has resumed its term, and `peer` holds an entry of that term which this storage lacked. */
+  /** This node leads, and `peer` holds an entry of its term which this storage lacked. */
   recordLostEntry(peer: NodeId, index: LogIndex): void {
     this.#recordProblem(`is an older copy, or has lost data: node ${peer} holds its entry ${index}`);
+  }
+
+  /** The entry at `index` is not the one that `leader` has committed. */
+  recordDivergence(leader: NodeId, index: LogIndex): void {
+    this.#recordProblem(divergenceProblem(leader, index));
   }
 
   get isRemoved(): boolean {
@@ -319,10 +352,6 @@ export class RollbackDetector {
     Object.assign(this.#unsaved, { urgent: false, position: false });
     this.#records.save();
   }
-}
-
-function problemText(id: NodeId, problem: string): string {
-  return `node ${id} takes no part: its data directory ${problem}. Put its newest directory back, or replace it: an empty directory, --join and --replace ${id}`;
 }
 
 function removedError(id: NodeId): RaftLiteError {

@@ -134,6 +134,7 @@ function isAnswer({ type }: NodeMessage): boolean {
     type === "ForwardResponse" ||
     type === "SnapshotPart" ||
     type === "RenewResponse" ||
+    type === "LogsDiffer" ||
     type === "MembersResponse"
   );
 }
@@ -145,7 +146,9 @@ export function laneOf(message: NodeMessage): Lane {
 }
 
 function answerLane({ type }: NodeMessage): Lane {
-  return type === "AppendEntriesResponse" || type === "SnapshotPart" ? "entries" : "control";
+  return type === "AppendEntriesResponse" || type === "LogsDiffer" || type === "SnapshotPart"
+    ? "entries"
+    : "control";
 }
 
 /** A heartbeat or a request for votes contains all that an older one of its kind said. */

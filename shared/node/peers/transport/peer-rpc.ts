@@ -271,6 +271,9 @@ export class PeerRpc {
     const { refusal, clusterId } = refusalBy(address, status, body);
     if (refusal.code === REMOVED && clusterId === this.#directory.clusterId)
       this.#rollbackDetector.recordRemoval();
+    // A node that takes part gets this refusal only from one that does not.
+    if (refusal.code === "older-copy" && peer !== null && this.#rollbackDetector.problem === null)
+      this.#rollbackDetector.recordOut(peer, true);
     const { id, joins } = this.#directory.introduction();
     const meant = joins?.replaces === id ? refusalOfReturn(id, address, refusal) : refusal;
     this.#recordRefusal(peer, address, meant, clusterId);

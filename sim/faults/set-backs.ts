@@ -1,0 +1,135 @@
+import type { Command } from "../../shared/node/state-machine/command.ts";
+import { TEXT_SCHEMA } from "../../shared/storage/entry.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
+import type { SimulatedObject } from "../cluster/simulated-object.ts";
+import { objectsAmong } from "../cluster/simulated-object.ts";
+import { Random } from "../random.ts";
+
+/** The events that a long run must have. */
+export const SET_BACK_EVENTS = [
+  "objects: set back",
+  "objects: wiped",
+  "objects: found to have lost data",
+  "objects: found to differ",
+];
+
+/** Virtual milliseconds. */
+const TIMEOUT_MS = 4000;
+const REST_MS = 2500;
+const MAX_ATTEMPTS = 3;
+
+/**
+ * The last part of a run of objects. Some members miss a few writes. Then the leader's storage is set back to before
+ * those writes, or a majority is wiped. New writes follow, while the members that hold the earlier ones may be down.
+ *
+ * Acknowledged writes may be lost by that, so the other invariants no longer hold. The guarantee: members that serve
+ * linearizable reads have the same state, and a member that takes no part serves none.
+ *
+ * `write`: a command that stores the value.
+ */
+export async function setObjectsBack(
+  seed: number,
+  cluster: SimulatedCluster,
+  write: (value: string) => Command,
+): Promise<void> {
+  const { scheduler, monitor, counts } = cluster;
+  const random = new Random(seed, "set-backs");
+  const objects = objectsAmong(cluster.machines).filter((one) => !one.hasLostDisk && !one.isRetired);
+  if (objects.length < 3) return;
+  monitor.watchOnly(["replicas-agree", "node-does-not-fail"]);
+  let values = 0;
+
+  for (const object of objects) object.start();
+  await writeAt(objects[0]!, 1);
+  const leader = objects.find(({ isLeader }) => isLeader);
+  if (leader === undefined) return;
+  const followers = random.shuffle(objects.filter((one) => one !== leader));
+  const holders = followers.splice(0, Math.floor(objects.length / 2));
+  leader.crash(false);
+  const earlier = leader.copyDisk();
+  leader.start();
+  for (const follower of followers) follower.crash(false);
+  const lost = random.int(1, 2);
+  await writeAt(leader, lost);
+
+  const wipes = random.chance(0.25);
+  monitor.does(leader.id, wipes ? "is wiped, with a majority" : "is set back");
+  counts.add(wipes ? "objects: wiped" : "objects: set back");
+  if (random.chance(0.7)) for (const holder of holders) holder.crash(false);
+  leader.replaceDisk(wipes ? null : earlier);
+  earlier.close();
+  if (wipes) for (const follower of followers) follower.replaceDisk(null);
+  for (const object of [leader, ...followers]) object.start();
+  // A log that stays shorter is easier to detect.
+  await writeAt(leader, random.chance(0.75) ? lost + random.int(0, 1) : lost - 1);
+  if (random.chance(0.5)) leader.evict();
+  for (const holder of holders) holder.start();
+
+  const states = new Map<number, string>();
+  for (const object of random.shuffle([...objects])) await compareAt(object, states);
+  await run(REST_MS);
+  for (const object of random.shuffle([...objects])) await compareAt(object, states);
+
+  async function writeAt(object: SimulatedObject, times: number): Promise<void> {
+    for (let time = 0; time < times; time++) {
+      const { schema, bytes } = write(`set-back-${++values}`);
+      for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++)
+        if (
+          await ask(object, () =>
+            object.node?.execute(schema, bytes, { timeoutMs: TIMEOUT_MS, forward: true }),
+          )
+        )
+          break;
+    }
+    await run(REST_MS);
+  }
+
+  /** `states`: what earlier reads have seen, by the applied index. */
+  async function compareAt(object: SimulatedObject, states: Map<number, string>): Promise<void> {
+    const wasOut = whyOut(object) !== null;
+    const serves = await ask(object, () => object.node?.read({ timeoutMs: TIMEOUT_MS, forward: true }));
+    const why = whyOut(object);
+    if (why !== null)
+      counts.add(`objects: found to ${why.includes("differs") ? "differ" : "have lost data"}`);
+    if (!serves || object.node === null) return;
+    if (wasOut) monitor.report("replicas-agree", `${object.id} serves a read, and takes no part`);
+    const { appliedIndex } = object.node.status(0).raft;
+    const state = object.options.dump(object.process!.stateMachine);
+    const before = states.get(appliedIndex) ?? state;
+    if (before !== state)
+      monitor.report(
+        "replicas-agree",
+        `at entry ${appliedIndex} ${object.id} serves ${state}, another member ${before}`,
+      );
+    states.set(appliedIndex, state);
+    await run(0);
+  }
+
+  /** Whether the request has succeeded. */
+  async function ask(object: SimulatedObject, request: () => Promise<unknown> | undefined): Promise<boolean> {
+    let succeeded: boolean | null = null;
+    const end = (result: boolean) => () => {
+      succeeded = result;
+    };
+    object.reach(() => object.process?.deliver(() => void request()?.then(end(true), end(false))));
+    await run(2 * TIMEOUT_MS, () => succeeded !== null);
+    return succeeded === true;
+  }
+
+  async function run(ms: number, isDone: () => boolean = () => false): Promise<void> {
+    const end = scheduler.now + ms;
+    scheduler.at(end, () => {});
+    while (monitor.violation === null && scheduler.now < end && !isDone()) await scheduler.step();
+    if (monitor.violation !== null) throw monitor.violation;
+  }
+}
+
+/** A write of the key-value store. */
+export function textWrite(value: string): Command {
+  return { schema: TEXT_SCHEMA, bytes: new TextEncoder().encode(`SET owner=${value}`) };
+}
+
+function whyOut({ node }: SimulatedObject): string | null {
+  const health = node?.health();
+  return health?.healthy === false && /^\w+ \S+ takes no part/.test(health.reason) ? health.reason : null;
+}

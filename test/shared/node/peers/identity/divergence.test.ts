@@ -1,0 +1,197 @@
+import { describe, expect, test } from "vitest";
+import { REGISTERS } from "../../../../../sim/groups/registers.ts";
+import { Group } from "../../support/groups.ts";
+import type { Machine } from "../../support/machine.ts";
+import { objectCluster, rest } from "../../support/objects.ts";
+import { evict } from "../../support/quiet.ts";
+import type { World } from "../../support/world.ts";
+
+/** Logs that hold different entries under one index and term, because storage was set back or wiped. */
+
+const HOUR_MS = 3_600_000;
+
+/** The result of a linearizable read at each machine; "-" for an error. */
+async function ownersAt(world: World, machines: readonly Machine[]): Promise<string> {
+  const seen: string[] = [];
+  for (const machine of machines) {
+    const owner = () => new TextDecoder().decode(machine.store.get("owner")?.value) || "none";
+    seen.push(await world.answer(machine.read()).then(owner, () => "-"));
+  }
+  return seen.join(" ");
+}
+
+function expectOut({ node }: Machine, why: string): void {
+  expect(node.health()).toEqual({ healthy: false, reason: expect.stringContaining(why) });
+  // Every stale read begins with this call.
+  expect(() => node.undecided()).toThrow(why);
+}
+
+/** The leader has written `owner=old` with the holder alone, and has lost it. The holder is down. */
+async function afterSetBack({ hibernates = true, aheadMs = 0, holderKnowsCommit = true } = {}) {
+  const world = await objectCluster(undefined, hibernates);
+  const { leader } = world;
+  const [holder, other] = world.followers as [Machine, Machine];
+  const write = async (text: string) => {
+    await world.answer(leader.execute(text));
+    await rest(world);
+  };
+  leader.wallOffsetMs = aheadMs;
+  await write("SET x=1");
+  leader.wallOffsetMs = 0;
+  const earlier = world.add("earlier", [], "http://earlier.example");
+  earlier.copyDiskOf(leader);
+  // Both histories then have the same boot number and sequence.
+  if (hibernates) await evict(leader);
+  other.crash();
+  if (holderKnowsCommit) await write("SET owner=old");
+  else await world.answer(leader.execute("SET owner=old"));
+  holder.crash();
+  leader.crash();
+  leader.copyDiskOf(earlier);
+  for (const machine of [leader, other]) await machine.start({ quiet: true });
+  return { world, leader, holder, other, write };
+}
+
+describe("a follower whose entry differs from a committed one", () => {
+  test.each([0, HOUR_MS])(
+    "is out, with the log's time %i ms ahead, also after a restart",
+    async (aheadMs) => {
+      const { world, leader, holder, other, write } = await afterSetBack({ aheadMs });
+      await write("SET owner=new");
+      await evict(leader);
+      await holder.start({ quiet: true });
+      expect(await ownersAt(world, [leader, other, holder])).toBe("new new -");
+      await evict(holder);
+      expectOut(holder, "differs from the committed log");
+      const backup = await holder.node.backup({ stale: true, timeoutMs: 1000, forward: true });
+      expect(backup).toBeDefined();
+
+      other.crash();
+      await expect(world.answer(leader.execute("SET x=2"))).rejects.toMatchObject({ status: 503 });
+    },
+  );
+
+  test("learns it from a read index, if no AppendEntries arrives", async () => {
+    const { world, holder, write } = await afterSetBack();
+    await write("SET owner=new");
+    world.fate = ({ body }, to) => (to === holder && body.includes('"AppendEntries"') ? "lost" : "arrives");
+    // The leader's calls to the holder then carry nothing but the read index.
+    await holder.start({ quiet: true });
+    expect(await ownersAt(world, [holder])).toBe("-");
+    expectOut(holder, "differs from the committed log");
+  });
+
+  test("does not apply it, if it had not heard of its commit", async () => {
+    const { world, leader, holder, write } = await afterSetBack({ holderKnowsCommit: false });
+    await write("SET owner=new");
+    await write("SET x=2");
+    await evict(leader);
+    await holder.start({ quiet: true });
+    expect(await ownersAt(world, [leader, holder])).toBe("new -");
+    expect(holder.store.get("owner")).toBeFalsy();
+  });
+
+  test("is found under a leader of a later term, among processes", async () => {
+    const { world, leader, holder, other, write } = await afterSetBack();
+    await write("SET owner=new");
+    for (const machine of world.machines) {
+      machine.crash();
+      machine.options = { ...machine.options, isDurableObject: undefined };
+    }
+    for (const machine of [leader, other]) await machine.start();
+    await world.answer(other.execute("SET x=2"));
+    await holder.start();
+    await world.run(2000);
+    expect(await ownersAt(world, [holder])).toBe("-");
+    expect(holder.node.health().healthy).toBe(false);
+  });
+});
+
+describe("a leader that has lost an entry of its term", () => {
+  test("confirms no read by the follower that holds it, although its commit is not known there", async () => {
+    const { world, leader, holder, other } = await afterSetBack({ holderKnowsCommit: false });
+    other.crash();
+    await holder.start({ quiet: true });
+    expect(await ownersAt(world, [leader])).toBe("-");
+    expectOut(leader, "is an older copy");
+  });
+
+  test("is out alone, although it has passed another entry to the second follower", async () => {
+    const { world, leader, holder, other } = await afterSetBack();
+    await holder.start({ quiet: true });
+    await expect(world.answer(leader.execute("SET owner=new"))).rejects.toMatchObject({ status: 503 });
+    await world.run(100);
+    expect(other.rows.length).toBe(holder.rows.length);
+    expect(await ownersAt(world, [leader, other, holder])).toBe("- old old");
+    expectOut(leader, "is an older copy");
+    await world.answer(other.execute("SET x=2"));
+  });
+
+  test("is refused by its resumed term alone, if it sends no fingerprints", async () => {
+    const { world, leader, holder, other } = await afterSetBack({ holderKnowsCommit: false });
+    other.crash();
+    await holder.start({ quiet: true });
+    const calls: string[] = [];
+    world.fate = ({ from, body }, to) => {
+      if (from === leader && to === holder) calls.push(body);
+      return "lost";
+    };
+    leader.read();
+    await world.until(() => calls.length > 0);
+    const { resumed, ...call } = JSON.parse(calls[0]!);
+    const lostEntryBy = async (told: object) => {
+      const reply = await holder.node.exchange(JSON.stringify({ ...call, resumed: told, messages: [] }));
+      return JSON.parse(reply.body as string).lostEntry;
+    };
+    expect(await lostEntryBy(resumed)).toBeUndefined();
+    expect(await lostEntryBy({ ...resumed, hasFingerprints: undefined })).toBe(resumed.index + 1);
+  });
+});
+
+describe("a group", () => {
+  const REFUSED_ADVICE = /replace|--join|members remove|directory/i;
+
+  test("whose two wiped members have written anew answers with one value at most", async () => {
+    const group = await Group.start(REGISTERS[0]);
+    const { A, B, C } = group;
+    await group.swap("owner", "old");
+    await group.settle();
+    B.crash();
+    for (const member of [A, C]) member.crash({ wipe: true });
+    for (const member of [A, C]) await member.start();
+    await group.swap("owner", "new");
+    await group.settle();
+    await B.start();
+    const owners = new Set((await ownersAt(group, [B, A, C, B])).split(" "));
+    expect(owners.has("old") && owners.has("new")).toBe(false);
+    for (const { node } of group.machines) expect(JSON.stringify(node.health())).not.toMatch(REFUSED_ADVICE);
+  });
+
+  test("names a member that is out, also after an eviction, and until that member is back", async () => {
+    const group = await Group.start(REGISTERS[0]);
+    const { A, C } = group;
+    await group.swap("owner", "old");
+    await group.settle();
+    const newest = group.add("newest", [], "http://newest.example");
+    newest.copyDiskOf(C);
+    C.crash({ wipe: true });
+    await C.start();
+    await group.swap("owner", "new");
+    await rest(group);
+    await evict(A, C);
+    expect(A.node.health()).toMatchObject({
+      healthy: true,
+      warning: expect.stringContaining("member C takes no part"),
+    });
+    expectOut(C, "member C takes no part");
+    for (const { node } of [A, C])
+      expect(JSON.stringify([node.health(), node.status(0)])).not.toMatch(REFUSED_ADVICE);
+
+    C.crash();
+    C.copyDiskOf(newest);
+    await C.start();
+    await group.swap("owner", "newer");
+    await rest(group);
+    expect(A.node.health()).toEqual({ healthy: true, quiet: true });
+  });
+});

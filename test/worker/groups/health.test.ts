@@ -1,0 +1,40 @@
+import { expect, it } from "vitest";
+import { damaged } from "../../../shared/storage/entry-row.ts";
+import { withGroupAdvice } from "../../../worker/group-advice.ts";
+import { Stage } from "../support/stage.ts";
+
+async function healthOf(stage: Stage): Promise<readonly [status: number, warning: string | undefined]> {
+  const reply = await stage.ask("/g/room/health");
+  return [reply.status, reply.json<{ warning?: string }>().warning];
+}
+
+it("a group's health names a member that has stopped since the last call between members", async () => {
+  const stage = new Stage();
+  await stage.put("key", "1");
+  await stage.silence();
+  expect(await healthOf(stage)).toEqual([200, undefined]);
+  await stage.chaos("stop", "C");
+  expect(await healthOf(stage)).toEqual([200, expect.stringMatching(/^member C is not healthy: .*stopped/)]);
+});
+
+it("a group's health names a member that was wiped, and advises no replacement", async () => {
+  const stage = new Stage();
+  await stage.put("key", "1");
+  await stage.evict();
+  await stage.inside("B", ({ storage }) => storage.deleteAll());
+  await stage.kill("B");
+  await stage.put("key", "2");
+  await stage.silence();
+  const [status, warning] = await healthOf(stage);
+  expect([status, warning]).toEqual([200, expect.stringContaining("member B takes no part")]);
+  const own = await stage.ask("/g/room/B/health");
+  expect(own.status).toBe(503);
+  expect(own.text + warning).not.toMatch(/replace|--join/);
+});
+
+it("a damaged member advises no replacement", () => {
+  expect(withGroupAdvice(damaged("meta", "key=id", "the row is missing"))).toMatchObject({
+    code: "storage-damaged",
+    message: expect.stringMatching(/the row is missing\. Nothing was changed\. The group serves/),
+  });
+});

@@ -1,0 +1,49 @@
+import { jsonText } from "../../shared/http/reply.ts";
+import { members, parseJson } from "../../shared/json.ts";
+import { within } from "../within.ts";
+import { SILENCE_MS } from "./defaults.ts";
+import { forwardToGroup, forwardToMember } from "./forward.ts";
+import type { GroupTarget } from "./handle.ts";
+import { MEMBER_IDS } from "./places.ts";
+
+/**
+ * GET /g/NAME/health: the answer of a healthy member, with a warning that names each member that is not healthy. The
+ * members of a quiet group do not call each other, so the Worker asks all of them.
+ */
+export async function groupHealth(target: GroupTarget, request: Request, base: string): Promise<Response> {
+  const reply = await forwardToGroup(target, request, base);
+  if (reply.status !== 200) return reply;
+  const health = members(parseJson(await reply.text()));
+  const own = typeof health.warning === "string" ? [health.warning] : [];
+  const isNamed = (id: string) => own.some((warning) => warning.includes(`member ${id} `));
+  const others = MEMBER_IDS.filter((id) => id !== health.node && !isNamed(id));
+  const problems = await Promise.all(others.map((id) => problemOf(target, id, request, base)));
+  const warnings = [...own, ...problems.filter((problem) => problem !== null)];
+  const headers = new Headers(reply.headers);
+  headers.delete("content-length");
+  const body = warnings.length === 0 ? health : { ...health, warning: warnings.join("; ") };
+  return new Response(jsonText(body), { headers });
+}
+
+async function problemOf(
+  target: GroupTarget,
+  id: string,
+  request: Request,
+  base: string,
+): Promise<string | null> {
+  const silent = `member ${id} does not answer`;
+  const ask = async () => {
+    const headers = new Headers(request.headers);
+    headers.set("accept", "application/json");
+    const reply = await forwardToMember(target, id, new Request(request.url, { headers }), base);
+    const { detail } = members(parseJson(await reply.text()));
+    if (reply.status < 500) return null;
+    const why = typeof detail === "string" ? detail : `it answers with status ${reply.status}`;
+    return why.startsWith(`member ${id} `) ? why : `member ${id} is not healthy: ${why}`;
+  };
+  const problem = await within(
+    SILENCE_MS,
+    ask().catch(() => silent),
+  );
+  return problem === undefined ? silent : problem;
+}
