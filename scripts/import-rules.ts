@@ -70,6 +70,8 @@ const LAYERS: readonly Layer[] = [
     imports: open("shared/node", "shared/store", "shared/storage", "shared/raft"),
     packages: ["itty-router"],
   },
+  // Failover and blank members, without the platform, so that the simulator runs them too.
+  { path: "shared/groups", imports: open("shared/node", "shared/storage") },
   // Flags and variables, checked: the same words and limits at every host.
   { path: "shared/config", imports: open("shared/node", "shared/raft") },
   // The client runs where no server code is loaded. It knows the routes from docs/reference/http.md.

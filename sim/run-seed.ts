@@ -87,7 +87,7 @@ export async function runSeed(
  *
  * @internal
  */
-function runGroup(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
+export function runGroup(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
   return resultOfSecond(seed, simulateGroup(seed, options));
 }
 

@@ -14,3 +14,6 @@ export const PATH_HEADER = "raft-lite-path";
 
 /** On a write to a group's member: the id of its call, a space, and the call's `until`. */
 export const CALL_HEADER = "raft-lite-call";
+
+/** On a request to a group's member: the name of its object, percent-encoded. */
+export const NAME_HEADER = "raft-lite-name";

@@ -6,7 +6,7 @@ import type { ObjectStub } from "./platform.ts";
 /** Which node of which cluster an object is. */
 export interface ObjectIdentity {
   readonly id: string;
-  /** What log lines call the node. */
+  /** The object's name, which is what log lines call the node. */
   readonly label: string;
   readonly config: Config;
   /** Returns a new stub of a peer. The platform does not repeat its calls. */

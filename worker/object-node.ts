@@ -28,6 +28,7 @@ import { loadEnvironment, missingSql } from "./load-environment.ts";
 import { ObjectAlarm } from "./object-alarm.ts";
 import type { ObjectIdentity } from "./object-identity.ts";
 import { identifyNode } from "./object-identity.ts";
+import { keepLearnedName, namelessError, nameOfMember, nameOfNode } from "./object-name.ts";
 import { ObjectTransport, wholeBuffer } from "./peer-transport.ts";
 import type { ObjectState } from "./platform.ts";
 import type { ProgramRoutes, RunningNodeParts, RunningObjectNode } from "./running-node.ts";
@@ -56,6 +57,7 @@ export interface ObjectNodeOptions<Machine extends StateMachine> {
 /** The node of a Durable Object, in the single cluster or in a group. */
 export class ObjectNode<Machine extends StateMachine> {
   readonly #state: ObjectState;
+  readonly #env: object;
   readonly #options: ObjectNodeOptions<Machine>;
   #running: RunningObjectNode<Machine> | null = null;
   /** Why the node does not run. */
@@ -66,7 +68,7 @@ export class ObjectNode<Machine extends StateMachine> {
   #opening: Promise<void> | null = null;
   /** Settles when the node knows whether it has a slot in the cluster. */
   #discovery: Promise<void> | null = null;
-  /** null: there is a mistake in the configuration, which stays as long as this object lives. */
+  /** null: there is a mistake in the configuration, which stays as long as this object lives, or it lacks its name. */
   #identity: ObjectIdentity | null = null;
   /** A member of a group that has no tables. Its node is not opened before `found`. */
   #isBlank = false;
@@ -77,19 +79,37 @@ export class ObjectNode<Machine extends StateMachine> {
 
   constructor(state: ObjectState, env: object, options: ObjectNodeOptions<Machine>) {
     this.#state = state;
+    this.#env = env;
     this.#options = options;
     // Events are held back until the node's term, vote and log are in memory again.
-    void state.blockConcurrencyWhile(() => this.#restore(env));
+    void state.blockConcurrencyWhile(() => this.#restore());
   }
 
-  async #restore(env: object): Promise<void> {
+  async #restore(): Promise<void> {
     const { storage } = this.#state;
     this.#alarm = new ObjectAlarm(storage, await storage.getAlarm(), (error) => {
       if (this.#running !== null) this.#fail(error);
     });
-    const identity = this.#identify(env);
+    await this.#begin();
+  }
+
+  /** Whether the object was opened by its id, and cannot serve before a caller has told its name. */
+  get isNameless(): boolean {
+    return this.#identity === null && this.#state.id.name === undefined;
+  }
+
+  async learnName(name: string | null | undefined): Promise<void> {
+    if (name) await this.#state.blockConcurrencyWhile(() => this.#begin(name));
+  }
+
+  /** Must be called while events are held back. */
+  async #begin(toldName?: string): Promise<void> {
+    if (this.#identity !== null) return;
+    const { storage } = this.#state;
+    const identity = this.#identify(toldName);
     if (identity === null) return;
     this.#identity = identity;
+    this.#refusal = null;
     if (identity.config.chaos) {
       this.#chaos = new ObjectChaos(this.#state, identity.config, this.#alarm, {
         node: () => this.#running?.node ?? null,
@@ -111,12 +131,16 @@ export class ObjectNode<Machine extends StateMachine> {
     await this.#openSoon({ quiet: !this.#alarm.isPending, resumesTerm: true });
   }
 
-  #identify(env: object): ObjectIdentity | null {
-    const { binding, identify = identifyNode } = this.#options;
+  #identify(toldName: string | undefined): ObjectIdentity | null {
+    const { binding, identify } = this.#options;
     try {
-      const environment = missingSql(this.#state) ?? loadEnvironment(env, binding);
+      const environment = missingSql(this.#state) ?? loadEnvironment(this.#env, binding);
       if (environment instanceof RaftLiteError) throw environment;
-      return identify(environment, this.#state.id.name ?? "");
+      if (identify === undefined)
+        return identifyNode(environment, nameOfNode(this.#state, environment) ?? "");
+      const name = nameOfMember(this.#state) ?? toldName;
+      if (name === undefined) throw namelessError();
+      return identify(environment, name);
     } catch (error) {
       if (!(error instanceof RaftLiteError)) console.error(`raft-lite: ${errorLine(error)}`);
       this.#refusal = publicError(error);
@@ -228,6 +252,7 @@ export class ObjectNode<Machine extends StateMachine> {
     const { config, stubOf } = identity;
     const addresses = new Addresses(config);
     try {
+      if (identity.group !== undefined) keepLearnedName(this.#state, identity.label);
       const running = await openNode({
         identity,
         addresses,
@@ -302,6 +327,8 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /** The constructor has already started the node, so this has only to wake it. */
   async alarm(): Promise<void> {
+    // The platform repeats the alarm in a new instance, which gets the name that the alarm was set with.
+    if (this.isNameless && this.#hasTables) return this.#state.abort("the alarm needs the object's name");
     if (!this.#alarm.ring()) return;
     await this.#wake();
     this.#running?.node.wake();

@@ -1,8 +1,7 @@
+import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
 import { makeConfiguration } from "../../shared/raft/configuration.ts";
 import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration, NodeId } from "../../shared/raft/types.ts";
-
-export const MEMBER_IDS: readonly NodeId[] = ["A", "B", "C"];
 
 /** The first entry of a group, as worker/groups/places.ts makes it. */
 export function foundingOf(addressOf: (id: NodeId) => string): Configuration {

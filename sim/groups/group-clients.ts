@@ -1,17 +1,14 @@
-import { RaftLiteError } from "../../shared/errors.ts";
-import type { RaftNode } from "../../shared/node/node.ts";
-import type { Command } from "../../shared/node/state-machine/command.ts";
-import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { LAST_ANSWER_MS } from "../../shared/groups/defaults.ts";
 import { DELETION } from "../../shared/storage/deletion.ts";
-import type { CallId } from "../../shared/storage/entry.ts";
-import { originOfCall } from "../../shared/storage/entry.ts";
 import type { Outcome } from "../checkers/history.ts";
 import { History } from "../checkers/history.ts";
 import type { SequentialModel } from "../checkers/sequential-model.ts";
 import { refuteHistory } from "../checkers/sequential-model.ts";
-import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
 import type { Random } from "../random.ts";
 import type { Registers } from "./registers.ts";
+import type { SimulatedWorker } from "./simulated-worker.ts";
+import { maxLateMs } from "./simulated-worker.ts";
 
 /** Every key and value begins with it. */
 export const DATA_MARK = "written";
@@ -35,57 +32,54 @@ const MODEL: SequentialModel<readonly string[], GroupOperation> = {
   },
 };
 
-/** Milliseconds. A call's time is the Worker's, scaled to the length of a run, or so short that it often passes. */
-const callTimesMs = [4000, 4000, 4000, 4000, 30];
-const attemptMs = 1000;
-const giveUpMs = 3000;
-const silencesMs = [0, 5, 50, 400];
-const latestRepeatMs = 7000;
+const THE_DELETION: GroupOperation = { type: "command", name: "the deletion", key: null };
+
+/** Milliseconds. The shortest limit often passes while an attempt is open. */
+const maxTimeoutMs = 5000;
+const timeoutsMs = [maxTimeoutMs, 3000, 3000, 500, 30];
 const pausesMs = [0, 10, 50, 600];
-const shareOfLateRepeats = 0.3;
 const shareOfReads = 0.3;
 const shareOfDeletions = 0.06;
 
-/**
- * Clients of a group. As the Worker does, they send each write as a call to one member after the other, while earlier
- * attempts are open. They also repeat calls long after the answer, when the id may be forgotten.
- */
+/** Clients of a group. Each request goes through one of the Workers. */
 export class GroupClients {
   readonly #cluster: SimulatedCluster;
+  readonly #workers: readonly SimulatedWorker[];
   readonly #registers: Registers;
   readonly #random: Random;
   readonly #history = new History<GroupOperation>();
   #written = 0;
-  #calls = 0;
-  /** When all that were begun have ended, late repeats included, once the faults have ended. */
+  /** When all that were begun have ended, late attempts included, once the faults have ended. */
   doneAt = 0;
 
-  constructor(cluster: SimulatedCluster, registers: Registers, random: Random) {
+  constructor(
+    cluster: SimulatedCluster,
+    workers: readonly SimulatedWorker[],
+    registers: Registers,
+    random: Random,
+  ) {
     this.#cluster = cluster;
+    this.#workers = workers;
     this.#registers = registers;
     this.#random = random;
   }
 
-  /** Runs one client until the faults end. */
-  start(client: number): void {
-    const { scheduler, faultsHaveEnded } = this.#cluster;
-    if (faultsHaveEnded) return;
-    this.doneAt = scheduler.now + latestRepeatMs + giveUpMs + attemptMs;
-    const operation = this.#draw();
-    const record = this.#history.invoke(client, "any", operation, 0);
-    const attempt = operation.type === "read" ? this.#reading(operation) : this.#writing(operation);
-    this.#failOver(attempt, (outcome) => {
-      this.#history.end(record, outcome, 0);
-      scheduler.after(this.#random.between(0, this.#random.pick(pausesMs)), () => this.start(client));
-    });
+  /** Runs so many clients until the faults end. Often a read and a deletion come first, while all members are blank. */
+  async start(count: number): Promise<void> {
+    const random = this.#random;
+    if (random.chance(0.5)) {
+      for (const operation of [this.#read(), THE_DELETION])
+        await this.#perform(0, operation, random.pick(this.#workers), maxTimeoutMs);
+    }
+    for (let client = count; client > 0; client--) void this.#run(client);
   }
 
-  /** Deletes the group by a call that cannot expire. */
-  delete(answer: (outcome: Outcome) => void): void {
-    this.#failOver(
-      this.#calling(DELETION, this.#newCall(1e9), () => null),
-      answer,
-    );
+  write(worker: SimulatedWorker, timeoutMs: number): Promise<Outcome> {
+    return this.#perform(0, this.#swap(), worker, timeoutMs);
+  }
+
+  delete(): Promise<Outcome> {
+    return this.#perform(0, THE_DELETION, this.#random.pick(this.#workers), maxTimeoutMs);
   }
 
   /** Why the history is not linearizable; null: it is. */
@@ -93,100 +87,55 @@ export class GroupClients {
     return refuteHistory(MODEL, this.#history.records);
   }
 
-  #draw(): GroupOperation {
+  async #run(client: number): Promise<void> {
     const random = this.#random;
-    if (random.chance(shareOfDeletions)) return { type: "command", name: "the deletion", key: null };
-    const key = random.pick(KEYS);
-    if (random.chance(shareOfReads)) return { type: "read", name: `a read of ${key}`, key };
+    while (!this.#cluster.faultsHaveEnded) {
+      await this.#perform(client, this.#draw(), random.pick(this.#workers), random.pick(timeoutsMs));
+      const pauseMs = random.between(0, random.pick(pausesMs));
+      await new Promise<void>((resolve) => this.#cluster.scheduler.after(pauseMs, resolve));
+    }
+  }
+
+  #draw(): GroupOperation {
+    if (this.#random.chance(shareOfDeletions)) return THE_DELETION;
+    return this.#random.chance(shareOfReads) ? this.#read() : this.#swap();
+  }
+
+  #read(): GroupOperation {
+    const key = this.#random.pick(KEYS);
+    return { type: "read", name: `a read of ${key}`, key };
+  }
+
+  #swap(): GroupOperation {
+    const key = this.#random.pick(KEYS);
     const value = `${DATA_MARK}-${++this.#written}`;
     return { type: "command", name: `the swap of ${key} for ${value}`, key, value };
   }
 
-  #reading({ key }: GroupOperation): MemberCall {
-    return async (node, machine) => {
-      await node.read({ timeoutMs: attemptMs, forward: true });
-      return { type: "ok", result: this.#registers.read(machine)[key!] ?? "", index: null };
-    };
-  }
-
-  #writing({ key, value }: GroupOperation): MemberCall {
-    const { scheduler, counts, machines } = this.#cluster;
-    const [random, registers] = [this.#random, this.#registers];
-    const call = this.#newCall(random.pick(callTimesMs));
-    const attempt =
+  async #perform(
+    client: number,
+    operation: GroupOperation,
+    worker: SimulatedWorker,
+    timeoutMs: number,
+  ): Promise<Outcome> {
+    const { scheduler, counts } = this.#cluster;
+    const { key, value } = operation;
+    this.doneAt = scheduler.now + Math.max(maxLateMs, maxTimeoutMs + LAST_ANSWER_MS) + maxTimeoutMs;
+    const record = this.#history.invoke(client, "any", operation, 0);
+    const request =
       key === null
-        ? this.#calling(DELETION, call, () => null)
-        : this.#calling(registers.swap(key, value!), call, registers.before);
-    if (random.chance(shareOfLateRepeats)) {
-      scheduler.after(random.between(0, latestRepeatMs), () => {
-        counts.add("late repeats");
-        this.#send(random.pick(machines), attempt, () => {});
-      });
+        ? { command: DELETION }
+        : value === undefined
+          ? { key }
+          : { command: this.#registers.swap(key, value) };
+    let outcome = await worker.ask(request, timeoutMs);
+    if (outcome.type === "ok" && key === null) {
+      counts.add("deletions");
+      outcome = { ...outcome, result: null };
+    } else if (outcome.type === "ok" && value !== undefined) {
+      outcome = { ...outcome, result: this.#registers.before(outcome.result) };
     }
-    return attempt;
-  }
-
-  /** Faults set clocks forward and back, and the log's time never falls. So the time is counted from the latest clock. */
-  #newCall(forMs: number): CallId {
-    const { machines, monitor } = this.#cluster;
-    const clocks = machines.map(({ options }) => options.clock.ofProcess().wallTime());
-    const now = Math.max(monitor.logs.committedLog.at(-1)?.time ?? 0, ...clocks);
-    return { id: `call-${++this.#calls}`, until: now + forMs };
-  }
-
-  /** Every answer, also a late one, must be that of the call's one effect. */
-  #calling({ schema, bytes }: Command, call: CallId, shown: (result: unknown) => unknown): MemberCall {
-    const { monitor, counts } = this.#cluster;
-    let answers = 0;
-    return async (node) => {
-      const { index, result } = await node.execute(schema, bytes, {
-        timeoutMs: attemptMs,
-        forward: true,
-        call,
-      });
-      monitor.effects.answered(originOfCall(call), index, result);
-      if (++answers === 2) counts.add("calls answered twice");
-      if (answers === 1 && schema === DELETION.schema) counts.add("deletions");
-      return { type: "ok", result: shown(result), index };
-    };
-  }
-
-  /** Asks the members in turn. The first answer counts. */
-  #failOver(attempt: MemberCall, answer: (outcome: Outcome) => void): void {
-    const { scheduler, machines } = this.#cluster;
-    const end = scheduler.now + giveUpMs;
-    let isOver = false;
-    const finish = (outcome: Outcome) => {
-      if (isOver) return;
-      isOver = true;
-      answer(outcome);
-    };
-    const ask = (turn: number, silenceMs: number) => {
-      if (isOver || scheduler.now >= end) return;
-      this.#send(machines[turn % machines.length]!, attempt, finish);
-      scheduler.after(silenceMs, () => ask(turn + 1, 2 * silenceMs + 20));
-    };
-    ask(this.#random.pick([0, 0, 1, 2]), this.#random.pick(silencesMs));
-    scheduler.at(end, () => finish({ type: "unknown" }));
-  }
-
-  /** `answer` is not called if the attempt fails in a way that another one may not. */
-  #send(member: SimulatedMachine, attempt: MemberCall, answer: (outcome: Outcome) => void): void {
-    const { monitor, counts } = this.#cluster;
-    member.reach(() => {
-      const { process } = member;
-      process?.deliver(() => {
-        if (process.node === null) return;
-        attempt(process.node, process.stateMachine).then(answer, (error: unknown) => {
-          if (!(error instanceof RaftLiteError)) monitor.failed(member.id, error);
-          else if (error.code === "result-lost" || error.code === "call-expired") {
-            counts.add(error.code);
-            answer({ type: "unknown" });
-          }
-        });
-      });
-    });
+    this.#history.end(record, outcome, 0);
+    return outcome;
   }
 }
-
-type MemberCall = (node: RaftNode, machine: StateMachine) => Promise<Outcome>;

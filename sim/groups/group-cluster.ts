@@ -1,3 +1,4 @@
+import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
 import { defaultTimings } from "../../shared/node/defaults.ts";
 import type { SimulatedCluster } from "../cluster/machine.ts";
 import { MachineClock } from "../cluster/machine-clock.ts";
@@ -8,7 +9,7 @@ import { Counts } from "../counts.ts";
 import { Monitor } from "../invariants/monitor.ts";
 import type { Random } from "../random.ts";
 import type { SimulationOptions } from "../simulate.ts";
-import { foundingOf, MEMBER_IDS } from "./founding.ts";
+import { foundingOf } from "./founding.ts";
 import type { Registers } from "./registers.ts";
 
 export type GroupOptions = Pick<SimulationOptions, "trace" | "watched">;

@@ -1,6 +1,7 @@
 import type { Outcome } from "../checkers/history.ts";
 import type { SimulatedMachine } from "../cluster/machine.ts";
 import { longestCatchUpMs } from "../cluster/simulated-alarm.ts";
+import { objectsAmong } from "../cluster/simulated-object.ts";
 import { Counts } from "../counts.ts";
 import { evictObjects } from "../faults/evictions.ts";
 import { Faults } from "../faults/faults.ts";
@@ -11,7 +12,10 @@ import { DATA_MARK, GroupClients } from "./group-clients.ts";
 import type { GroupOptions } from "./group-cluster.ts";
 import { createGroup } from "./group-cluster.ts";
 import { REGISTERS } from "./registers.ts";
+import { SimulatedMember } from "./simulated-member.ts";
+import { SimulatedWorker } from "./simulated-worker.ts";
 import { tablesHolding } from "./tables-holding.ts";
+import { stepClocks } from "./wrong-clocks.ts";
 
 /** The events that are reported. They are counted apart from those of the seed's first cluster. */
 const COUNTED = [
@@ -19,6 +23,10 @@ const COUNTED = [
   "founded late",
   "calls answered twice",
   "late repeats",
+  "reads of blank members",
+  "writes with outcome none",
+  "wrong clocks",
+  "calls dated anew",
   "result-lost",
   "call-expired",
   "deletions",
@@ -37,11 +45,13 @@ export const mustOccurInGroups: readonly string[] = COUNTED.map(inGroups);
 /** Virtual milliseconds. */
 const faultsMs = { low: 8000, high: 16_000 };
 const restMs = 5000;
-const answerMs = 5000;
+/** After the faults a write may need an election, and several calls. */
+const promptMs = 4000;
 const mostDeletions = 10;
 
 /**
- * Runs a group through the faults of a cluster of objects, while clients repeat their calls and delete it. At the end it is
+ * Runs a group through the faults of a cluster of objects, while clients write and delete it through Workers whose calls are
+ * unreliable and whose clocks are wrong. After the faults each Worker must get a write through. At the end the group is
  * deleted once more, while one member may be down, and nothing of its data may be left.
  */
 export async function simulateGroup(
@@ -52,11 +62,16 @@ export async function simulateGroup(
   const registers = random.pick(REGISTERS);
   const cluster = createGroup(random.fork("cluster"), registers, options);
   const { scheduler, monitor, machines } = cluster;
-  const clients = new GroupClients(cluster, registers, random.fork("clients"));
+  const members = objectsAmong(machines).map(
+    (object) => new SimulatedMember(object, cluster, registers, random.fork(`member ${object.id}`)),
+  );
+  const workers = ["W1", "W2"].map((name) => new SimulatedWorker(name, cluster, members, random.fork(name)));
+  const clients = new GroupClients(cluster, workers, registers, random.fork("clients"));
   cluster.counts.add(`with ${registers.name}`);
   let violation: Violation | null = null;
   try {
     await runFaults();
+    await writeAfterFaults();
     await deleteAtLast();
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
@@ -77,10 +92,22 @@ export async function simulateGroup(
     });
     faults.start();
     evictObjects(random.uint32(), cluster, rate);
-    for (let client = random.int(2, 4); client > 0; client--) clients.start(client);
+    const clocks = [...workers, ...machines.map(({ options }) => options)].map(({ clock }) => clock);
+    stepClocks(cluster, clocks, random.fork("clocks"));
+    void clients.start(random.int(2, 4));
     await run(random.between(faultsMs.low, faultsMs.high));
     faults.end();
     await run(clients.doneAt - scheduler.now);
+  }
+
+  /** The clocks stay as the faults have left them. */
+  async function writeAfterFaults(): Promise<void> {
+    await run(restMs);
+    for (const worker of workers) {
+      const outcome = await outcomeOf(clients.write(worker, promptMs));
+      if (outcome.type !== "ok")
+        monitor.report("liveness", `a write after the faults ends with ${JSON.stringify(outcome)}`);
+    }
     const refutation = clients.refute();
     if (refutation !== null) monitor.report("linearizability", refutation);
   }
@@ -89,7 +116,7 @@ export async function simulateGroup(
     await run(restMs);
     const away = random.chance(0.5) ? random.pick(machines) : null;
     away?.crash(true);
-    for (let tries = 0; !(await deletes()); tries++) {
+    for (let tries = 0; (await outcomeOf(clients.delete())).type !== "ok"; tries++) {
       if (tries === mostDeletions) throw new Violation("liveness", "the group is not deleted", scheduler.now);
     }
     await run(restMs);
@@ -107,11 +134,13 @@ export async function simulateGroup(
     if (hadData) cluster.counts.add("erased by an alarm");
   }
 
-  async function deletes(): Promise<boolean> {
-    const outcomes: Outcome[] = [];
-    clients.delete((outcome) => outcomes.push(outcome));
-    await run(answerMs);
-    return outcomes[0]?.type === "ok";
+  async function outcomeOf(request: Promise<Outcome>): Promise<Outcome> {
+    let outcome: Outcome | undefined;
+    void request.then((ended) => {
+      outcome = ended;
+    });
+    while (outcome === undefined) await run(100);
+    return outcome;
   }
 
   async function run(ms: number): Promise<void> {

@@ -1,4 +1,5 @@
-import { RaftLiteError } from "../../shared/errors.ts";
+import type { RaftLiteError } from "../../shared/errors.ts";
+import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
 import { guards } from "../../shared/http/access/auth.ts";
 import { rightRules } from "../../shared/http/access/rights.ts";
 import type { HttpContext, StoreReader } from "../../shared/http/context.ts";
@@ -11,7 +12,6 @@ import { createRouter } from "../../shared/http/router.ts";
 import type { NodeApi } from "../../shared/node/api.ts";
 import { checkKey } from "../../shared/store/keys.ts";
 import type { Config } from "../config.ts";
-import { MEMBER_IDS } from "./places.ts";
 
 /** The answers for a group that has never been written. */
 
@@ -66,9 +66,4 @@ export async function readEmptyStore(request: Request, { secret, token }: Config
   const reply = await router.dispatch(request);
   if (reply === undefined) throw noGroupError();
   return reply;
-}
-
-export function noAnswerError(): RaftLiteError {
-  const message = "this member has no data, and neither of the others answers whether the group has any";
-  return new RaftLiteError("no-leader", message, { status: 503, details: { outcome: "none" } });
 }

@@ -1,16 +1,19 @@
 import { refuseStrayCredentials } from "../../shared/config/stray-credentials.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
+import { Failover } from "../../shared/groups/failover.ts";
+import type { HandleRequest, MemberAnswer, MemberRpc } from "../../shared/groups/member-rpc.ts";
+import { percentDecoded } from "../../shared/http/percent-decoded.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { DELETION } from "../../shared/storage/deletion.ts";
 import { checkPath } from "../below.ts";
 import { CREDENTIALS_ADVICE } from "../config.ts";
 import { refuse } from "../drain.ts";
+import { NAME_HEADER } from "../headers.ts";
 import type { Environment } from "../load-environment.ts";
 import { checkBinding, loadEnvironment } from "../load-environment.ts";
 import type { DurableObjectBase, ObjectSocket, ObjectState, SocketState } from "../platform.ts";
 import { GROUPS_BINDING, GROUPS_PATH } from "./defaults.ts";
-import { Failover } from "./failover.ts";
 import type { AuthorizeGroup } from "./group-front.ts";
 import { GroupFront } from "./group-front.ts";
 import type { MemberOptions } from "./group-member.ts";
@@ -18,9 +21,9 @@ import { GroupMember } from "./group-member.ts";
 import { checkGroupName } from "./group-name.ts";
 import type { GroupHandle, GroupMachine, GroupTarget } from "./handle.ts";
 import { checkMachine, createHandle, execute } from "./handle.ts";
-import type { HandleRequest, MemberAnswer, MemberRpc } from "./member-rpc.ts";
 import type { PlaceGroup } from "./places.ts";
 import { GroupObjects } from "./places.ts";
+import { platformHost } from "./platform-host.ts";
 
 export interface RaftGroupsOptions {
   /** `env` of "cloudflare:workers". It is read at the first use. */
@@ -88,7 +91,7 @@ export function createRaftGroups(
 ): RaftGroups<DurableObjectBase> {
   checkOptions(base, options);
   const { env, binding = GROUPS_BINDING, machine, place, path = GROUPS_PATH, authorize } = options;
-  const failover = new Failover();
+  const failover = new Failover(platformHost);
   let front: GroupFront | undefined;
 
   function environment(): Environment {
@@ -154,24 +157,30 @@ function createMemberClass(
       this.#member = new GroupMember(state, env, options);
     }
 
-    fetch(request: Request): Promise<Response> {
-      return this.#member.node.fetch(request);
+    async fetch(request: Request): Promise<Response> {
+      const { node } = this.#member;
+      if (node.isNameless) await node.learnName(percentDecoded(request.headers.get(NAME_HEADER) ?? ""));
+      return await node.fetch(request);
     }
 
     alarm(): Promise<void> {
       return this.#member.node.alarm();
     }
 
-    exchange(body: ExchangeBody): Promise<TransportReply | null> {
-      return this.#member.node.exchange(body);
+    async exchange(body: ExchangeBody, name?: string): Promise<TransportReply | null> {
+      const { node } = this.#member;
+      if (node.isNameless) await node.learnName(name);
+      return await node.exchange(body);
     }
 
-    raftAsk(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer> {
-      return this.#member.ask(request, timeoutMs);
+    async raftAsk(request: HandleRequest, timeoutMs: number, name?: string): Promise<MemberAnswer> {
+      if (this.#member.node.isNameless) await this.#member.node.learnName(name);
+      return await this.#member.ask(request, timeoutMs);
     }
 
-    raftIsBlank(depth: number): Promise<boolean | null> {
-      return Promise.resolve(this.#member.isBlank(depth));
+    async raftIsBlank(depth: number, name?: string): Promise<boolean | null> {
+      if (this.#member.node.isNameless) await this.#member.node.learnName(name);
+      return this.#member.isBlank(depth);
     }
 
     /** A client has nothing to say on a socket of changes. */

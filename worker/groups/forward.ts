@@ -1,14 +1,17 @@
+import { splitTimeout, TIME_HEADER } from "../../shared/call-id.ts";
+import type { MemberAttempt, MemberReply } from "../../shared/groups/attempts.ts";
+import { unansweredError } from "../../shared/groups/attempts.ts";
+import { clientCallOf } from "../../shared/http/call.ts";
 import { retryStatusOf } from "../../shared/http/consul/retry-status.ts";
 import { CLIENT_BODY_LIMIT_BYTES, checkContentLength } from "../../shared/http/limits.ts";
 import { parametersOf, timeoutMs as timeoutOf } from "../../shared/http/parameters.ts";
 import { jsonText, PROBLEM_TYPE } from "../../shared/http/reply.ts";
 import { members, parseJson } from "../../shared/json.ts";
+import type { CallId } from "../../shared/storage/entry.ts";
 import { drain, drainingHost } from "../drain.ts";
 import { CALL_HEADER, LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "../headers.ts";
 import type { ObjectSocket } from "../platform.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
-import type { MemberAttempt, MemberReply } from "./failover.ts";
-import { createCall, unansweredError } from "./failover.ts";
 import type { GroupTarget } from "./handle.ts";
 import { isRead, waitOf } from "./requests.ts";
 
@@ -19,23 +22,25 @@ export async function forwardToGroup(target: GroupTarget, request: Request, base
   const parameters = parametersOf(request.url);
   const timeoutMs = timeoutOf({ parameters }, GROUP_TIMEOUT_MS);
   // A member knows our own client by a timeout without a unit (`wantsStoreIndex` in kv-parameters.ts).
-  const unit = /^\d+$/.test(parameters.get("timeout") ?? "") ? "" : "ms";
+  const unit = /^\d+$/.test(splitTimeout(parameters.get("timeout") ?? "").timeout) ? "" : "ms";
   const waitMs = waitOf(request);
-  const init = await repeatable(request, base, timeoutMs);
+  const init = await repeatable(request, base);
   // A member would give some clients 500 in place of 503 (retry-status.ts), and the Worker needs to see the 503.
   init.headers.delete("user-agent");
-  const send = async ({ member, signal, ...limits }: MemberAttempt) => {
+  const send = async ({ member, call, signal, ...limits }: MemberAttempt) => {
     const url = withParameters(request.url, {
       timeout: `${limits.timeoutMs}${unit}`,
       ...(waitMs !== null && { wait: `${Math.max(1, limits.waitMs)}ms` }),
     });
-    return await readReply(await target.objects.stubOf(member).fetch(new Request(url, { ...init, signal })));
+    const asked = withCall(new Request(url, { ...init, signal }), call);
+    return await readReply(await target.objects.stubOf(member).fetch(asked));
   };
   const { name, failover } = target;
   const isWrite = !isRead(request);
   const reply = await failover.ask({
     name,
     isWrite,
+    call: isWrite ? clientCallOf(parameters) : undefined,
     timeoutMs,
     waitMs: waitMs ?? 0,
     signal: request.signal,
@@ -57,29 +62,36 @@ async function withStatus(reply: Response, status: number): Promise<Response> {
   });
 }
 
-/** To one member alone. */
+/** To one member alone. There is only one attempt, so the Worker makes no call of a write. */
 export async function forwardToMember(
   { objects }: GroupTarget,
   member: string,
   request: Request,
   base: string,
 ): Promise<Response> {
-  const timeoutMs = timeoutOf({ parameters: parametersOf(request.url) }, GROUP_TIMEOUT_MS);
-  const init = await repeatable(request, base, timeoutMs);
+  const parameters = parametersOf(request.url);
+  const timeoutMs = timeoutOf({ parameters }, GROUP_TIMEOUT_MS);
+  const call = clientCallOf(parameters);
+  const url = call === undefined ? request.url : withParameters(request.url, { timeout: `${timeoutMs}` });
+  const init = await repeatable(request, base);
+  const asked = withCall(new Request(url, { ...init, signal: request.signal }), call);
   try {
-    return bare(
-      await objects.stubOf(member).fetch(new Request(request.url, { ...init, signal: request.signal })),
-    );
+    return bare(await objects.stubOf(member).fetch(asked));
   } catch (error) {
     throw unansweredError(!isRead(request), error);
   }
 }
 
-/** The request with its whole body, and a write with its call. Clients' own headers of these names are replaced. */
+/** A call travels in a header, because members of earlier releases refuse it in the parameter `timeout`. */
+function withCall(request: Request, call: CallId | undefined): Request {
+  if (call !== undefined) request.headers.set(CALL_HEADER, `${call.id} ${call.until}`);
+  return request;
+}
+
+/** The request with its whole body. Clients' own headers of the Worker's names are replaced. */
 async function repeatable(
   request: Request,
   base: string,
-  timeoutMs: number,
 ): Promise<RequestInit & { readonly headers: Headers }> {
   const headers = new Headers(request.headers);
   const init = { method: request.method, headers, redirect: "manual" } as const;
@@ -92,8 +104,6 @@ async function repeatable(
   }
   checkContentLength(request, CLIENT_BODY_LIMIT_BYTES);
   const body = (await drainingHost.readBody(request, CLIENT_BODY_LIMIT_BYTES)) as BodyInit;
-  const { id, until } = createCall(timeoutMs);
-  headers.set(CALL_HEADER, `${id} ${until}`);
   return { ...init, body };
 }
 
@@ -110,16 +120,17 @@ function withParameters(address: string, times: Readonly<Record<string, string>>
 /** An error is read at once, because the Worker decides by it, and may keep it while it asks other members. */
 async function readReply(given: Response): Promise<MemberReply<Response>> {
   const { status, headers } = given;
+  const time = headers.has(TIME_HEADER) ? Number(headers.get(TIME_HEADER)) : undefined;
   const isProblem = headers.get("content-type") === PROBLEM_TYPE;
   if (status < 400 || !(isProblem || status >= 500 || headers.get("content-type")?.startsWith("text/plain")))
-    return { answer: bare(given) };
+    return { answer: bare(given), time };
   const text = await given.text();
   const {
     code = headers.get("raft-code"),
     outcome = headers.get("raft-outcome"),
     applied,
   } = members(isProblem ? parseJson(text) : null);
-  return { answer: bare(given, text), problem: { code: String(code), status, outcome, applied } };
+  return { answer: bare(given, text), problem: { code: String(code), status, outcome, applied }, time };
 }
 
 function bare(reply: Response, body: BodyInit | null = reply.body): Response {

@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../shared/errors.ts";
+import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
 import type { Guard } from "../../shared/http/access/auth.ts";
 import { guards } from "../../shared/http/access/auth.ts";
 import { behindPageRules } from "../../shared/http/browser/page-gate.ts";
@@ -22,7 +23,6 @@ import { groupHealth } from "./group-health.ts";
 import { decodeGroupName } from "./group-name.ts";
 import type { GroupTarget } from "./handle.ts";
 import { execute } from "./handle.ts";
-import { MEMBER_IDS } from "./places.ts";
 import { isForChanges } from "./requests.ts";
 
 /** Decides whether a request may use the group of that name. It must not read the request's body. */

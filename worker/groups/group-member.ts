@@ -1,21 +1,24 @@
 import { RaftLiteError } from "../../shared/errors.ts";
+import type { FoundingMember } from "../../shared/groups/blank-member.ts";
+import { executeCall, isGroupEmpty } from "../../shared/groups/blank-member.ts";
+import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
+import type { HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
+import { errorAnswer } from "../../shared/groups/member-rpc.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { parametersOf } from "../../shared/http/parameters.ts";
 import { publicError } from "../../shared/http/reply.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
-import { isRefusal, refusalError } from "../../shared/refusal.ts";
-import { DELETED, DELETION_SCHEMA } from "../../shared/storage/deletion.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { Config } from "../config.ts";
 import { COMMIT_NOTICE_MS, EDGE_STORE_LIMITS } from "../defaults.ts";
 import { CALL_HEADER } from "../headers.ts";
 import type { Environment } from "../load-environment.ts";
 import type { ObjectIdentity } from "../object-identity.ts";
+import { namelessError } from "../object-name.ts";
 import { ObjectNode } from "../object-node.ts";
 import type { ObjectState, SocketState } from "../platform.ts";
 import { errorLine } from "../running-node.ts";
-import { within } from "../within.ts";
-import { noAnswerError, noGroupError, readEmptyStore } from "./blank-reads.ts";
+import { noGroupError, readEmptyStore } from "./blank-reads.ts";
 import { ChangeSockets } from "./change-sockets.ts";
 import {
   CATCH_UP_MS,
@@ -23,13 +26,11 @@ import {
   MEMBER_CACHE_BYTES,
   MEMBER_WAITING_BYTES,
   MEMBER_WAITS,
-  SILENCE_MS,
 } from "./defaults.ts";
 import type { GroupMachine } from "./handle.ts";
-import type { HandleRequest, MemberAnswer } from "./member-rpc.ts";
-import { errorAnswer } from "./member-rpc.ts";
 import type { PlaceGroup } from "./places.ts";
-import { GroupObjects, MEMBER_IDS } from "./places.ts";
+import { GroupObjects } from "./places.ts";
+import { platformHost } from "./platform-host.ts";
 import { isForChanges, isRead, waitOf } from "./requests.ts";
 
 export interface MemberOptions {
@@ -38,16 +39,12 @@ export interface MemberOptions {
   readonly place: PlaceGroup | undefined;
 }
 
-/**
- * One of the three objects of a group. It is the same node as in the single cluster, but for its founding.
- *
- * A member without tables is *blank*, and never becomes blank again. Whatever may change the group makes it write its
- * tables. A read does not: if one other member is blank too, no majority has ever committed anything.
- */
+/** One of the three objects of a group. It is the same node as in the single cluster, but for its founding (blank-member.ts). */
 export class GroupMember {
   readonly node: ObjectNode<StateMachine>;
   readonly #options: MemberOptions;
   readonly #sockets: ChangeSockets;
+  readonly #founding: FoundingMember;
   /** There once the node has its identity. */
   #objects!: GroupObjects;
 
@@ -60,13 +57,22 @@ export class GroupMember {
       createMachine: () =>
         machine?.create() ?? new KeyValueStore({ ...EDGE_STORE_LIMITS, cachedBytes: MEMBER_CACHE_BYTES }),
       fetch: undefined,
-      identify: (environment, name) => this.#identify(environment, name),
+      identify: (environment, name) => this.#identify(environment, name, state),
       intercept: (request) => this.#intercept(request),
       onStopped: () => this.#sockets.closeAll("this member is stopped"),
     });
+    const { node } = this;
+    this.#founding = {
+      get isBlank() {
+        return node.isBlank;
+      },
+      found: () => node.found(),
+      askOthers: () => this.#askOthers(),
+      node: async () => (await node.running()).node,
+    };
   }
 
-  #identify(environment: Environment, objectName: string): ObjectIdentity {
+  #identify(environment: Environment, objectName: string, state: ObjectState): ObjectIdentity {
     const [, id, name] = /^([ABC])\/(.+)$/s.exec(objectName) ?? [];
     if (id === undefined || name === undefined)
       throw httpError(
@@ -75,6 +81,7 @@ export class GroupMember {
         "this object is no member of a group: use what createRaftGroups returns",
       );
     const objects = new GroupObjects(environment, name, this.#options.place);
+    if (state.id.name === undefined && objects.objectIdOf(id) !== state.id.toString()) throw namelessError();
     this.#objects = objects;
     const config = memberConfig(environment.config, id);
     const { quiesceAfterMs } = config;
@@ -109,7 +116,8 @@ export class GroupMember {
     const [id, until] = request.headers.get(CALL_HEADER)?.split(" ") ?? [];
     if (id !== undefined) Object.assign(request, { call: { id, until: Number(until) } });
     const wasBlank = this.node.isBlank;
-    if (await this.#isEmpty(!isRead(request) || waitOf(request) !== null)) {
+    if (!isRead(request) || waitOf(request) !== null) await this.node.found();
+    else if (await isGroupEmpty(this.#founding, platformHost)) {
       if (this.#options.machine !== undefined) throw noGroupError();
       return await readEmptyStore(request, this.node.identity.config);
     }
@@ -132,29 +140,10 @@ export class GroupMember {
     return raft.appliedIndex;
   }
 
-  /** Whether the group was empty when the request came. Otherwise this member has its tables afterwards. */
-  async #isEmpty(founds: boolean): Promise<boolean> {
-    if (!this.node.isBlank) return false;
-    if (!founds && (await this.#isAnotherBlank())) return true;
-    await this.node.found();
-    return false;
-  }
-
-  /** The first answer decides. Throws `no-leader` if there is none. */
-  async #isAnotherBlank(): Promise<boolean> {
+  #askOthers(): Promise<boolean | null>[] {
     const { identity, callDepth, isCutOff } = this.node;
     const others = isCutOff ? [] : MEMBER_IDS.filter((id) => id !== identity.id);
-    const answers = others.map(async (id) => {
-      const isBlank = await this.#objects.stubOf(id).raftIsBlank(callDepth.next);
-      if (isBlank === null) throw noAnswerError();
-      return isBlank;
-    });
-    const answer = await within(
-      SILENCE_MS,
-      Promise.any(answers).catch(() => undefined),
-    );
-    if (answer === undefined) throw noAnswerError();
-    return answer;
+    return others.map(async (id) => await this.#objects.stubOf(id).raftIsBlank(callDepth.next));
   }
 
   /** See `MemberRpc`. */
@@ -167,24 +156,15 @@ export class GroupMember {
   async ask(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer> {
     this.node.callDepth.recordRequest();
     try {
-      return { value: await this.#carryOut(request, timeoutMs) };
+      const { absence } = this.node;
+      if (absence !== null) throw absence;
+      if ("command" in request) return await executeCall(this.#founding, request, timeoutMs);
+      return { value: await this.#read(request.read, request.argument, timeoutMs) };
     } catch (error) {
       if (!(error instanceof RaftLiteError))
         console.error(`[Node ${this.node.identity.label}] ${errorLine(error)}`);
       return errorAnswer(publicError(error));
     }
-  }
-
-  async #carryOut(request: HandleRequest, timeoutMs: number): Promise<unknown> {
-    const { absence } = this.node;
-    if (absence !== null) throw absence;
-    if ("read" in request) return await this.#read(request.read, request.argument, timeoutMs);
-    const { command, call } = request;
-    if (await this.#isEmpty(command.schema !== DELETION_SCHEMA)) return DELETED;
-    const { node } = await this.node.running();
-    const { result } = await node.execute(command.schema, command.bytes, { timeoutMs, forward: true, call });
-    if (isRefusal(result)) throw refusalError(result);
-    return result;
   }
 
   async #read(name: string, argument: unknown, timeoutMs: number): Promise<unknown> {
@@ -195,7 +175,7 @@ export class GroupMember {
     if (machine === undefined || read === undefined)
       throw httpError(400, "unknown-command", `no read is called "${name}"`, { outcome: "none" });
     const look = read(argument as never) as (stateMachine: StateMachine) => unknown;
-    if (await this.#isEmpty(false)) return look(machine.create());
+    if (await isGroupEmpty(this.#founding, platformHost)) return look(machine.create());
     return await (await this.node.running()).embedded.read(look, { timeoutMs });
   }
 }

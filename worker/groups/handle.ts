@@ -1,12 +1,11 @@
 import { usageError } from "../../shared/config/usage-error.ts";
+import type { Failover } from "../../shared/groups/failover.ts";
+import type { CommandRequest, HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
+import { replyOf, valueOrThrow } from "../../shared/groups/member-rpc.ts";
 import type { Command } from "../../shared/node/state-machine/command.ts";
 import { copyArgument } from "../../shared/node/state-machine/command-text.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
-import type { Failover } from "./failover.ts";
-import { createCall } from "./failover.ts";
-import type { HandleRequest, MemberAnswer } from "./member-rpc.ts";
-import { valueOrThrow } from "./member-rpc.ts";
 import type { GroupObjects } from "./places.ts";
 
 /** What groups need of the result of `defineStateMachine`. */
@@ -76,25 +75,21 @@ export function execute(
   { schema, bytes }: Command,
   timeoutMs = GROUP_TIMEOUT_MS,
 ): Promise<unknown> {
-  return ask(target, { command: { schema, bytes }, call: createCall(timeoutMs) }, timeoutMs);
+  return ask(target, { command: { schema, bytes } }, timeoutMs);
 }
 
 async function ask(
   { name, objects, failover }: GroupTarget,
-  request: HandleRequest,
+  request: Exclude<HandleRequest, CommandRequest> | Omit<CommandRequest, "call">,
   timeoutMs: number,
 ): Promise<unknown> {
   const answer = await failover.ask<MemberAnswer>({
     name,
     isWrite: "command" in request,
     timeoutMs,
-    async send(attempt) {
-      const given = await objects.stubOf(attempt.member).raftAsk(request, attempt.timeoutMs);
-      const { error } = given;
-      return {
-        answer: given,
-        problem: error && { ...error, outcome: error.details.outcome, applied: error.details.applied },
-      };
+    async send({ member, call, timeoutMs: limitMs }) {
+      const asked = "command" in request ? { ...request, call: call! } : request;
+      return replyOf(await objects.stubOf(member).raftAsk(asked, limitMs));
     },
   });
   return valueOrThrow(answer);

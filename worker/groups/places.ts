@@ -1,4 +1,6 @@
 import { RaftLiteError } from "../../shared/errors.ts";
+import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
+import type { MemberRpc } from "../../shared/groups/member-rpc.ts";
 import { members } from "../../shared/json.ts";
 import { OBJECT_BASE } from "../../shared/node/peers/discovery/object-addresses.ts";
 import { printable } from "../../shared/printable.ts";
@@ -7,14 +9,20 @@ import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration } from "../../shared/raft/types.ts";
 import type { Config, Location } from "../config.ts";
 import { badConfiguration, LOCATIONS } from "../config.ts";
+import { NAME_HEADER } from "../headers.ts";
 import type { Environment } from "../load-environment.ts";
 import { NO_RETRY } from "../object-identity.ts";
+import type { PeerObject } from "../peer-transport.ts";
 import type { GroupNamespace, ObjectStub } from "../platform.ts";
 import { errorLine } from "../running-node.ts";
 import { DEFAULT_LOCATIONS } from "./defaults.ts";
-import type { MemberRpc } from "./member-rpc.ts";
 
-export const MEMBER_IDS = ["A", "B", "C"] as const;
+/** The methods of a member, each with the object's name as a further argument. */
+type NamedCalls<Methods> = {
+  [Name in keyof Methods]: Methods[Name] extends (...given: infer Given) => infer Result
+    ? (...given: [...Given, name: string]) => Result
+    : never;
+};
 
 /** Where the members of a group live. */
 export interface GroupPlace {
@@ -50,11 +58,25 @@ export class GroupObjects {
     }
   }
 
-  /** A new stub. The platform does not repeat its calls. */
+  /** A new stub. The platform does not repeat its calls. Each call tells the object its name (object-name.ts). */
   stubOf(id: string): ObjectStub & MemberRpc {
     const locationHint = this.#locations[(MEMBER_IDS as readonly string[]).indexOf(id)]!;
-    const stub = this.#namespace.getByName(`${id}/${this.#name}`, { retry: NO_RETRY, locationHint });
-    return stub as ObjectStub & MemberRpc;
+    const name = `${id}/${this.#name}`;
+    const stub = this.#namespace.getByName(name, { retry: NO_RETRY, locationHint });
+    const methods = stub as unknown as NamedCalls<PeerObject & MemberRpc>;
+    return {
+      fetch(request) {
+        request.headers.set(NAME_HEADER, encodeURIComponent(name));
+        return stub.fetch(request);
+      },
+      exchange: (body) => methods.exchange(body, name),
+      raftAsk: (request, timeoutMs) => methods.raftAsk(request, timeoutMs, name),
+      raftIsBlank: (depth) => methods.raftIsBlank(depth, name),
+    };
+  }
+
+  objectIdOf(id: string): string {
+    return this.#namespace.idFromName(`${id}/${this.#name}`).toString();
   }
 
   /**
@@ -62,7 +84,7 @@ export class GroupObjects {
    * after the others. The ids come from those of the objects, which differ between namespaces and jurisdictions.
    */
   founding(): Configuration {
-    const objectIds = MEMBER_IDS.map((id) => this.#namespace.idFromName(`${id}/${this.#name}`).toString());
+    const objectIds = MEMBER_IDS.map((id) => this.objectIdOf(id));
     return makeConfiguration({
       clusterId: objectIds[0]!.slice(-32),
       slots: MEMBER_IDS.map((id, at) => ({

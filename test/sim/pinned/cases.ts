@@ -3,12 +3,13 @@ import type { Recordings } from "../../../sim/checkers/recordings.ts";
 import { hasLulls } from "../../../sim/faults/lulls.ts";
 import { repeatsCalls } from "../../../sim/faults/repeated-calls.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
-import type { runSeed, runSpace, SeedResult } from "../../../sim/run-seed.ts";
+import type { runGroup, runSeed, runSpace, SeedResult } from "../../../sim/run-seed.ts";
 
 /** The simulator of this tree, or of a mutant's copy. */
 export interface Simulator {
   readonly runSeed: typeof runSeed;
   readonly runSpace: typeof runSpace;
+  readonly runGroup: typeof runGroup;
   readonly Recordings: typeof Recordings;
 }
 
@@ -88,6 +89,12 @@ const MUTANTS_OF_SPACE: Mutants = [
   ["node-snapshot-against-quota", "liveness"],
 ];
 
+const MUTANTS_OF_GROUPS: Mutants = [
+  ["groups-blank-members-answer-deletion", "none-means-none"],
+  ["groups-refusal-of-one-member-final", "none-means-none"],
+  ["groups-call-dated-by-worker", "liveness"],
+];
+
 /** Mutants that are checked only on what the nodes recorded, each by one rule. */
 const RECORDED_MUTANTS = [
   ["core-second-vote-unguarded", "one-vote-per-term"],
@@ -139,6 +146,14 @@ function breaksWithQuota(mutant: string, invariant: InvariantName): PinnedCase {
     name: `${mutant} breaks ${invariant}`,
     mutant,
     isShownBy: async (seed, { runSpace }) => (await runSpace(seed)).failure?.invariant === invariant,
+  };
+}
+
+function breaksInGroup(mutant: string, invariant: InvariantName): PinnedCase {
+  return {
+    name: `${mutant} breaks ${invariant}`,
+    mutant,
+    isShownBy: async (seed, { runGroup }) => (await runGroup(seed)).failure?.invariant === invariant,
   };
 }
 
@@ -213,6 +228,7 @@ export const CASES: readonly PinnedCase[] = [
   ...MUTANTS_OF_MEMBERS.map(([mutant, invariant]) => breaks(mutant, invariant, MEMBERS)),
   ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
   ...MUTANTS_OF_SPACE.map(([mutant, invariant]) => breaksWithQuota(mutant, invariant)),
+  ...MUTANTS_OF_GROUPS.map(([mutant, invariant]) => breaksInGroup(mutant, invariant)),
   ...RECORDED_MUTANTS.map(([mutant, rule]) => isRefused(mutant, rule)),
   isRefused("core-vote-before-durability", "vote-is-durable", MEMBERS, "members: reused an id"),
   ...DIRECTORY_FAULTS.map(holdsWith),

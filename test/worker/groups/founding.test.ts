@@ -7,42 +7,50 @@ import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
 const FAULTS = ["stop", "cut"];
 
 describe.concurrent("an empty group", () => {
-  it.each(["0", "1"])(
-    "answers reads and the deletion, and stores nothing (RAFT_CHAOS=%s)",
-    async (RAFT_CHAOS) => {
-      const stage = new Stage({ settings: { RAFT_CHAOS } });
-      for (const base of ["/g/room", "/g/room/C"]) {
-        for (const route of [
-          "key",
-          "key?stale",
-          "key?raw",
-          "?recurse",
-          "a/?keys",
-          "key?index=0",
-          "?recurse&index=0",
-        ]) {
-          const { status, headers } = await stage.ask(`${base}/v1/kv/${route}`);
-          expect([route, status, headers.get("x-consul-index")]).toEqual([route, 404, "1"]);
-        }
-        for (const route of ["status", "health", "metrics", "v1/members", "v1/backup", "v1/session/list"])
-          expect(problemOf(await stage.ask(`${base}/${route}`))).toBe("404 no-group");
-        expect(problemOf(await stage.ask(`${base}/v1/kv/key?index=x`))).toBe("400 bad-parameter");
+  it.each(["0", "1"])("answers reads, and stores nothing (RAFT_CHAOS=%s)", async (RAFT_CHAOS) => {
+    const stage = new Stage({ settings: { RAFT_CHAOS } });
+    for (const base of ["/g/room", "/g/room/C"]) {
+      for (const route of [
+        "key",
+        "key?stale",
+        "key?raw",
+        "?recurse",
+        "a/?keys",
+        "key?index=0",
+        "?recurse&index=0",
+      ]) {
+        const { status, headers } = await stage.ask(`${base}/v1/kv/${route}`);
+        expect([route, status, headers.get("x-consul-index")]).toEqual([route, 404, "1"]);
       }
-      expect((await stage.ask("/g/room", { method: "DELETE" })).json()).toEqual({ deleted: true });
-      for (const id of ids) expect(await stage.stored(id)).toEqual([]);
-    },
-  );
+      for (const route of ["status", "health", "metrics", "v1/members", "v1/backup", "v1/session/list"])
+        expect(problemOf(await stage.ask(`${base}/${route}`))).toBe("404 no-group");
+      expect(problemOf(await stage.ask(`${base}/v1/kv/key?index=x`))).toBe("400 bad-parameter");
+    }
+    for (const id of ids) expect(await stage.stored(id)).toEqual([]);
+  });
 
   it.each(FAULTS)("is known to be empty by two members, but not by one (%s)", async (fault) => {
     const stage = new Stage();
     await stage.chaos(fault, "A");
     expect(await stage.get("key")).toBeNull();
-    await stage.groups.delete("room");
     await stage.chaos(fault, "B");
     for (const route of ["v1/kv/key", "v1/kv/key?stale", "status"])
       expect(problemOf(await stage.ask(`/g/room/C/${route}`))).toBe("503 no-leader");
-    expect((await stage.ask("/g/room?timeout=100", { method: "DELETE" })).status).toBe(503);
     expect(await stage.founded()).toEqual([]);
+  });
+
+  it("is founded by its deletion, whose late attempt leaves later writes alone", async () => {
+    const stage = new Stage();
+    let late: (() => Promise<unknown>) | undefined;
+    stage.intercept = ({ method }, send) => {
+      if (method !== "raftAsk" || late !== undefined) return send();
+      late = send;
+      return Promise.reject(new Error("Network connection lost"));
+    };
+    expect((await stage.ask("/g/room", { method: "DELETE" })).json()).toEqual({ deleted: true });
+    await stage.put("key", "1");
+    await late!();
+    expect(await stage.get("key")).toBe("1");
   });
 
   it("stays blank through all chaos routes", async () => {

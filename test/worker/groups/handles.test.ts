@@ -68,7 +68,6 @@ describe("a handle", () => {
     const stage = new Stage({ machine: counter });
     const room = stage.groups.getByName("room");
     expect(await room.count()).toBe(0);
-    await stage.groups.delete("room");
     expect(problemOf(await stage.ask("/g/room/status"))).toBe("404 no-group");
     for (const id of ids) expect(await stage.stored(id)).toEqual([]);
     expect([await room.add(2), await room.count(), await stage.groups.getByName("other").count()]).toEqual([

@@ -46,6 +46,8 @@ export class Stage<Machine extends GroupMachine = never> {
   readonly calls: SeenCall[] = [];
   /** The members whose constructor throws. */
   readonly broken = new Set<string>();
+  /** The members whose next instances start as if they were opened by their ids. */
+  readonly nameless = new Set<string>();
   /** Makes each call. */
   intercept: (call: SeenCall, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
   readonly #prefix = crypto.randomUUID();
@@ -95,6 +97,11 @@ export class Stage<Machine extends GroupMachine = never> {
   /** Runs inside the member's object. */
   inside<Result>(id: Id, work: (state: DurableObjectState) => Result | Promise<Result>): Promise<Result> {
     return runInDurableObject(this.#stub("", `${id}/room`), (_, state) => work(state));
+  }
+
+  /** Calls the member's alarm handler. */
+  ring(id: Id): Promise<void> {
+    return runInDurableObject(this.#stub("", `${id}/room`), (member) => member.alarm());
   }
 
   /** The names of the member's tables, and `alarm` if it has one. */
@@ -170,13 +177,13 @@ export class Stage<Machine extends GroupMachine = never> {
       const id = object[0]!;
       if (this.broken.has(id)) throw new Error(`the constructor of ${id} throws`);
       const Member = this.groups.Member as new (state: object, env: object) => object;
-      return new Member(named(ctx, object), this.#env(id));
+      return new Member(named(ctx, this.nameless.has(id) ? undefined : object), this.#env(id));
     });
     return STAGED.getByName(realName);
   }
 }
 
-function named(ctx: DurableObjectState, name: string): object {
+function named(ctx: DurableObjectState, name: string | undefined): object {
   const id = { name, toString: () => ctx.id.toString() };
   return new Proxy(ctx, {
     get(_, key) {

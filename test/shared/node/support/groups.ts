@@ -1,9 +1,10 @@
+import { MEMBER_IDS } from "../../../../shared/groups/defaults.ts";
 import type { CommandOutcome } from "../../../../shared/node/api.ts";
 import type { NodeOptions } from "../../../../shared/node/node-options.ts";
 import type { Command } from "../../../../shared/node/state-machine/command.ts";
 import type { StateMachine } from "../../../../shared/node/state-machine/state-machine.ts";
 import type { CallId } from "../../../../shared/storage/entry.ts";
-import { foundingOf, MEMBER_IDS } from "../../../../sim/groups/founding.ts";
+import { foundingOf } from "../../../../sim/groups/founding.ts";
 import type { Registers } from "../../../../sim/groups/registers.ts";
 import type { Machine } from "./machine.ts";
 import { addressOf } from "./machine.ts";

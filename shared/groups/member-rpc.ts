@@ -1,18 +1,28 @@
-import { RaftLiteError } from "../../shared/errors.ts";
-import type { Command } from "../../shared/node/state-machine/command.ts";
-import type { CallId } from "../../shared/storage/entry.ts";
+import { RaftLiteError } from "../errors.ts";
+import type { Command } from "../node/state-machine/command.ts";
+import type { CallId } from "../storage/entry.ts";
+import type { MemberReply } from "./attempts.ts";
 
 /** What the Worker and the other members ask a member by RPC. None of it can be called from outside. */
 
+export interface CommandRequest {
+  readonly command: Command;
+  readonly call: CallId;
+}
+
 export type HandleRequest =
-  | { readonly command: Command; readonly call: CallId }
+  | CommandRequest
   /** A read of the program's state machine, by its name. */
   | { readonly read: string; readonly argument: unknown };
 
 /** An error travels as plain data, because RPC does not keep its class. */
-export type MemberAnswer =
+export type MemberAnswer = (
   | { readonly value: unknown; readonly error?: undefined }
-  | { readonly error: Pick<RaftLiteError, "code" | "message" | "status" | "details"> };
+  | { readonly error: Pick<RaftLiteError, "code" | "message" | "status" | "details"> }
+) & {
+  /** The log's time, if the answer is the result of an entry. */
+  readonly time?: number | undefined;
+};
 
 export interface MemberRpc {
   /** Rejects only when the platform fails. */
@@ -23,6 +33,15 @@ export interface MemberRpc {
 
 export function errorAnswer({ code, message, status, details }: RaftLiteError): MemberAnswer {
   return { error: { code, message, status, details } };
+}
+
+/** The answer as `Failover` reads it. */
+export function replyOf(answer: MemberAnswer): MemberReply<MemberAnswer> {
+  const { error, time } = answer;
+  if (error === undefined) return { answer, time };
+  const { outcome, applied, time: refusedAt } = error.details;
+  const problem = { code: error.code, status: error.status, outcome, applied };
+  return { answer, problem, time: typeof refusedAt === "number" ? refusedAt : time };
 }
 
 export function valueOrThrow(answer: MemberAnswer): unknown {

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import type { GroupRequest, MemberAttempt, MemberReply } from "../../../worker/groups/failover.ts";
-import { createCall, Failover } from "../../../worker/groups/failover.ts";
+import type { GroupRequest, MemberAttempt, MemberReply } from "../../../shared/groups/attempts.ts";
+import { Failover } from "../../../shared/groups/failover.ts";
+import { platformHost } from "../../../worker/groups/platform-host.ts";
 
 type Behaviour = (attempt: MemberAttempt) => Promise<MemberReply<string>>;
 
@@ -19,11 +20,18 @@ const delayed =
   };
 const leaderless: Behaviour = (attempt) => delayed(attempt.timeoutMs, says(503, "no-leader"))(attempt);
 
+const HOUR_MS = 3_600_000;
+
 let failover: Failover;
+/** How far the Worker's clock is ahead of the true time, which is `Date.now()`. */
+let aheadMs: number;
+
+const createFailover = () => new Failover({ ...platformHost, wallTime: () => Date.now() + aheadMs });
 
 beforeEach(() => {
   vi.useFakeTimers();
-  failover = new Failover();
+  aheadMs = 0;
+  failover = createFailover();
 });
 afterEach(() => void vi.useRealTimers());
 
@@ -77,10 +85,21 @@ describe("the Worker", () => {
   it.each([
     [404, "no-group"],
     [409, "locks-held"],
-    [429, "overloaded"],
-    [500, "internal"],
+    [400, "bad-json"],
+    [500, "bad-ttl"],
   ])("takes %d %s for the answer", async (status, code) => {
     expect(await run([says(status, code)])).toMatchObject({ answer: `${code} none`, asked: ["A@0"] });
+  });
+
+  it("takes a command's own error whatever its code, also while an attempt is open", async () => {
+    const fromLog: Behaviour = async (attempt) => ({
+      ...(await says(403, "forbidden")(attempt)),
+      time: Date.now(),
+    });
+    expect(await run([silent, fromLog])).toMatchObject({
+      answer: "forbidden none",
+      asked: ["A@0", "B@2000"],
+    });
   });
 
   it("takes a command's own 503 for the answer", async () => {
@@ -96,9 +115,10 @@ describe("the Worker", () => {
     expect((await run([answers, answers])).answer).toBe("A");
   });
 
-  it("gives a call a new id, and 10 s more than its limit", () => {
-    expect(createCall(3000).until).toBe(Date.now() + 13_000);
-    expect(createCall(1).id).not.toBe(createCall(1).id);
+  it("gives all attempts of a write one call, with 10 s more than its limit", async () => {
+    const { attempts } = await run([stopped, answers], { timeoutMs: 3000 });
+    expect(attempts[0]!.call!.until).toBe(Date.now() + 13_000);
+    expect(attempts[1]!.call).toBe(attempts[0]!.call);
   });
 });
 
@@ -109,7 +129,7 @@ describe("the outcome of a write is not `none`", () => {
     ["does not know", says(503, "no-leader", "unknown")],
   ])("if one attempt %s", async (_, first) => {
     for (const other of [stopped, says(429, "overloaded"), says(500, "bad-configuration")]) {
-      failover = new Failover();
+      failover = createFailover();
       expect((await run([first, other, other])).answer).toMatch(/ unknown$/);
     }
   });
@@ -117,6 +137,105 @@ describe("the outcome of a write is not `none`", () => {
   it("but that of a read is", async () => {
     expect((await run([breaks, silent, breaks], { isWrite: false })).answer).toBe("node-unreachable none");
   });
+});
+
+describe.each([
+  [400, "unknown-command"],
+  [401, "unauthorized"],
+  [403, "forbidden"],
+  [404, "unknown-node"],
+  [429, "overloaded"],
+  [500, "bad-configuration"],
+  [500, "internal"],
+  [500, "storage-damaged"],
+  [507, "storage-full"],
+])("%d %s", (status, code) => {
+  const refuses = says(status, code);
+
+  it.each([true, false])("of one member is not the answer (a write: %s)", async (isWrite) => {
+    expect((await run([refuses, stopped, answers], { isWrite })).answer).toBe("C");
+    expect((await run([refuses, stopped, answers], { isWrite })).asked).toEqual(["C@0"]);
+  });
+
+  it("of two members is the answer", async () => {
+    expect(await run([refuses, refuses])).toMatchObject({ answer: `${code} none`, asked: ["A@0", "B@0"] });
+  });
+
+  it("is not the answer while another attempt may still arrive", async () => {
+    expect((await run([breaks, refuses, refuses])).answer).toBe("node-unreachable unknown");
+    failover = createFailover();
+    expect((await run([delayed(5000, answers), refuses, refuses])).answer).toBe("A");
+  });
+});
+
+describe("a wrong clock", () => {
+  /** A member of a log whose time is the true one. */
+  const dating: Behaviour = async (attempt) => {
+    const time = Date.now();
+    const leftMs = attempt.call!.until - time;
+    const code = leftMs < 0 ? "call-expired" : leftMs > 100_000 ? "call-too-early" : null;
+    return { ...(await (code === null ? answers : says(503, code))(attempt)), time };
+  };
+
+  it.each([HOUR_MS, -HOUR_MS])("that is %d ms ahead costs one more call, once", async (ms) => {
+    for (aheadMs of [ms, 0]) {
+      const { attempts, ...rest } = await run([dating]);
+      expect(rest).toMatchObject({ answer: "A", asked: ["A@0", "A@0"] });
+      expect(attempts[1]!.call!.id).not.toBe(attempts[0]!.call!.id);
+      expect(attempts[1]!.call!.until).toBe(Date.now() + 20_000);
+      expect((await run([dating])).asked).toEqual(["A@0"]);
+    }
+  });
+
+  it("is corrected by a result too, and for that group alone", async () => {
+    aheadMs = 50_000;
+    await run([dating]);
+    expect((await run([dating])).attempts[0]!.call!.until).toBe(Date.now() + 20_000);
+    expect((await run([dating], { name: "other" })).attempts[0]!.call!.until).toBe(Date.now() + 70_000);
+  });
+
+  it.each([breaks, silent])("causes no new call while the first may take effect (%#)", async (first) => {
+    aheadMs = -HOUR_MS;
+    const { answer, asked } = await run([first, dating]);
+    expect([answer, asked.length]).toEqual(["call-expired unknown", 2]);
+    expect((await run([dating, dating])).asked).toEqual(["B@0"]);
+  });
+
+  it("causes a new call when a slow attempt has ended without effect", async () => {
+    aheadMs = -HOUR_MS;
+    const { answer, asked } = await run([delayed(3000, stopped), dating]);
+    expect([answer, asked]).toEqual(["B", ["A@0", "B@2000", "B@3000"]]);
+  });
+
+  it("causes no new call at a member of an earlier release, which gives no time", async () => {
+    const expired = says(503, "call-expired", "unknown");
+    expect(await run([expired])).toMatchObject({ answer: "call-expired unknown", asked: ["A@0"] });
+  });
+
+  it("causes at most five calls", async () => {
+    const never: Behaviour = async (attempt) => ({ ...(await says(503, "call-expired")(attempt)), time: 0 });
+    const { answer, asked } = await run([never]);
+    expect([answer, asked.length]).toEqual(["call-expired none", 5]);
+  });
+
+  it("of a client is the client's to correct", async () => {
+    const call = { id: "own", until: Date.now() - 1 };
+    expect(await run([dating], { call })).toMatchObject({
+      answer: "call-expired none",
+      attempts: [{ call }],
+    });
+    expect((await run([breaks, dating], { call })).answer).toBe("call-expired unknown");
+  });
+
+  it.each([HOUR_MS, -HOUR_MS])(
+    "that steps by %d ms during a request leaves its time limit alone",
+    async (ms) => {
+      setTimeout(() => {
+        aheadMs = ms;
+      }, 50);
+      expect((await run([delayed(100, stopped), stopped, stopped])).tookMs).toBeCloseTo(10_000, -3);
+    },
+  );
 });
 
 describe("a lost result", () => {

@@ -1,0 +1,210 @@
+import { RaftLiteError } from "../errors.ts";
+import type { CallId } from "../storage/entry.ts";
+import type { Stopwatch } from "./stopwatch.ts";
+import type { MemberProblem, ReplyVerdict } from "./verdict.ts";
+import { isInDoubt, verdictOf } from "./verdict.ts";
+
+export interface MemberReply<Answer> {
+  readonly answer: Answer;
+  /** Absent unless the answer is an error. */
+  readonly problem?: MemberProblem | undefined;
+  /** The log's time: that of the call's entry, or that by which the call was refused. */
+  readonly time?: number | undefined;
+}
+
+export interface MemberAttempt {
+  readonly member: string;
+  /** Absent for a read. */
+  readonly call: CallId | undefined;
+  readonly timeoutMs: number;
+  /** What is left of a blocking read's wait. */
+  readonly waitMs: number;
+  /** Aborted when the attempt's answer is no longer needed. */
+  readonly signal: AbortSignal;
+}
+
+export interface GroupRequest<Answer> {
+  readonly name: string;
+  readonly isWrite: boolean;
+  /** The call that a client has made of its write. By default the Worker makes the call. */
+  readonly call?: CallId | undefined;
+  readonly timeoutMs: number;
+  /** How long a blocking read may wait, in addition. */
+  readonly waitMs?: number;
+  /** The client's. */
+  readonly signal?: AbortSignal;
+  /** Rejects for an error of the platform. */
+  send(attempt: MemberAttempt): Promise<MemberReply<Answer>>;
+  /** Frees an answer that came after another one was taken. */
+  discard?(answer: Answer): void;
+}
+
+/** The attempts of one read or call, and what they say together. */
+export class Attempts<Answer> {
+  /** The answer for the client. */
+  taken: MemberReply<Answer> | null = null;
+  /** The call has taken effect, and a member no longer has its result. An open attempt may still bring that. */
+  withoutResult: MemberReply<Answer> | null = null;
+  /** The call's date does not fit the log's time, so a further attempt is useless. An open one may still bring a result. */
+  misdated: MemberReply<Answer> | null = null;
+  readonly #request: GroupRequest<Answer>;
+  readonly #call: CallId | undefined;
+  readonly #stopwatch: Stopwatch;
+  readonly #onFailure: (member: string) => void;
+  readonly #open = new Map<string, { readonly abort: AbortController; readonly ended: Promise<void> }>();
+  /** Resolves when an answer is taken, or none is needed any more. */
+  readonly #done = Promise.withResolvers<void>();
+  /** The members whose newest attempt has ended with `no-leader`. */
+  readonly #leaderless = new Set<string>();
+  readonly #refusers = new Set<string>();
+  #isClosed = false;
+  /** The newest error of an attempt that has changed nothing, and of one that may have. */
+  #refused: MemberReply<Answer> | null = null;
+  #unknown: MemberReply<Answer> | null = null;
+  /** An attempt that has ended may have executed the write, or may still arrive. */
+  #mayHaveWritten = false;
+  #platformError: unknown;
+
+  constructor(
+    request: GroupRequest<Answer>,
+    call: CallId | undefined,
+    stopwatch: Stopwatch,
+    onFailure: (member: string) => void,
+  ) {
+    this.#call = call;
+    this.#stopwatch = stopwatch;
+    this.#request = request;
+    this.#onFailure = onFailure;
+  }
+
+  get needsAnother(): boolean {
+    return this.taken === null && this.withoutResult === null && this.misdated === null;
+  }
+
+  /** Whether a new call may take this one's place: it was refused for its date, and can never take effect. */
+  get mayBeReplaced(): boolean {
+    return (
+      this.taken === null &&
+      this.withoutResult === null &&
+      this.misdated?.time !== undefined &&
+      this.#hasNotWritten
+    );
+  }
+
+  isOpenAt(member: string): boolean {
+    return this.#open.has(member);
+  }
+
+  lacksLeader(member: string): boolean {
+    return this.#leaderless.has(member);
+  }
+
+  /** Resolves when the attempt has ended. */
+  start(member: string, timeoutMs: number, waitMs: number): Promise<void> {
+    const abort = new AbortController();
+    const attempt = {
+      member,
+      call: this.#call,
+      timeoutMs: Math.max(1, Math.floor(timeoutMs)),
+      waitMs,
+      signal: abort.signal,
+    };
+    const ended = (async () => await this.#request.send(attempt))().then(
+      (reply) => this.#end(member, reply),
+      (error: unknown) => {
+        this.#platformError = error;
+        this.#end(member, null);
+      },
+    );
+    this.#open.set(member, { abort, ended });
+    this.#leaderless.delete(member);
+    return ended;
+  }
+
+  allEnded(): Promise<unknown> {
+    return Promise.all([...this.#open.values()].map(({ ended }) => ended));
+  }
+
+  /** Waits until an answer is taken, `until` resolves, or `limitMs` have passed. */
+  async wait(limitMs: number, until: Promise<unknown> = this.#done.promise): Promise<void> {
+    if (this.taken === null)
+      await this.#stopwatch.wait(Math.max(0, limitMs), Promise.race([this.#done.promise, until]));
+  }
+
+  /** `reply` null: the platform has failed. */
+  #end(member: string, reply: MemberReply<Answer> | null): void {
+    this.#open.delete(member);
+    if (this.taken !== null || this.#isClosed) {
+      if (reply !== null) this.#request.discard?.(reply.answer);
+    } else if (reply === null) {
+      this.#mayHaveWritten = true;
+      this.#onFailure(member);
+    } else {
+      const verdict = verdictOf(reply.problem, reply.time !== undefined);
+      if (verdict === "final") this.#take(reply);
+      else if (verdict === "result-lost") this.withoutResult = reply;
+      else this.#recordError(member, reply, verdict);
+    }
+  }
+
+  #recordError(member: string, reply: MemberReply<Answer>, verdict: ReplyVerdict): void {
+    const problem = reply.problem!;
+    const isUnknown = isInDoubt(problem);
+    this.#mayHaveWritten ||= isUnknown;
+    if (verdict === "misdated") {
+      if (this.misdated === null || reply.time !== undefined) this.misdated = reply;
+      return;
+    }
+    if (isUnknown) this.#unknown = reply;
+    else this.#refused = reply;
+    if (problem.code === "no-leader") this.#leaderless.add(member);
+    if (verdict === "unavailable") {
+      this.#onFailure(member);
+      return;
+    }
+    // What two members refuse is not about one member alone.
+    this.#refusers.add(member);
+    if (this.#refusers.size > 1 && (isUnknown || this.#hasNotWritten)) this.#take(reply);
+  }
+
+  #take(reply: MemberReply<Answer>): void {
+    this.taken = reply;
+    this.#done.resolve();
+    // The fault lies with a member that has refused what another one serves.
+    if (reply.problem === undefined) for (const member of this.#refusers) this.#onFailure(member);
+  }
+
+  get #hasNotWritten(): boolean {
+    return !this.#request.isWrite || (!this.#mayHaveWritten && this.#open.size === 0);
+  }
+
+  /** The outcome is `none` only if it was so for every attempt. */
+  conclude(): Answer {
+    const { misdated } = this;
+    const reply =
+      this.taken ?? this.withoutResult ?? (this.#hasNotWritten ? (misdated ?? this.#refused) : null);
+    if (reply !== null) return reply.answer;
+    if (misdated !== null) throw misdatedError(misdated);
+    if (this.#unknown !== null) return this.#unknown.answer;
+    throw unansweredError(this.#request.isWrite, this.#platformError);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#done.resolve();
+    for (const { abort } of this.#open.values()) abort.abort();
+  }
+}
+
+function misdatedError({ problem, time }: MemberReply<unknown>): RaftLiteError {
+  const message =
+    "the call's time limit does not fit the log's time; an earlier attempt may have been executed";
+  const details = { outcome: "unknown", ...(time !== undefined && { time }) };
+  return new RaftLiteError(problem!.code, message, { status: 503, details });
+}
+
+export function unansweredError(isWrite: boolean, cause: unknown): RaftLiteError {
+  const message = `no member that was asked has answered${isWrite ? "; the write may have been carried out" : ""}`;
+  const details = { outcome: isWrite ? "unknown" : "none" };
+  return new RaftLiteError("node-unreachable", message, { status: 503, details, cause });
+}

@@ -1,0 +1,27 @@
+/** The members of a group, and the times and limits of failover, each with its reason. */
+
+export const MEMBER_IDS = ["A", "B", "C"] as const;
+
+/** After this time without an answer the Worker asks the next member too. */
+export const SILENCE_MS = 2000;
+
+/** A member gives up after this time, so that a new attempt can follow. */
+export const MAX_ATTEMPT_MS = 5000;
+
+/** How long the Worker waits beyond its limit for a member's own timeout, which knows the outcome better. */
+export const LAST_ANSWER_MS = 500;
+
+/** The pause after all members have failed. */
+export const ROUND_PAUSE_MS = 200;
+
+/** A call may reach the log this long after the Worker has given up. It allows for clocks that differ. */
+export const CALL_MARGIN_MS = 10_000;
+
+/** A member that has failed is asked last for this time. */
+export const ASKED_LAST_MS = 10_000;
+
+/** For so many groups the Worker remembers failed members, and a log time that differs from its clock. */
+export const MAX_TROUBLED_GROUPS = 1000;
+
+/** How many calls one write may take. The second one can be dated by an old entry, and clocks can step again. */
+export const MAX_CALLS_PER_WRITE = 5;

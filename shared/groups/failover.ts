@@ -1,0 +1,120 @@
+import type { CallId } from "../storage/entry.ts";
+import type { GroupRequest } from "./attempts.ts";
+import { Attempts } from "./attempts.ts";
+import {
+  ASKED_LAST_MS,
+  CALL_MARGIN_MS,
+  LAST_ANSWER_MS,
+  MAX_ATTEMPT_MS,
+  MAX_CALLS_PER_WRITE,
+  MAX_TROUBLED_GROUPS,
+  MEMBER_IDS,
+  ROUND_PAUSE_MS,
+  SILENCE_MS,
+} from "./defaults.ts";
+import type { GroupHost } from "./host.ts";
+import { Stopwatch } from "./stopwatch.ts";
+
+/**
+ * Brings one request to a member of its group that can serve it: A, then B, then C, and round again. A write is a call with
+ * an id, which takes effect once. So the Worker may ask the next member while an earlier one is silent.
+ */
+export class Failover {
+  readonly #host: GroupHost;
+  /** When a member has last failed, by group. */
+  readonly #failures = new Map<string, Map<string, number>>();
+  /** How far the log's time is ahead of this Worker's clock, for the groups in which the two differ. */
+  readonly #offsetsMs = new Map<string, number>();
+
+  constructor(host: GroupHost) {
+    this.#host = host;
+  }
+
+  /** Resolves with a member's answer, which may be an error. Rejects if no member has given one that is true. */
+  async ask<Answer>(request: GroupRequest<Answer>): Promise<Answer> {
+    const { name, timeoutMs, signal } = request;
+    const stopwatch = new Stopwatch(this.#host);
+    const makesCall = request.isWrite && request.call === undefined;
+    for (let calls = 1; ; calls++) {
+      const startedAt = stopwatch.elapsedMs;
+      const call = makesCall ? this.#createCall(name, timeoutMs - startedAt) : request.call;
+      const attempts = new Attempts(request, call, stopwatch, (member) => this.#recordFailure(name, member));
+      await this.#askInTurn(request, attempts, stopwatch);
+      if (!makesCall) return attempts.conclude();
+      const time = (attempts.taken ?? attempts.misdated)?.time;
+      // The reply may be as old as the call. A date that is too late does less harm than one that is too early.
+      if (time !== undefined) this.#recordLogTime(name, time + stopwatch.elapsedMs - startedAt);
+      const mayGoOn =
+        calls < MAX_CALLS_PER_WRITE && stopwatch.elapsedMs < timeoutMs && signal?.aborted !== true;
+      if (!(mayGoOn && attempts.mayBeReplaced)) return attempts.conclude();
+    }
+  }
+
+  async #askInTurn<Answer>(
+    { name, timeoutMs, waitMs = 0, signal }: GroupRequest<Answer>,
+    attempts: Attempts<Answer>,
+    stopwatch: Stopwatch,
+  ): Promise<void> {
+    let deadline = timeoutMs;
+    const order = this.#order(name);
+    const leftMs = () => deadline - stopwatch.elapsedMs;
+    const goesOn = () => attempts.needsAnother && leftMs() > 0 && signal?.aborted !== true;
+    const abort = () => attempts.close();
+    signal?.addEventListener("abort", abort);
+    try {
+      for (let turn = 0; goesOn(); turn++) {
+        const member = order[turn % order.length]!;
+        const startedAt = stopwatch.elapsedMs;
+        const leftToWait = Math.max(0, waitMs - startedAt);
+        if (!attempts.isOpenAt(member)) {
+          const ended = attempts.start(member, Math.min(MAX_ATTEMPT_MS, timeoutMs, leftMs()), leftToWait);
+          await attempts.wait(leftToWait + Math.min(SILENCE_MS, leftMs()), ended);
+          // The time that a blocking read has waited for a change does not count against the limit.
+          if (!attempts.lacksLeader(member))
+            deadline += Math.min(leftToWait, stopwatch.elapsedMs - startedAt);
+          if (attempts.isOpenAt(member) && goesOn()) this.#recordFailure(name, member);
+        }
+        if (turn % order.length === order.length - 1 && goesOn())
+          await attempts.wait(Math.min(ROUND_PAUSE_MS, leftMs()));
+      }
+      await attempts.wait(Math.max(0, leftMs()) + LAST_ANSWER_MS, attempts.allEnded());
+    } finally {
+      signal?.removeEventListener("abort", abort);
+      attempts.close();
+    }
+  }
+
+  /** A write that the Worker gives up after `timeoutMs`. */
+  #createCall(name: string, timeoutMs: number): CallId {
+    const logTime = this.#host.wallTime() + (this.#offsetsMs.get(name) ?? 0);
+    return { id: this.#host.randomId(), until: Math.ceil(logTime + timeoutMs + CALL_MARGIN_MS) };
+  }
+
+  #recordLogTime(name: string, time: number): void {
+    const offsetMs = time - this.#host.wallTime();
+    if (Math.abs(offsetMs) < CALL_MARGIN_MS / 2) this.#offsetsMs.delete(name);
+    else remember(this.#offsetsMs, name, offsetMs);
+  }
+
+  /** A, B, C, but those last that have failed lately. */
+  #order(name: string): string[] {
+    const failures = this.#failures.get(name);
+    const now = this.#host.wallTime();
+    const hasFailed = (member: string) =>
+      Math.abs(now - (failures?.get(member) ?? Number.NEGATIVE_INFINITY)) < ASKED_LAST_MS;
+    if (!MEMBER_IDS.some(hasFailed)) this.#failures.delete(name);
+    return MEMBER_IDS.toSorted((a, b) => Number(hasFailed(a)) - Number(hasFailed(b)));
+  }
+
+  #recordFailure(name: string, member: string): void {
+    const failures = this.#failures.get(name) ?? new Map<string, number>();
+    remember(this.#failures, name, failures.set(member, this.#host.wallTime()));
+  }
+}
+
+/** Sets a group's value. In a full map the value that was set longest ago gives way. */
+function remember<Value>(byGroup: Map<string, Value>, name: string, value: Value): void {
+  byGroup.delete(name);
+  byGroup.set(name, value);
+  if (byGroup.size > MAX_TROUBLED_GROUPS) byGroup.delete(byGroup.keys().next().value!);
+}

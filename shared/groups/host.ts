@@ -1,0 +1,8 @@
+/** What the code of groups needs of its platform. The simulator gives it virtual time. */
+export interface GroupHost {
+  /** Milliseconds since the epoch. This clock may be wrong, and may step. */
+  wallTime(): number;
+  /** Resolves as `work` does, or with undefined after `limitMs`. */
+  within<Result>(limitMs: number, work: Promise<Result>): Promise<Result | undefined>;
+  randomId(): string;
+}

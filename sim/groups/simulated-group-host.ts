@@ -1,0 +1,18 @@
+import type { GroupHost } from "../../shared/groups/host.ts";
+import type { MachineClock } from "../cluster/machine-clock.ts";
+import type { Scheduler } from "../cluster/scheduler.ts";
+
+/** The platform of a Worker or a member, in virtual time. Ids begin with `name`. */
+export function simulatedGroupHost(scheduler: Scheduler, clock: MachineClock, name = ""): GroupHost {
+  const { wallTime } = clock.ofProcess();
+  let ids = 0;
+  return {
+    wallTime,
+    within: (limitMs, work) =>
+      Promise.race([
+        work,
+        new Promise<undefined>((resolve) => scheduler.after(limitMs, () => resolve(undefined))),
+      ]),
+    randomId: () => `${name}-${++ids}`,
+  };
+}

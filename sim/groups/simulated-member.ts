@@ -1,0 +1,122 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { FoundingMember } from "../../shared/groups/blank-member.ts";
+import { executeCall, isGroupEmpty } from "../../shared/groups/blank-member.ts";
+import type { GroupHost } from "../../shared/groups/host.ts";
+import type { CommandRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
+import { errorAnswer } from "../../shared/groups/member-rpc.ts";
+import type { RaftNode } from "../../shared/node/node.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { originOfCall } from "../../shared/storage/entry.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
+import type { SimulatedObject } from "../cluster/simulated-object.ts";
+import type { Random } from "../random.ts";
+import type { Registers } from "./registers.ts";
+import { simulatedGroupHost } from "./simulated-group-host.ts";
+
+/** A command, or the read of a register. */
+export type AskedOfMember = CommandRequest | { readonly key: string };
+
+/** Of the attempts, while faults last. The member's program does not know the command, as during a deployment. */
+const shareOfRefusals = 0.04;
+
+/** What worker/groups/group-member.ts is on the platform: it gives one object to the code of shared/groups. */
+export class SimulatedMember {
+  readonly object: SimulatedObject;
+  readonly #cluster: SimulatedCluster;
+  readonly #registers: Registers;
+  readonly #random: Random;
+  readonly #host: GroupHost;
+
+  constructor(object: SimulatedObject, cluster: SimulatedCluster, registers: Registers, random: Random) {
+    this.object = object;
+    this.#cluster = cluster;
+    this.#registers = registers;
+    this.#random = random;
+    this.#host = simulatedGroupHost(cluster.scheduler, object.options.clock);
+  }
+
+  /** Rejects, as the platform does, if the instance ends before it has answered. */
+  ask(request: AskedOfMember, timeoutMs: number): Promise<MemberAnswer> {
+    const { monitor, counts } = this.#cluster;
+    return new Promise((resolve, reject) => {
+      const onEnd = () => reject(new Error("the object was reset"));
+      if (this.object.isDown) return onEnd();
+      this.#answer(request, timeoutMs, onEnd).then(resolve, (error: unknown) => {
+        if (!(error instanceof RaftLiteError)) return monitor.failed(this.object.id, error);
+        counts.add(error.code);
+        resolve(errorAnswer(error));
+      });
+    });
+  }
+
+  async #answer(request: AskedOfMember, timeoutMs: number, onEnd: () => void): Promise<MemberAnswer> {
+    const { counts, faultsHaveEnded } = this.#cluster;
+    if (!faultsHaveEnded && this.#random.chance(shareOfRefusals))
+      throw new RaftLiteError("unknown-command", "this member runs an older program", { status: 400 });
+    let instance: Promise<Instance> | undefined;
+    const open = () => (instance ??= this.#open(onEnd));
+    const member: FoundingMember = {
+      isBlank: this.#isBlank(this.object),
+      found: async () => void (await open()),
+      askOthers: () => this.#askOthers(),
+      node: async () => this.#checked((await open()).node),
+    };
+    if ("command" in request) return await executeCall(member, request, timeoutMs);
+    if (await isGroupEmpty(member, this.#host)) {
+      counts.add("reads of blank members");
+      return { value: "" };
+    }
+    const { node, stateMachine } = await open();
+    await node.read({ timeoutMs, forward: true });
+    return { value: this.#registers.read(stateMachine)[request.key] ?? "" };
+  }
+
+  #isBlank({ id, process }: SimulatedObject): boolean {
+    return process === null && this.#cluster.monitor.logs.of(id).durable.clusterId === null;
+  }
+
+  /** Starts an instance if there is none. An object writes its tables at its first start. */
+  #open(onEnd: () => void): Promise<Instance> {
+    return new Promise((resolve) => {
+      this.object.reach(() => {
+        const { process } = this.object;
+        if (process === null) return onEnd();
+        process.onEnd.add(onEnd);
+        process.deliver(() => resolve({ node: process.node!, stateMachine: process.stateMachine }));
+      });
+    });
+  }
+
+  /** Every result, also a late one, must be that of the call's one effect. */
+  #checked(node: RaftNode): Pick<RaftNode, "execute"> {
+    return {
+      execute: async (schema, bytes, options) => {
+        const outcome = await node.execute(schema, bytes, options);
+        this.#cluster.monitor.effects.answered(originOfCall(options.call!), outcome.index, outcome.result);
+        return outcome;
+      },
+    };
+  }
+
+  #askOthers(): Promise<boolean | null>[] {
+    const { machines, network, scheduler } = this.#cluster;
+    const { id } = this.object;
+    const travel = () =>
+      new Promise<void>((resolve) =>
+        scheduler.after(this.#random.between(0.5, network.profile.maxDelayMs), resolve),
+      );
+    return (machines as SimulatedObject[])
+      .filter((other) => other !== this.object)
+      .map(async (other) => {
+        await travel();
+        const answer = other.isDown || network.isCut(id, other.id) ? null : this.#isBlank(other);
+        await travel();
+        return answer;
+      });
+  }
+}
+
+interface Instance {
+  readonly node: RaftNode;
+  readonly stateMachine: StateMachine;
+}

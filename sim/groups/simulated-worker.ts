@@ -1,0 +1,107 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import type { MemberAttempt } from "../../shared/groups/attempts.ts";
+import { Failover } from "../../shared/groups/failover.ts";
+import type { MemberAnswer } from "../../shared/groups/member-rpc.ts";
+import { errorAnswer, replyOf } from "../../shared/groups/member-rpc.ts";
+import type { Command } from "../../shared/node/state-machine/command.ts";
+import type { CallId } from "../../shared/storage/entry.ts";
+import { originOfCall } from "../../shared/storage/entry.ts";
+import type { Outcome } from "../checkers/history.ts";
+import type { SimulatedCluster } from "../cluster/machine.ts";
+import { MachineClock } from "../cluster/machine-clock.ts";
+import type { Random } from "../random.ts";
+import { simulatedGroupHost } from "./simulated-group-host.ts";
+import type { AskedOfMember, SimulatedMember } from "./simulated-member.ts";
+
+export type WorkerRequest = { readonly command: Command } | { readonly key: string };
+
+/** Milliseconds. */
+const maxTravelMs = 20;
+export const maxLateMs = 7000;
+/** Each Worker draws the share of its attempts that meet a mishap. */
+const mishapRates = [0.02, 0.1, 0.3];
+
+/** What may befall an attempt while faults last. After an error of the platform the request may still arrive. */
+const MISHAPS = ["late", "late after an error", "lost", "error", "late answer", "lost answer"] as const;
+
+/** One isolate of the Worker: the real `Failover`, a clock of its own, and unreliable calls to the members. */
+export class SimulatedWorker {
+  readonly clock: MachineClock;
+  readonly #name: string;
+  readonly #cluster: SimulatedCluster;
+  readonly #members: readonly SimulatedMember[];
+  readonly #random: Random;
+  readonly #failover: Failover;
+  readonly #mishapRate: number;
+
+  constructor(name: string, cluster: SimulatedCluster, members: readonly SimulatedMember[], random: Random) {
+    this.#name = name;
+    this.#cluster = cluster;
+    this.#members = members;
+    this.#random = random;
+    this.#mishapRate = random.pick(mishapRates);
+    this.clock = new MachineClock(cluster.scheduler, { rate: 1, offsetMs: random.between(-500, 500) });
+    this.#failover = new Failover(simulatedGroupHost(cluster.scheduler, this.clock, name));
+  }
+
+  /** Never rejects. From now on the monitor reports a call that takes effect against this outcome. */
+  async ask(request: WorkerRequest, timeoutMs: number): Promise<Outcome> {
+    const { monitor, counts } = this.#cluster;
+    const calls = new Set<CallId>();
+    let results = 0;
+    let isAnswered = false;
+    const send = async ({ member, call, timeoutMs: limitMs }: MemberAttempt) => {
+      if (call !== undefined) calls.add(call);
+      const asked: AskedOfMember = "command" in request ? { ...request, call: call! } : request;
+      const answer = await this.#carry(async () => {
+        if (isAnswered && call !== undefined) counts.add("late repeats");
+        monitor.does(member, "is asked", { by: this.#name, call });
+        const given = await this.#members.find(({ object }) => object.id === member)!.ask(asked, limitMs);
+        monitor.does(member, "answers", { to: this.#name, call, error: given.error?.code });
+        if (given.time !== undefined && ++results === 2) counts.add("calls answered twice");
+        return given;
+      });
+      return replyOf(answer);
+    };
+    const answer = await this.#failover
+      .ask({ name: "group", isWrite: "command" in request, timeoutMs, send })
+      .catch((error: unknown) => {
+        if (error instanceof RaftLiteError) return errorAnswer(error);
+        monitor.failed(this.#name, error);
+        return errorAnswer(new RaftLiteError("internal", "the Worker has failed"));
+      });
+    isAnswered = true;
+    const outcome = outcomeOf(answer);
+    // Only the last call may take effect, and none does after an answer that did not come from the log.
+    const mayTakeEffect = outcome.type === "unknown" || (outcome.type === "ok" && results > 0);
+    for (const call of [...calls].slice(0, mayTakeEffect ? -1 : undefined))
+      monitor.effects.refused(originOfCall(call));
+    if (calls.size > 1) counts.add("calls dated anew");
+    if (calls.size > 0 && outcome.type === "none") counts.add("writes with outcome none");
+    return outcome;
+  }
+
+  /** One call of the platform to a member. It may never settle. */
+  #carry(deliver: () => Promise<MemberAnswer>): Promise<MemberAnswer> {
+    const { scheduler, faultsHaveEnded } = this.#cluster;
+    const random = this.#random;
+    const mishap = !faultsHaveEnded && random.chance(this.#mishapRate) ? random.pick(MISHAPS) : null;
+    const travel = (isLate: boolean, arrive: () => void) =>
+      scheduler.after(random.between(0.5, isLate ? maxLateMs : maxTravelMs), arrive);
+    return new Promise((resolve, reject) => {
+      const fail = () => travel(false, () => reject(new Error("the connection was lost")));
+      const answer = (given: MemberAnswer) =>
+        mishap === "lost answer" ? fail() : travel(mishap === "late answer", () => resolve(given));
+      if (mishap === "error" || mishap === "late after an error") fail();
+      if (mishap === "error" || mishap === "lost") return;
+      travel(mishap === "late" || mishap === "late after an error", () => void deliver().then(answer, fail));
+    });
+  }
+}
+
+/** As a client reads an answer: a status below 500 means that the write was not executed. */
+function outcomeOf(answer: MemberAnswer): Outcome {
+  if (answer.error === undefined) return { type: "ok", result: answer.value, index: null };
+  const { status, details, code } = answer.error;
+  return status < 500 || details.outcome === "none" ? { type: "none", code } : { type: "unknown" };
+}

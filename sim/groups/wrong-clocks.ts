@@ -1,0 +1,27 @@
+import type { SimulatedCluster } from "../cluster/machine.ts";
+import type { MachineClock } from "../cluster/machine-clock.ts";
+import { duringFaults } from "../cluster/world.ts";
+import type { Random } from "../random.ts";
+
+/** Milliseconds. */
+const gapsMs = [1500, 5000, 50_000];
+const stepsMs = [3000, 30_000, 3_600_000];
+/** How long a clock stays wrong: for a moment, for some requests, or permanently. */
+const lastingMs = [50, 2000, null];
+
+/** Steps the time of day of one Worker or member, or of all of them, in either direction. */
+export function stepClocks(cluster: SimulatedCluster, clocks: readonly MachineClock[], random: Random): void {
+  const { scheduler, counts, monitor } = cluster;
+  duringFaults(cluster, random, random.pick(gapsMs), () => {
+    const stepped = random.chance(0.2) ? clocks : [random.pick(clocks)];
+    const step = (byMs: number) => {
+      monitor.does("-", "fault: wrong clock", { byMs, clocks: stepped.map((one) => clocks.indexOf(one)) });
+      for (const clock of stepped) clock.stepWallTime(byMs);
+    };
+    const byMs = random.pick(stepsMs) * random.pick([1, -1]);
+    const forMs = random.pick(lastingMs);
+    step(byMs);
+    counts.add("wrong clocks");
+    if (forMs !== null) scheduler.after(random.between(0, forMs), () => step(-byMs));
+  });
+}

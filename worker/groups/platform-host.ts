@@ -1,0 +1,8 @@
+import type { GroupHost } from "../../shared/groups/host.ts";
+import { within } from "../within.ts";
+
+export const platformHost: GroupHost = {
+  wallTime: () => Date.now(),
+  within,
+  randomId: () => crypto.randomUUID(),
+};
