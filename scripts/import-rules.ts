@@ -97,7 +97,7 @@ const LAYERS: readonly Layer[] = [
   // It runs the core. The page of a living cluster does not import it.
   { path: "page/sim", imports: open("page", "shared/raft"), packages: ["preact"] },
   { path: "worker", imports: open("shared"), packages: ["cloudflare:*", "*"] },
-  { path: "sim", imports: open("shared"), packages: ["node:*", "*"] },
+  { path: "sim", imports: open("shared", "worker"), packages: ["node:*", "*"] },
   // The package's entries: they name what is public, and hold no code.
   { path: "exports", imports: open("shared", "ec2-node", "worker", "sim") },
   // Written as programs that use the package: they import its entries only.

@@ -20,6 +20,7 @@ import { SimulatedNetwork } from "./cluster/network.ts";
 import { Scheduler } from "./cluster/scheduler.ts";
 import { createMachine } from "./cluster/simulated-object.ts";
 import { Counts } from "./counts.ts";
+import { stepClocks } from "./faults/clock-steps.ts";
 import { startDirectoryFaults } from "./faults/directory-faults.ts";
 import { evictObjects } from "./faults/evictions.ts";
 import { Faults } from "./faults/faults.ts";
@@ -175,6 +176,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     changes?.start(mayChange);
     repeatCalls(seed, cluster);
     if (objects) evictObjects(seed, cluster, options.faultRate);
+    if (objects) stepClocks(seed, cluster, options.faultRate);
     const emptyDisks = fillDisks(seed, cluster);
     for (const loop of loops) loop.start();
     const until = random.between(faultsMs.low, faultsMs.high);

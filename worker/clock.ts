@@ -1,20 +1,86 @@
-import type { Clock } from "../shared/node/ports.ts";
+import type { Clock, Timer } from "../shared/node/ports.ts";
+
+/** What the platform offers for time. */
+export interface PlatformTime {
+  /** `Date.now()`. It may step forward or back. In production it stands still while code runs. */
+  now(): number;
+  /** `setTimeout`. Returns a function that cancels the task. */
+  after(delayMs: number, task: () => void): () => void;
+}
+
+const TICK_MS = 100;
+/** A tick that seems to end later than this is taken for a step of the wall clock, and counts as punctual. */
+const MAX_LATENESS_MS = 50;
 
 /**
- * A monotonic clock, made from one that may step back. The platform corrects `Date.now()` now and then, and in
- * production it stands still while code runs: it shows the time of the last event. After a step back the difference is
- * added from then on. A step ahead only makes deadlines come early, which is safe for elections and reads.
+ * An object's monotonic clock. The platform has none: `performance.now()` steps with `Date.now()`.
+ *
+ * While the node has a deadline, the clock counts timeouts of a fixed length, called ticks. The wall clock only tells
+ * how much of the current tick has passed. Without a deadline the clock follows the wall clock forward, because a
+ * pending timeout would keep the object in memory. No session or lock-delay runs then.
  */
-export function monotonicClock(wallTime: () => number): Clock {
-  let last = wallTime();
-  let offset = 0;
-  return {
-    now() {
-      const time = wallTime();
-      if (time < last) offset += last - time;
-      last = time;
-      return time + offset;
-    },
-    wallTime,
-  };
+export class ObjectClock implements Clock {
+  /** A step can distort the tick in which a span begins, and the tick in which it ends. */
+  readonly maxErrorMs: number = 2 * TICK_MS + MAX_LATENESS_MS;
+  readonly #platform: PlatformTime;
+  #lastWallTime: number;
+  /** When the current tick began, or the last one was cancelled. */
+  #base: number;
+  /** How far the wall clock has moved forward since `#base`. */
+  #progressMs = 0;
+  #cancelTick: (() => void) | null = null;
+
+  constructor(platform: PlatformTime) {
+    this.#platform = platform;
+    this.#lastWallTime = platform.now();
+    this.#base = this.#lastWallTime;
+  }
+
+  now(): number {
+    const progressMs = this.#readProgress();
+    return this.#base + (this.#cancelTick === null ? progressMs : Math.min(progressMs, TICK_MS));
+  }
+
+  wallTime(): number {
+    return this.#platform.now();
+  }
+
+  /** Wraps the node's timer, so that the clock ticks from a finite deadline on until the timer is cleared. */
+  tickingWith(timer: Timer): Timer {
+    return {
+      set: (at, wake) => {
+        if (at === Number.POSITIVE_INFINITY) this.#stopTicking();
+        else if (this.#cancelTick === null) this.#beginTick(this.now());
+        timer.set(at, wake);
+      },
+      clear: () => {
+        this.#stopTicking();
+        timer.clear();
+      },
+    };
+  }
+
+  #readProgress(): number {
+    const time = this.#platform.now();
+    this.#progressMs += Math.max(0, time - this.#lastWallTime);
+    this.#lastWallTime = time;
+    return this.#progressMs;
+  }
+
+  #beginTick(base: number): void {
+    this.#base = base;
+    this.#progressMs = 0;
+    this.#cancelTick = this.#platform.after(TICK_MS, () => {
+      const lateMs = Math.max(0, this.#readProgress() - TICK_MS);
+      this.#beginTick(base + TICK_MS + (lateMs <= MAX_LATENESS_MS ? lateMs : 0));
+    });
+  }
+
+  #stopTicking(): void {
+    if (this.#cancelTick === null) return;
+    this.#base = this.now();
+    this.#progressMs = 0;
+    this.#cancelTick();
+    this.#cancelTick = null;
+  }
 }

@@ -44,7 +44,7 @@ export class NodeChoice {
 
   /** Whether the leader is unknown, or was last named too long ago. */
   needsLeader(now: number): boolean {
-    return this.#leader === null || now - this.#leaderHeardAt >= LEADER_RECHECK_MS;
+    return this.#leader === null || !isRecent(this.#leaderHeardAt, now);
   }
 
   /**
@@ -53,8 +53,13 @@ export class NodeChoice {
    */
   takeProbe(now: number): string | null {
     if (this.#leader === null || !this.#failed.has(this.#leader)) return null;
-    if (now - this.#probedAt < LEADER_RECHECK_MS) return null;
+    if (isRecent(this.#probedAt, now)) return null;
     this.#probedAt = now;
     return this.#leader;
   }
+}
+
+/** A time far in the future is not recent: the clock was set back since. */
+function isRecent(time: number, now: number): boolean {
+  return Math.abs(now - time) < LEADER_RECHECK_MS;
 }

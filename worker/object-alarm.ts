@@ -90,7 +90,8 @@ export class ObjectAlarm implements CallDepth {
   record(depth: number): void {
     this.#depth = depth;
     if (depth <= DEEPEST_CALL) return;
-    this.#resetAt ??= Date.now();
+    // The clock may have been set back since the alarm was set.
+    this.#resetAt = Math.min(this.#resetAt ?? Number.POSITIVE_INFINITY, Date.now());
     this.#store();
   }
 

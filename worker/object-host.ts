@@ -1,6 +1,6 @@
 import type { CallDepth, DiskSpace, Host, Transport } from "../shared/node/ports.ts";
 import { TimeoutTimer } from "../shared/node/timeout-timer.ts";
-import { monotonicClock } from "./clock.ts";
+import { ObjectClock } from "./clock.ts";
 
 /**
  * A Durable Object as a node's host. `onWake` gets the time whenever the node's timer fires, which it does again and
@@ -12,11 +12,8 @@ export function objectHost(
   diskSpace: () => DiskSpace,
   callDepth: CallDepth,
 ): Host {
-  const clock = monotonicClock(() => Date.now());
-  const timer = new TimeoutTimer(clock, (task) => {
-    const timeout = setTimeout(task, 0);
-    return () => clearTimeout(timeout);
-  });
+  const clock = new ObjectClock({ now: () => Date.now(), after });
+  const timer = clock.tickingWith(new TimeoutTimer(clock, (task) => after(0, task)));
   let isRunning = false;
   return {
     transport,
@@ -48,4 +45,9 @@ export function objectHost(
     diskSpace,
     callDepth,
   };
+}
+
+function after(delayMs: number, task: () => void): () => void {
+  const timeout = setTimeout(task, delayMs);
+  return () => clearTimeout(timeout);
 }

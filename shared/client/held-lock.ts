@@ -43,10 +43,20 @@ export function renewalPeriodMs(ttlMs: number): number {
   return Math.min(LONGEST_RENEWAL_PERIOD_MS, ttlMs / 3);
 }
 
-/** Takes the longer time of two clocks: the monotonic one may stop in a suspension, and the wall clock may be set back. */
+/**
+ * Takes the longer time of two clocks: the monotonic one may stop in a suspension, and the wall clock may be set back.
+ * In a Worker `performance.now()` is set back with it, so only its moves forward are added up.
+ */
 export function stopwatch(): () => number {
-  const [monotonic, wall] = [performance.now(), Date.now()];
-  return () => Math.max(performance.now() - monotonic, Date.now() - wall);
+  const wall = Date.now();
+  let last = performance.now();
+  let forwardMs = 0;
+  return () => {
+    const now = performance.now();
+    forwardMs += Math.max(0, now - last);
+    last = now;
+    return Math.max(forwardMs, Date.now() - wall);
+  };
 }
 
 /**

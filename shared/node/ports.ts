@@ -64,8 +64,10 @@ export interface Timer {
 }
 
 export interface Clock {
-  /** Monotonic milliseconds. They keep counting while the process is suspended. */
+  /** Monotonic milliseconds. On Node they keep counting while the process is suspended. */
   now(): number;
+  /** By how much a span of `now` may exceed the time that has passed, while the timer is set. Default: 0. */
+  readonly maxErrorMs?: number;
   /** Milliseconds since the epoch. */
   wallTime(): number;
 }

@@ -84,6 +84,8 @@ export const mustOccur: readonly string[] = [
   "objects: commits of replaced instances",
   "objects: gave up",
   "objects: alarms",
+  "objects: clock steps forward",
+  "objects: clock steps back",
   "objects: caught up by an alarm",
   "objects: rested as a minority",
   ...SET_BACK_EVENTS,

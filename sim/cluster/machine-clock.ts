@@ -1,4 +1,5 @@
 import type { Clock } from "../../shared/node/ports.ts";
+import { ObjectClock } from "../../worker/clock.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** 1 January 2026. */
@@ -37,7 +38,25 @@ export class MachineClock {
     const startedAt = this.#scheduler.now;
     return {
       now: () => (this.#scheduler.now - startedAt) * this.#rate,
-      wallTime: () => Math.floor(EPOCH_MS + this.#offsetMs + this.#scheduler.now * this.#rate),
+      wallTime: () => this.#wallTime(),
     };
+  }
+
+  /** The clock of an object's instance, which has only `Date.now()` and `setTimeout`. `later` takes true time. */
+  ofObject(later: (delayMs: number, task: () => void) => void): ObjectClock {
+    return new ObjectClock({
+      now: () => this.#wallTime(),
+      after: (delayMs, task) => {
+        let isCancelled = false;
+        later(this.trueMs(delayMs), () => isCancelled || task());
+        return () => {
+          isCancelled = true;
+        };
+      },
+    });
+  }
+
+  #wallTime(): number {
+    return Math.floor(EPOCH_MS + this.#offsetMs + this.#scheduler.now * this.#rate);
   }
 }

@@ -163,8 +163,10 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       syncing: () => this.#onSync(),
       failed: () => this.#onStorageFailed(process),
     });
-    const parts = { clock: clock.ofProcess(), stateMachine: createStateMachine(), disk };
-    const process = new SimulatedProcess<Machine>(parts, scheduler, this.#random);
+    const later = (delayMs: number, task: () => void) => process.later(delayMs, task);
+    const ownClock = this.options.isObject ? clock.ofObject(later) : clock.ofProcess();
+    const parts = { clock: ownClock, stateMachine: createStateMachine(), disk };
+    const process: SimulatedProcess<Machine> = new SimulatedProcess<Machine>(parts, scheduler, this.#random);
     this.process = process;
     counts.add("starts");
     // What a restarted machine finds was on the disk.

@@ -1,4 +1,5 @@
-import type { Host } from "../../shared/node/ports.ts";
+import type { Host, Timer } from "../../shared/node/ports.ts";
+import { ObjectClock } from "../../worker/clock.ts";
 import type { Witness } from "../invariants/monitor.ts";
 import { PaceInvariant } from "../invariants/pace.ts";
 import type { Random } from "../random.ts";
@@ -25,23 +26,29 @@ export function createSimulatedHost(
   /** Rises with every use of the timer, so that an earlier setting has no effect. */
   let setting = 0;
   const pace = new PaceInvariant(machine.id, witness.report);
+  const timer: Timer = {
+    set(at, wake) {
+      const mine = ++setting;
+      pace.timer(at, process.clock.now());
+      if (at === Number.POSITIVE_INFINITY) return;
+      const arm = () => {
+        const delay = Math.max(0, clock.trueMs(at - process.clock.now()));
+        // Timers are late, never early. An object's clock may have stood still meanwhile.
+        process.later(delay + random.between(0.01, 1), () => {
+          if (setting !== mine) return;
+          if (process.clock.now() < at) arm();
+          else wake();
+        });
+      };
+      arm();
+    },
+    clear() {
+      setting++;
+    },
+  };
   return {
     clock: process.clock,
-    timer: {
-      set(at, wake) {
-        const mine = ++setting;
-        pace.timer(at, process.clock.now());
-        if (at === Number.POSITIVE_INFINITY) return;
-        const delay = Math.max(0, clock.trueMs(at - process.clock.now()));
-        // Timers are late, never early.
-        process.later(delay + random.between(0.01, 1), () => {
-          if (setting === mine) wake();
-        });
-      },
-      clear() {
-        setting++;
-      },
-    },
+    timer: process.clock instanceof ObjectClock ? process.clock.tickingWith(timer) : timer,
     transport: createSimulatedTransport(machine, clock, process, surroundings, pipelines),
     // A turn takes virtual time, so that a busy loop is detected.
     defer(task) {

@@ -1,13 +1,88 @@
-import { expect, it } from "vitest";
-import { monotonicClock } from "../../worker/clock.ts";
+import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import type { Transport } from "../../shared/node/ports.ts";
+import { LEADER_RECHECK_MS } from "../../worker/defaults.ts";
+import { NodeChoice } from "../../worker/node-choice.ts";
+import { objectHost } from "../../worker/object-host.ts";
 
-it("a clock that is set back goes on from where it was", () => {
-  let wall = 1000;
-  const clock = monotonicClock(() => wall);
-  const times = [1000, 1010, 400, 400, 405, 300, 310].map((time) => {
-    wall = time;
-    return clock.now();
+const HOUR = 3_600_000;
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+/** Pending timeouts keep their delays. */
+const step = (byMs: number) => vi.setSystemTime(Date.now() + byMs);
+
+function host() {
+  const space = () => ({ used: 0, quota: 1, free: 1 });
+  return objectHost({} as Transport, () => {}, space, { next: 1, record() {} });
+}
+
+it("without a deadline the clock follows the wall clock forward, and goes on after a step back", () => {
+  const { clock } = host();
+  const start = clock.now();
+  const times = [10, -600, 5, -100, HOUR].map((byMs) => {
+    step(byMs);
+    return clock.now() - start;
   });
-  expect(times).toEqual([1000, 1010, 1010, 1010, 1015, 1015, 1025]);
-  expect(clock.wallTime()).toBe(310);
+  expect(times).toEqual([10, 10, 15, 15, HOUR + 15]);
+  expect(clock.wallTime()).toBe(Date.now());
+});
+
+it.each([60, 400, 30_000, HOUR, -60, -30_000, -HOUR])("steps of %i ms do not move a deadline", (byMs) => {
+  const { clock, timer } = host();
+  const start = clock.now();
+  const wake = vi.fn();
+  let last = start;
+  for (let passedMs = 0; passedMs < 10_000; passedMs += 10) {
+    // A node sets its timer in every turn.
+    timer.set(start + 10_200, wake);
+    if (passedMs % 330 === 0) step(byMs);
+    expect(clock.now()).toBeGreaterThanOrEqual(last);
+    last = clock.now();
+    expect(Math.abs(last - start - passedMs)).toBeLessThanOrEqual(clock.maxErrorMs! / 2);
+    vi.advanceTimersByTime(10);
+  }
+  expect(wake).not.toHaveBeenCalled();
+  vi.advanceTimersByTime(200);
+  expect(wake).toHaveBeenCalledOnce();
+});
+
+it("a step between a deadline and the next turn does not count", () => {
+  const { clock, timer } = host();
+  const start = clock.now();
+  timer.set(start + 200, () => {});
+  vi.advanceTimersByTime(200);
+  step(HOUR);
+  expect(clock.now() - start).toBeLessThanOrEqual(200 + clock.maxErrorMs!);
+});
+
+it("timeouts that are a little late do not slow the clock", () => {
+  const { clock, timer } = host();
+  const start = clock.now();
+  timer.set(start + HOUR, () => {});
+  for (let tick = 0; tick < 50; tick++) {
+    step(20);
+    vi.advanceTimersToNextTimer();
+  }
+  expect(clock.now()).toBe(Date.now());
+});
+
+it("no timeout stays behind without a deadline", () => {
+  const { clock, timer } = host();
+  for (const end of [() => timer.clear(), () => timer.set(Number.POSITIVE_INFINITY, () => {})]) {
+    timer.set(clock.now() + 1000, () => {});
+    vi.advanceTimersByTime(250);
+    step(HOUR);
+    const before = clock.now();
+    end();
+    expect([vi.getTimerCount(), clock.now()]).toEqual([0, before]);
+  }
+});
+
+it("after a step back the Worker still asks for the leader, and probes one that has failed", () => {
+  const choice = new NodeChoice();
+  choice.recordFailure("A");
+  choice.recordLeader("B", "A", HOUR);
+  expect([choice.takeProbe(HOUR), choice.takeProbe(HOUR), choice.needsLeader(HOUR)]).toEqual(["A", null, false]);
+  expect([choice.takeProbe(LEADER_RECHECK_MS), choice.needsLeader(LEADER_RECHECK_MS)]).toEqual(["A", true]);
 });

@@ -64,6 +64,14 @@ describe("an object's alarm", () => {
     expect([alarm.next, writes]).toEqual([2, [0, MINUTE]]);
   });
 
+  it("rings at once for the depth also after the clock was set back", () => {
+    const { alarm, writes } = alarmOver();
+    alarm.record(DEEPEST_CALL + 1);
+    now -= 60 * MINUTE;
+    alarm.record(DEEPEST_CALL + 2);
+    expect(writes).toEqual([0, 0]);
+  });
+
   it("wakes the node if its reason has come due while it was set for the depth", () => {
     const { alarm } = alarmOver(now + 10);
     alarm.record(DEEPEST_CALL + 1);

@@ -95,7 +95,8 @@ export class LeaderTimers {
     if (before !== undefined) this.#queue.remove(before);
     this.#running.delete(name);
     if (lengthMs === undefined) return;
-    const running = { name, deadline: this.#context.clock.now() + lengthMs, position: -1 };
+    const { clock } = this.#context;
+    const running = { name, deadline: clock.now() + lengthMs + (clock.maxErrorMs ?? 0), position: -1 };
     this.#running.set(name, running);
     this.#queue.add(running);
   }

@@ -27,6 +27,7 @@ export interface PinnedCase {
 const PLAIN = { memberChanges: false, locks: false, space: false, objects: false };
 const MEMBERS = { memberChanges: true, locks: false, space: false, objects: false };
 const LOCKS = { memberChanges: false, locks: true, space: false, objects: false };
+const LOCKS_ON_OBJECTS = { ...LOCKS, objects: true, group: false };
 /** With fewer faults a cluster becomes quiet more often, so a search takes fewer seeds. */
 const QUIET = { ...PLAIN, faultRate: 0.3 };
 
@@ -227,6 +228,8 @@ export const CASES: readonly PinnedCase[] = [
   })),
   ...MUTANTS_OF_MEMBERS.map(([mutant, invariant]) => breaks(mutant, invariant, MEMBERS)),
   ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
+  breaks("worker-clock-follows-steps", "ttl-is-kept", LOCKS_ON_OBJECTS),
+  breaks("worker-clock-follows-steps", "lock-delay-is-kept", LOCKS_ON_OBJECTS),
   ...MUTANTS_OF_SPACE.map(([mutant, invariant]) => breaksWithQuota(mutant, invariant)),
   ...MUTANTS_OF_GROUPS.map(([mutant, invariant]) => breaksInGroup(mutant, invariant)),
   ...RECORDED_MUTANTS.map(([mutant, rule]) => isRefused(mutant, rule)),

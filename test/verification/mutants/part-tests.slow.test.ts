@@ -6,7 +6,6 @@ import { mutant } from "./mutant.ts";
 
 /** What a test inside workerd needs, with all that the files tsconfig.json refer to. */
 const WORKER_PARTS = [
-  "worker",
   "test",
   "scripts",
   "ec2-node",
