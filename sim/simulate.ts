@@ -28,6 +28,7 @@ import { fillDisks } from "./faults/full-disks.ts";
 import { Lulls } from "./faults/lulls.ts";
 import { MemberChanges } from "./faults/member-changes.ts";
 import { repeatCalls } from "./faults/repeated-calls.ts";
+import { resetConnections } from "./faults/reset-connections.ts";
 import { setObjectsBack, textWrite } from "./faults/set-backs.ts";
 import { Monitor } from "./invariants/monitor.ts";
 import type { InvariantName } from "./invariants/violation.ts";
@@ -175,6 +176,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     const changes = memberChanges ? new MemberChanges(seed, cluster, faults) : null;
     changes?.start(mayChange);
     repeatCalls(seed, cluster);
+    resetConnections(seed, cluster);
     if (objects) evictObjects(seed, cluster, options.faultRate);
     if (objects) stepClocks(seed, cluster, options.faultRate);
     const emptyDisks = fillDisks(seed, cluster);

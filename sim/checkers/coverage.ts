@@ -36,6 +36,7 @@ export const mustOccur: readonly string[] = [
   "snapshots taken in",
   "snapshots taken in by learners",
   "fault: during a change of members",
+  "fault: reset connections",
   "members: joined as a voter",
   "members: joined as a learner",
   "members: replaced the leader",

@@ -70,6 +70,7 @@ export class SimulatedNetwork {
   readonly #calls = new Set<SimulatedCall>();
   /** By sender and receiver: when the newest message that has arrived was sent. */
   readonly #newest = new Map<string, number>();
+  readonly #rejects = new Set<Cut>();
   profile: NetworkProfile;
   readonly cuts = new Set<Cut>();
   /** Machines that are far away, with the milliseconds that each message from or to them takes longer. */
@@ -80,6 +81,8 @@ export class SimulatedNetwork {
   deliversOnce = false;
   /** Called with the machine that a request has reached. */
   onRequest: ((to: NodeId) => void) | null = null;
+  /** Called with a machine that forwards commands behind another call on its stream. */
+  onPipelinedCommands: ((from: NodeId) => void) | null = null;
 
   constructor(scheduler: Scheduler, random: Random, counts: Counts, profile: NetworkProfile) {
     this.#scheduler = scheduler;
@@ -120,6 +123,13 @@ export class SimulatedNetwork {
     return false;
   }
 
+  /** Breaks the calls over these links, and refuses new ones until the returned function is called. */
+  reject(links: Cut): () => void {
+    this.#rejects.add(links);
+    for (const call of [...this.#calls]) if (links(call.from.id, call.to.id)) this.#fail(call, "broken");
+    return () => this.#rejects.delete(links);
+  }
+
   post(
     from: Endpoint,
     address: string,
@@ -132,6 +142,10 @@ export class SimulatedNetwork {
       const port = this.#vacant.get(address);
       if (port === undefined) throw new Error(`${from.id} calls ${address}, which is no machine's address`);
       if (port === "closed") this.#scheduler.after(2 * this.#delay(from, from), () => end.failed("refused"));
+      return;
+    }
+    if ([...this.#rejects].some((links) => links(from.id, to.id))) {
+      this.#scheduler.after(this.#delay(from, from), () => end.failed("refused"));
       return;
     }
     const duplicated = !this.deliversOnce && this.#draws(from, to, this.profile.duplicateRate);

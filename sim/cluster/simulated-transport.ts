@@ -82,8 +82,10 @@ export function createSimulatedTransport(
     }
     if (calls.length > 0 && to !== undefined) {
       if (lane === "entries") counts.add("pipelined calls with entries");
-      for (const { type } of readExchange(body, to.id).messages ?? [])
+      for (const { type } of readExchange(body, to.id).messages ?? []) {
         if (PIPELINED[type]) counts.add(PIPELINED[type]);
+        if (type === "Forward") network.onPipelinedCommands?.(machine.id);
+      }
     }
     const release = () => streams.get(key) === stream && streams.delete(key);
     const fail = (call: AwaitedReply, failure: TransportFailure) =>

@@ -13,6 +13,9 @@ export interface WireMessage {
   readonly matchIndex?: number;
   readonly leaderId?: string;
   readonly boot?: number;
+  readonly round?: number;
+  readonly call?: number;
+  readonly commands?: readonly { readonly sequence: number; readonly floor: number }[];
   readonly prevLogIndex?: number;
   readonly entries?: readonly unknown[];
 }

@@ -15,6 +15,7 @@ import { EffectInvariants } from "./effects.ts";
 import { ElectionInvariants } from "./elections.ts";
 import { LogInvariants } from "./logs.ts";
 import { roleIn } from "./members.ts";
+import { SentNumberInvariants } from "./sent-numbers.ts";
 import { statusCheck } from "./status.ts";
 import type { InvariantName, Report } from "./violation.ts";
 import { Violation } from "./violation.ts";
@@ -68,6 +69,7 @@ export class Monitor {
   readonly logs: LogInvariants;
   readonly elections: ElectionInvariants;
   readonly effects: EffectInvariants;
+  readonly #sentNumbers: SentNumberInvariants;
   readonly log = new CommittedLog();
   readonly names = new MachineNames();
   readonly #checkStatus: ReturnType<typeof statusCheck>;
@@ -105,6 +107,7 @@ export class Monitor {
     this.logs = new LogInvariants(ids, this.report);
     this.elections = new ElectionInvariants(this.logs, this.report);
     this.effects = new EffectInvariants(this.report);
+    this.#sentNumbers = new SentNumberInvariants(this.report);
     this.#checkStatus = statusCheck(this.report);
   }
 
@@ -130,6 +133,7 @@ export class Monitor {
     this.does(id, "starts", { term, lastIndex: log.length, applied, start });
     this.logs.started(id, content);
     this.elections.started(id, content);
+    this.#sentNumbers.started(id, content.boot);
     this.effects.started(id, applied);
     this.log.started(id, applied, this.#committedOn(content));
   }
@@ -290,6 +294,7 @@ export class Monitor {
     for (const message of messages ?? []) {
       this.does(id, `→ ${to}`, message);
       this.#check(id, to, message, durable);
+      this.#sentNumbers.sends(id, message, durable.boot);
     }
   }
 

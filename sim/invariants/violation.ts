@@ -51,6 +51,10 @@ export const invariantNames = [
   "one-cluster",
   /** A boot number is never used twice. */
   "boot-is-fresh",
+  /** No two starts of a leader send the same round of a term, so a late response confirms no read. */
+  "round-is-fresh",
+  /** A node forwards no command below a floor that it has sent. The leader would drop that command as applied. */
+  "floor-is-kept",
   /** A node becomes quiet only under the leader of its term, with no entry left to commit. */
   "silence",
   /** An object that leads sends and names only entries that are durable in its storage. */

@@ -83,6 +83,10 @@ it("after a step back the Worker still asks for the leader, and probes one that 
   const choice = new NodeChoice();
   choice.recordFailure("A");
   choice.recordLeader("B", "A", HOUR);
-  expect([choice.takeProbe(HOUR), choice.takeProbe(HOUR), choice.needsLeader(HOUR)]).toEqual(["A", null, false]);
+  expect([choice.takeProbe(HOUR), choice.takeProbe(HOUR), choice.needsLeader(HOUR)]).toEqual([
+    "A",
+    null,
+    false,
+  ]);
   expect([choice.takeProbe(LEADER_RECHECK_MS), choice.needsLeader(LEADER_RECHECK_MS)]).toEqual(["A", true]);
 });

@@ -27,7 +27,8 @@ export interface PinnedCase {
 const PLAIN = { memberChanges: false, locks: false, space: false, objects: false };
 const MEMBERS = { memberChanges: true, locks: false, space: false, objects: false };
 const LOCKS = { memberChanges: false, locks: true, space: false, objects: false };
-const LOCKS_ON_OBJECTS = { ...LOCKS, objects: true, group: false };
+const OBJECTS = { ...PLAIN, objects: true, group: false };
+const LOCKS_ON_OBJECTS = { ...OBJECTS, locks: true };
 /** With fewer faults a cluster becomes quiet more often, so a search takes fewer seeds. */
 const QUIET = { ...PLAIN, faultRate: 0.3 };
 
@@ -44,6 +45,8 @@ const MUTANTS: Mutants = [
   ["core-truncation-without-conflict", "committed-never-changes"],
   ["node-forward-applied-twice", "at-most-once"],
   ["node-outcome-guessed", "none-means-none"],
+  ["node-pipelined-never-arrived", "none-means-none"],
+  ["node-floor-of-this-call", "floor-is-kept"],
   ["core-read-unconfirmed", "linearizability"],
   ["core-read-before-first-commit", "linearizability"],
   ["http-read-stale-by-default", "linearizability"],
@@ -228,6 +231,7 @@ export const CASES: readonly PinnedCase[] = [
   })),
   ...MUTANTS_OF_MEMBERS.map(([mutant, invariant]) => breaks(mutant, invariant, MEMBERS)),
   ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
+  breaks("storage-same-rounds-at-every-start", "round-is-fresh", OBJECTS),
   breaks("worker-clock-follows-steps", "ttl-is-kept", LOCKS_ON_OBJECTS),
   breaks("worker-clock-follows-steps", "lock-delay-is-kept", LOCKS_ON_OBJECTS),
   ...MUTANTS_OF_SPACE.map(([mutant, invariant]) => breaksWithQuota(mutant, invariant)),

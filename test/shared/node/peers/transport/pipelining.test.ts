@@ -9,6 +9,7 @@ import { Counts } from "../../../../../sim/counts.ts";
 import { Random } from "../../../../../sim/random.ts";
 import { idle } from "../../../../../sim/steady/conditions.ts";
 import { SteadyNode } from "../../../../../sim/steady/steady-node.ts";
+import { Waiting } from "../../support/waiting.ts";
 
 const options = { timeoutMs: 5000, forward: true };
 const put = (node: RaftNode) => node.execute(TEXT_SCHEMA, Buffer.from("SET x=1"), options);
@@ -106,6 +107,30 @@ test("a stream that breaks with many calls counts as one loss", async () => {
   expect(steps.mock.calls.filter(([{ type }]) => type === "unreachable")).toHaveLength(1);
   expect(outcomes.mock.calls.filter(([, reached]) => !reached)).toHaveLength(1);
 });
+
+test.each(["broken", "timeout"] as const)(
+  "no command that took effect has the outcome none, when its stream ends as %s and retries are refused",
+  async (failure) => {
+    const { leader, followers, network, counts, load, run } = await cluster(80);
+    const follower = followers[0]!;
+    load(follower, (node) => read(node).catch(() => null));
+    await run(400);
+    const commands = ["SET a=1", "SET b=1", "SET c=1"];
+    const writes: Waiting<unknown>[] = [];
+    for (const command of commands) {
+      writes.push(new Waiting(follower.node!.execute(TEXT_SCHEMA, Buffer.from(command), options)));
+      await run(15);
+    }
+    if (failure === "broken") network.reject((from) => from === follower.id);
+    // The calls arrive, and nothing comes back.
+    network.cuts.add((_from, to) => to === follower.id);
+    network.vacate(`http://${leader.id.toLowerCase()}.example`, "closed");
+    await run(6000);
+    expect(counts.entries().map(([name]) => name)).toContain("broken pipelines");
+    expect(leader.node!.status(10).log.map(({ cmd }) => cmd)).toEqual(commands);
+    expect(writes.map(({ error }) => error.details.outcome)).toEqual(commands.map(() => "unknown"));
+  },
+);
 
 test("no client of five busy nodes starves", async () => {
   const { leader, followers, load, run } = await cluster(20, ["A", "B", "D", "E", "F"]);

@@ -1,0 +1,60 @@
+import { getOrAdd } from "../../shared/get-or-add.ts";
+import type { NodeId } from "../../shared/raft/types.ts";
+import type { WireMessage } from "../cluster/wire-exchange.ts";
+import type { Report } from "./violation.ts";
+
+interface Sender {
+  boot: number;
+  /** By term and round: the boot that has sent it. */
+  readonly rounds: Map<string, number>;
+  /** By boot: the newest Forward. */
+  readonly forwards: Map<number, { readonly call: number; readonly floor: number }>;
+}
+
+/**
+ * The rounds and floors that a node sends. A wrong round makes a read stale only after a rare chain of faults, and a
+ * command that a wrong floor drops looks like a timeout. So the numbers themselves are checked.
+ */
+export class SentNumberInvariants {
+  readonly #report: Report;
+  readonly #senders = new Map<NodeId, Sender>();
+
+  constructor(report: Report) {
+    this.#report = report;
+  }
+
+  /** `boot`: the number on its disk. A disk that was wiped or set back cannot know what was sent. */
+  started(id: NodeId, boot: number): void {
+    if (boot < (this.#senders.get(id)?.boot ?? 0)) this.#senders.delete(id);
+  }
+
+  sends(id: NodeId, message: WireMessage, boot: number): void {
+    const sender = getOrAdd(this.#senders, id, () => ({ boot, rounds: new Map(), forwards: new Map() }));
+    sender.boot = Math.max(sender.boot, boot);
+    if (message.type === "AppendEntries") this.#checkRound(id, sender, message, boot);
+    else if (message.type === "Forward") this.#checkFloor(id, sender, message, boot);
+  }
+
+  #checkRound(id: NodeId, { rounds }: Sender, { term, round }: WireMessage, boot: number): void {
+    const first = getOrAdd(rounds, `${term} ${round}`, () => boot);
+    if (first === boot) return;
+    this.#report(
+      "round-is-fresh",
+      `${id} sends round ${round} of term ${term} in starts ${first} and ${boot}`,
+    );
+  }
+
+  #checkFloor(
+    id: NodeId,
+    { forwards }: Sender,
+    { call = 0, commands = [] }: WireMessage,
+    boot: number,
+  ): void {
+    const newest = forwards.get(boot) ?? { call: 0, floor: 0 };
+    if (call <= newest.call) return;
+    forwards.set(boot, { call, floor: Math.max(newest.floor, ...commands.map(({ floor }) => floor)) });
+    const below = commands.find(({ sequence }) => sequence < newest.floor);
+    if (below === undefined) return;
+    this.#report("floor-is-kept", `${id} forwards command ${below.sequence} after the floor ${newest.floor}`);
+  }
+}
