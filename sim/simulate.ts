@@ -178,7 +178,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     repeatCalls(seed, cluster);
     resetConnections(seed, cluster);
     if (objects) evictObjects(seed, cluster, options.faultRate);
-    if (objects) stepClocks(seed, cluster, options.faultRate);
+    if (objects) stepClocks(seed, cluster);
     const emptyDisks = fillDisks(seed, cluster);
     for (const loop of loops) loop.start();
     const until = random.between(faultsMs.low, faultsMs.high);

@@ -4,14 +4,14 @@ import { duringFaults } from "../cluster/world.ts";
 import { Random } from "../random.ts";
 
 /** Milliseconds. Each run draws one mean gap, and each step one bound. */
-const gapsMs = [700, 3000, 10_000];
+const gapsMs = [300, 1000, 5000];
 const maxStepsMs = [500, 30_000, 3_600_000, 30 * 86_400_000];
 
-/** The platform sets `Date.now()` forward and back, for one object or for all. `rate`: see `faultRate`. */
-export function stepClocks(seed: number, cluster: SimulatedCluster, rate = 1): void {
+/** The platform sets `Date.now()` forward and back, for one object or for all. */
+export function stepClocks(seed: number, cluster: SimulatedCluster): void {
   const random = new Random(seed, "clock steps");
   const { machines, monitor, counts } = cluster;
-  duringFaults(cluster, random, random.pick(gapsMs) / rate, () => {
+  duringFaults(cluster, random, random.pick(gapsMs), () => {
     const maxMs = random.pick(maxStepsMs);
     const byMs = Math.round(random.between(-maxMs, maxMs));
     counts.add(`objects: clock steps ${byMs > 0 ? "forward" : "back"}`);
