@@ -12,11 +12,38 @@ export interface Refusal {
   readonly status: number;
 }
 
+const madeRefusals = new WeakSet<object>();
+/** Results that have the fields of a refusal, and are none. */
+const lookalikes = new WeakSet<object>();
+
 export function refusal(error: RaftLiteError): Refusal {
-  return { refused: error.code, message: error.message, status: error.status };
+  const made = { refused: error.code, message: error.message, status: error.status };
+  madeRefusals.add(made);
+  return made;
 }
 
+/** A state machine class may also write a refusal by hand, or read one from its tables. So the fields count, unless `asResult` was called. */
 export function isRefusal(result: unknown): result is Refusal {
+  return hasRefusalFields(result) && !lookalikes.has(result);
+}
+
+/** Whether `refusal` has made this very object. */
+export function isMadeRefusal(value: unknown): boolean {
+  return madeRefusals.has(value as object);
+}
+
+/** Declares that this very object is no refusal, whatever its fields are. */
+export function asResult<Result>(result: Result): Result {
+  if (hasRefusalFields(result)) lookalikes.add(result);
+  return result;
+}
+
+/** Whether a copy of this result needs `asResult` again. */
+export function isLookalike(result: unknown): boolean {
+  return lookalikes.has(result as object);
+}
+
+function hasRefusalFields(result: unknown): result is Refusal {
   if (typeof result !== "object" || result === null) return false;
   const { refused, message, status } = result as Partial<Refusal>;
   return typeof refused === "string" && typeof message === "string" && typeof status === "number";

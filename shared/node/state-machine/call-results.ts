@@ -1,4 +1,5 @@
 import type { LogIndex, Term } from "../../raft/types.ts";
+import { asResult, isLookalike } from "../../refusal.ts";
 import { stateFromText, stateToText } from "./state-text.ts";
 
 /** What the first entry of a call gave its client. */
@@ -9,6 +10,11 @@ export interface FirstOutcome {
   readonly result: unknown;
 }
 
+interface StoredOutcome extends FirstOutcome {
+  /** The result has the fields of a refusal, and is none. */
+  readonly isResult?: true;
+}
+
 /** The results share one row, which every flush with a new one rewrites. */
 const MAX_STORED_BYTES = 256 << 10;
 
@@ -16,9 +22,10 @@ const encoder = new TextEncoder();
 
 /** null: the outcome is longer than `maxLength`, or is not plain data. */
 export function outcomeToText(outcome: FirstOutcome, maxLength: number): string | null {
+  const stored: StoredOutcome = isLookalike(outcome.result) ? { ...outcome, isResult: true } : outcome;
   let text = "";
   try {
-    for (const part of stateToText(outcome, true)) {
+    for (const part of stateToText(stored, true)) {
       text += part;
       if (text.length > maxLength) return null;
     }
@@ -29,7 +36,9 @@ export function outcomeToText(outcome: FirstOutcome, maxLength: number): string 
 }
 
 export function outcomeFromText(text: string): FirstOutcome {
-  return stateFromText(text) as FirstOutcome;
+  const { isResult, ...outcome } = stateFromText(text) as StoredOutcome;
+  if (isResult) asResult(outcome.result);
+  return outcome;
 }
 
 /** The outcomes of calls that are too long to be kept with their ids. The newest are in memory, and fewer in the storage. */

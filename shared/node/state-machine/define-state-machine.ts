@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import { joinBytes } from "../../join-bytes.ts";
 import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_GROUPS } from "../../raft/level.ts";
-import { refusal } from "../../refusal.ts";
+import { asResult, isMadeRefusal, refusal } from "../../refusal.ts";
 import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "../../storage/deletion.ts";
 import type { LogEntry } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
@@ -16,8 +16,10 @@ import {
 } from "./command-text.ts";
 import type { CommandMoment } from "./deterministic-run.ts";
 import { momentOf, runDeterministically } from "./deterministic-run.ts";
+import { unsharedState } from "./initial-state.ts";
+import type { StateForm } from "./state-form.ts";
+import { ownForm } from "./state-form.ts";
 import type { StateMachine } from "./state-machine.ts";
-import { stateFromText, stateToText } from "./state-text.ts";
 import { copyValue } from "./value-copy.ts";
 
 /**
@@ -52,7 +54,8 @@ export interface StateMachineDefinition<State, Handlers, Reads = NoReads> {
   /**
    * Makes the state of an empty log. What is made of JSON values, undefined, bigint, Map, Set, Date and Uint8Array is
    * stored now and then; with functions or objects of classes in it give `encode` and `decode`. It gives the same state
-   * whenever it runs: the clock says 0 in it, and random numbers are always the same.
+   * whenever it runs: the clock says 0 in it, and random numbers are always the same. Constants in it are copied. A later
+   * version of the program may add fields at the top level, and must change nothing else.
    */
   readonly initial: () => State;
   /** By name, each a handler or a NewerCommand. A name holds no space. */
@@ -100,7 +103,7 @@ export interface DefinedStateMachine<State, Handlers, Reads = NoReads> {
   readonly reads: ReadMakers<State, Reads>;
   /** Makes commands, to be given to `execute`. They throw `bad-argument` for a value that cannot be sent. */
   readonly commands: CommandMakers<Handlers>;
-  /** Makes the state machine of one node. */
+  /** Makes the state machine of one node. Throws `bad-definition` if `initial` returns a constant that cannot be copied. */
   create(): MemoryStateMachine<State>;
 }
 
@@ -146,7 +149,8 @@ export function defineStateMachine<
   }
   const { initial: makeState, encode: encodeState, decode: decodeState } = definition;
   checkFunction(makeState, "initial");
-  const initial = () => runDeterministically(null, makeState);
+  const recode = encodeState && decodeState && ((state: State) => decodeState(encodeState(state)));
+  const initial = () => unsharedState(() => runDeterministically(null, makeState), recode);
   if ((encodeState === undefined) !== (decodeState === undefined)) {
     throw badRequest("bad-definition", "encode and decode belong together: give both or neither");
   }
@@ -193,34 +197,6 @@ function readMaker<State>(name: string, read: ReadHandler<State>): (argument: un
 const DEEPEST_RESULT = 1000;
 /** Characters. It becomes part of an answer and of a line in a log. */
 const LONGEST_REASON = 500;
-
-/** How a state is stored. */
-interface StateForm<State> {
-  readonly encode: (state: State) => Iterable<Uint8Array>;
-  readonly decode: (bytes: Uint8Array) => State;
-}
-
-/** Fields that the program has added since the state was stored get their first values. */
-function ownForm<State>(initial: () => State): StateForm<State> {
-  return {
-    *encode(state) {
-      const utf8 = new TextEncoder();
-      for (const text of stateToText(state)) yield utf8.encode(text);
-    },
-    decode: (bytes) => {
-      const state = stateFromText(new TextDecoder().decode(bytes));
-      const first: unknown = initial();
-      if (isFields(state) && isFields(first)) {
-        for (const name of Object.keys(first)) if (!Object.hasOwn(state, name)) state[name] = first[name];
-      }
-      return state as State;
-    },
-  };
-}
-
-function isFields(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
-}
 
 /** Such an object (`Object.create`) may hold more than the state, and loses that unless it is given the whole log. */
 const OBJECT_BEFORE = "the program has put an object of its own before the state machine";
@@ -294,9 +270,11 @@ class HandledStateMachine<State> implements MemoryStateMachine<State> {
     try {
       if (!this.#knows(schema)) throw badRequest("unknown-schema", `no command has schema ${schema}`);
       const { name, handler, argument } = this.#parse(schema, new TextDecoder().decode(bytes));
-      return runDeterministically(entry, () =>
-        copyResult(name, handler(this.state, argument as never, momentOf(entry))),
-      );
+      return runDeterministically(entry, () => {
+        const result = handler(this.state, argument as never, momentOf(entry));
+        const copy = copyResult(name, result);
+        return isMadeRefusal(result) ? copy : asResult(copy);
+      });
     } catch (error) {
       if (error instanceof RaftLiteError) return refusal(error);
       // The stack's depth differs from one machine to the next: other nodes may have carried the command out.

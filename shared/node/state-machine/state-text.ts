@@ -9,6 +9,7 @@ import { StateWriter } from "./state-writer.ts";
  *     {"$date": 0}  {"$bytes": "AAE="}  {"$set": [value, …]}  {"$map": [key, value, …]}
  *     {"$bare": {…}}        an object without a prototype
  *     {"$same": 3}          once more the object with number 3: all are counted from 0 in the order in which they begin
+ *     {"$undefined": "deleted"}   a top-level field that the state no longer has; earlier releases read it as undefined
  *
  * A name in the state that begins with a dollar sign, or is `__proto__`, gets `$$` before it.
  */
@@ -16,10 +17,15 @@ import { StateWriter } from "./state-writer.ts";
 /**
  * The state in parts, each written when it is asked for. The state must not change until the last part is there. Throws a
  * TypeError that names the place of the first value that would not come back as it was: a function, an object of a class,
- * a getter. `takesBuffers`: a Buffer is written too, and comes back as a Uint8Array.
+ * a getter. `takesBuffers`: a Buffer is written too, and comes back as a Uint8Array. `deleted`: the top-level fields
+ * to be marked as deleted.
  */
-export function stateToText(state: unknown, takesBuffers = false): Iterable<string> {
-  return new StateWriter(takesBuffers).write(state);
+export function stateToText(
+  state: unknown,
+  takesBuffers = false,
+  deleted: readonly string[] = [],
+): Iterable<string> {
+  return new StateWriter(takesBuffers, deleted).write(state);
 }
 
 /** What `stateToText` was given. An object that stands at two places of the state does so again. */
@@ -27,10 +33,20 @@ export function stateFromText(text: string): unknown {
   return new StateReader().read(JSON.parse(text));
 }
 
+/** The same, with the names of the fields that are marked as deleted. */
+export function stateAndDeletedFromText(text: string): {
+  readonly state: unknown;
+  readonly deleted: ReadonlySet<string>;
+} {
+  const reader = new StateReader();
+  return { state: reader.read(JSON.parse(text)), deleted: reader.deleted };
+}
+
 type StateFields = Record<string, unknown>;
 
 /** Turns what JSON held back into the state. */
 class StateReader {
+  readonly deleted = new Set<string>();
   /** By their number. An object is here before its parts are read, because they may lead back to it. */
   readonly #objects: object[] = [];
 
@@ -89,7 +105,9 @@ class StateReader {
     this.#begin(fields);
     for (const name of Object.keys(written)) {
       const value = this.read(written[name]);
-      if (!name.startsWith("$$")) fields[name] = value;
+      if (value === undefined && (written[name] as StateFields).$undefined === "deleted")
+        this.deleted.add(name.startsWith("$$") ? name.slice(2) : name);
+      else if (!name.startsWith("$$")) fields[name] = value;
       // An assignment to `__proto__` would change the prototype.
       else
         Object.defineProperty(fields, name.slice(2), {

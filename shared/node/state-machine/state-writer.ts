@@ -23,9 +23,11 @@ export class StateWriter {
   readonly #numbers = new Map<object, number>();
   readonly #open: OpenObject[] = [];
   readonly #takesBuffers: boolean;
+  readonly #deleted: readonly string[];
   #text = "";
 
-  constructor(takesBuffers: boolean) {
+  constructor(takesBuffers: boolean, deleted: readonly string[]) {
+    this.#deleted = deleted;
     this.#takesBuffers = takesBuffers;
   }
 
@@ -105,7 +107,7 @@ export class StateWriter {
   #fieldsOf(value: object, start: string, end: string): OpenObject {
     if (Object.getOwnPropertySymbols(value).length > 0)
       throw this.#refusal("an object with a symbol as a name");
-    const names = Object.keys(value);
+    const names = this.#open.length === 0 ? [...Object.keys(value), ...this.#deleted] : Object.keys(value);
     let at = 0;
     const writeNext = () => {
       const name = names[at];
@@ -115,7 +117,8 @@ export class StateWriter {
       const written = name.startsWith("$") || name === "__proto__" ? `$$${name}` : name;
       this.#text += `${at === 0 ? "" : ","}${JSON.stringify(written)}:`;
       at++;
-      this.#writeValue(field?.value);
+      if (field === undefined) this.#text += '{"$undefined":"deleted"}';
+      else this.#writeValue(field.value);
       return true;
     };
     return { start, end, writeNext, place: () => (at === 0 ? "" : `.${names[at - 1]}`) };

@@ -1,0 +1,79 @@
+import { expect, test } from "vitest";
+import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
+
+const stateOf = <State>(initial: () => State) => defineStateMachine({ initial, commands: {} }).create().state;
+
+const defaults = () => ({
+  list: [{ tags: ["a"] }],
+  byName: new Map([["x", new Set([[1]])]]),
+  bytes: Uint8Array.of(1),
+  since: new Date(5),
+  pattern: /a/g,
+});
+
+test.each([
+  ["itself", (constant: ReturnType<typeof defaults>) => constant],
+  ["spread", (constant: ReturnType<typeof defaults>) => ({ ...constant })],
+  ["in a frozen object", (constant: ReturnType<typeof defaults>) => Object.freeze({ ...constant })],
+  [
+    "in a new Map",
+    (constant: ReturnType<typeof defaults>) => ({ ...constant, byName: new Map(constant.byName) }),
+  ],
+  [
+    "in an object of a class",
+    (constant: ReturnType<typeof defaults>) => Object.assign(new (class {})(), constant),
+  ],
+])("a constant is copied: %s", (_, use) => {
+  const constant = defaults();
+  const state = stateOf(() => use(constant));
+  expect({ ...state }).toEqual(defaults());
+  state.list[0]!.tags.push("b");
+  for (const numbers of state.byName.get("x")!) numbers.push(2);
+  state.bytes[0] = 9;
+  state.since.setTime(6);
+  expect(constant).toEqual(defaults());
+});
+
+test("shared references, cycles and closures survive", () => {
+  const ring: { next?: object } = {};
+  ring.next = ring;
+  const state = stateOf(() => {
+    const items: number[] = [];
+    return { one: ring, two: ring, items, add: () => items.push(1) };
+  });
+  expect(state.one).not.toBe(ring);
+  expect(state.two).toBe(state.one);
+  expect(state.one.next).toBe(state.one);
+  state.add();
+  expect(state.items).toEqual([1]);
+});
+
+test("an erased state and an added field get copies too", () => {
+  const notes: string[] = [];
+  const machine = defineStateMachine({ initial: () => ({ notes }), commands: {} }).create();
+  machine.erase!(undefined as never, 1);
+  expect(machine.state.notes).not.toBe(notes);
+  machine.restore!([new TextEncoder().encode("{}")]);
+  expect(machine.state.notes).toEqual([]);
+  expect(machine.state.notes).not.toBe(notes);
+});
+
+test("a constant of the program's class is copied by its own form, or refused", () => {
+  class Basket {
+    size = 0;
+  }
+  const empty = new Basket();
+  expect(() => stateOf(() => ({ empty }))).toThrow(
+    expect.objectContaining({ code: "bad-definition", message: expect.stringContaining("Basket") }),
+  );
+  const { state } = defineStateMachine({
+    initial: () => empty,
+    commands: {},
+    encode: ({ size }) => Uint8Array.of(size),
+    decode: ([size]) => Object.assign(new Basket(), { size }),
+  }).create();
+  expect(state).toEqual(empty);
+  expect(state).not.toBe(empty);
+  const frozen = Object.freeze(new Basket());
+  expect(stateOf(() => frozen)).toBe(frozen);
+});

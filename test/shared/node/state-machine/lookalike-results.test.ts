@@ -1,0 +1,48 @@
+import { expect, test } from "vitest";
+import { RaftLiteError } from "../../../../shared/errors.ts";
+import { EmbeddedNode } from "../../../../shared/node/requests/embedded-node.ts";
+import { outcomeFromText, outcomeToText } from "../../../../shared/node/state-machine/call-results.ts";
+import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
+import { isRefusal, refusal } from "../../../../shared/refusal.ts";
+import { commandEntry } from "../support/entries.ts";
+import { Waiting } from "../support/waiting.ts";
+import { World } from "../support/world.ts";
+
+const parcel = { refused: "by the recipient", message: "wrong size", status: 404 };
+const error = new RaftLiteError("closed", "not today", { status: 409 });
+const parcels = defineStateMachine({
+  initial: () => ({}),
+  commands: {
+    track: () => parcel,
+    returnRefusal: () => refusal(error),
+    refuse() {
+      throw error;
+    },
+  },
+});
+
+test("a result with the fields of a refusal reaches the caller", async () => {
+  const world = new World(["A"]);
+  const machine = world.machine("A");
+  const stateMachine = parcels.create();
+  machine.program = () => stateMachine;
+  await machine.start();
+  const node = new EmbeddedNode(machine.node, stateMachine);
+  expect((await world.answer(new Waiting(node.execute("track")))).result).toEqual(parcel);
+});
+
+test.each([
+  ["track", false],
+  ["refuse", true],
+  ["returnRefusal", true],
+])("%s is answered alike when its call is repeated", (text, isRefused) => {
+  const result = parcels.create().apply(commandEntry(1, { text }));
+  const outcome = { index: 1, ordinal: 0, term: 1, result };
+  const repeated = outcomeFromText(outcomeToText(outcome, 1000)!);
+  expect(repeated).toEqual(outcome);
+  expect([isRefusal(result), isRefusal(repeated.result)]).toEqual([isRefused, isRefused]);
+});
+
+test("a class may return a copy of a refusal", () => {
+  expect(isRefusal({ ...refusal(error) })).toBe(true);
+});
