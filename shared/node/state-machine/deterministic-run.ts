@@ -1,5 +1,6 @@
 import type { LogIndex } from "../../raft/types.ts";
 import type { LogEntry } from "../../storage/entry.ts";
+import { isOffStack } from "./call-stack.ts";
 import { SeededRandom, seedOf } from "./entry-random.ts";
 
 /** Where a command stands in the log. */
@@ -58,6 +59,29 @@ class Run {
 
 let running: Run | null = null;
 
+const realNow = Date.now;
+/** The real time at which `running` was last known to be executing. */
+let runningAt = 0;
+
+/**
+ * The run that is executing. A platform that terminates a script, as Workers do at the CPU limit, runs no `finally` and
+ * keeps the isolate. So a replaced global checks that its run still exists: once per millisecond, because the check is slow.
+ */
+function currentRun(): Run | null {
+  if (running !== null && realNow() !== runningAt) endTerminatedRun();
+  return running;
+}
+
+function endTerminatedRun(): void {
+  if (isOffStack(runWithGlobals)) restoreGlobals();
+  else runningAt = realNow();
+}
+
+function restoreGlobals(): void {
+  for (const replacement of REPLACEMENTS) replacement.remove();
+  running = null;
+}
+
 /** Its functions are not enumerable, because programs keep the moment in their state and compare it. */
 export function momentOf(entry: LogEntry): CommandMoment {
   const moment = { time: entry.data.time, index: entry.index };
@@ -69,8 +93,9 @@ const RANDOM = { value: () => randomOfMoment().fraction() };
 const RANDOM_UUID = { value: () => randomOfMoment().uuid() };
 
 function randomOfMoment(): SeededRandom {
-  if (running === null) throw new TypeError("random and randomUUID work only while the handler runs");
-  return running.ofMoment;
+  const run = currentRun();
+  if (run === null) throw new TypeError("random and randomUUID work only while the handler runs");
+  return run.ofMoment;
 }
 
 type Method = (...given: never[]) => unknown;
@@ -101,9 +126,10 @@ class ReplacedGlobal {
     if (original !== this.#original) this.#replacement = this.#make(original);
     this.#original = original;
     try {
-      holder[name] = this.#replacement!;
       this.#holder = holder;
+      holder[name] = this.#replacement!;
     } catch {
+      this.#holder = null;
       // The object is frozen, as under Node's --frozen-intrinsics. Handlers that keep the rules still work.
     }
   }
@@ -119,7 +145,8 @@ function method(name: string, inRun: (run: Run, argument: never) => unknown): Re
     name,
     (original) =>
       function (this: unknown, ...given) {
-        return running === null ? original.apply(this, given) : inRun(running, given[0]!);
+        const run = currentRun();
+        return run === null ? original.apply(this, given) : inRun(run, given[0]!);
       },
   );
 }
@@ -131,13 +158,18 @@ function proxyOfDate(original: Method): Method {
   const proxy: Method =
     dateProxies.get(original) ??
     new Proxy(original, {
-      construct: (target, given, derived) =>
-        Reflect.construct(
+      construct(target, given, derived) {
+        const run = given.length > 0 ? null : currentRun();
+        return Reflect.construct(
           target,
-          running === null || given.length > 0 ? given : [running.now()],
+          run === null ? given : [run.now()],
           derived === proxy ? target : derived,
-        ),
-      apply: (target) => (running === null ? target() : dateText(running.now())),
+        );
+      },
+      apply(target) {
+        const run = currentRun();
+        return run === null ? target() : dateText(run.now());
+      },
     });
   dateProxies.set(original, proxy);
   return proxy;
@@ -175,7 +207,13 @@ const REPLACEMENTS = [
  * always the same. `work` is synchronous, so no other code sees the replacements.
  */
 export function runDeterministically<Result>(entry: LogEntry | null, work: () => Result): Result {
+  if (running !== null) endTerminatedRun();
+  return runWithGlobals(entry, work);
+}
+
+function runWithGlobals<Result>(entry: LogEntry | null, work: () => Result): Result {
   const outer = running;
+  runningAt = realNow();
   running = new Run(entry);
   try {
     if (outer === null) {
@@ -190,7 +228,7 @@ export function runDeterministically<Result>(entry: LogEntry | null, work: () =>
     }
     return work();
   } finally {
-    running = outer;
-    if (outer === null) for (const replacement of REPLACEMENTS) replacement.remove();
+    if (outer === null) restoreGlobals();
+    else running = outer;
   }
 }

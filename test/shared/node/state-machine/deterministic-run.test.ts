@@ -1,3 +1,4 @@
+import { runInNewContext } from "node:vm";
 import { afterEach, expect, test, vi } from "vitest";
 import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
 import type { CommandMoment, Moment } from "../../../../shared/node/state-machine/deterministic-run.ts";
@@ -194,4 +195,41 @@ test("acknowledged ids are the same at all members, after a restart and after tw
     await draw(source);
   }
   expect(new Set(drawn).size).toBe(5);
+});
+
+/** V8 ends a script at its timeout as it does at the CPU limit of Workers: no `finally` runs. */
+function terminateHandler(): void {
+  const endless = () =>
+    run(() => {
+      for (;;);
+    });
+  expect(() => runInNewContext("endless()", { endless }, { timeout: 50 })).toThrow(/timed out/);
+}
+
+test.each([
+  ["a clock is read", () => expect(Date.now()).toBeGreaterThan(TIME + 1e9)],
+  ["a date is made", () => expect(new Date()).not.toEqual(new Date(TIME))],
+  ["a number is drawn", () => expect(Math.random()).not.toBe(run(() => Math.random()))],
+  ["the next handler runs", () => expect(run(() => Date.now())).toBe(TIME)],
+])("a terminated handler's globals are gone when %s", (_, next) => {
+  const before = globals();
+  terminateHandler();
+  next();
+  expect(globals()).toEqual(before);
+});
+
+test.each([0, 10])("a slow handler keeps its clock, deep in calls and with a trace limit of %i", (limit) => {
+  const { stackTraceLimit } = Error;
+  const realNow = Date.now;
+  const deep = (depth: number): number => (depth === 0 ? Date.now() : deep(depth - 1) + 0);
+  Error.stackTraceLimit = limit;
+  try {
+    const time = run(() => {
+      for (const end = realNow() + 3; realNow() < end; );
+      return deep(100);
+    });
+    expect(time).toBe(TIME);
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
 });
