@@ -72,6 +72,7 @@ export class EventDispatcher {
         this.#clients.renewals.recordAnswer(event.call, event.index);
         return;
       case "LevelRequest":
+        this.#peers.directory.levels.request(event, now);
         raft.step({ type: "level-needed" }, now);
         return;
       case "SnapshotRequest":
@@ -144,7 +145,7 @@ export class EventDispatcher {
     if (member) raft.step({ type: "claim", member }, now);
     this.#peers.rpc.admissions.poll(now);
     for (const level of directory.levels.next()) raft.step({ type: "level", ...level }, now);
-    const version = directory.levels.nextStateMachineVersion();
-    if (version) raft.step({ type: "state-machine-version", ...version }, now);
+    for (const version of directory.levels.nextStateMachineVersions(now))
+      raft.step({ type: "state-machine-version", ...version }, now);
   }
 }

@@ -2,6 +2,7 @@ import type { LogIndex } from "../raft/types.ts";
 import { runYielding } from "../run-steps.ts";
 import { IncarnationHistory } from "../storage/incarnation-history.ts";
 import { LogStore } from "../storage/log-store.ts";
+import { claimStateMachine } from "./claim-state-machine.ts";
 import { Compaction } from "./compaction.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import { EventDispatcher } from "./event-dispatcher.ts";
@@ -112,6 +113,7 @@ export class NodeLoop {
     );
     const loop = new NodeLoop(options, log, incarnations, startFrom);
     const { applier, clock } = loop.context;
+    claimStateMachine(loop.context);
     await runYielding(applier.opening(), whileOpening);
     log.saveChecked(storage);
     if (hibernates) await runYielding(applier.replaying(clock.now()), whileOpening);
@@ -348,7 +350,7 @@ export class NodeLoop {
   #applySome(now: number): void {
     const { applier, reporter, options } = this.context;
     const { commands, reads, router, timers, renewals, versionGate } = this.clients;
-    const { applied: before, level } = applier;
+    const { applied: before, level, version } = applier;
     applier.applySome(now, (entry, result) => {
       commands.complete(entry, router.served.leader, result);
       reporter.applied(entry);
@@ -361,7 +363,7 @@ export class NodeLoop {
     renewals.noticeApplied();
     if (timers.areAny && this.#mustStayAwake) this.context.wake();
     if (applied > before) options.onApplied?.(applied);
-    if (applier.level > level) versionGate.noticeConfiguration();
+    if (applier.level > level || applier.version > version) versionGate.noticeConfiguration();
     if (applier.isBehind || (problem !== null && !this.#isTooOld)) this.context.schedule();
   }
 

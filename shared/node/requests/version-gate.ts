@@ -1,21 +1,24 @@
-import { KNOWN_LEVEL, LEVEL_WITH_GROUPS } from "../../raft/level.ts";
+import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_GROUPS } from "../../raft/level.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { CommandOutcome, NodeApi, RequestOptions } from "../api.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Command } from "../state-machine/command.ts";
-import { isNewer } from "../state-machine/common-version.ts";
+import { newerVersion } from "../state-machine/common-version.ts";
+import type { Requirement } from "../wire/messages.ts";
 import { noLeaderError, olderMembersError } from "./refusals.ts";
 
 /** How long a command waits for the leader to find that all members support it. */
 const PATIENCE_MS = 1000;
+/** How soon a held command notices that a leader has appeared. */
+const LEADER_POLL_MS = 100;
 
 type Requests = Pick<NodeApi, "wait" | "execute">;
 
 /**
- * Holds client commands that need a higher level, or a later state machine version, than all members are known to run.
- * A new leader learns the members' versions within moments. So the commands wait briefly, and are refused only after
- * that.
+ * Holds client commands that need a higher level, or a later state machine version, than is in force, and asks the leader
+ * to raise it. A new leader learns the members' versions within moments. So the commands wait briefly, and are refused
+ * only after that.
  */
 export class VersionGate {
   readonly #context: NodeContext;
@@ -29,53 +32,66 @@ export class VersionGate {
     this.#peers = peers;
   }
 
-  /** Whether the command must be held, according to this node's log. */
+  /** Whether the command must be held. */
   has(command: Command, request: RequestOptions): boolean {
-    const { options, raft } = this.#context;
-    return this.#needsLevel(command, request) || isNewer(options.stateMachine, command, raft.configuration);
+    return this.#requirementOf(command, request) !== null;
   }
 
   /**
-   * Uses the applied level: an uncommitted entry that raises it may be replaced, by a leader that would misread the
-   * command.
+   * null: the cluster has all that the command needs. Uses the applied values: an uncommitted entry that raises one may be
+   * replaced, by a leader that would misread the command.
    */
-  #needsLevel({ schema, bytes }: Command, { call }: RequestOptions): boolean {
+  #requirementOf(command: Command, { call }: RequestOptions): Requirement | null {
     const { options, applier } = this.#context;
-    if (call !== undefined && applier.level < LEVEL_WITH_GROUPS) return true;
-    return (
-      applier.level < KNOWN_LEVEL && (options.stateMachine.levelOf?.(schema, bytes) ?? 0) > applier.level
-    );
+    const { stateMachine } = options;
+    const ofCommand =
+      applier.level < KNOWN_LEVEL ? stateMachine.levelOf?.(command.schema, command.bytes) : undefined;
+    const level = Math.max(ofCommand ?? FIRST_LEVEL, call === undefined ? FIRST_LEVEL : LEVEL_WITH_GROUPS);
+    const version = newerVersion(stateMachine, command, applier.version);
+    if (level <= applier.level && version === null) return null;
+    return {
+      ...(level > applier.level && { level }),
+      ...(version !== null && { stateMachineVersion: version }),
+    };
   }
 
-  /** Without this request the leader waits ten minutes for listed nodes that have never appeared. */
-  #askForLevel(leader: NodeId): void {
+  /** The request also ends the leader's wait for listed nodes that have never appeared. */
+  #ask(leader: NodeId, requirement: Requirement): void {
     const { id } = this.#context;
-    if (leader === id) this.#context.enqueue({ type: "level-needed" });
-    else this.#peers.rpc.post({ type: "LevelRequest", from: id, to: leader }, false);
+    const request = { type: "LevelRequest", from: id, to: leader, ...requirement } as const;
+    if (leader === id) this.#context.enqueue(request);
+    else this.#peers.rpc.post(request, false);
     this.#context.schedule();
   }
 
   async execute(command: Command, options: RequestOptions): Promise<CommandOutcome> {
-    const { clock } = this.#context;
+    const { clock, applier, raft } = this.#context;
+    const { levels } = this.#peers.directory;
     const deadline = clock.now() + options.timeoutMs;
+    /** When the present leader was first asked. */
+    let asked: { readonly leader: NodeId | null; readonly at: number } | null = null;
     for (;;) {
       this.#context.wake();
       const { leader } = this.#context.view;
-      if (leader !== null && this.#needsLevel(command, options)) this.#askForLevel(leader);
+      const requirement = this.#requirementOf(command, options);
+      if (leader !== null && requirement !== null) this.#ask(leader, requirement);
       // The caller can send the command without its call, and should not lose a second each time.
-      if (options.call !== undefined && this.#peers.directory.levels.hasMemberBelow(LEVEL_WITH_GROUPS))
-        throw olderMembersError();
-      const left = deadline - clock.now();
-      const waitMs = leader === null ? left : Math.min(left, PATIENCE_MS);
+      if (options.call !== undefined && levels.hasMemberBelow(LEVEL_WITH_GROUPS)) throw olderMembersError();
+      if (asked === null || asked.leader !== leader) asked = { leader, at: clock.now() };
+      const waitMs = Math.min(deadline - clock.now(), leader === null ? LEADER_POLL_MS : PATIENCE_MS);
       const end = await this.#requests.wait((wake) => this.#subscribe(wake), { waitMs });
       const isEarly = this.has(command, options);
       const timeoutMs = deadline - clock.now();
       if (!isEarly && timeoutMs > 0)
         return await this.#requests.execute(command.schema, command.bytes, { ...options, timeoutMs });
       if (end !== "timeout") continue;
-      // The level is in the log, and about to be applied.
-      const isRising = this.#peers.directory.levels.inForce > this.#context.applier.level;
-      if (isRising && timeoutMs > 0) continue;
+      // The value is in the log, and about to be applied.
+      const isRising = levels.isAbove(applier.level, applier.version);
+      const isLeaderNew = leader === null || leader !== this.#context.view.leader;
+      // A hibernating leader waits one election timeout for a member that does not answer (raft/membership.ts).
+      const isLeaderWaiting =
+        this.#context.hibernates && clock.now() < asked.at + raft.electionTimeoutMs() + PATIENCE_MS / 2;
+      if ((isRising || isLeaderNew || isLeaderWaiting) && timeoutMs > 0) continue;
       if (isEarly && leader !== null && !isRising) throw olderMembersError();
       const message = "no leader was known in time; the command was not carried out";
       throw noLeaderError(message, "none", this.#peers.whyNoLeader());

@@ -177,6 +177,11 @@ export class Applier {
     return this.#version.level;
   }
 
+  /** The state machine's version in force as of the last applied entry. */
+  get version(): number {
+    return this.#version.version;
+  }
+
   /** No entry up to here waits to be applied by this process. */
   get passed(): LogIndex {
     return this.problem === null ? this.#applied : this.#target;

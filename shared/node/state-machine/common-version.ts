@@ -36,6 +36,11 @@ export class CommonVersion {
     return this.#configuration?.level ?? FIRST_LEVEL;
   }
 
+  /** The version that all members run, as of the last applied entry. */
+  get version(): number {
+    return versionOf(this.#configuration);
+  }
+
   /** A configuration is applied. */
   follow(configuration: Configuration | undefined): void {
     this.#configuration = configuration;
@@ -57,24 +62,25 @@ export class CommonVersion {
 
   /** Has the state machine carry out a command that is admitted, if it exists already. */
   apply(entry: LogEntry): unknown {
-    return isNewer(this.#stateMachine, entry.data, this.#configuration)
+    return newerVersion(this.#stateMachine, entry.data, this.version) !== null
       ? refusal(unknownCommandError(this.#stateMachine, entry.data))
       : this.#stateMachine.apply({ ...entry, clusterId: this.#configuration?.clusterId });
   }
 }
 
-/** Whether a command came with a later version than all members run, as `configuration` says it. */
-export function isNewer(
+/** The version that introduced a command, if that is later than `version`; otherwise null. */
+export function newerVersion(
   stateMachine: StateMachine,
   { schema, bytes }: Command,
-  configuration: Configuration | null | undefined,
-): boolean {
-  const version = versionOf(configuration);
-  // Nearly always all members run the same program, and the command need not be inspected.
-  return version < (stateMachine.version ?? 1) && (stateMachine.since?.(schema, bytes) ?? 1) > version;
+  version: number,
+): number | null {
+  // Mostly the program's version is in force, and the command need not be inspected.
+  if (version >= (stateMachine.version ?? 1)) return null;
+  const since = stateMachine.since?.(schema, bytes) ?? 1;
+  return since > version ? since : null;
 }
 
-function versionOf(configuration: Configuration | null | undefined): number {
+function versionOf(configuration: Configuration | undefined): number {
   return configuration?.stateMachineVersion ?? 1;
 }
 

@@ -85,6 +85,8 @@ export interface StateMachine {
   /**
    * `apply` has accepted the deletion of a group (storage/deletion.ts) in entry `index`. Empties the state, and its tables in the
    * caller's transaction. A state machine with tables is then closed and opened again. Left out: it serves no group.
+   *
+   * A volatile state machine is also erased, with index 0, before a second node opens it. Without `erase` that node is refused.
    */
   erase?(storage: DurableStorage, index: number): void;
   /**

@@ -395,7 +395,7 @@ const JSON_FORMS: { readonly [type: string]: readonly Pick<MessagePart, "read">[
   ],
   RenewRequest: [count("call"), field("timers", "texts")],
   RenewResponse: [count("call"), count("index")],
-  LevelRequest: [],
+  LevelRequest: [last("level", "count"), last("stateMachineVersion", "count")],
   SnapshotRequest: [count("snapshot"), count("offset"), count("maxBytes"), count("after")],
   ReadIndex: [term, count("readId")],
   ReadIndexResponse: [term, count("readId"), field("readIndex", "countOrNull"), fingerprint],

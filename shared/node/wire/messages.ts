@@ -113,8 +113,14 @@ interface RenewResponse extends Addressed {
   readonly index: LogIndex;
 }
 
-/** Tells the leader that a client waits for the cluster's next level. */
-interface LevelRequest extends Addressed {
+/** What a command needs of the cluster. A value that is in force already is absent. */
+export interface Requirement {
+  readonly level?: number;
+  readonly stateMachineVersion?: number;
+}
+
+/** Tells the leader what a waiting command needs. Earlier releases send no fields, and mean the next level. */
+interface LevelRequest extends Addressed, Requirement {
   readonly type: "LevelRequest";
 }
 
@@ -179,6 +185,8 @@ export interface Introduction extends Histories {
   readonly level?: number;
   /** The version of the sender's state machine; absent: 1. */
   readonly stateMachineVersion?: number;
+  /** The sender asks for that version when a command needs it. Earlier releases expect the leader to raise it unasked. */
+  readonly asksForVersion?: true;
   /** null until the cluster's first entry is committed here. */
   readonly clusterId: string | null;
   readonly id: NodeId;

@@ -98,6 +98,7 @@ function decodeIntroduction(fields: MessageFields): Introduction {
     version: fields.countOr("version", protocolVersion),
     ...(fields.has("level") && { level: fields.count("level") }),
     ...(fields.has("stateMachineVersion") && { stateMachineVersion: fields.count("stateMachineVersion") }),
+    ...(fields.booleanOr("asksForVersion", false) && { asksForVersion: true }),
     clusterId: fields.nameOrNull("clusterId"),
     id: fields.name("id"),
     storeId: fields.name("storeId"),

@@ -1,7 +1,11 @@
 import { expect, test } from "vitest";
+import { defaultTimings } from "../../../shared/node/defaults.ts";
 import type { MemoryStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
 import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import type { Registers } from "../../../sim/groups/registers.ts";
+import { Group } from "./support/groups.ts";
 import type { Machine } from "./support/machine.ts";
+import { introduceAs } from "./support/older-release.ts";
 import { Waiting } from "./support/waiting.ts";
 import type { World } from "./support/world.ts";
 import { isCaughtUp, World as NewWorld } from "./support/world.ts";
@@ -17,7 +21,11 @@ const first = defineStateMachine({ initial, commands: { add } });
 const second = defineStateMachine({ initial, commands: { add, double: { since: 2, handle: double } } });
 /** Its author forgot to say since when. */
 const careless = defineStateMachine({ initial, commands: { add, double } });
-type Program = typeof first | typeof second | typeof careless;
+const third = defineStateMachine({
+  initial,
+  commands: { add, double: { since: 2, handle: double }, again: { since: 3, handle: double } },
+});
+type Program = typeof first | typeof second | typeof third | typeof careless;
 
 const machines = new WeakMap<Machine, MemoryStateMachine<State>>();
 const countOf = (machine: Machine) => machines.get(machine)?.state.count;
@@ -175,4 +183,64 @@ test("a command that no member knows never comes into the log", async () => {
     });
   }
   expect(world.leader.raft.lastIndex).toBe(lastIndex);
+});
+
+async function deploy(world: World, program: Program): Promise<void> {
+  for (const machine of world.machines) await restart(world, machine, program);
+  await world.run(5000);
+}
+
+test("a program can be rolled back as far as its commands were not used", async () => {
+  const world = await cluster(third);
+  expect(await outcomeOf(world, world.leader, "add 5")).toBe(5);
+  await deploy(world, first);
+  expect(await outcomeOf(world, world.leader, "add 1")).toBe(6);
+  await deploy(world, third);
+  expect(await outcomeOf(world, world.followers[0]!, "double")).toBe(12);
+  await deploy(world, second);
+  for (const machine of world.machines) await world.answer(machine.read());
+  expect(world.machines.map(countOf)).toEqual([12, 12, 12]);
+});
+
+test("a refused command does not raise the version later", async () => {
+  const world = await cluster(second);
+  const old = world.followers[0]!;
+  await restart(world, old, first);
+  expect(await outcomeOf(world, world.leader, "double")).toMatchObject(notYet);
+  await world.run(2000);
+  await restart(world, old, second);
+  await world.run(5000);
+  await deploy(world, first);
+  expect(await outcomeOf(world, world.leader, "add 1")).toBe(1);
+});
+
+test("a command that must wait does not hold back one that all members know", async () => {
+  const world = await cluster(third);
+  const [old, client] = world.followers as [Machine, Machine];
+  await restart(world, old, second);
+  const [known, early] = [client.execute("double"), client.execute("again")];
+  expect((await world.answer(known)).result).toBe(0);
+  await expect(world.answer(early)).rejects.toMatchObject(notYet);
+});
+
+test("the version rises unasked for a member whose release cannot ask", async () => {
+  const world = await cluster(first);
+  introduceAs(world, world.followers[0]!.id, { asksForVersion: undefined });
+  const { leader, followers } = world;
+  for (const machine of [leader, ...followers]) await restart(world, machine, second);
+  while (world.leader === followers[0]) await restart(world, world.leader, second);
+  await world.run(5000);
+  await restart(world, followers[1]!, first);
+  await world.until(() => followers[1]!.eventsOf("program-too-old").length > 0);
+});
+
+test("the first new command in a group succeeds while a member is down", async () => {
+  const timings = { ...defaultTimings, electionTimeoutMinMs: 2000, electionTimeoutMaxMs: 4000 };
+  const world = await Group.start({ create: () => second.create() } as unknown as Registers, { timings });
+  await world.execute(second.commands.add(4));
+  await world.settle();
+  world.C.crash();
+  world.A.crash();
+  await world.A.start({ quiet: true });
+  expect((await world.execute(second.commands.double())).result).toBe(8);
 });

@@ -1,7 +1,10 @@
 import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../raft/level.ts";
 import { members } from "../../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../../raft/types.ts";
-import type { Introduction } from "../../wire/messages.ts";
+import type { Introduction, Requirement } from "../../wire/messages.ts";
+
+/** A waiting command asks again every second. One that was refused must not raise anything later. */
+const REQUEST_LIFETIME_MS = 2000;
 
 interface OwnVersions {
   readonly id: NodeId;
@@ -11,7 +14,8 @@ interface OwnVersions {
 
 /**
  * Tracks what each member last reported to support: the level (raft/level.ts) and the state machine version. The log
- * holds the values in force. Each rises once all members are known to support a higher one.
+ * holds the values in force. The level rises once all members are known to support a higher one. The version also waits
+ * until a command needs it, so that a program can be rolled back as long as none of its new commands was used.
  */
 export class MemberLevels {
   readonly #self: OwnVersions;
@@ -20,6 +24,10 @@ export class MemberLevels {
   readonly #levels = new Map<NodeId, number>();
   /** The version of each known node's state machine; kept while the cluster may rise to this node's. */
   readonly #versions = new Map<NodeId, number>();
+  /** The nodes whose release does not ask for a version. Their version counts as requested. */
+  readonly #neverAsk = new Set<NodeId>();
+  /** The values that commands wait for, each with the time at which its request ends. */
+  readonly #requests = { level: new Map<number, number>(), stateMachineVersion: new Map<number, number>() };
 
   constructor(self: OwnVersions) {
     this.#self = self;
@@ -44,9 +52,12 @@ export class MemberLevels {
   }
 
   /** A known node has introduced itself. */
-  record({ id, level = FIRST_LEVEL, stateMachineVersion = 1 }: Introduction): void {
+  record({ id, level = FIRST_LEVEL, stateMachineVersion = 1, asksForVersion }: Introduction): void {
     if (this.inForce < KNOWN_LEVEL) this.#levels.set(id, level);
-    if (this.#versionInForce < this.#ownVersion) this.#versions.set(id, stateMachineVersion);
+    if (this.#versionInForce >= this.#ownVersion) return;
+    this.#versions.set(id, stateMachineVersion);
+    if (asksForVersion) this.#neverAsk.delete(id);
+    else this.#neverAsk.add(id);
   }
 
   /** The highest level that the node is known to understand. */
@@ -66,6 +77,11 @@ export class MemberLevels {
       .map((level) => ({ level, knownBy: this.#membersWhere((id) => this.of(id) >= level) }));
   }
 
+  /** Whether the log has a higher level or version than these. */
+  isAbove(level: number, stateMachineVersion: number): boolean {
+    return this.inForce > level || this.#versionInForce > stateMachineVersion;
+  }
+
   /** Whether the cluster is below `level`, and a member has reported that it does not understand that level. */
   hasMemberBelow(level: number): boolean {
     if (this.inForce >= level) return false;
@@ -83,14 +99,35 @@ export class MemberLevels {
     return this.inForce >= LEVEL_WITH_REUSED_IDS || this.#membersWhere(isOlder).length === 0;
   }
 
-  /** As `next`, for this node's version of the state machine. Members of the first level would not keep it. */
-  nextStateMachineVersion(): { readonly version: number; readonly knownBy: readonly NodeId[] } | null {
-    const version = this.#ownVersion;
-    if (version <= this.#versionInForce || this.inForce === FIRST_LEVEL) return null;
-    const knownBy = this.#membersWhere(
-      (id) => id === this.#self.id || (this.#versions.get(id) ?? 1) >= version,
+  /**
+   * As `next`, for the versions of the state machine that are asked for. Members of the first level would not keep a
+   * version.
+   */
+  nextStateMachineVersions(now: number): { readonly version: number; readonly knownBy: readonly NodeId[] }[] {
+    if (this.#ownVersion <= this.#versionInForce || this.inForce === FIRST_LEVEL) return [];
+    const ofEarlierReleases = this.#membersWhere((id) => this.#neverAsk.has(id)).map((id) =>
+      this.#versionOf(id),
     );
-    return { version, knownBy };
+    return [...new Set([...this.#requested("stateMachineVersion", now), ...ofEarlierReleases])]
+      .filter((version) => version > this.#versionInForce && version <= this.#ownVersion)
+      .sort((a, b) => b - a)
+      .map((version) => ({ version, knownBy: this.#membersWhere((id) => this.#versionOf(id) >= version) }));
+  }
+
+  #versionOf(id: NodeId): number {
+    return id === this.#self.id ? this.#ownVersion : (this.#versions.get(id) ?? 1);
+  }
+
+  /** A command waits at some member. Values that this node does not know cannot be raised, and are not kept. */
+  request({ level, stateMachineVersion: version }: Requirement, now: number): void {
+    const until = now + REQUEST_LIFETIME_MS;
+    if (level !== undefined && level <= KNOWN_LEVEL) this.#requests.level.set(level, until);
+    if (version !== undefined && version <= this.#ownVersion)
+      this.#requests.stateMachineVersion.set(version, until);
+  }
+
+  #requested(what: keyof Requirement, now: number): number[] {
+    return [...this.#requests[what]].filter(([, until]) => until > now).map(([value]) => value);
   }
 
   #membersWhere(holds: (id: NodeId) => boolean): NodeId[] {

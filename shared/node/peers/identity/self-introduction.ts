@@ -93,7 +93,7 @@ export class SelfIntroduction {
     this.#made = {
       version,
       level: KNOWN_LEVEL,
-      ...(stateMachineVersion > 1 && { stateMachineVersion }),
+      ...(stateMachineVersion > 1 && { stateMachineVersion, asksForVersion: true }),
       clusterId,
       id,
       storeId,

@@ -34,6 +34,16 @@ export class PeerLink {
       queue.some((one) => one.type === message.type && one.call === message.call)
     )
       return;
+    if (
+      message.type === "LevelRequest" &&
+      queue.some(
+        (one) =>
+          one.type === message.type &&
+          one.level === message.level &&
+          one.stateMachineVersion === message.stateMachineVersion,
+      )
+    )
+      return;
     if (isSuperseding(message)) {
       const older = queue.findIndex((queued) => queued.type === message.type && isSuperseding(queued));
       if (older >= 0) queue.splice(older, 1);
@@ -154,5 +164,5 @@ function answerLane({ type }: NodeMessage): Lane {
 /** A heartbeat or a request for votes contains all that an older one of its kind said. */
 function isSuperseding(message: NodeMessage): boolean {
   if (message.type === "AppendEntries") return message.entries.length === 0;
-  return message.type === "RequestVote" || message.type === "LevelRequest";
+  return message.type === "RequestVote";
 }
