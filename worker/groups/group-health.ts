@@ -1,10 +1,9 @@
+import { MEMBER_IDS, SILENCE_MS } from "../../shared/groups/defaults.ts";
 import { jsonText } from "../../shared/http/reply.ts";
 import { members, parseJson } from "../../shared/json.ts";
 import { within } from "../within.ts";
-import { SILENCE_MS } from "./defaults.ts";
 import { forwardToGroup, forwardToMember } from "./forward.ts";
 import type { GroupTarget } from "./handle.ts";
-import { MEMBER_IDS } from "./places.ts";
 
 /**
  * GET /g/NAME/health: the answer of a healthy member, with a warning that names each member that is not healthy. The
