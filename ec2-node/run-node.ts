@@ -113,6 +113,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
   try {
     const storage = openNodeStorage(settings.dataDirectory);
     undo.push(() => storage.close());
+    storage.keepPosixLock();
     await checkRestoredStart(storage.sql, settings);
     const { tls } = settings;
     const calling = { secret: settings.secret ?? undefined };

@@ -3,6 +3,7 @@ import { readdirSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { makeDataDirectory } from "../../ec2-node/disk/data-directory.ts";
+import { lockDirectory } from "../../ec2-node/disk/directory-lock.ts";
 import { renameDurably } from "../../ec2-node/disk/file-names.ts";
 import { DATABASE_FILE, openNodeStorage } from "../../ec2-node/disk/storage.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
@@ -44,7 +45,7 @@ export async function restoreDirectory(
   const file = isFile ? source : join(unfinished, PIPED);
   const inspected = isFile ? await inspectBackup(source) : null;
   try {
-    return await withDataDirectory(directory, () =>
+    return await withEmptyDirectory(directory, () =>
       withUnfinished(unfinished, async () => {
         const content = isFile ? inspected! : await saveInput(source, file);
         await build(unfinished, file, content, target);
@@ -55,6 +56,19 @@ export async function restoreDirectory(
   } catch (error) {
     throw explain(error, isFile ? source : source.name);
   }
+}
+
+/** Keeps nodes and other restores out of the directory: the rename at the end would replace their database. */
+function withEmptyDirectory<Result>(directory: string, work: () => Promise<Result>): Promise<Result> {
+  return withDataDirectory(directory, async () => {
+    const unlock = lockDirectory(directory);
+    try {
+      checkEmpty(directory);
+      return await work();
+    } finally {
+      unlock();
+    }
+  });
 }
 
 /** A pipe is read into a file first, because a backup is described only at its end. */

@@ -6,7 +6,7 @@ import { AFTER_DAMAGE } from "../../shared/storage/entry-row.ts";
 import { pathProblem, syncDirectory } from "./file-names.ts";
 import { makeDirectory } from "./make-directory.ts";
 
-/** The file beside the database that names the process that has the directory open. It only serves error messages. */
+/** The file beside the database that names the process that has the directory open. It is no lock. */
 const PID_FILE = "raft.pid";
 
 /** SQLite's primary result codes (sqlite.org/rescode.html) about the file, the disk or the lock. */
@@ -38,12 +38,12 @@ export function makeDataDirectory(directory: string): void {
   }
 }
 
-/** Writes down that this process has the directory open. The lock itself is that of the database. */
+/** Writes down that this process has the directory open. The lock itself is in directory-lock.ts. */
 export function writeHolder(directory: string): void {
   try {
     writeFileSync(join(directory, PID_FILE), `${process.pid}\n`, { mode: 0o600 });
   } catch {
-    // Only an error message needs this file. If the disk is full, the next write to the database reports it.
+    // A node runs without this file. If the disk is full, the next write to the database reports it.
   }
 }
 
@@ -53,6 +53,11 @@ export function removeHolder(directory: string): void {
   } catch {
     // It was never written, or is gone already.
   }
+}
+
+/** Changes whenever a process of any release opens or closes the directory. Processes in containers may have the same id. */
+export function holderStamp(directory: string): bigint | null {
+  return statSync(join(directory, PID_FILE), { bigint: true, throwIfNoEntry: false })?.mtimeNs ?? null;
 }
 
 /** The process that has the directory open, if its file names one that is alive. */
@@ -110,16 +115,8 @@ export function explainSqliteError(error: unknown, directory: string): RaftLiteE
   if (error instanceof RaftLiteError) return error;
   const refuse = (problem: string, remedy: string) => unusable(directory, problem, remedy, error);
   switch (primaryCodeOf(error)) {
-    case SQLITE_BUSY: {
-      const holder = holderOf(directory);
-      const who =
-        holder === null ? "another process" : holder === process.pid ? "this process" : `process ${holder}`;
-      return new RaftLiteError(
-        "directory-in-use",
-        `Data directory ${directory} is in use by ${who}. Stop that node, or give this one its own with --data-dir.`,
-        { details: { directory, holder }, cause: error },
-      );
-    }
+    case SQLITE_BUSY:
+      return directoryInUse(directory, error);
     case SQLITE_READONLY:
       return refuse("its database cannot be written", "Make the file and its file system writable");
     case SQLITE_CANTOPEN:
@@ -159,6 +156,17 @@ export function withDirectory(error: unknown, directory: string): unknown {
     details: { ...error.details, directory },
     cause: error,
   });
+}
+
+export function directoryInUse(directory: string, cause?: unknown): RaftLiteError {
+  const holder = holderOf(directory);
+  const who =
+    holder === null ? "another process" : holder === process.pid ? "this process" : `process ${holder}`;
+  return new RaftLiteError(
+    "directory-in-use",
+    `Data directory ${directory} is in use by ${who}. Stop that node, or give this one its own with --data-dir.`,
+    { details: { directory, holder }, cause },
+  );
 }
 
 export function damagedDatabase(directory: string, problem: string, cause?: unknown): RaftLiteError {

@@ -1,5 +1,4 @@
-import { closeSync, openSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { SqliteStorage } from "../../shared/storage/sqlite.ts";
@@ -13,18 +12,22 @@ import {
   unusable,
   writeHolder,
 } from "./data-directory.ts";
+import { lockDirectory } from "./directory-lock.ts";
 import { neverClose } from "./failed-databases.ts";
 import { syncDirectory } from "./file-names.ts";
 import { DEFAULT_KEPT_FREE_BYTES, pageShrinker } from "./free-pages.ts";
 import { findLogDamage } from "./log-damage.ts";
+import { PosixLockWatch } from "./posix-lock.ts";
 import type { FileSyncs, SyncedFile } from "./write-ahead-log.ts";
-import { DEFAULT_WAL_LIMIT_BYTES, realSyncs, WriteAheadLog } from "./write-ahead-log.ts";
+import { closeFile, DEFAULT_WAL_LIMIT_BYTES, openFile, realSyncs, WriteAheadLog } from "./write-ahead-log.ts";
 
 export const DATABASE_FILE = "raft.sqlite";
 /** "RaLi". Distinguishes Raft Lite's databases from those of other programs (sqlite.org/pragma.html#pragma_application_id). */
 const APPLICATION_ID = 0x52614c69;
 /** How long a process waits for the lock of another one that creates the same directory. Then it throws `directory-in-use`. */
 const LOCK_TIMEOUT_MS = 50;
+/** Time for an asynchronous copy of the directory to get from the database to the log. */
+const COPY_GRACE_MS = 50;
 const CACHE_KIB = 8192;
 /** After these errors what is on the disk may differ from what can be read. */
 const FINAL_FAILURES = ["storage-failed", "storage-full", "storage-damaged"];
@@ -49,7 +52,8 @@ export function openNodeStorage(directory: string, options: NodeStorageOptions =
   const { DatabaseSync: Sqlite } = loadSqlite();
   makeDataDirectory(directory);
   const path = join(directory, DATABASE_FILE);
-  const fds: number[] = [];
+  const unlock = lockDirectory(directory);
+  const opened: SyncedFile[] = [];
   let database: DatabaseSync | undefined;
   try {
     database = new Sqlite(path);
@@ -62,30 +66,24 @@ export function openNodeStorage(directory: string, options: NodeStorageOptions =
     prepare(database, directory);
     // The files are opened only after the lock is taken. Otherwise another storage in this process may have the lock, and
     // closing any file descriptor of the database would drop it (fcntl(2)).
-    const open = (name: string): SyncedFile => {
-      const fd = openSync(name, "r+");
-      fds.push(fd);
-      const fdNow = openSync(name, "r+");
-      fds.push(fdNow);
-      return { path: name, fd, fdNow };
-    };
-    const log = open(`${path}-wal`);
-    const databaseFile = open(path);
+    for (const name of [`${path}-wal`, path]) opened.push(openFile(name));
+    const [log, databaseFile] = opened as [SyncedFile, SyncedFile];
     const files = options.files ?? realSyncs;
     const limitBytes = options.walLimitBytes ?? DEFAULT_WAL_LIMIT_BYTES;
     const writeAheadLog = new WriteAheadLog(database, log, databaseFile, files, limitBytes);
     syncDirectory(directory);
     const shrink = pageShrinker(database, options.keptFreeBytes ?? DEFAULT_KEPT_FREE_BYTES);
-    const storage = new NodeStorage(directory, database, writeAheadLog, shrink, fds);
     writeHolder(directory);
-    return storage;
+    return new NodeStorage(directory, database, writeAheadLog, shrink, unlock);
   } catch (error) {
     const explained = explainError(error, directory);
     if (database !== undefined && isFinal(explained)) neverClose(database);
     else {
       database?.close();
-      for (const fd of fds) closeSync(fd);
+      for (const file of opened) closeFile(file);
     }
+    // No storage exists that could write. A second attempt reports its own error.
+    unlock();
     throw explained;
   }
 }
@@ -100,6 +98,16 @@ function lock(database: DatabaseSync): void {
   database.exec(
     `PRAGMA busy_timeout = ${LOCK_TIMEOUT_MS}; PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT`,
   );
+}
+
+/** SQLite believes that it still has its lock. It takes the lock again only after it has left WAL mode and given the lock up. */
+function lockAgain(database: DatabaseSync, directory: string): void {
+  database.exec(
+    "PRAGMA journal_mode = DELETE; PRAGMA locking_mode = NORMAL; SELECT count(*) FROM sqlite_schema",
+  );
+  lock(database);
+  prepare(database, directory);
+  syncDirectory(directory);
 }
 
 function prepare(database: DatabaseSync, directory: string): void {
@@ -127,14 +135,17 @@ function prepare(database: DatabaseSync, directory: string): void {
  * After a failed write or sync every later call throws or rejects with that error, and the process should end. Only after a
  * write that failed for lack of space (`isDiskFull`) can the storage be closed and the directory be opened again.
  *
- * No other code in this process may open and close the database file, not even to read it: closing any descriptor of a file
- * drops the process's lock on it (fcntl(2)).
+ * Other code in this process may copy the files. That ends SQLite's lock, but not the directory's (directory-lock.ts). Earlier
+ * releases know only SQLite's lock, so a node calls `keepPosixLock`.
  */
 export class NodeStorage extends SqliteStorage {
   readonly directory: string;
   readonly #database: DatabaseSync;
   readonly #log: WriteAheadLog;
-  readonly #fds: readonly number[];
+  readonly #unlock: () => void;
+  readonly #posixLock: PosixLockWatch;
+  /** The program may change its working directory. */
+  readonly #absolute: string;
   readonly #shrink: () => boolean;
   #failure: RaftLiteError | null = null;
 
@@ -144,14 +155,22 @@ export class NodeStorage extends SqliteStorage {
     database: DatabaseSync,
     log: WriteAheadLog,
     shrink: () => boolean,
-    fds: readonly number[],
+    unlock: () => void,
   ) {
     super(database);
     this.directory = directory;
     this.#database = database;
     this.#log = log;
-    this.#fds = fds;
+    this.#unlock = unlock;
     this.#shrink = shrink;
+    this.#absolute = resolve(directory);
+    const path = join(this.#absolute, DATABASE_FILE);
+    this.#posixLock = new PosixLockWatch(this.#absolute, path);
+  }
+
+  /** From now on the storage takes SQLite's lock again whenever other code in this process has ended it (posix-lock.ts). */
+  keepPosixLock(): void {
+    this.#posixLock.start(() => this.#onLockLost());
   }
 
   /** Size of the database's file in bytes; see `WriteAheadLog`. */
@@ -188,12 +207,15 @@ export class NodeStorage extends SqliteStorage {
     // `sync` has recorded a failure of what is still under way.
     await this.#log.idle().catch(() => undefined);
     if (!isDiskFull(this.#failure)) this.beforeUse();
+    this.#posixLock.stop();
+    this.#orFail(() => this.#posixLock.checkAlone());
     this.#failure = new RaftLiteError("storage-closed", `Data directory ${this.directory} has been closed.`);
     // With this setting SQLite syncs while it copies the log into the database and deletes the log.
     this.#database.exec("PRAGMA synchronous = FULL");
     removeHolder(this.directory);
     this.#database.close();
-    for (const fd of this.#fds) closeSync(fd);
+    this.#log.close();
+    this.#unlock();
   }
 
   protected override beforeUse(): void {
@@ -201,7 +223,10 @@ export class NodeStorage extends SqliteStorage {
   }
 
   protected override beforeWrite(): void {
-    this.#orFail(() => this.#log.beforeWrite());
+    this.#orFail(() => {
+      this.#posixLock.checkAloneIfOverdue();
+      this.#log.beforeWrite();
+    });
   }
 
   protected override afterStatement(): void {}
@@ -215,6 +240,33 @@ export class NodeStorage extends SqliteStorage {
   protected override explain(error: unknown): unknown {
     const explained = explainSqliteError(error, this.directory);
     return explained === null ? error : this.#fail(explained);
+  }
+
+  /** A copy that is under way may have the database and not yet the log. So the log stays a while after its pages are copied. */
+  #onLockLost(): void {
+    this.#whileAlone(() => {
+      this.#log.copyNow();
+      setTimeout(() => this.#whileAlone(() => this.#lockAgain()), COPY_GRACE_MS).unref();
+    });
+  }
+
+  #lockAgain(): void {
+    this.#log.replaceLog(() => {
+      lockAgain(this.#database, this.#absolute);
+      return openFile(join(this.#absolute, `${DATABASE_FILE}-wal`));
+    });
+    this.keepPosixLock();
+  }
+
+  /** Runs a step of a timer. The next call of the storage throws its error. */
+  #whileAlone(step: () => void): void {
+    if (this.#failure !== null) return;
+    try {
+      this.#posixLock.checkAlone();
+      step();
+    } catch (error) {
+      this.#fail(explainError(error, this.directory));
+    }
   }
 
   #orFail(step: () => void): void {

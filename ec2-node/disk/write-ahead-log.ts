@@ -1,4 +1,4 @@
-import { fdatasync, fdatasyncSync, fstatSync, readSync, writeSync } from "node:fs";
+import { closeSync, fdatasync, fdatasyncSync, fstatSync, openSync, readSync, writeSync } from "node:fs";
 import type { DatabaseSync, StatementSync } from "node:sqlite";
 import { invariant } from "../../shared/errors.ts";
 import { FRAME_HEADER_BYTES, HEADER_BYTES, MOST_UNSYNCED } from "./log-damage.ts";
@@ -21,6 +21,21 @@ export interface SyncedFile {
    * `fdatasync` and `fdatasyncNow` would take the report away from each other.
    */
   readonly fdNow: number;
+}
+
+export function openFile(path: string): SyncedFile {
+  const fd = openSync(path, "r+");
+  try {
+    return { path, fd, fdNow: openSync(path, "r+") };
+  } catch (error) {
+    closeSync(fd);
+    throw error;
+  }
+}
+
+export function closeFile({ fd, fdNow }: SyncedFile): void {
+  closeSync(fd);
+  closeSync(fdNow);
 }
 
 const REWRITE_CHUNK_BYTES = 1 << 20;
@@ -52,6 +67,9 @@ const HEADER_SALT_AT = 16;
 const FRAME_SALT_AT = 8;
 const SALT_BYTES = 8;
 
+/** Deno's asynchronous calls duplicate the descriptor and close the duplicate. On the database that ends SQLite's lock. */
+const ASYNC_SYNC_UNLOCKS = "deno" in process.versions;
+
 /** What must become durable before the next write. */
 type Outstanding = "nothing" | "database" | "void header";
 
@@ -79,7 +97,7 @@ type Outstanding = "nothing" | "database" | "void header";
  */
 export class WriteAheadLog {
   readonly #database: DatabaseSync;
-  readonly #log: SyncedFile;
+  #log: SyncedFile;
   readonly #databaseFile: SyncedFile;
   readonly #syncs: FileSyncs;
   readonly #frameBytes: number;
@@ -184,6 +202,36 @@ export class WriteAheadLog {
     while (this.#next !== null || this.#running !== null) await (this.#next ?? this.#running);
   }
 
+  /** Copies all pages into the database, and leaves the log as it is. It blocks. `replaceLog` must follow. */
+  copyNow(): void {
+    this.#settleNow();
+    this.#copy.get();
+  }
+
+  /**
+   * Continues with a new log file. `replace` makes SQLite copy the log into the database, delete it, and create the new one.
+   * It blocks, and SQLite syncs each step.
+   */
+  replaceLog(replace: () => SyncedFile): void {
+    const old = this.#log;
+    this.#settleNow();
+    this.#database.exec("PRAGMA synchronous = FULL");
+    this.#log = replace();
+    this.#durable = this.#written;
+    this.#salt = null;
+    this.#behind = null;
+    this.#setOff(false);
+    // A sync that is under way still uses the old descriptor.
+    const close = (): void => closeFile(old);
+    (this.#running ?? Promise.resolve()).then(close, close);
+  }
+
+  /** Closes both files. Call it when the log is idle, and after SQLite has closed the database. */
+  close(): void {
+    closeFile(this.#log);
+    closeFile(this.#databaseFile);
+  }
+
   #start(): Promise<void> {
     const target = this.#written;
     this.#runningTarget = target;
@@ -224,6 +272,7 @@ export class WriteAheadLog {
     if (busy !== 0 || checkpointed !== log) return;
     this.#endOfLog = HEADER_BYTES + Number(log) * this.#frameBytes;
     this.#outstanding = "database";
+    if (ASYNC_SYNC_UNLOCKS) return this.#finishNow();
     await this.#syncs.fdatasync(this.#databaseFile);
     if (!this.#awaits("database")) return;
     this.#voidHeader();
@@ -234,6 +283,11 @@ export class WriteAheadLog {
   /** Whether this step is still to be done. A write may have finished the checkpoint meanwhile. */
   #awaits(step: Outstanding): boolean {
     return this.#outstanding === step;
+  }
+
+  #settleNow(): void {
+    if (this.#outstanding === "nothing") this.#syncs.fdatasyncNow(this.#log);
+    else this.#finishNow();
   }
 
   #finishNow(): void {

@@ -10,7 +10,10 @@ const FIRST_RELEASE = "6143ac1da656353e030771cfdb95afc5cee912f2";
 /** The release with snapshots, members, sessions and locks: the levels up to 3. */
 const SECOND_RELEASE = "6b8edf9bd471b827237ffec3f71959fb8c65fb84";
 
-const COMMITS = { first: FIRST_RELEASE, second: SECOND_RELEASE };
+/** The release with groups: the levels up to 6. */
+const THIRD_RELEASE = "b6b6f25b208317585b47665b232372cd4d54c9aa";
+
+const COMMITS = { first: FIRST_RELEASE, second: SECOND_RELEASE, third: THIRD_RELEASE };
 
 const PAGE = "shared/http/page-html.ts";
 
@@ -22,7 +25,7 @@ export interface Release {
 
 export const PRESENT: Release = { name: "present", folder: CHECKOUT };
 
-/** Why the releases cannot be run here; null when they can. The second descends from the first. A shallow clone and a package lack the history. */
+/** Why the releases cannot be run here; null when they can. The later ones descend from the first. A shallow clone and a package lack the history. */
 export const firstReleaseMissing: string | null = findProblem();
 
 function findProblem(): string | null {
@@ -45,8 +48,8 @@ export function unpackRelease(
 
 /** Puts what a node of that commit needs into an existing folder, with the dependencies of this checkout. */
 export function unpackCommit(commit: string, folder: string): void {
-  // The released commits have their command line in ec2-node.
-  const cli = git("cat-file", "-e", `${commit}:cli`).status === 0 ? ["cli"] : [];
+  // The first two releases have their command line in ec2-node.
+  const cli = git("cat-file", "-e", `${commit}:cli`).status === 0 ? ["cli", "exports"] : [];
   const parts = ["bin", ...cli, "ec2-node", "shared", "worker", "package.json", "tsconfig.base.json"];
   const archive = git("archive", "--format=tar", commit, ...parts);
   if (archive.status !== 0) throw new Error(`git archive: ${archive.stderr}`);

@@ -1,0 +1,75 @@
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { directoryInUse, holderStamp } from "./data-directory.ts";
+
+const FD_INFO = "/proc/self/fdinfo";
+const CHECK_INTERVAL_MS = 100;
+
+/**
+ * Watches SQLite's POSIX lock, which is the only lock that earlier releases respect. The process loses it when any code closes a
+ * descriptor of the database. Only Linux shows that (proc_pid_fdinfo(5)). Elsewhere this class does nothing.
+ */
+export class PosixLockWatch {
+  readonly #directory: string;
+  readonly #path: string;
+  readonly #stamp: bigint | null;
+  /** The file that describes SQLite's descriptor. */
+  #info: string | null = null;
+  #timer: NodeJS.Timeout | undefined;
+  #checkedAt = 0;
+
+  /** The process must have the lock, and must have written the holder's file. */
+  constructor(directory: string, path: string) {
+    this.#directory = directory;
+    this.#path = path;
+    this.#stamp = holderStamp(directory);
+  }
+
+  /** Calls `onLost` once, when the lock has ended. */
+  start(onLost: () => void): void {
+    this.#info = findLockInfo(this.#path);
+    if (this.#info !== null) this.#poll(onLost);
+  }
+
+  stop(): void {
+    clearTimeout(this.#timer);
+  }
+
+  /** Throws `directory-in-use` if another process has opened the directory while the lock was lost. */
+  checkAlone(): void {
+    if (this.#isLost() && holderStamp(this.#directory) !== this.#stamp) throw directoryInUse(this.#directory);
+  }
+
+  /** The same, but only if the timer has not seen the lock lately: a blocked event loop may write before it runs timers. */
+  checkAloneIfOverdue(): void {
+    if (this.#info !== null && performance.now() - this.#checkedAt > CHECK_INTERVAL_MS) this.checkAlone();
+  }
+
+  #poll(onLost: () => void): void {
+    this.#checkedAt = performance.now();
+    this.#timer = setTimeout(() => (this.#isLost() ? onLost() : this.#poll(onLost)), CHECK_INTERVAL_MS);
+    this.#timer.unref();
+  }
+
+  #isLost(): boolean {
+    return this.#info !== null && read(this.#info)?.includes("POSIX") === false;
+  }
+}
+
+function findLockInfo(path: string): string | null {
+  try {
+    const lock = new RegExp(`^lock:.* POSIX .*:${statSync(path, { bigint: true }).ino} `, "m");
+    const files = readdirSync(FD_INFO).map((fd) => `${FD_INFO}/${fd}`);
+    return files.findLast((file) => lock.test(read(file) ?? "")) ?? null;
+  } catch {
+    return null;
+  }
+}
+
+/** null: the descriptor is closed, or the process has none to spare. */
+function read(file: string): string | null {
+  try {
+    return readFileSync(file, "utf8");
+  } catch {
+    return null;
+  }
+}
