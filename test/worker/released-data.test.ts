@@ -8,7 +8,7 @@ import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import { Addresses } from "../../worker/addresses.ts";
 import { readConfig } from "../../worker/config.ts";
 import { openNode } from "../../worker/running-node.ts";
-import { contentOf, FORMATS, restoredKeys } from "../system/compat/support/content.ts";
+import { BACKUP_FORMATS, contentOf, FORMATS, restoredKeys } from "../system/compat/support/content.ts";
 import { testEnv } from "./support/cluster.ts";
 
 /** Given by test/system/compat/support/provide-tables.ts. */
@@ -76,8 +76,8 @@ it.each(FORMATS)("an object opens tables of format %i whole", async (format) => 
   });
 });
 
-it("an object's storage takes a backup of 6b8edf9 whole", async () => {
-  await runInDurableObject(testEnv.PLAIN.getByName("backup"), async (_, { storage }) => {
+it.each(BACKUP_FORMATS)("an object's storage takes a backup of format %i whole", async (format) => {
+  await runInDurableObject(testEnv.PLAIN.getByName(`backup-${format}`), async (_, { storage }) => {
     const cluster = {
       id: "B",
       address: "http://b.test",
@@ -85,8 +85,10 @@ it("an object's storage takes a backup of 6b8edf9 whole", async () => {
       storeId: "5".repeat(32),
       now: 0,
     };
-    await restoreBackup(storage, framesOf(unpacked("backup")), new KeyValueStore(), cluster);
+    await restoreBackup(storage, framesOf(unpacked(`backup${format}`)), new KeyValueStore(), cluster);
     const ask = await open(storage, "B=do");
-    expect(await ask("/v1/kv/?recurse&stale")).toEqual(restoredKeys(given("content4"), expect.any(Number)));
+    expect(await ask("/v1/kv/?recurse&stale")).toEqual(
+      restoredKeys(given(`content${format}`), expect.any(Number)),
+    );
   });
 });

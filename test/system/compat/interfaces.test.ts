@@ -8,6 +8,7 @@ import { KeyValueStore } from "../../../exports/store.ts";
 import { Bench } from "./interfaces/bench.ts";
 import * as first from "./interfaces/first-release.ts";
 import * as second from "./interfaces/second-release.ts";
+import * as third from "./interfaces/third-release.ts";
 
 /** `npm run check` compiles the implementations against today's types. These tests run them. A release adds a file. */
 
@@ -16,6 +17,7 @@ const IDS = ["A", "B", "C"];
 describe.each([
   ["6143ac1", first],
   ["6b8edf9", second],
+  ["b6b6f25", third],
 ])("interfaces implemented as commit %s defined them", (_commit, written) => {
   async function cluster(create: () => StateMachine) {
     const bench = new Bench();

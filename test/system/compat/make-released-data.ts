@@ -1,19 +1,22 @@
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { brotliCompressSync, constants } from "node:zlib";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { call, post } from "../../support/process/http.ts";
 import { Sandbox } from "../../support/process/sandbox.ts";
 import { until } from "../../support/process/until.ts";
 import type { Format } from "./support/content.ts";
-import { FORMATS } from "./support/content.ts";
+import { BACKUP_FORMATS, FORMATS } from "./support/content.ts";
+import { keep } from "./support/keep.ts";
 import { logStartAt, untilAllApplied, writeLongLog } from "./support/long-log.ts";
-import type { ReleasedNode } from "./support/mixed-cluster.ts";
-import { mixedCluster } from "./support/mixed-cluster.ts";
+import { mixedCluster, ReleasedNode } from "./support/mixed-cluster.ts";
 import type { Release } from "./support/release.ts";
 import { unpackRelease } from "./support/release.ts";
 import { folderOf, readContent } from "./support/released-data.ts";
+
+const TIMING = ["--election-timeout", "1000-2000"];
+/** These have no written table of keys, which is most of a fixture's size. Format 7 has one from the same release. */
+const SMALL_FORMATS: readonly Format[] = [5, 6];
 
 /**
  * Makes a folder of test/system/compat/released-data anew: `node test/system/compat/make-released-data.ts FORMAT`. Three nodes of the release
@@ -24,13 +27,16 @@ async function main(format: Format): Promise<void> {
   const sandbox = new Sandbox();
   const folder = folderOf(format);
   try {
-    const release = unpackRelease(sandbox, format === 2 ? "first" : "second");
-    const releases = [format === 3 ? unpackAtLevel2(sandbox) : release, release, release];
-    const cluster = await mixedCluster(sandbox, releases, ["--election-timeout", "1000-2000"]);
+    const name = format < 5 ? "second" : "third";
+    const release = unpackRelease(sandbox, format === 2 ? "first" : name);
+    const isNewest = format === 2 || BACKUP_FORMATS.includes(format);
+    const releases = [isNewest ? release : unpackAtLevel(sandbox, name, format - 1), release, release];
+    const cluster = await mixedCluster(sandbox, releases, TIMING);
     cluster.start();
     if (format === 2) await fillTableOfKeys(await cluster.leader());
     else await shortenLog(cluster);
     if (format > 3) await takeLocks(await cluster.leader());
+    if (format > 5) await reuseId(sandbox, cluster);
     for (let round = 0; round < 3; round++) {
       await write(cluster, round);
       const leader = await cluster.leader();
@@ -39,11 +45,11 @@ async function main(format: Format): Promise<void> {
       leader.start();
       await leader.started();
     }
-    // So late that its deletion of a prefix is still pending in the end.
-    if (format > 2) await fillTableOfKeys(await cluster.leader());
+    // So late that 6b8edf9 still has its deletion of a prefix pending in the end.
+    if (format > 2 && !SMALL_FORMATS.includes(format)) await fillTableOfKeys(await cluster.leader());
     await untilAllApplied(cluster);
     // A clean stop empties the write-ahead log of C, so that what follows is in there alone.
-    const [, stopped, killed] = cluster.nodes as [ReleasedNode, ReleasedNode, ReleasedNode];
+    const [stopped, killed] = [cluster.node("B"), cluster.node("C")];
     await killed.stop();
     killed.start();
     await cluster.leader();
@@ -51,7 +57,9 @@ async function main(format: Format): Promise<void> {
     await write(cluster, 3);
     await untilAllApplied(cluster);
     const content = await readContent(killed, format);
-    const backup = format === 4 ? await (await fetch(`${killed.url}/v1/backup`)).bytes() : null;
+    const backup = BACKUP_FORMATS.includes(format)
+      ? await (await fetch(`${killed.url}/v1/backup`)).bytes()
+      : null;
     await killed.kill();
     await stopped.stop();
     checkTables(stopped, format);
@@ -73,29 +81,37 @@ async function main(format: Format): Promise<void> {
   }
 }
 
-function keep(file: string, bytes: Uint8Array): void {
-  mkdirSync(dirname(file), { recursive: true });
-  const params = {
-    [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS,
-    [constants.BROTLI_PARAM_QUALITY]: 10,
-  };
-  writeFileSync(`${file}.br`, brotliCompressSync(bytes, { params }));
-}
-
-/** Member A, which is not kept, knows only level 2. So the unchanged members B and C stay at that level, and write format 3. */
-function unpackAtLevel2(sandbox: Sandbox): Release {
-  const release = unpackRelease(sandbox, "second", "level-2");
+/** Member A, which is not kept, knows only this level. So the unchanged members B and C stay at it, and write its format. */
+function unpackAtLevel(sandbox: Sandbox, name: "second" | "third", level: number): Release {
+  const release = unpackRelease(sandbox, name, `level-${level}`);
   const file = join(release.folder, "shared/raft/level.ts");
-  writeFileSync(file, readFileSync(file, "utf8").replace(/(?<=export const KNOWN_LEVEL\b.*= ).*/, "2;"));
+  const source = readFileSync(file, "utf8");
+  writeFileSync(file, source.replace(/(?<=export const KNOWN_LEVEL\b.*= ).*/, `${level};`));
   return release;
 }
 
-/** Throws unless the data has its format and, from format 3 on, a pending deletion of a prefix. */
+/** Member A loses its disk, and returns under its id. */
+async function reuseId(sandbox: Sandbox, cluster: Cluster<ReleasedNode>): Promise<void> {
+  const [lost, ...others] = cluster.nodes as ReleasedNode[] as [ReleasedNode, ReleasedNode, ReleasedNode];
+  await lost.kill();
+  lost.wipe();
+  cluster.drop(lost);
+  const words = ["--join", others.map(({ url }) => url).join(), "--replace", lost.id, ...TIMING];
+  const returned = new ReleasedNode(sandbox, lost.release, { id: lost.id, port: lost.port, words });
+  cluster.add(returned);
+  returned.start();
+  await cluster.untilVoters(cluster.nodes);
+}
+
+/** Throws unless the data has its format, and in the formats 3 and 4 a pending deletion of a prefix. */
 function checkTables(node: ReleasedNode, format: Format): void {
   using database = new DatabaseSync(join(node.dataDirectory, "raft.sqlite"), { readOnly: true });
   const { value } = database.prepare("SELECT value FROM meta WHERE key = 'schemaVersion'").get()!;
   if (value !== format) throw new Error(`the format is ${value}`);
-  if (format > 2 && database.prepare("SELECT id FROM prefix_deletions").get() === undefined)
+  if (
+    (format === 3 || format === 4) &&
+    database.prepare("SELECT id FROM prefix_deletions").get() === undefined
+  )
     throw new Error("no deletion of a prefix is pending");
 }
 

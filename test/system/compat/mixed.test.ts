@@ -1,6 +1,7 @@
 import { writeSync } from "node:fs";
 import { describe, expect } from "vitest";
-import { KNOWN_LEVEL, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
+import { createClient } from "../../../exports/client.ts";
+import { KNOWN_LEVEL, LEVEL_WITH_GROUPS, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -99,69 +100,72 @@ describe.skipIf(firstReleaseMissing !== null)(
   },
 );
 
-describe.skipIf(firstReleaseMissing !== null)(
-  "nodes of 6b8edf9 and of the present release",
-  { timeout: 240_000 },
-  () => {
-    test.concurrent("serve under either kind of leader, and go forth and back under load", async ({
-      sandbox,
-    }) => {
-      const second = unpackRelease(sandbox, "second");
-      const cluster = await mixedCluster(sandbox, [second, second, PRESENT]);
-      cluster.start();
+describe.skipIf(firstReleaseMissing !== null).concurrent.for([
+  { commit: "6b8edf9", name: "second", level: LEVEL_WITH_LOCKS },
+  { commit: "b6b6f25", name: "third", level: LEVEL_WITH_GROUPS },
+] as const)("nodes of $commit and of the present release", { timeout: 240_000 }, ({ name, level }) => {
+  test.concurrent("serve under either kind of leader, and go forth and back under load", async ({
+    sandbox,
+  }) => {
+    const older = unpackRelease(sandbox, name);
+    const cluster = await mixedCluster(sandbox, [older, older, PRESENT]);
+    cluster.start();
+    await cluster.leader();
+    const writers = new Writers(cluster);
+    for (const release of [older, PRESENT]) {
+      await leaderOf(release, cluster, writers);
+      await writers.more(30);
+    }
+    for (const release of [PRESENT, older]) {
+      await cluster.node("A").replaceBy(release);
       await cluster.leader();
-      const writers = new Writers(cluster);
-      for (const release of [second, PRESENT]) {
-        await leaderOf(release, cluster, writers);
-        await writers.more(30);
-      }
-      for (const release of [PRESENT, second]) {
-        await cluster.node("A").replaceBy(release);
-        await cluster.leader();
-        await writers.more(30);
-      }
-      await expectSound(sandbox, cluster, writers);
-      await expectLocks(cluster.node("A"));
-    });
+      await writers.more(30);
+    }
+    for (const { id, url } of cluster.nodes) {
+      const client = createClient({ nodes: [url], timeoutMs: 20_000 });
+      expect(await client.put(`client/${id}`, "once", { cas: 0 }), id).toMatchObject({ ok: true });
+    }
+    await expectSound(sandbox, cluster, writers);
+    await expectLocks(cluster.node("A"));
+  });
 
-    test.concurrent.for(["second", "present"])(
-      "a snapshot of the %s release reaches a node of the other",
-      async (from, { sandbox }) => {
-        const second = unpackRelease(sandbox, "second");
-        const [sender, receiver] = from === "second" ? [second, PRESENT] : [PRESENT, second];
-        // A member of each release keeps the cluster at the level that both know.
-        const cluster = await mixedCluster(sandbox, [sender, receiver]);
-        cluster.start();
-        const leader = await until("the sender leads", async () => {
-          const found = await cluster.leader();
-          if (found.release === sender) return found;
-          // A leader that stops hands over.
-          await found.replaceBy(receiver);
-          return null;
-        });
-        await until("level 3", async () => (await leader.status()).raft.level === LEVEL_WITH_LOCKS);
-        await writeLongLog(leader.url);
-        await until("the log is shortened", async () => (await logStartAt(leader.url)) > 0);
+  test.concurrent.for([name, "present"])(
+    "a snapshot of the %s release reaches a node of the other",
+    async (from, { sandbox }) => {
+      const older = unpackRelease(sandbox, name);
+      const [sender, receiver] = from === name ? [older, PRESENT] : [PRESENT, older];
+      // A member of each release keeps the cluster at the level that both know.
+      const cluster = await mixedCluster(sandbox, [sender, receiver]);
+      cluster.start();
+      const leader = await until("the sender leads", async () => {
+        const found = await cluster.leader();
+        if (found.release === sender) return found;
+        // A leader that stops hands over.
+        await found.replaceBy(receiver);
+        return null;
+      });
+      await until(`level ${level}`, async () => (await leader.status()).raft.level === level);
+      await writeLongLog(leader.url);
+      await until("the log is shortened", async () => (await logStartAt(leader.url)) > 0);
 
-        const [port] = await sandbox.ports(1);
-        const joiner = new ReleasedNode(sandbox, receiver, {
-          id: "C",
-          port: port!,
-          words: ["--join", leader.url],
-        });
-        cluster.add(joiner);
-        joiner.start();
-        await cluster.untilVoters(cluster.nodes);
-        expect(joiner.lines.join("\n")).toContain("Took in the snapshot");
-        await joiner.insist("SET after=snapshot");
-        await untilAllApplied(cluster);
-        const digest = await digestAt(leader.url);
-        await joiner.replaceBy(receiver);
-        await until(
-          "the same keys after a restart",
-          async () => (await digestAt(joiner.url).catch(() => null)) === digest,
-        );
-      },
-    );
-  },
-);
+      const [port] = await sandbox.ports(1);
+      const joiner = new ReleasedNode(sandbox, receiver, {
+        id: "C",
+        port: port!,
+        words: ["--join", leader.url],
+      });
+      cluster.add(joiner);
+      joiner.start();
+      await cluster.untilVoters(cluster.nodes);
+      expect(joiner.lines.join("\n")).toContain("Took in the snapshot");
+      await joiner.insist("SET after=snapshot");
+      await untilAllApplied(cluster);
+      const digest = await digestAt(leader.url);
+      await joiner.replaceBy(receiver);
+      await until(
+        "the same keys after a restart",
+        async () => (await digestAt(joiner.url).catch(() => null)) === digest,
+      );
+    },
+  );
+});

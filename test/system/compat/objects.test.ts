@@ -2,6 +2,7 @@ import { cpSync, globSync } from "node:fs";
 import { join, relative } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { describe, expect } from "vitest";
+import { createClient } from "../../../exports/client.ts";
 import { call } from "../../support/process/http.ts";
 import { CHECKOUT } from "../../support/process/sandbox.ts";
 import { test } from "../../support/process/sandbox-test.ts";
@@ -51,6 +52,7 @@ async function fill(url: string, hasSessions: boolean): Promise<void> {
 describe.skipIf(firstReleaseMissing !== null).each([
   { name: "first", hasSessions: false },
   { name: "second", hasSessions: true },
+  { name: "third", hasSessions: true },
 ] as const)("objects of the $name release", ({ name, hasSessions }) => {
   test("keep their data under the present Worker, elect once, and then hibernate", async ({ sandbox }) => {
     const old = await MiniflareEdge.open(sandbox, {
@@ -111,3 +113,25 @@ describe.skipIf(firstReleaseMissing !== null).each([
     expect(await contentAt(edge.url, hasSessions)).toEqual(content);
   });
 });
+
+test.skipIf(firstReleaseMissing !== null)(
+  "objects that the present Worker has founded and the client has written serve after a rollback to b6b6f25",
+  async ({ sandbox }) => {
+    const edge = await MiniflareEdge.open(sandbox, { wrapsCalls: false, vars: TIMING });
+    const { url } = await edge.cluster.leader();
+    await fill(url, true);
+    await createClient({ nodes: [url], timeoutMs: 20_000 }).put("old/by-client", "once");
+    const content = await contentAt(url, true);
+    await edge.stop();
+
+    const entry = relative(CHECKOUT, join(unpackRelease(sandbox, "third").folder, "worker/main.ts"));
+    const old = await MiniflareEdge.open(sandbox, { entry, wrapsCalls: false, vars: TIMING });
+    await old.stop();
+    cpSync(edge.directory, old.directory, { recursive: true });
+    await old.start();
+    for (const node of old.cluster.nodes) {
+      await node.insist(`SET new=${node.id}`);
+      expect(await contentAt(node.url, true), node.id).toEqual(content);
+    }
+  },
+);

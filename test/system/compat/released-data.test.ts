@@ -8,7 +8,7 @@ import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
 import type { Format } from "./support/content.ts";
-import { FORMATS, restoredKeys } from "./support/content.ts";
+import { BACKUP_FORMATS, FORMATS, restoredKeys } from "./support/content.ts";
 import { untilAllApplied } from "./support/long-log.ts";
 import { readContent, storedBackup, storedContent, unpackMember } from "./support/released-data.ts";
 
@@ -24,7 +24,7 @@ async function members(sandbox: Sandbox, format: Format): Promise<readonly [Proc
   return [b!, c!];
 }
 
-describe.each(FORMATS)("data of format %i", (format) => {
+describe.concurrent.each(FORMATS)("data of format %i", (format) => {
   test("opens whole after a clean stop: keys, values, flags, indexes and the log", async ({ sandbox }) => {
     const [stopped] = await members(sandbox, format);
     stopped.start();
@@ -57,25 +57,28 @@ describe.each(FORMATS)("data of format %i", (format) => {
   });
 });
 
-test("a backup of 6b8edf9 is restored whole", async ({ sandbox }) => {
-  const file = join(sandbox.directory, "second.backup");
-  writeFileSync(file, storedBackup());
-  const [port] = await sandbox.ports(1);
-  const node = sandbox.node({ id: "N", port: port!, words: [] });
-  const restore = sandbox.raftLite("restore", [
-    "restore",
-    file,
-    "--data-dir",
-    node.dataDirectory,
-    "--id",
-    "N",
-    "--port",
-    String(port),
-  ]);
-  expect(await restore.ended()).toMatchObject({ code: 0 });
-  node.start();
-  await new Cluster([node]).leader();
-  expect(JSON.parse((await call(`${node.url}/v1/kv/?recurse`)).text)).toEqual(
-    restoredKeys(storedContent(4), expect.any(Number)),
-  );
-});
+test.concurrent.for(BACKUP_FORMATS)(
+  "a backup of format %i is restored whole",
+  async (format, { sandbox }) => {
+    const file = join(sandbox.directory, "released.backup");
+    writeFileSync(file, storedBackup(format));
+    const [port] = await sandbox.ports(1);
+    const node = sandbox.node({ id: "N", port: port!, words: [] });
+    const restore = sandbox.raftLite("restore", [
+      "restore",
+      file,
+      "--data-dir",
+      node.dataDirectory,
+      "--id",
+      "N",
+      "--port",
+      String(port),
+    ]);
+    expect(await restore.ended()).toMatchObject({ code: 0 });
+    node.start();
+    await new Cluster([node]).leader();
+    expect(JSON.parse((await call(`${node.url}/v1/kv/?recurse`)).text)).toEqual(
+      restoredKeys(storedContent(format), expect.any(Number)),
+    );
+  },
+);

@@ -1,6 +1,9 @@
-/** The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9, at the levels 2 and 3. */
-export const FORMATS = [2, 3, 4] as const;
+/** The stored versions that releases have written: 2 by commit 6143ac1; 3 and 4 by 6b8edf9, 5 to 7 by b6b6f25. */
+export const FORMATS = [2, 3, 4, 5, 6, 7] as const;
 export type Format = (typeof FORMATS)[number];
+
+/** The newest format of each release that makes backups. Its data has one. */
+export const BACKUP_FORMATS: readonly Format[] = [4, 7];
 
 /**
  * All that clients can see of a node's data, a line of JSON for each: keys with values, flags, indexes and locks, sessions, and

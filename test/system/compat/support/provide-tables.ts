@@ -5,17 +5,17 @@ import { DatabaseSync } from "node:sqlite";
 import { gzipSync } from "node:zlib";
 import type { TestProject } from "vitest/node";
 import type { Format } from "./content.ts";
-import { FORMATS } from "./content.ts";
+import { BACKUP_FORMATS, FORMATS } from "./content.ts";
 import { storedBackup, storedContent, unpackMember } from "./released-data.ts";
 
-/** Tests inside workerd read no files: they are given member B's tables as JSON, what they hold, and the backup. */
+/** Tests inside workerd read no files: they are given member B's tables as JSON, what they hold, and the backups. */
 export function setup({ provide }: TestProject): void {
   const give = provide as (name: string, value: string) => void;
   for (const format of FORMATS) {
     give(`tables${format}`, packed(JSON.stringify(readTables(format))));
     give(`content${format}`, storedContent(format));
   }
-  give("backup", packed(storedBackup()));
+  for (const format of BACKUP_FORMATS) give(`backup${format}`, packed(storedBackup(format)));
 }
 
 /** Every test file is sent all of this, and a log has megabytes. */

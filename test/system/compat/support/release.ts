@@ -48,9 +48,11 @@ export function unpackRelease(
 
 /** Puts what a node of that commit needs into an existing folder, with the dependencies of this checkout. */
 export function unpackCommit(commit: string, folder: string): void {
-  // The first two releases have their command line in ec2-node.
-  const cli = git("cat-file", "-e", `${commit}:cli`).status === 0 ? ["cli", "exports"] : [];
-  const parts = ["bin", ...cli, "ec2-node", "shared", "worker", "package.json", "tsconfig.base.json"];
+  // The first two releases have their command line in ec2-node. The types of `exports` refer to `sim`.
+  const later = ["cli", "exports", "sim"].filter(
+    (part) => git("cat-file", "-e", `${commit}:${part}`).status === 0,
+  );
+  const parts = ["bin", ...later, "ec2-node", "shared", "worker", "package.json", "tsconfig.base.json"];
   const archive = git("archive", "--format=tar", commit, ...parts);
   if (archive.status !== 0) throw new Error(`git archive: ${archive.stderr}`);
   const unpacked = spawnSync("tar", ["-x", "-C", folder], { input: archive.stdout });

@@ -16,9 +16,9 @@ export function storedContent(format: Format = 2): string {
   return readFileSync(join(folderOf(format), "content.jsonl"), "utf8");
 }
 
-/** The backup that 6b8edf9 made of the data of format 4. */
-export function storedBackup(): Buffer {
-  return brotliDecompressSync(readFileSync(join(folderOf(4), "backup.br")));
+/** The backup that the release made of that data. */
+export function storedBackup(format: Format = 4): Buffer {
+  return brotliDecompressSync(readFileSync(join(folderOf(format), "backup.br")));
 }
 
 /** Puts a member's files where a node looks for them. */

@@ -1,0 +1,128 @@
+import { spawnSync } from "node:child_process";
+import { cpSync, globSync, readFileSync } from "node:fs";
+import { join, relative, resolve } from "node:path";
+import { DatabaseSync } from "node:sqlite";
+import { brotliDecompressSync } from "node:zlib";
+import { call } from "../../../support/process/http.ts";
+import type { Sandbox } from "../../../support/process/sandbox.ts";
+import { CHECKOUT } from "../../../support/process/sandbox.ts";
+import { until } from "../../../support/process/until.ts";
+import { MiniflareEdge } from "../../edge/support/miniflare-edge.ts";
+import type { Release } from "./release.ts";
+
+/** The objects of groups as b6b6f25 left them, its backups of two groups, and its answers; make-released-groups.ts made them. */
+export const GROUPS_FOLDER = resolve(import.meta.dirname, "../released-data/groups");
+
+const WORKER = "test/worker/support/released-groups-worker.ts";
+const PROGRAM = [WORKER, "test/system/compat/support/ledger.ts"];
+
+/** Each is a store and a ledger. `kept` is never deleted, `gone` is deleted last, and `anew` is written after its deletion. */
+const NAMES = ["kept", "gone", "anew"] as const;
+
+export type GroupsContent = Record<string, { readonly keys: unknown; readonly ledger: unknown }>;
+
+export function storedGroupsFile(name: string): Buffer {
+  return brotliDecompressSync(readFileSync(join(GROUPS_FOLDER, `${name}.br`)));
+}
+
+export function storedGroupsContent(): GroupsContent {
+  return JSON.parse(readFileSync(join(GROUPS_FOLDER, "content.json"), "utf8"));
+}
+
+export function unpackGroups(directory: string): void {
+  const { status, stderr } = spawnSync("tar", ["-x", "-C", directory], {
+    input: storedGroupsFile("objects.tar"),
+  });
+  if (status !== 0) throw new Error(`tar: ${stderr}`);
+}
+
+/** Runs the program on that release, with a copy of the objects in `from`. */
+export async function deployGroups(
+  sandbox: Sandbox,
+  release: Release,
+  from?: string,
+): Promise<MiniflareEdge> {
+  if (release.folder !== CHECKOUT)
+    for (const file of PROGRAM) cpSync(join(CHECKOUT, file), join(release.folder, file));
+  const edge = await MiniflareEdge.open(sandbox, {
+    entry: relative(CHECKOUT, join(release.folder, WORKER)),
+    binding: "STORES",
+    className: "Store",
+    otherClasses: { LEDGERS: "Ledger" },
+    wrapsCalls: false,
+    isCalm: true,
+  });
+  if (from === undefined) return edge;
+  await edge.stop();
+  cpSync(from, edge.directory, { recursive: true });
+  await edge.start();
+  return edge;
+}
+
+/** The JSON of a response; null for an empty one. Throws unless it has one of the statuses. */
+export async function ask(url: string, method = "GET", body?: string, statuses = [200]): Promise<unknown> {
+  const { status, text } = await call(url, {
+    method,
+    timeoutMs: 30_000,
+    ...(body !== undefined && { body }),
+  });
+  if (!statuses.includes(status)) throw new Error(`${method} ${url}: ${status} ${text}`);
+  return text === "" ? null : JSON.parse(text);
+}
+
+/** Writes with calls, a lock, a refusal, a stored state with commands after it, and deletions. One name is new in each round. */
+export async function writeGroups({ url }: MiniflareEdge, round: number): Promise<void> {
+  const write = async (name: string, key: string) => {
+    const store = `${url}/g/${name}/v1`;
+    await ask(`${store}/kv/${key}/text?flags=${round}`, "PUT", `ключ of ${name}`);
+    await ask(`${store}/kv/${key}/removed`, "PUT", "soon");
+    await ask(`${store}/kv/${key}/removed`, "DELETE");
+    const handle = (method: string, argument: unknown, status = 200) =>
+      ask(`${url}/call/${name}/${method}`, "POST", JSON.stringify(argument), [status]);
+    await handle("enter", { name: `${key}-first`, amount: 2 ** 40 });
+    await handle("memo", String(round).repeat(20_000));
+    await handle("enter", { name: `${key}-last`, amount: round });
+    await handle("enter", { name: `${key}-last`, amount: -1 }, 409);
+  };
+  for (const name of [...NAMES, `new-${round}`]) await write(name, `round-${round}`);
+  const { ID } = (await ask(`${url}/g/kept/v1/session/create`, "PUT", "{}")) as { ID: string };
+  await ask(`${url}/g/kept/v1/kv/lock-${round}?acquire=${ID}`, "PUT", "held");
+  for (const path of ["g/gone", "ledgers/gone", "g/anew", "ledgers/anew", `g/new-${round + 1}`])
+    await ask(`${url}/${path}`, "DELETE");
+  await write("anew", `after-${round}`);
+}
+
+/** What clients see of the groups after so many rounds. Resolves when all members of each group agree. */
+export async function readGroups({ url }: MiniflareEdge, rounds: number): Promise<GroupsContent> {
+  const content: GroupsContent = {};
+  for (const name of [...NAMES, ...Array.from({ length: rounds }, (_, round) => `new-${round}`)]) {
+    const keysAt = (member: string) =>
+      ask(`${url}/g/${name}${member}/v1/kv/?recurse`, "GET", undefined, [200, 404]);
+    const keys = await keysAt("");
+    content[name] = { keys, ledger: await ask(`${url}/call/${name}/all`, "POST", "null") };
+    for (const member of ["/A", "/B", "/C"]) {
+      if (JSON.stringify(await keysAt(member)) !== JSON.stringify(keys))
+        throw new Error(`${name}${member} has other keys`);
+    }
+    await until(`the members of the ledger ${name} have applied the same`, async () => {
+      const applied = ["A", "B", "C"].map(async (member) => {
+        const status = await ask(`${url}/ledgers/${name}/${member}/status?log=0`);
+        const { raft } = status as { raft: { appliedIndex: number; problem: unknown } };
+        if (raft.problem !== null) throw new Error(`${name}/${member}: ${JSON.stringify(raft.problem)}`);
+        return raft.appliedIndex;
+      });
+      return new Set(await Promise.all(applied)).size === 1;
+    });
+  }
+  return content;
+}
+
+/** How many ledgers' objects of a stopped runtime have stored a state. */
+export function countStoredStates({ directory }: MiniflareEdge): number {
+  const files = globSync(join(directory, "**/*Ledger/*.sqlite"));
+  return files.filter((file) => {
+    using database = new DatabaseSync(file);
+    const has = (rows: string) => database.prepare(`SELECT 1 FROM ${rows}`).get() !== undefined;
+    return has("sqlite_schema WHERE name = 'raft_state_chunks'") && has("raft_state_chunks");
+  }).length;
+}
