@@ -20,6 +20,8 @@ const maxTravelMs = 20;
 export const maxLateMs = 7000;
 /** Each Worker draws the share of its attempts that meet a mishap. */
 const mishapRates = [0.02, 0.1, 0.3];
+/** The share while nothing is committed, which lasts for few attempts. */
+const foundingMishapRate = 0.5;
 
 /** What may befall an attempt while faults last. After an error of the platform the request may still arrive. */
 const MISHAPS = ["late", "late after an error", "lost", "error", "late answer", "lost answer"] as const;
@@ -83,9 +85,10 @@ export class SimulatedWorker {
 
   /** One call of the platform to a member. It may never settle. */
   #carry(deliver: () => Promise<MemberAnswer>): Promise<MemberAnswer> {
-    const { scheduler, faultsHaveEnded } = this.#cluster;
+    const { scheduler, faultsHaveEnded, monitor } = this.#cluster;
     const random = this.#random;
-    const mishap = !faultsHaveEnded && random.chance(this.#mishapRate) ? random.pick(MISHAPS) : null;
+    const rate = monitor.logs.committedIndex > 1 ? this.#mishapRate : foundingMishapRate;
+    const mishap = !faultsHaveEnded && random.chance(rate) ? random.pick(MISHAPS) : null;
     const travel = (isLate: boolean, arrive: () => void) =>
       scheduler.after(random.between(0.5, isLate ? maxLateMs : maxTravelMs), arrive);
     return new Promise((resolve, reject) => {
