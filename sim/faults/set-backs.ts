@@ -25,7 +25,7 @@ const MAX_ATTEMPTS = 3;
  * Acknowledged writes may be lost by that, so the other invariants no longer hold. The guarantee: members that serve
  * linearizable reads have the same state, and a member that takes no part serves none.
  *
- * `write`: a command that stores the value.
+ * `write`: a command that stores the value under a key of its own, so that no later write hides a difference.
  */
 export async function setObjectsBack(
   seed: number,
@@ -126,7 +126,7 @@ export async function setObjectsBack(
 
 /** A write of the key-value store. */
 export function textWrite(value: string): Command {
-  return { schema: TEXT_SCHEMA, bytes: new TextEncoder().encode(`SET owner=${value}`) };
+  return { schema: TEXT_SCHEMA, bytes: new TextEncoder().encode(`SET ${value}=1`) };
 }
 
 function whyOut({ node }: SimulatedObject): string | null {

@@ -5,6 +5,7 @@ import { objectsAmong } from "../cluster/simulated-object.ts";
 import { Counts } from "../counts.ts";
 import { evictObjects } from "../faults/evictions.ts";
 import { Faults } from "../faults/faults.ts";
+import { SET_BACK_EVENTS, setObjectsBack } from "../faults/set-backs.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
 import type { SimulationReport } from "../simulate.ts";
@@ -36,6 +37,7 @@ const COUNTED = [
   "objects: replaced instances",
   "objects: evicted while quiet",
   "objects: evicted while awake",
+  ...SET_BACK_EVENTS,
 ];
 
 const inGroups = (what: string) => `groups: ${what.replace("objects: ", "")}`;
@@ -73,6 +75,7 @@ export async function simulateGroup(
     await runFaults();
     await writeAfterFaults();
     await deleteAtLast();
+    await setObjectsBack(seed, cluster, (value) => registers.swap(value, value));
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     if (options.watched?.includes(error.invariant) !== false) violation = error;

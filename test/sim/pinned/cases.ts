@@ -224,7 +224,12 @@ export const CASES: readonly PinnedCase[] = [
   ...["fault: clone", "fault: restored copy"].map((event) =>
     breaks("node-older-copy-heard", "refused-directory-stays-out", PLAIN, event),
   ),
-  breaks("node-fingerprints-not-compared", "replicas-agree", { ...PLAIN, objects: true }, "objects: set back"),
+  breaks(
+    "node-fingerprints-not-compared",
+    "replicas-agree",
+    { ...PLAIN, objects: true },
+    "objects: set back",
+  ),
   ...MUTANTS_OF_QUIET.map(([mutant, invariant]) => ({
     ...breaks(mutant, invariant, QUIET),
     canShow: hasLulls,

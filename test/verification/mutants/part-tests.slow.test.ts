@@ -46,7 +46,11 @@ test.concurrent.each([
     "test/shared/node/snapshots/snapshot-receiver.test.ts",
     "entries that were never committed",
   ],
-  ["node-set-back-leader-heard", "test/shared/node/peers/identity/divergence.test.ts", "by its resumed term alone"],
+  [
+    "node-set-back-leader-heard",
+    "test/shared/node/peers/identity/divergence.test.ts",
+    "by its resumed term alone",
+  ],
   ["node-timers-before-commit", "test/shared/node/hibernation.test.ts", "runs no timer before"],
   ["node-leader-of-any-term", "test/shared/node/hibernation.test.ts", "leader of an earlier term"],
   ["core-vote-during-snapshot", "test/shared/raft/rules/members.test.ts", "votes by the log that it has"],
