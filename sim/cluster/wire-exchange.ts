@@ -14,8 +14,7 @@ export interface WireMessage {
   readonly leaderId?: string;
   readonly boot?: number;
   readonly round?: number;
-  readonly call?: number;
-  readonly commands?: readonly { readonly sequence: number; readonly floor: number }[];
+  readonly commands?: readonly { readonly floor: number }[];
   readonly prevLogIndex?: number;
   readonly entries?: readonly unknown[];
 }

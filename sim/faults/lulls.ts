@@ -79,7 +79,9 @@ export class Lulls {
   }
 
   #evict(machine: SimulatedMachine): void {
-    const { counts, monitor } = this.#cluster;
+    const { counts, monitor, faultsHaveEnded } = this.#cluster;
+    // Each start of a leader restarts its TTLs. In a lull that `during` prolongs, they would never end.
+    if (faultsHaveEnded && machine.process?.stateMachine.leaderTimers?.running.size) return;
     if (!machine.evict()) return;
     monitor.does(machine.id, "is evicted");
     counts.add("evictions");

@@ -69,7 +69,7 @@ export class Monitor {
   readonly logs: LogInvariants;
   readonly elections: ElectionInvariants;
   readonly effects: EffectInvariants;
-  readonly #sentNumbers: SentNumberInvariants;
+  readonly sentNumbers: SentNumberInvariants;
   readonly log = new CommittedLog();
   readonly names = new MachineNames();
   readonly #checkStatus: ReturnType<typeof statusCheck>;
@@ -107,7 +107,7 @@ export class Monitor {
     this.logs = new LogInvariants(ids, this.report);
     this.elections = new ElectionInvariants(this.logs, this.report);
     this.effects = new EffectInvariants(this.report);
-    this.#sentNumbers = new SentNumberInvariants(this.report);
+    this.sentNumbers = new SentNumberInvariants(this.report);
     this.#checkStatus = statusCheck(this.report);
   }
 
@@ -133,7 +133,7 @@ export class Monitor {
     this.does(id, "starts", { term, lastIndex: log.length, applied, start });
     this.logs.started(id, content);
     this.elections.started(id, content);
-    this.#sentNumbers.started(id, content.boot);
+    this.sentNumbers.started(id, content.boot);
     this.effects.started(id, applied);
     this.log.started(id, applied, this.#committedOn(content));
   }
@@ -294,7 +294,7 @@ export class Monitor {
     for (const message of messages ?? []) {
       this.does(id, `→ ${to}`, message);
       this.#check(id, to, message, durable);
-      this.#sentNumbers.sends(id, message, durable.boot);
+      this.sentNumbers.sends(id, message, durable.boot);
     }
   }
 

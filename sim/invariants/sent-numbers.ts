@@ -1,14 +1,15 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
 import type { WireMessage } from "../cluster/wire-exchange.ts";
+import type { OriginName } from "./effects.ts";
 import type { Report } from "./violation.ts";
 
 interface Sender {
   boot: number;
   /** By term and round: the boot that has sent it. */
   readonly rounds: Map<string, number>;
-  /** By boot: the newest Forward. */
-  readonly forwards: Map<number, { readonly call: number; readonly floor: number }>;
+  /** By boot: the highest floor. */
+  readonly floors: Map<number, number>;
 }
 
 /**
@@ -29,10 +30,11 @@ export class SentNumberInvariants {
   }
 
   sends(id: NodeId, message: WireMessage, boot: number): void {
-    const sender = getOrAdd(this.#senders, id, () => ({ boot, rounds: new Map(), forwards: new Map() }));
+    const sender = getOrAdd(this.#senders, id, () => ({ boot, rounds: new Map(), floors: new Map() }));
     sender.boot = Math.max(sender.boot, boot);
     if (message.type === "AppendEntries") this.#checkRound(id, sender, message, boot);
-    else if (message.type === "Forward") this.#checkFloor(id, sender, message, boot);
+    for (const { floor } of message.commands ?? [])
+      sender.floors.set(boot, Math.max(floor, sender.floors.get(boot) ?? 0));
   }
 
   #checkRound(id: NodeId, { rounds }: Sender, { term, round }: WireMessage, boot: number): void {
@@ -44,17 +46,10 @@ export class SentNumberInvariants {
     );
   }
 
-  #checkFloor(
-    id: NodeId,
-    { forwards }: Sender,
-    { call = 0, commands = [] }: WireMessage,
-    boot: number,
-  ): void {
-    const newest = forwards.get(boot) ?? { call: 0, floor: 0 };
-    if (call <= newest.call) return;
-    forwards.set(boot, { call, floor: Math.max(newest.floor, ...commands.map(({ floor }) => floor)) });
-    const below = commands.find(({ sequence }) => sequence < newest.floor);
-    if (below === undefined) return;
-    this.#report("floor-is-kept", `${id} forwards command ${below.sequence} after the floor ${newest.floor}`);
+  /** A node has answered its command with a result. */
+  answered({ node, boot, sequence }: OriginName): void {
+    const floor = this.#senders.get(node)?.floors.get(boot) ?? 0;
+    if (sequence < floor)
+      this.#report("floor-is-kept", `${node} sent the floor ${floor} while its command ${sequence} waited`);
   }
 }

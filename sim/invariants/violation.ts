@@ -53,7 +53,7 @@ export const invariantNames = [
   "boot-is-fresh",
   /** No two starts of a leader send the same round of a term, so a late response confirms no read. */
   "round-is-fresh",
-  /** A node forwards no command below a floor that it has sent. The leader would drop that command as applied. */
+  /** A node sends no floor above a command that still waits. A retry of that command would be dropped as applied. */
   "floor-is-kept",
   /** A node becomes quiet only under the leader of its term, with no entry left to commit. */
   "silence",

@@ -69,7 +69,10 @@ export function callMachine<Machine extends StateMachine>(
       // The number of commands that a node has taken is the sequence of the newest.
       if (taken.sequence > before) origin = { node: machine.id, ...taken };
       const { index, result } = await outcome;
-      if (origin !== null) monitor.effects.answered(origin, index, result);
+      if (origin !== null) {
+        monitor.effects.answered(origin, index, result);
+        monitor.sentNumbers.answered(origin);
+      }
       return { type: "ok", result, index };
     }
   });

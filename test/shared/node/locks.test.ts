@@ -28,6 +28,19 @@ test("a new leader starts TTLs and lock-delays anew", async () => {
   await world.until(() => world.leader.store.sessions.size === 0, 2000);
 });
 
+test("a lock-delay lasts longer by the error of the leader's clock", async () => {
+  const world = new World(["A"]);
+  world.machine("A").clockErrorMs = 250;
+  await world.machine("A").start();
+  await allCaughtUp(world);
+  for (const command of [create(ONE, { lockDelayMs: 1000 }), create(TWO), acquire("k", ONE), destroy(ONE)])
+    await send(world, command);
+  await world.run(1200);
+  expect(await send(world, acquire("k", TWO))).toMatchObject({ errors: [{ code: "refused" }] });
+  await world.run(100);
+  expect(await send(world, acquire("k", TWO))).toMatchObject({ errors: [] });
+});
+
 test.for(["A", "ABC"])(
   "nodes %s stay awake while a timer runs, without a busy loop, and no longer",
   async (ids) => {

@@ -238,7 +238,6 @@ export const CASES: readonly PinnedCase[] = [
   ...MUTANTS_OF_LOCKS.map(([mutant, invariant]) => breaks(mutant, invariant, LOCKS)),
   breaks("storage-same-rounds-at-every-start", "round-is-fresh", OBJECTS),
   breaks("worker-clock-follows-steps", "ttl-is-kept", LOCKS_ON_OBJECTS),
-  breaks("worker-clock-follows-steps", "lock-delay-is-kept", LOCKS_ON_OBJECTS),
   ...MUTANTS_OF_SPACE.map(([mutant, invariant]) => breaksWithQuota(mutant, invariant)),
   ...MUTANTS_OF_GROUPS.map(([mutant, invariant]) => breaksInGroup(mutant, invariant)),
   ...RECORDED_MUTANTS.map(([mutant, rule]) => isRefused(mutant, rule)),

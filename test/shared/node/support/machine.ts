@@ -84,6 +84,8 @@ export class Machine {
   wallStepMs = 0;
   /** How far that clock is ahead. */
   wallOffsetMs = 0;
+  /** `Clock.maxErrorMs` of its next start. */
+  clockErrorMs = 0;
   storage: CrashingStorage;
   readonly #world: Surroundings;
   #node: RaftNode | null = null;
@@ -245,6 +247,7 @@ export class Machine {
       },
       clock: {
         now: () => scheduler.now + this.workedMs,
+        maxErrorMs: this.clockErrorMs,
         wallTime: () => {
           this.wallOffsetMs += this.wallStepMs;
           return Math.floor(1_700_000_000_000 + scheduler.now + this.wallOffsetMs);
