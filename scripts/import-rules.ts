@@ -47,7 +47,7 @@ const LAYERS: readonly Layer[] = [
   { path: "shared/node", imports: inNode("wire", "state-machine", "observe", "peers", "requests") },
   // The layers of the node, the lowest first. Each may import those below it, and the context that the loop hands to it.
   { path: "shared/node/wire", imports: inNode() },
-  { path: "shared/node/state-machine", imports: inNode("log-tail.ts", "wire/packed-rows.ts") },
+  { path: "shared/node/state-machine", imports: inNode("defaults.ts", "log-tail.ts", "wire/packed-rows.ts") },
   { path: "shared/node/observe", imports: inNode("ports.ts", "state-machine") },
   { path: "shared/node/peers", imports: inNode("node-context.ts", "ports.ts", "api.ts", "wire", "observe") },
   {

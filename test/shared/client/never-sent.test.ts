@@ -3,9 +3,11 @@ import { once } from "node:events";
 import type { AddressInfo, Socket } from "node:net";
 import { createServer } from "node:net";
 import { describe, expect, test, vi } from "vitest";
-import { networkReason, SendRecord, wasNeverSent } from "../../../shared/client/never-sent.ts";
+import { networkReason, SendRecord } from "../../../shared/client/never-sent.ts";
 
 /** What Node's own fetch reports for a failed request, with real sockets. The retries of writes rely on it. */
+
+const wasNeverSent = (error: unknown) => new SendRecord("http://node.test").provesUnsent(error);
 
 const answer = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
 
