@@ -21,8 +21,9 @@ function takeOver(earlier: NodeContext, { options, log }: NodeContext): void {
   const { stateMachine, storage } = options;
   const isSameData = earlier.log.storeId === log.storeId;
   const hasEnded = earlier.state === "stopped" || earlier.state === "failed";
-  if (!hasEnded && !isSameData) throw usedError(`belongs to node ${earlier.id}`);
-  // The platform replaces a Durable Object without stopping its node.
+  // The platform replaces a Durable Object without stopping its node. A process may still run beside a copy of its data.
+  const isReplaced = isSameData && (earlier.options.isDurableObject !== undefined || !earlier.isRunning);
+  if (!hasEnded && !isReplaced) throw usedError(`belongs to node ${earlier.id}`);
   if (!hasEnded) earlier.state = "stopped";
   const { applied } = earlier.applier;
   if (!stateMachine.volatile) {

@@ -17,6 +17,8 @@ async function restarted(stateMachine: StateMachine, end: "stop" | "crash", comm
   const world = new World(["A"]);
   const machine = world.machine("A");
   machine.program = () => stateMachine;
+  // Only the instance of an object outlives a crash.
+  if (end === "crash") machine.options = { ...machine.options, isDurableObject: () => true };
   await machine.start();
   await world.answer(machine.execute(command));
   if (end === "stop") await world.answer(new Waiting(machine.node.stop()));
@@ -84,4 +86,18 @@ test("two nodes cannot share an instance", async () => {
   for (const machine of world.machines) machine.program = () => shared;
   await world.machine("A").start();
   await expect(world.machine("B").start()).rejects.toMatchObject(refused);
+});
+
+test("a process that runs keeps its instance, also against a node on a copy of its directory", async () => {
+  const world = new World(["A"]);
+  const machine = world.machine("A");
+  const shared = counter.create();
+  machine.program = () => shared;
+  await machine.start();
+  await world.answer(machine.execute("add"));
+  const twin = new World(["A"]).machine("A");
+  twin.program = () => shared;
+  twin.copyDiskOf(machine);
+  await expect(twin.start()).rejects.toMatchObject(refused);
+  expect(await world.answer(machine.execute("add"))).toMatchObject({ result: 2 });
 });
