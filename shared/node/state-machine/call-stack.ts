@@ -2,6 +2,8 @@ type Callable = (...given: never[]) => unknown;
 
 const V8Error = Error as { captureStackTrace?: (holder: object, below: Callable) => void };
 
+const FORMATTER = "prepareStackTrace";
+
 /** Bun has the function, but another engine. Nothing terminates a script there and goes on. */
 const hasV8Traces = V8Error.captureStackTrace !== undefined && !("Bun" in globalThis);
 
@@ -12,8 +14,15 @@ const hasV8Traces = V8Error.captureStackTrace !== undefined && !("Bun" in global
  */
 export function isOffStack(callee: Callable): boolean {
   if (!hasV8Traces) return false;
-  const empty = traceBelow(neverCalled);
-  return traceBelow(callee) === empty && traceBelow(traceBelow) !== empty;
+  // The program's own formatter may hide frames, or draw from a handler's random numbers.
+  const formatter = Object.getOwnPropertyDescriptor(Error, FORMATTER);
+  if (!Reflect.deleteProperty(Error, FORMATTER)) return false;
+  try {
+    const empty = traceBelow(neverCalled);
+    return traceBelow(callee) === empty && traceBelow(traceBelow) !== empty;
+  } finally {
+    if (formatter !== undefined) Object.defineProperty(Error, FORMATTER, formatter);
+  }
 }
 
 function traceBelow(callee: Callable): string {

@@ -233,3 +233,28 @@ test.each([0, 10])("a slow handler keeps its clock, deep in calls and with a tra
     Error.stackTraceLimit = stackTraceLimit;
   }
 });
+
+test.each([
+  [
+    "hides the frames of libraries",
+    (frames: unknown[]) => frames.filter((frame) => /\bown\b/.test(`${frame}`)),
+  ],
+  ["draws a random number", (frames: unknown[]) => [Math.random() < 2, ...frames]],
+])("a slow handler keeps its clock and numbers under a formatter of traces that %s", (_, shown) => {
+  const { prepareStackTrace } = Error;
+  const realNow = Date.now;
+  const formatter = (_error: Error, frames: unknown[]) => shown(frames).join("\n");
+  const after = (ms: number) =>
+    run(function own() {
+      for (const end = realNow() + ms; realNow() < end; );
+      return [Date.now(), Math.random()];
+    });
+  const expected = after(0);
+  Error.prepareStackTrace = formatter;
+  try {
+    expect(after(3)).toEqual(expected);
+    expect(Error.prepareStackTrace).toBe(formatter);
+  } finally {
+    Error.prepareStackTrace = prepareStackTrace;
+  }
+});
