@@ -5,8 +5,8 @@ import { RaftLiteError } from "../../errors.ts";
  * the program's constants, and are copied. All others stay as they are, because a closure or a private field may refer
  * to them.
  *
- * Only the program can copy an object of a class: `recode` does so with its `encode` and `decode`. Without it such a
- * constant throws `bad-definition`, unless it is frozen.
+ * Only the program can copy an object of a class, and what private fields and closures hold: `recode` does so with its
+ * `encode` and `decode`. Without it a constant of a class throws `bad-definition`, unless it is frozen.
  */
 export function unsharedState<State>(
   initial: () => State,
@@ -14,9 +14,9 @@ export function unsharedState<State>(
 ): State {
   const copier = new ConstantCopier(objectsIn(initial()));
   const state = copier.unshare(initial()) as State;
-  const { uncopied } = copier;
+  const { uncopied, mayHideConstants } = copier;
+  if (recode !== undefined && (uncopied !== null || mayHideConstants)) return recode(state);
   if (uncopied === null) return state;
-  if (recode !== undefined) return recode(state);
   const message =
     `initial returns a shared object that cannot be copied, in an object of class ${uncopied.constructor?.name}: ` +
     "make it inside initial, or give encode and decode";
@@ -37,6 +37,8 @@ function objectsIn(state: unknown): ReadonlySet<unknown> {
 class ConstantCopier {
   /** An object that is still shared, or holds one that is. */
   uncopied: object | null = null;
+  /** The state has a function, or an object of a class. */
+  mayHideConstants = false;
   readonly #constants: ReadonlySet<unknown>;
   /** An object that stands at two places does so afterwards too. */
   readonly #done = new Map<object, object>();
@@ -46,13 +48,16 @@ class ConstantCopier {
   }
 
   unshare(value: unknown): unknown {
+    if (typeof value === "function") this.mayHideConstants = true;
     if (!isObject(value)) return value;
     const done = this.#done.get(value);
     if (done !== undefined) return done;
     const isConstant = this.#constants.has(value);
     // The fields of a frozen object can be replaced only in a copy.
     const isFrozen = Object.isFrozen(value);
-    const own = ((isConstant || isFrozen) && blankCopy(value)) || value;
+    const blank = blankCopy(value);
+    if (blank === null) this.mayHideConstants = true;
+    const own = ((isConstant || isFrozen) && blank) || value;
     this.#done.set(value, own);
     if (isConstant && own === value && !isFrozen) this.uncopied = value;
     else this.#fill(own, value);

@@ -77,3 +77,28 @@ test("a constant of the program's class is copied by its own form, or refused", 
   const frozen = Object.freeze(new Basket());
   expect(stateOf(() => frozen)).toBe(frozen);
 });
+
+class Seats {
+  readonly #free: number[];
+  constructor(free: number[]) {
+    this.#free = free;
+  }
+  list(): number[] {
+    return this.#free;
+  }
+}
+
+test.each([
+  ["a private field", (free: number[]) => new Seats(free)],
+  ["a closure", (free: number[]) => ({ list: () => free })],
+])("a constant behind %s is copied by the program's own form", (_, seatsOf) => {
+  const all = [1, 2];
+  const shows = defineStateMachine({
+    initial: () => ({ seats: seatsOf(all) }),
+    commands: {},
+    encode: ({ seats }) => Uint8Array.from(seats.list()),
+    decode: (bytes) => ({ seats: seatsOf([...bytes]) }),
+  });
+  shows.create().state.seats.list().pop();
+  expect(shows.create().state.seats.list()).toEqual([1, 2]);
+});
