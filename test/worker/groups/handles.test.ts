@@ -55,6 +55,24 @@ describe("createRaftGroups", () => {
 });
 
 describe("a handle", () => {
+  it("returns a result with the fields of a refusal, as HTTP does, also for a repeated call", async () => {
+    const parcel = { refused: "by the recipient", message: "wrong size", status: 404 };
+    const machine = defineStateMachine({ initial: () => ({}), commands: { track: () => parcel } });
+    const stage = new Stage({ machine });
+    const track = async () => {
+      expect(await stage.groups.getByName("room").track()).toEqual(parcel);
+      const reply = await stage.ask("/g/room/command", { method: "POST", body: '{"cmd":"track"}' });
+      expect([reply.status, reply.json()]).toMatchObject([200, { result: parcel }]);
+    };
+    await track();
+    stage.intercept = async ({ from }, send) => {
+      if (from !== "Worker" || stage.calls.findLast((call) => call.from === from)?.to !== "A") return send();
+      await send();
+      throw new Error("Network connection lost");
+    };
+    await track();
+  });
+
   it("has the commands and reads and nothing else, and is made without a call", async () => {
     const stage = new Stage({ machine: counter });
     const room = await Promise.resolve(stage.groups.getByName("room"));
