@@ -79,6 +79,8 @@ export interface NodeParts {
   readonly stateMachine: StateMachine;
   /** Routes beside the node's own. */
   readonly fetch?: ((node: RaftNode) => OwnRoutes) | undefined;
+  /** See `NodeOptions.alarm`. */
+  readonly alarm?: ((node: RaftNode) => unknown) | undefined;
   /** Facts about the process that the page shows. */
   readonly facts?: HostFacts;
   readonly onEvent: NodeEventSink;
@@ -122,7 +124,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
     undo.push(() => transport.close());
     const links = cuttable(transport, () => node.isCutOff);
     const host = createHost(links, () => diskSpace(storage, settings.quota));
-    const { stateMachine, onEvent, countEntries } = parts;
+    const { stateMachine, onEvent, countEntries, alarm } = parts;
     const recorder = createRecorder(settings, host.clock, onEvent);
     undo.push(() => recorder?.close());
     let url = "";
@@ -147,6 +149,7 @@ export async function runNode(settings: NodeSettings, parts: NodeParts): Promise
       host,
       onEvent,
       countEntries,
+      alarm: alarm && (() => alarm(node)),
       recorder,
       onFatal: (error) => {
         if (recorder === undefined) onFatal(error);

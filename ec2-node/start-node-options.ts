@@ -99,7 +99,12 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
         node: EmbeddedNode<Machine>,
       ) => Response | undefined | Promise<Response | undefined>)
     | undefined;
-  /** Takes the lines that `raft-lite node` prints. */
+  /**
+   * Runs at the leader while the `alarmAt` of an object (`defineObject`) is due, at least once. It may do I/O, and must send
+   * a command that moves the time. Otherwise, and if it throws, it runs again after 1 s, rising to an hour.
+   */
+  readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
+  /** Takes the lines that `raft-lite node` prints. Without it and `onEvent`, the errors of an object's functions go to stderr. */
   readonly log?: ((line: string) => void) | undefined;
   /** Receives the node's events. It is called synchronously by the node, so it must be quick and must not throw. */
   readonly onEvent?: NodeEventSink | undefined;
@@ -114,7 +119,7 @@ export interface StartNodeOptions<Machine extends StateMachine = KeyValueStore> 
 
 /** Validates the options and fills in their defaults. Throws `wrong-usage` and `bad-credential`, each in one line. */
 export function readStartNodeOptions(
-  options: Omit<StartNodeOptions, "stateMachine" | "fetch">,
+  options: Omit<StartNodeOptions, "stateMachine" | "fetch" | "alarm">,
 ): NodeSettings {
   const { id, dataDir, secret, token, tls } = options;
   const problem = typeof id === "string" ? nodeIdProblem(id) : "is no string";

@@ -76,7 +76,7 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
   const settings = readStartNodeOptions(options);
   // The type of the state machine is the default one exactly where none is given.
   const stateMachine = options.stateMachine ?? (new KeyValueStore() as StateMachine as Machine);
-  const { log, onEvent, fetch } = options;
+  const { log, onEvent, fetch, alarm } = options;
   const lines =
     log &&
     new LogLines({
@@ -90,6 +90,9 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
   const report: NodeEventSink = (event) => {
     lines?.report(event);
     onEvent?.(event);
+    const { trace } = event;
+    if (trace.type === "program-failed" && !lines && !onEvent)
+      console.error(`[Node ${settings.id}] ${trace.what} failed: ${trace.error}`);
   };
   let tls: NodeTls | undefined;
   const atStop = () => {
@@ -108,6 +111,7 @@ export async function startNode<Machine extends StateMachine = KeyValueStore>(
             const embedded = new EmbeddedNode(node, stateMachine);
             return (request) => fetch(request, embedded);
           }),
+        alarm: alarm && ((node) => alarm(new EmbeddedNode(node, stateMachine))),
         onEvent: report,
         countEntries: onEvent ? undefined : (...counted) => lines?.count(...counted) ?? true,
         onFatal: options.onFatal ?? throwUncaught,

@@ -4,6 +4,9 @@
  */
 export { RaftLiteError } from "../shared/errors.ts";
 export type { CommandOutcome, Health, NodeStatus, RequestOptions } from "../shared/node/api.ts";
+export type { DefinedObject, ObjectDefinition, ObjectHandler } from "../shared/node/objects/define-object.ts";
+export { defineObject } from "../shared/node/objects/define-object.ts";
+export type { Migration } from "../shared/node/objects/object-program.ts";
 export type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 export type { Command, TextCommand } from "../shared/node/state-machine/command.ts";
 export type {

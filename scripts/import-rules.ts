@@ -44,17 +44,21 @@ const LAYERS: readonly Layer[] = [
     ],
   },
   // Not the store: a node runs with any state machine, which comes in through its port.
-  { path: "shared/node", imports: inNode("wire", "state-machine", "observe", "peers", "requests") },
+  {
+    path: "shared/node",
+    imports: inNode("wire", "state-machine", "objects", "observe", "peers", "requests"),
+  },
   // The layers of the node, the lowest first. Each may import those below it, and the context that the loop hands to it.
   { path: "shared/node/wire", imports: inNode() },
   { path: "shared/node/state-machine", imports: inNode("defaults.ts", "log-tail.ts", "wire/packed-rows.ts") },
+  { path: "shared/node/objects", imports: inNode("state-machine") },
   { path: "shared/node/observe", imports: inNode("ports.ts", "state-machine") },
   { path: "shared/node/peers", imports: inNode("node-context.ts", "ports.ts", "api.ts", "wire", "observe") },
   {
     path: "shared/node/requests",
     imports: [
       ...inNode("node-context.ts", "api.ts", "defaults.ts", "log-tail.ts"),
-      ...inNode("wire", "state-machine", "observe", "peers"),
+      ...inNode("wire", "state-machine", "objects", "observe", "peers"),
     ],
   },
   {

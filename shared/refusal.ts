@@ -10,6 +10,8 @@ export interface Refusal {
   readonly message: string;
   /** HTTP status to answer with. */
   readonly status: number;
+  /** The error's details, with its `outcome`. Default: the outcome follows from the status. */
+  readonly details?: Readonly<Record<string, unknown>>;
 }
 
 const madeRefusals = new WeakSet<object>();
@@ -54,7 +56,12 @@ function hasRefusalFields(result: unknown): result is Refusal {
  * the state machine failed on it (5xx), part of it may have been done; `applied` then says that it ran and will not run
  * again, so that the client does not repeat it.
  */
-export function refusalError({ refused, message, status }: Refusal): RaftLiteError {
-  const details = status < 500 ? { outcome: "none" } : { outcome: "unknown", applied: true };
+export function refusalError({ refused, message, status, details: own }: Refusal): RaftLiteError {
+  const details =
+    own?.outcome === "none"
+      ? own
+      : status < 500
+        ? { outcome: "none" }
+        : { outcome: "unknown", applied: true };
   return new RaftLiteError(refused, message, { status, details });
 }

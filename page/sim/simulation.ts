@@ -1,5 +1,5 @@
 import { hashText } from "../../shared/raft/encoding.ts";
-import { KNOWN_LEVEL } from "../../shared/raft/level.ts";
+import { AUTOMATIC_LEVEL } from "../../shared/raft/level.ts";
 import { quorumValue } from "../../shared/raft/quorum.ts";
 import { draw, seedRandom } from "../../shared/raft/random.ts";
 import type { Configuration, Message } from "../../shared/raft/types.ts";
@@ -80,7 +80,7 @@ export class Simulation {
     const ids = [...NODE_IDS.slice(0, nodes)];
     this.founders = {
       clusterId: "sim",
-      level: KNOWN_LEVEL,
+      level: AUTOMATIC_LEVEL,
       slots: ids.map((id) => ({ id, storeId: id, address: id })),
     };
     for (const id of ids) this.addNode(id);

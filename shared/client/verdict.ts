@@ -92,7 +92,7 @@ function classifyReply({ status, headers, body }: Reply): RetryVerdict {
   // Consul's words for a wrong request, such as `invalid session`, come with 500.
   const isWrong = status === 500 && headers.get("raft-outcome") === "none";
   if (isFull || isWrong) return { ...reply, nodeFailed: false, outcome: "none", again: false };
-  if (isApplied) return { ...reply, outcome: "applied", again: false };
+  if (isApplied) return { ...reply, outcome: said.outcome === "none" ? "none" : "applied", again: false };
   // Only a node's own reply states the outcome. A proxy does not know whether the node behind it has carried out the
   // write.
   const outcome = isNode && said.outcome === "none" ? "none" : "unknown";

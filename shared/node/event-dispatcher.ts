@@ -40,6 +40,7 @@ export class EventDispatcher {
       case "Forward":
         reporter.counters.messages++;
         raft.step({ type: "wake" }, now);
+        this.#clients.fitness.recordCaller(event.from);
         this.#clients.router.takeForward(event, now);
         return;
       case "ForwardResponse":
@@ -110,6 +111,7 @@ export class EventDispatcher {
     if (!this.#peers.directory.admits(received)) return;
     const message = this.#peers.divergence.check(received);
     if (message === null) return;
+    if (message.type === "ReadIndex") this.#clients.fitness.recordCaller(message.from);
     raft.step({ type: "message", message }, now);
     if (message.type === "ReadIndexResponse") catchUp.recordReadIndex(message, now);
     const question = message.type === "AppendEntries" ? catchUp.recordAppend(message, now) : null;
@@ -144,7 +146,7 @@ export class EventDispatcher {
     const member = directory.claimant();
     if (member) raft.step({ type: "claim", member }, now);
     this.#peers.rpc.admissions.poll(now);
-    for (const level of directory.levels.next()) raft.step({ type: "level", ...level }, now);
+    for (const level of directory.levels.next(now)) raft.step({ type: "level", ...level }, now);
     for (const version of directory.levels.nextStateMachineVersions(now))
       raft.step({ type: "state-machine-version", ...version }, now);
   }

@@ -16,7 +16,12 @@ import { Peers } from "./peers/peers.ts";
 import { PersistAndSend } from "./persist-and-send.ts";
 import { mintId } from "./ports.ts";
 import { ClientRequests } from "./requests/client-requests.ts";
-import { notAMemberError, oldProgramError, unavailableError } from "./requests/refusals.ts";
+import {
+  notAMemberError,
+  oldProgramError,
+  unavailableError,
+  unfitProgramError,
+} from "./requests/refusals.ts";
 import { Backups } from "./snapshots/backups.ts";
 import { SnapshotReceiver } from "./snapshots/snapshot-receiver.ts";
 import { SnapshotSender } from "./snapshots/snapshot-sender.ts";
@@ -200,6 +205,7 @@ export class NodeLoop {
     this.#apply(now);
     this.#armTimer();
     this.#alarmReasons.report(this.isOutside, this.clients.timers);
+    this.clients.alarms?.tellHost();
     context.reporter.turnEnds();
     this.#shutdown.onTurnEnd();
   }
@@ -237,7 +243,9 @@ export class NodeLoop {
     this.clients.router.noticeLeader();
     // The cluster may have become quiet after a request came that still waits.
     if (raft.quiet && this.clients.waiting > 0) raft.step({ type: "wake" }, now);
+    this.clients.fitness.poll(now);
     this.clients.router.route(now);
+    this.clients.alarms?.poll(now);
     const work = raft.takeWork(this.peers.rpc.pipelinesTo);
     this.#deadline = work.deadline;
     this.#workHandler.handle(work);
@@ -326,6 +334,8 @@ export class NodeLoop {
   /** A program that does not know all commands of the log could answer with wrong data. */
   #refuseIfProgramTooOld(): void {
     const { applier, reporter } = this.context;
+    const unfit = this.clients.fitness.problem;
+    if (unfit !== null) this.clients.rejectAll((outcome) => unfitProgramError(unfit, outcome));
     const { problem } = applier;
     if (problem === null) return;
     if (!this.#isTooOld) reporter.report({ type: "program-too-old", problem });

@@ -90,6 +90,13 @@ export interface NodeOptions {
   readonly isDurableObject?: ((address: string) => boolean) | undefined;
   /** false: a member of a hibernating cluster starts like a process: awake, and without a known leader. */
   readonly resumesTerm?: boolean;
+  /** Runs at the leader while the alarm of an object is due (requests/alarms.ts). */
+  readonly alarm?: (() => unknown) | undefined;
+  /**
+   * For a host that evicts nodes: when to call `RaftNode.ringAlarm`, in milliseconds since the epoch; null: never. Called at
+   * the end of the first turn, and of each one that has changed the time. Default: the node uses its own timer.
+   */
+  readonly onAlarmTime?: ((time: number | null) => void) | undefined;
   /** Called at the end of a turn that has changed the reason. A host that evicts nodes sets its alarm by it. */
   readonly onAlarmReason?: (reason: AlarmReason) => void;
   /**

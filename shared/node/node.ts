@@ -99,6 +99,11 @@ export class RaftNode implements NodeApi {
     this.#loop.context.wake();
   }
 
+  /** Runs the option `alarm` if it is due and this node leads. Resolves when that has ended, and never rejects. */
+  async ringAlarm(): Promise<void> {
+    await this.#loop.clients.alarms?.ring();
+  }
+
   /** Starts taking part in the cluster. */
   start(): void {
     this.#loop.start();

@@ -80,6 +80,7 @@ export class StatusReader {
           this.#peers.divergence.problem ??
           logProblem(view) ??
           this.#spaceProblem() ??
+          this.#clients.fitness.problem?.message ??
           (applier.problem === null ? directory.problem() : oldProgramText(applier.problem)),
       },
     };
@@ -143,6 +144,8 @@ export class StatusReader {
     const { directory, dataProblem, commits } = this.#peers;
     if (dataProblem !== null) return { healthy: false, reason: dataProblem };
     if (applier.problem !== null) return { healthy: false, reason: oldProgramText(applier.problem) };
+    const unfit = this.#clients.fitness.problem;
+    if (unfit !== null) return { healthy: false, reason: unfit.message };
     const spaceProblem = this.#spaceProblem();
     if (spaceProblem !== null) return { healthy: false, reason: spaceProblem };
     const disk = diskQuota.isFull ? ({ diskFull: true } as const) : {};

@@ -43,7 +43,10 @@ export class WorkHandler {
       }
       if (trace.type === "follower-lost-entries")
         rollbackDetector.recordLoss(directory.storeIdOf(trace.peer), trace.index);
-      if (trace.type === "truncated") this.#clients.undecidedCommands.replacedFrom(trace.from);
+      if (trace.type === "truncated") {
+        this.#clients.undecidedCommands.replacedFrom(trace.from);
+        this.#clients.alarms?.recordTruncation(trace.from);
+      }
       reporter.report(trace);
     }
     if (appended) reporter.appended(appended, role === "Leader" ? term : null);

@@ -165,6 +165,8 @@ export interface RaftState {
   /** The length of the last backoff before `handOverAt`. */
   handOverWaitMs: number;
   stalled: boolean;
+  /** The node has low priority for now, whatever its setting is. */
+  demoted: boolean;
   hardStateDirty: boolean;
   /** Entries that are in no `persist` yet; consecutive up to the end of the log. */
   unpersisted: Entry[];
@@ -231,17 +233,21 @@ export function randomBelow(core: Core, limit: number): number {
  * the interval has the same width. It begins where the normal one ends, and at 1.5 L at the earliest.
  */
 export function resetElectionDeadline(core: Core): void {
-  const { electionTimeoutMinMs: min, electionTimeoutMaxMs: max, electionPriority } = core.settings;
+  const { electionTimeoutMinMs: min, electionTimeoutMaxMs: max } = core.settings;
   const lower = electionTimeoutMinMs(core);
   const width = lower * (max / min - 1);
-  const first = electionPriority === "low" ? lower + Math.max(width, lower / 2) : lower;
+  const first = isLowPriority(core) ? lower + Math.max(width, lower / 2) : lower;
   core.state.electionDeadline = core.state.now + first + randomBelow(core, width);
   core.state.lateWakeGranted = false;
 }
 
+export function isLowPriority({ settings, state }: Core): boolean {
+  return settings.electionPriority === "low" || state.demoted;
+}
+
 /** A random moment in the next `withinMs`. With low priority it is later than that of any node with normal priority. */
 export function momentWithin(core: Core, withinMs: number): number {
-  const waitMs = core.settings.electionPriority === "low" ? 2 * withinMs : 0;
+  const waitMs = isLowPriority(core) ? 2 * withinMs : 0;
   return core.state.now + waitMs + randomBelow(core, withinMs);
 }
 

@@ -8,6 +8,7 @@ import {
   forgetLeader,
   hardStateIsDurable,
   heartbeatMs,
+  isLowPriority,
   isPromotable,
   momentWithin,
   randomBelow,
@@ -120,7 +121,7 @@ function askForVotes(core: Core, preVote: boolean, leadershipTransfer: boolean):
       lastLogTerm: lastTerm(state.log),
       preVote,
       leadershipTransfer,
-      ...(settings.electionPriority === "low" && { lowPriority: true }),
+      ...(isLowPriority(core) && { lowPriority: true }),
     });
   }
 }
@@ -186,12 +187,13 @@ function considerPreVote(core: Core, message: RequestVote): VoteRefusal | null {
  * With equal logs the higher priority wins, then the lower id. The rule expires soon after the loss, so a node that
  * cannot lead does not block another.
  */
-function goesFirst({ state, settings }: Core, rival: RequestVote): boolean {
+function goesFirst(core: Core, rival: RequestVote): boolean {
+  const { state, settings } = core;
   const { role, log } = state;
   if (role.type !== "pre-candidate" || role.cause === "timeout" || rival.term !== state.term + 1)
     return false;
   if (rival.lastLogTerm !== lastTerm(log) || rival.lastLogIndex !== log.lastIndex) return false;
-  const isLow = settings.electionPriority === "low";
+  const isLow = isLowPriority(core);
   if (isLow !== (rival.lowPriority === true)) return !isLow;
   return settings.id < rival.candidateId;
 }

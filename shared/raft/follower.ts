@@ -1,6 +1,6 @@
 import { invariant } from "../errors.ts";
 import type { Core } from "./core.ts";
-import { addEntry, becomeFollower, commitTo, reply, trace, truncateLog } from "./core.ts";
+import { addEntry, becomeFollower, commitTo, isLowPriority, reply, trace, truncateLog } from "./core.ts";
 import { isLateRepetition, onQuiesce } from "./quiescence.ts";
 import { findConflictByTerm, termAt } from "./term-log.ts";
 import type { AppendEntries, LogIndex } from "./types.ts";
@@ -150,7 +150,7 @@ function respond(
       prevLogIndex: message.prevLogIndex,
       round: message.round,
       ...(quiet && { quiet }),
-      ...(settings.electionPriority === "low" && { lowPriority: true }),
+      ...(isLowPriority(core) && { lowPriority: true }),
     },
     matchIndex,
   );

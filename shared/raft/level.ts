@@ -10,8 +10,15 @@
  *     4  entries before the log's start, and so snapshots and backups, may be trimmed to their live values
  *     5  a member may have the id of a removed one
  *     6  groups: calls with ids, and the deletion of the whole state; typed arguments and results of commands
+ *     7  objects: an entry carries what a handler has changed, in place of the command
  */
-export const KNOWN_LEVEL = 6;
+export const KNOWN_LEVEL = 7;
+
+/**
+ * A cluster rises to this level by itself. It rises further only when an entry needs that, so that a rollback to an earlier
+ * release works for all that use nothing new.
+ */
+export const AUTOMATIC_LEVEL = 6;
 
 /** The level of a configuration or a node that does not name one. */
 export const FIRST_LEVEL = 1;
@@ -24,3 +31,6 @@ export const LEVEL_WITH_REUSED_IDS = 5;
 
 /** Every group's first entry names it, so it must never change. */
 export const LEVEL_WITH_GROUPS = 6;
+
+/** Below it the log has commands, and from it on changes. Only an object's state machine knows it. */
+export const LEVEL_WITH_CHANGES = 7;

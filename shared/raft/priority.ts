@@ -1,5 +1,5 @@
 import type { Core, LeaderState } from "./core.ts";
-import { electionTimeoutMinMs } from "./core.ts";
+import { electionTimeoutMinMs, isLowPriority } from "./core.ts";
 import type { Progress } from "./progress.ts";
 import { startTransfer } from "./transfer.ts";
 import type { LogIndex } from "./types.ts";
@@ -19,8 +19,8 @@ const longestWaitMs = 600_000;
 
 /** Called at each heartbeat: a leader of low priority hands over to a follower that may lead in its place. */
 export function considerHandOver(core: Core, leader: LeaderState): void {
-  const { state, settings } = core;
-  if (settings.electionPriority !== "low" || leader.transfer || state.stalled) return;
+  const { state } = core;
+  if (!isLowPriority(core) || leader.transfer || state.stalled) return;
   const caughtUp = Math.min(state.commitIndex, leader.beatCommit);
   if (state.commitIndex < leader.firstIndex || state.now < state.handOverAt) return;
   const successor = leader.progress.find((progress) => mayLead(core, progress, caughtUp));

@@ -128,6 +128,7 @@ export class Raft {
       leaderStoredIn: 0,
       lateWakeGranted: false,
       stalled: false,
+      demoted: false,
       hardStateDirty: false,
       unpersisted: [],
       issued: [],
@@ -180,6 +181,9 @@ export class Raft {
       case "transfer":
         wake(core);
         startTransfer(core, event.to);
+        return accepted;
+      case "demote":
+        core.state.demoted = event.isDemoted;
         return accepted;
       case "claim":
         wake(core);
@@ -341,6 +345,15 @@ export class Raft {
   get leadsFrom(): LogIndex {
     const { role } = this.#core.state;
     return role.type === "leader" ? role.firstIndex : Number.POSITIVE_INFINITY;
+  }
+
+  /** Of the whole log, with entries that the host has not been given yet. */
+  get lastIndex(): LogIndex {
+    return this.#core.state.log.lastIndex;
+  }
+
+  get isDemoted(): boolean {
+    return this.#core.state.demoted;
   }
 
   /** At a quiet leader: a member is away, or has no slot yet, so it may lack entries or the commit index. */

@@ -204,6 +204,8 @@ export type RaftEvent =
   | { readonly type: "persisted"; readonly number: number }
   /** Hands leadership to `to`, or to the voter with the longest log. */
   | { readonly type: "transfer"; readonly to?: NodeId }
+  /** Gives this node low election priority, or ends that. */
+  | { readonly type: "demote"; readonly isDemoted: boolean }
   /** Fills an open slot with a listed node that has now been identified. Leader only. */
   | { readonly type: "claim"; readonly member: Member }
   /** Adds a learner. Leader only. */

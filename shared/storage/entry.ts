@@ -63,10 +63,14 @@ export type UncountedEntry = Omit<LogEntry, "ordinal">;
 export const TEXT_SCHEMA = 1;
 
 /**
- * Schema number of commands that /status and the log lines neither show nor count: those of sessions and timers. It is far from
+ * Schema number of commands that /status and the log lines neither show nor count: those of sessions and timers, and the pieces of a
+ * change. It is far from
  * the numbers that programs choose. Levels below 3 would count them.
  */
 export const SESSION_SCHEMA = 0x3e55_1045;
+
+/** Schema number of what an object's handler has changed (node/objects/change-entry.ts). It needs level 7. */
+export const CHANGE_SCHEMA = 0x3e55_c4a9;
 
 /** Whether the entry is a command that users see, and that takes an ordinal. */
 export function isListed({ kind, data }: Pick<LogEntry, "kind" | "data">): boolean {

@@ -46,6 +46,8 @@ export type NodeTrace =
   | { readonly type: "recording"; readonly message: string }
   /** Something about the host, for people: a file of tokens or a certificate was read again. */
   | { readonly type: "notice"; readonly message: string }
+  /** A function of an object's program has thrown. `what` names it, and `error` has the stack. */
+  | { readonly type: "program-failed"; readonly what: string; readonly error: string }
   /** The state machine's state cannot be stored, so every start applies the log from an earlier entry on. Reported once. */
   | { readonly type: "state-not-stored"; readonly reason: string }
   /** The tables in `stateTables` cannot be copied, so the log is not compacted. Reported once for each reason. */

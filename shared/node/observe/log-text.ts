@@ -112,6 +112,8 @@ function rawText(id: string, trace: LoggedTrace): string {
       return `${trace.leader ? leader : node} Entry committed (index=${trace.ordinal})`;
     case "entry-applied":
       return `${node} Apply → ${shorten(trace.cmd)}`;
+    case "program-failed":
+      return `${node} ${trace.what} failed: ${trace.error.replaceAll(/\s*\n\s*/g, " ")}`;
     case "state-not-stored":
       return `${node} The state cannot be stored, so the log is kept and applied again at every start: ${trace.reason}`;
     case "tables-not-copied":

@@ -1,4 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
+import { AUTOMATIC_LEVEL } from "../../raft/level.ts";
 import { quorumValue, withoutOpenSlots } from "../../raft/quorum.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { damaged } from "../../storage/entry-row.ts";
@@ -139,6 +140,7 @@ function createDirectory(context: NodeContext, rollbackDetector: RollbackDetecto
     clusterId: log.clusterId,
     run: incarnations.run,
     stateMachineVersion: options.stateMachine.version ?? 1,
+    knownLevel: options.stateMachine.knownLevel ?? AUTOMATIC_LEVEL,
     histories: () => rollbackDetector.announcement(),
     isFull: () => diskQuota.isFull,
     joins: options.joins,

@@ -13,12 +13,15 @@ import { DEFAULT_MAX_WAITS } from "../defaults.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import { unknownCommandError } from "../state-machine/common-version.ts";
+import { Alarms } from "./alarms.ts";
 import { BlockingQueries } from "./blocking-queries.ts";
 import { callRefusal, MAX_CALLS } from "./call-admission.ts";
+import { CommandAppender } from "./command-appender.ts";
 import { CommandRouter } from "./command-router.ts";
 import { LeaderTimers } from "./leader-timers.ts";
 import { MemberRequests } from "./member-requests.ts";
 import { PendingProposals } from "./pending-proposals.ts";
+import { ProgramFitness } from "./program-fitness.ts";
 import { ReadIndexQueue } from "./read-index-queue.ts";
 import {
   noDataError,
@@ -30,6 +33,7 @@ import {
   takesNoPartError,
   tooLargeError,
   unavailableError,
+  unfitProgramError,
 } from "./refusals.ts";
 import { Renewals } from "./renewals.ts";
 import { UndecidedCommands } from "./undecided-commands.ts";
@@ -50,8 +54,12 @@ export class ClientRequests {
   readonly timers: LeaderTimers;
   readonly renewals: Renewals;
   readonly router: CommandRouter;
+  readonly appender: CommandAppender;
   readonly undecidedCommands: UndecidedCommands;
   readonly versionGate: VersionGate;
+  readonly fitness: ProgramFitness;
+  /** null: the state machine is no object's. */
+  readonly alarms: Alarms | null;
   readonly #context: NodeContext;
   readonly #peers: Peers;
 
@@ -66,9 +74,13 @@ export class ClientRequests {
     this.members = new MemberRequests(context, peers);
     this.timers = new LeaderTimers(context, this.reads);
     this.renewals = new Renewals(context, peers, this.timers);
-    this.router = new CommandRouter(context, peers, this);
+    this.appender = new CommandAppender(context, peers);
+    this.router = new CommandRouter(context, peers, this, this.appender);
     this.versionGate = new VersionGate(context, this, peers);
     this.undecidedCommands = new UndecidedCommands(context.tail, () => context.applier.applied);
+    this.fitness = new ProgramFitness(context, this.undecidedCommands);
+    const { runner } = options.stateMachine;
+    this.alarms = runner === undefined ? null : new Alarms(context, this, runner);
   }
 
   execute(schema: number, bytes: Uint8Array, options: RequestOptions): Promise<CommandOutcome> {
@@ -168,6 +180,8 @@ export class ClientRequests {
     if (!isOpen) return unavailableError("stopping", id, "none");
     const { problem } = this.#peers.rollbackDetector;
     if (problem !== null) return takesNoPartError(problem, "none");
+    const unfit = this.fitness.problem;
+    if (unfit !== null) return unfitProgramError(unfit, "none");
     if (bytes > MAX_COMMAND_BYTES) return tooLargeError(bytes, MAX_COMMAND_BYTES);
     const { role, leader } = view;
     if (!options.forward && role !== "Leader") {
@@ -196,6 +210,7 @@ export class ClientRequests {
       this.members.deadline,
       this.renewals.deadline,
       this.timers.deadline,
+      this.alarms?.deadline ?? Number.POSITIVE_INFINITY,
     );
   }
 

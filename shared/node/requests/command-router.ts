@@ -1,17 +1,18 @@
 import type { RaftLiteError } from "../../errors.ts";
 import { generationOf, hasNode } from "../../raft/configuration.ts";
-import type { LogIndex, NodeId, Term } from "../../raft/types.ts";
+import type { NodeId, Term } from "../../raft/types.ts";
 import type { CallId, Origin, Payload } from "../../storage/entry.ts";
 import { originOfCall } from "../../storage/entry.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Forward, ForwardResult } from "../wire/messages.ts";
 import type { BlockingQueries } from "./blocking-queries.ts";
+import type { Appended, CommandAppender } from "./command-appender.ts";
 import { outcomeOf } from "./open-calls.ts";
 import type { PendingProposals } from "./pending-proposals.ts";
 import { ProposalBatcher } from "./proposal-batcher.ts";
 import type { ReadIndexQueue } from "./read-index-queue.ts";
-import { deposedError, overloadedError, STORAGE_FULL } from "./refusals.ts";
+import { deposedError, overloadedError } from "./refusals.ts";
 import { UnappliedCommands } from "./unapplied-commands.ts";
 
 const BOOTS_PER_GENERATION = 2 ** 32;
@@ -24,10 +25,7 @@ interface WaitingClients {
 
 type ProposedCommand = Pick<Payload, "schema" | "bytes"> & { readonly call?: CallId | undefined };
 
-type Proposed =
-  | { readonly outcome: "appended"; readonly index: LogIndex; readonly term: number }
-  | { readonly outcome: "applied" }
-  | { readonly outcome: "refused"; readonly reason: string };
+type Proposed = Appended | { readonly outcome: "applied" };
 
 /**
  * Routes commands and reads to the leader: into this node's own log, or to the node that leads. A leader appends a
@@ -38,6 +36,7 @@ export class CommandRouter {
   readonly #peers: Peers;
   readonly #clients: WaitingClients;
   readonly #batcher: ProposalBatcher;
+  readonly #appender: CommandAppender;
   #routedAt = 0;
   #noticed: { readonly term: Term; readonly leader: NodeId | null; readonly leads: boolean } | null = null;
   #served: { readonly term: Term; readonly leader: NodeId } = { term: 0, leader: "" };
@@ -46,7 +45,8 @@ export class CommandRouter {
   /** The newest Forward received from each node, so that a late duplicate is ignored. */
   readonly #forwards = new Map<NodeId, { readonly boot: number; readonly call: number }>();
 
-  constructor(context: NodeContext, peers: Peers, clients: WaitingClients) {
+  constructor(context: NodeContext, peers: Peers, clients: WaitingClients, appender: CommandAppender) {
+    this.#appender = appender;
     this.#context = context;
     this.#peers = peers;
     this.#clients = clients;
@@ -81,6 +81,7 @@ export class CommandRouter {
     commands.recordLeaderChange();
     reads.recordLeaderChange();
     blockingQueries.endAll("leader-change");
+    this.#appender.recordLeaderChange();
     this.#unapplied = null;
     if (role !== "Leader") return;
     this.#unapplied = new UnappliedCommands();
@@ -103,7 +104,8 @@ export class CommandRouter {
     if (!commands.hasUnsent || now < commands.holdUntil) return;
     commands.boot ??= this.#originBoot();
     if (role === "Leader") {
-      if (commands.boot !== null && !this.#batcher.holds(now)) this.#proposeOwn(now);
+      if (commands.boot !== null && !this.#appender.isWaiting && !this.#batcher.holds(now))
+        this.#proposeOwn(now);
       return;
     }
     commands.rejectStaying((outcome): RaftLiteError => {
@@ -191,24 +193,10 @@ export class CommandRouter {
     if (isApplied) return { outcome: "applied" };
     const known = this.#unapplied.indexOf(origin);
     if (known !== undefined) return { outcome: "appended", index: known, term: raft.term };
-    if (!this.#reserveSpace(schema, bytes)) return { outcome: "refused", reason: STORAGE_FULL };
     const data: Payload = { time: tail.nextTime(wallTime), origin, schema, bytes };
-    const awaitedBy = from.node === raft.settings.id ? {} : { awaitedBy: from.node };
-    const proposals = [{ size: bytes.length, data }];
-    const result = raft.step({ type: "propose", proposals, ...awaitedBy }, now);
-    if (!result.accepted) return { outcome: "refused", reason: result.reason };
-    this.#unapplied.add(origin, result.first);
-    return { outcome: "appended", index: result.first, term: result.term };
-  }
-
-  /** Reserves disk space for a new entry. Returns false if there is not enough. */
-  #reserveSpace(schema: number, bytes: Uint8Array): boolean {
-    const { diskQuota, options } = this.#context;
-    const isPlenty = diskQuota.fits(bytes.length, false) && this.#peers.majorityHasSpace();
-    if (!isPlenty && !(diskQuota.fits(bytes.length, true) && options.stateMachine.deletes?.(schema, bytes)))
-      return false;
-    diskQuota.take(bytes.length);
-    return true;
+    const result = this.#appender.append(data, from.node === raft.settings.id ? undefined : from.node, now);
+    if (result.outcome === "appended") this.#unapplied.add(origin, result.index);
+    return result;
   }
 
   /** Stops tracking commands up to the applied index: `CommandDedup` has them now. */
@@ -217,5 +205,6 @@ export class CommandRouter {
     this.#unapplied?.release(applier.passed);
     this.#clients.commands.recordApplied(applier.applied, applier.appliedTerm);
     this.#batcher.noticeApplied(now);
+    this.#appender.noticeApplied();
   }
 }

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { oldProgramText } from "../observe/log-problem.ts";
 import { NOT_A_MEMBER } from "../peers/discovery/open-slots.ts";
+import type { ProgramProblem } from "../state-machine/command-runner.ts";
 
 /** Errors for clients and peers that a node cannot serve. */
 
@@ -79,6 +80,14 @@ export function takesNoPartError(problem: string, outcome: "none" | "unknown"): 
 /** At a node whose program cannot apply what is committed. */
 export function oldProgramError(problem: string, outcome: "none" | "unknown"): RaftLiteError {
   return new RaftLiteError("program-too-old", oldProgramText(problem), { status: 503, details: { outcome } });
+}
+
+/** At a node whose program cannot read its object's state. */
+export function unfitProgramError(
+  { code, message }: ProgramProblem,
+  outcome: "none" | "unknown",
+): RaftLiteError {
+  return new RaftLiteError(code, message, { status: 503, details: { outcome } });
 }
 
 /** For a command that not all members are known to support. */

@@ -1,10 +1,10 @@
-import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_GROUPS } from "../../raft/level.ts";
+import { FIRST_LEVEL, LEVEL_WITH_CHANGES, LEVEL_WITH_GROUPS } from "../../raft/level.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { CommandOutcome, NodeApi, RequestOptions } from "../api.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { Command } from "../state-machine/command.ts";
-import { newerVersion } from "../state-machine/common-version.ts";
+import { knownLevelOf, newerVersion } from "../state-machine/common-version.ts";
 import type { Requirement } from "../wire/messages.ts";
 import { noLeaderError, olderMembersError } from "./refusals.ts";
 
@@ -45,9 +45,11 @@ export class VersionGate {
     const { options, applier } = this.#context;
     const { stateMachine } = options;
     const ofCommand =
-      applier.level < KNOWN_LEVEL ? stateMachine.levelOf?.(command.schema, command.bytes) : undefined;
+      applier.level < knownLevelOf(stateMachine)
+        ? stateMachine.levelOf?.(command.schema, command.bytes)
+        : undefined;
     const level = Math.max(ofCommand ?? FIRST_LEVEL, call === undefined ? FIRST_LEVEL : LEVEL_WITH_GROUPS);
-    const version = newerVersion(stateMachine, command, applier.version);
+    const version = stateMachine.runner ? null : newerVersion(stateMachine, command, applier.version);
     if (level <= applier.level && version === null) return null;
     return {
       ...(level > applier.level && { level }),
@@ -77,6 +79,9 @@ export class VersionGate {
       if (leader !== null && requirement !== null) this.#ask(leader, requirement);
       // The caller can send the command without its call, and should not lose a second each time.
       if (options.call !== undefined && levels.hasMemberBelow(LEVEL_WITH_GROUPS)) throw olderMembersError();
+      // A deployment takes minutes, so waiting would not help.
+      if (requirement?.level === LEVEL_WITH_CHANGES && levels.hasMemberBelow(LEVEL_WITH_CHANGES))
+        throw olderMembersError();
       if (asked === null || asked.leader !== leader) asked = { leader, at: clock.now() };
       const waitMs = Math.min(deadline - clock.now(), leader === null ? LEADER_POLL_MS : PATIENCE_MS);
       const end = await this.#requests.wait((wake) => this.#subscribe(wake), { waitMs });

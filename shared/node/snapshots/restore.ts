@@ -1,6 +1,6 @@
 import { RaftLiteError } from "../../errors.ts";
 import { nodesOf } from "../../raft/configuration.ts";
-import { KNOWN_LEVEL } from "../../raft/level.ts";
+import { AUTOMATIC_LEVEL, KNOWN_LEVEL } from "../../raft/level.ts";
 import type { Configuration, LogIndex, NodeId } from "../../raft/types.ts";
 import { runSteps } from "../../run-steps.ts";
 import type { UncountedEntry } from "../../storage/entry.ts";
@@ -153,7 +153,7 @@ function found(storage: DurableStorage, old: LogStore, applier: Applier, cluster
   const configuration: Configuration = {
     clusterId,
     slots: [{ id, storeId, address }],
-    level: KNOWN_LEVEL,
+    level: Math.max(AUTOMATIC_LEVEL, former.level ?? 0),
     ...(stateMachineVersion !== undefined && { stateMachineVersion }),
   };
   const { time, commands } = old.start;

@@ -172,6 +172,11 @@ export class Applier {
     return this.#version.problem;
   }
 
+  /** See `CommonVersion.lacksLevel`. */
+  get lacksLevel(): boolean {
+    return this.#version.lacksLevel;
+  }
+
   /** The cluster's level as of the last applied entry. */
   get level(): number {
     return this.#version.level;

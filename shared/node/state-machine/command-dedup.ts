@@ -1,5 +1,5 @@
 import type { LogEntry, Origin } from "../../storage/entry.ts";
-import { CALL_MARK, callOf, RESTORED_MARK } from "../../storage/entry.ts";
+import { CALL_MARK, CHANGE_SCHEMA, callOf, RESTORED_MARK } from "../../storage/entry.ts";
 import { damaged, rowChecksum } from "../../storage/entry-row.ts";
 import { checksumsAreKept } from "../../storage/meta.ts";
 import type { DurableStorage } from "../../storage/port.ts";
@@ -72,8 +72,10 @@ export class CommandDedup {
   }
 
   /** Why this command must have no effect; null: it is to be applied. */
-  skips({ index, data: { origin, time } }: LogEntry): "repeated" | "expired" | null {
+  skips({ index, data: { origin, time, schema } }: LogEntry): "repeated" | "expired" | null {
     const call = callOf(origin);
+    // Later changes build on a change, so its leader has decided about duplicates. That of an expired call is empty.
+    if (schema === CHANGE_SCHEMA && time <= (call?.until ?? time)) return null;
     if (call === null) return origin !== null && this.has(origin) ? "repeated" : null;
     if (time > call.until) return "expired";
     return (this.calls.indexOf(call.id) ?? index) < index ? "repeated" : null;
@@ -105,6 +107,7 @@ export class CommandDedup {
   /** Notes a command as applied. Everything below the origin's floor is finished and merges into one range. */
   add(origin: Origin): void {
     let session = this.#byNode.get(origin.node);
+    if (session !== undefined && session.boot > origin.boot) return;
     if (!session || session.boot < origin.boot) {
       session = { boot: origin.boot, applied: [] };
       this.#byNode.set(origin.node, session);

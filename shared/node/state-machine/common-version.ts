@@ -1,5 +1,5 @@
 import { RaftLiteError } from "../../errors.ts";
-import { FIRST_LEVEL } from "../../raft/level.ts";
+import { AUTOMATIC_LEVEL, FIRST_LEVEL } from "../../raft/level.ts";
 import type { Configuration } from "../../raft/types.ts";
 import { refusal } from "../../refusal.ts";
 import type { LogEntry } from "../../storage/entry.ts";
@@ -49,6 +49,13 @@ export class CommonVersion {
     const { version: own = 1 } = this.#stateMachine;
     if (version > own)
       this.#problem = `all members ran version ${version} of the state machine, and it knows version ${own}`;
+    if (this.lacksLevel)
+      this.#problem = "the data was converted by defineObject, which this program does not use";
+  }
+
+  /** The log has changes in place of commands, and this state machine is no object's. */
+  get lacksLevel(): boolean {
+    return this.level > knownLevelOf(this.#stateMachine);
   }
 
   /** Whether this program can apply the entry. Once it cannot, there is a `problem`. */
@@ -78,6 +85,10 @@ export function newerVersion(
   if (version >= (stateMachine.version ?? 1)) return null;
   const since = stateMachine.since?.(schema, bytes) ?? 1;
   return since > version ? since : null;
+}
+
+export function knownLevelOf({ knownLevel }: StateMachine): number {
+  return knownLevel ?? AUTOMATIC_LEVEL;
 }
 
 function versionOf(configuration: Configuration | undefined): number {

@@ -136,8 +136,7 @@ export function defineStateMachine<
   // Looked up by what a client has sent: "constructor" and its like must find nothing.
   const handlers = new Map<string, NewerCommand<State>>();
   for (const [name, command] of Object.entries(definition.commands)) {
-    if (!/^\S+$/.test(name))
-      throw badRequest("bad-command-name", `"${name}" is no name for a command: it must hold no space`);
+    checkCommandName(name);
     const { since, handle } = typeof command === "function" ? { since: 1, handle: command } : command;
     if (!Number.isSafeInteger(since) || since < 1)
       throw badRequest(
@@ -158,19 +157,28 @@ export function defineStateMachine<
     encodeState && decodeState
       ? { encode: (state) => [encodeState(state)], decode: decodeState }
       : ownForm(initial);
-  const makers = [...handlers.keys()].map((name) => [
-    name,
-    (argument: unknown) => encodeCommand(name, argument),
-  ]);
-  const reads = Object.entries<ReadHandler<State>>(definition.reads ?? {}).map(([name, read]) => [
-    name,
-    readMaker(name, read),
-  ]);
   return {
-    reads: Object.fromEntries(reads) as ReadMakers<State, Reads>,
-    commands: Object.fromEntries(makers) as CommandMakers<Handlers>,
+    reads: readMakers<State>(definition.reads ?? {}) as ReadMakers<State, Reads>,
+    commands: commandMakers(handlers.keys()) as CommandMakers<Handlers>,
     create: () => new HandledStateMachine(initial, handlers, form),
   };
+}
+
+export function checkCommandName(name: string): void {
+  if (!/^\S+$/.test(name))
+    throw badRequest("bad-command-name", `"${name}" is no name for a command: it must hold no space`);
+}
+
+export function commandMakers(names: Iterable<string>): Record<string, unknown> {
+  return Object.fromEntries(
+    [...names].map((name) => [name, (argument: unknown) => encodeCommand(name, argument)]),
+  );
+}
+
+export function readMakers<State>(
+  reads: Readonly<Record<string, ReadHandler<State>>>,
+): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(reads).map(([name, read]) => [name, readMaker(name, read)]));
 }
 
 function checkFunction(value: unknown, what: string): void {
@@ -182,9 +190,9 @@ function readMaker<State>(name: string, read: ReadHandler<State>): (argument: un
   return (given) => {
     // The caller may change its argument while the read waits for the leader.
     const argument = copyArgument(name, given).value;
-    return ({ state }: MemoryStateMachine<State>) => {
+    return (machine: MemoryStateMachine<State>) => {
       try {
-        return copyResult(name, read(state, argument as never));
+        return copyResult(name, read(machine.state, argument as never));
       } catch (cause) {
         if (cause instanceof RaftLiteError) throw cause;
         throw new RaftLiteError("read-failed", `the read ${name} failed: ${reasonOf(cause)}`, { cause });
@@ -314,7 +322,7 @@ class HandledStateMachine<State> implements MemoryStateMachine<State> {
  * What a handler returns may be a part of the state, which goes on changing. A result is in no log, so it keeps its types
  * at every level.
  */
-function copyResult(name: string, result: unknown): unknown {
+export function copyResult(name: string, result: unknown): unknown {
   if (result instanceof Promise) {
     result.catch(() => undefined);
     throw new TypeError(`${name} is asynchronous, and must not wait for anything`);
@@ -322,7 +330,7 @@ function copyResult(name: string, result: unknown): unknown {
   return copyValue(result, `the result of ${name}`, DEEPEST_RESULT).value;
 }
 
-function reasonOf(error: unknown): string {
+export function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message.slice(0, LONGEST_REASON) : "what it threw is no error";
 }
 

@@ -2,6 +2,7 @@ import type { LogEntry } from "../../storage/entry.ts";
 import type { NeededEntries } from "../../storage/log-sweep.ts";
 import type { DurableStorage } from "../../storage/port.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
+import type { CommandRunner } from "./command-runner.ts";
 
 /** A copy of a state machine's tables for another node. It is read while entries are applied and flushed. */
 export interface StateCopy {
@@ -76,6 +77,10 @@ export interface StateMachine {
   since?(schema: number, bytes: Uint8Array): number | null;
   /** The cluster's level (raft/level.ts) that a command needs. It is not put into the log before. Left out: the first. */
   levelOf?(schema: number, bytes: Uint8Array): number;
+  /** The highest level whose entries it can apply. Default: 6. */
+  readonly knownLevel?: number;
+  /** Of `defineObject`: the leader runs each command, and appends what that has changed. */
+  readonly runner?: CommandRunner | undefined;
   /** Reports the cluster's level for the entries that follow: before `open`, and at each configuration in the log. */
   followLevel?(level: number): void;
   /** Read after `open`. Commands that start timers need level 3. Left out: nothing in its state ends with time. */

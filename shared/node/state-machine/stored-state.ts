@@ -201,7 +201,10 @@ export class StoredState {
 
   /** The state is to be taken: no entry is to be applied before that is done. */
   get isDue(): boolean {
-    return this.#isStorable && this.#weight >= Math.max(this.#afterBytes, this.#bytes);
+    if (this.#parts !== null) return true;
+    const need = this.#stateMachine.runner?.snapshotNeed ?? "usual";
+    if (!this.#isStorable || need === "held") return false;
+    return need === "due" || this.#weight >= Math.max(this.#afterBytes, this.#bytes);
   }
 
   /** Takes a part of the state, which contains the log up to `index`. */

@@ -1,5 +1,5 @@
 import { findNode } from "../../../raft/configuration.ts";
-import { FIRST_LEVEL } from "../../../raft/level.ts";
+import { AUTOMATIC_LEVEL, FIRST_LEVEL } from "../../../raft/level.ts";
 import type { Configuration, Member, NodeId, Slot } from "../../../raft/types.ts";
 import type { Introduction, NodeMessage } from "../../wire/messages.ts";
 import { MemberLevels } from "../identity/member-levels.ts";
@@ -400,6 +400,7 @@ export class PeerDirectory extends KnownPeers {
         : { id: null, address };
     });
     const level = Math.min(
+      AUTOMATIC_LEVEL,
       ...[self, ...slots].map((one) => (one.id === null ? FIRST_LEVEL : this.levels.of(one.id))),
     );
     return { clusterId: candidateClusterId, slots: [self, ...slots], ...(level > FIRST_LEVEL && { level }) };

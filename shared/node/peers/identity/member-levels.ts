@@ -1,4 +1,4 @@
-import { FIRST_LEVEL, KNOWN_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../raft/level.ts";
+import { AUTOMATIC_LEVEL, FIRST_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../raft/level.ts";
 import { members } from "../../../raft/quorum.ts";
 import type { Configuration, NodeId } from "../../../raft/types.ts";
 import type { Introduction, Requirement } from "../../wire/messages.ts";
@@ -10,6 +10,8 @@ interface OwnVersions {
   readonly id: NodeId;
   /** Of this node's state machine; 1 unless given. */
   readonly stateMachineVersion?: number;
+  /** The highest level that this node's state machine knows. Default: AUTOMATIC_LEVEL. */
+  readonly knownLevel?: number;
 }
 
 /**
@@ -47,13 +49,17 @@ export class MemberLevels {
     return this.#configuration?.stateMachineVersion ?? 1;
   }
 
+  get #ownLevel(): number {
+    return this.#self.knownLevel ?? AUTOMATIC_LEVEL;
+  }
+
   get #ownVersion(): number {
     return this.#self.stateMachineVersion ?? 1;
   }
 
   /** A known node has introduced itself. */
   record({ id, level = FIRST_LEVEL, stateMachineVersion = 1, asksForVersion }: Introduction): void {
-    if (this.inForce < KNOWN_LEVEL) this.#levels.set(id, level);
+    if (this.inForce < this.#ownLevel) this.#levels.set(id, level);
     if (this.#versionInForce >= this.#ownVersion) return;
     this.#versions.set(id, stateMachineVersion);
     if (asksForVersion) this.#neverAsk.delete(id);
@@ -62,17 +68,21 @@ export class MemberLevels {
 
   /** The highest level that the node is known to understand. */
   of(id: NodeId): number {
-    return id === this.#self.id ? KNOWN_LEVEL : (this.#levels.get(id) ?? FIRST_LEVEL);
+    return id === this.#self.id ? this.#ownLevel : (this.#levels.get(id) ?? FIRST_LEVEL);
   }
 
   /**
    * The levels that the cluster may rise to, the highest first, each with the members that are known to understand it. Members of
    * two releases agree on the level of the older one.
    */
-  next(): { readonly level: number; readonly knownBy: readonly NodeId[] }[] {
-    if (this.inForce >= KNOWN_LEVEL) return [];
-    return [...new Set([KNOWN_LEVEL, ...this.#levels.values()])]
-      .filter((level) => level > this.inForce && level <= KNOWN_LEVEL)
+  next(now = 0): { readonly level: number; readonly knownBy: readonly NodeId[] }[] {
+    if (this.inForce >= this.#ownLevel) return [];
+    const automatic = [this.#ownLevel, ...this.#levels.values()].map((level) =>
+      Math.min(level, AUTOMATIC_LEVEL),
+    );
+    const requested = this.#requested("level", now).filter((level) => level > AUTOMATIC_LEVEL);
+    return [...new Set([...automatic, ...requested])]
+      .filter((level) => level > this.inForce && level <= this.#ownLevel)
       .sort((a, b) => b - a)
       .map((level) => ({ level, knownBy: this.#membersWhere((id) => this.of(id) >= level) }));
   }
@@ -121,7 +131,7 @@ export class MemberLevels {
   /** A command waits at some member. Values that this node does not know cannot be raised, and are not kept. */
   request({ level, stateMachineVersion: version }: Requirement, now: number): void {
     const until = now + REQUEST_LIFETIME_MS;
-    if (level !== undefined && level <= KNOWN_LEVEL) this.#requests.level.set(level, until);
+    if (level !== undefined && level <= this.#ownLevel) this.#requests.level.set(level, until);
     if (version !== undefined && version <= this.#ownVersion)
       this.#requests.stateMachineVersion.set(version, until);
   }

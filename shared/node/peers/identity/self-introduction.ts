@@ -1,4 +1,4 @@
-import { KNOWN_LEVEL } from "../../../raft/level.ts";
+import { AUTOMATIC_LEVEL } from "../../../raft/level.ts";
 import type { NodeId } from "../../../raft/types.ts";
 import type { Histories, Introduction, JoinOptions } from "../../wire/messages.ts";
 
@@ -22,6 +22,8 @@ export interface SelfOptions {
   readonly histories?: () => Histories;
   /** Of this node's state machine; 1 unless given. */
   readonly stateMachineVersion?: number;
+  /** The highest level that this node's state machine knows. */
+  readonly knownLevel?: number;
   /** How this node joins an existing cluster. undefined: it is a founder. */
   readonly joins?: JoinOptions | undefined;
   /** Whether this node has no disk space for new values. */
@@ -92,7 +94,7 @@ export class SelfIntroduction {
     const otherAddresses = (joins && this.#options.otherAddresses?.()) ?? [];
     this.#made = {
       version,
-      level: KNOWN_LEVEL,
+      level: this.#options.knownLevel ?? AUTOMATIC_LEVEL,
       ...(stateMachineVersion > 1 && { stateMachineVersion, asksForVersion: true }),
       clusterId,
       id,

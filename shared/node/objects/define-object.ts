@@ -1,0 +1,151 @@
+import { RaftLiteError } from "../../errors.ts";
+import type {
+  CommandMakers,
+  DefinedStateMachine,
+  ReadHandler,
+  ReadMakers,
+  StateMachineDefinition,
+} from "../state-machine/define-state-machine.ts";
+import {
+  checkCommandName,
+  commandMakers,
+  defineStateMachine,
+  readMakers,
+} from "../state-machine/define-state-machine.ts";
+import type { CommandMoment } from "../state-machine/deterministic-run.ts";
+import type { LegacyProgram } from "./legacy-state.ts";
+import { ObjectMachine } from "./object-machine.ts";
+import type { Migration, ObjectProgram } from "./object-program.ts";
+
+/**
+ * Executes one command: changes `state` and returns the result. The leader runs it, and the log carries what it changed. So
+ * it may use the clock, random numbers and settings, and a deployment may change it. It may run again after a failover,
+ * so it must do no I/O. If it throws, nothing changes: a RaftLiteError reaches the caller, and any other error is
+ * logged and becomes `command-failed` 500.
+ */
+export type ObjectHandler<State> = (state: State, argument: never, at: CommandMoment) => unknown;
+
+type NoReads = Record<never, never>;
+
+export interface ObjectDefinition<State, Handlers, Reads = NoReads> {
+  /**
+   * Makes the state of a new object, which its first command stores. A state is made of JSON values, undefined, bigint,
+   * Map, Set, Date and Uint8Array.
+   */
+  readonly initial: () => State;
+  /** By name. A name holds no space. */
+  readonly commands: Handlers;
+  // Without the second type the compiler would take the parameters' types from the default, which has no functions.
+  /** By name, functions that answer from the state. What they change is taken back. */
+  readonly reads?: Reads & Record<string, ReadHandler<State>>;
+  /** When the host's option `alarm` is to run, in milliseconds since the epoch; null: never. */
+  readonly alarmAt?: (state: State) => number | Date | null | undefined;
+  /** Bring the states of existing objects to the shape of `initial`, in this order. Only ever append to the list. */
+  readonly migrations?: readonly Migration[];
+  /**
+   * The unchanged definition or result of `defineStateMachine` that has written this data. An object's next command
+   * converts it, with all migrations. After that it no longer needs this option.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: the state of that program has a type of its own.
+  readonly legacy?: LegacyProgram | StateMachineDefinition<any, any, any>;
+  /** A command that takes the state beyond this size fails with `state-too-large`. Default: 8,000,000. */
+  readonly maxStateBytes?: number;
+}
+
+/** Goes wherever the result of `defineStateMachine` goes. */
+export type DefinedObject<State, Handlers, Reads = NoReads> = DefinedStateMachine<State, Handlers, Reads>;
+
+const DEFAULT_MAX_STATE_BYTES = 8_000_000;
+
+/**
+ * A replicated object from plain functions. The leader runs each handler once, and the log carries what it changed. So no
+ * deployment changes a state that was written.
+ *
+ * Throws `bad-command-name` for a name that holds a space or nothing, and `bad-definition`.
+ *
+ * @example
+ * const counter = defineObject({
+ *   initial: () => ({ count: 0 }),
+ *   commands: { add: (state, by: number) => (state.count += by) },
+ *   reads: { count: (state) => state.count },
+ * });
+ * const node = await startNode({ id: "A", dataDir: "data/A", stateMachine: counter.create() });
+ * const { result } = await node.execute(counter.commands.add(5));
+ */
+export function defineObject<
+  State,
+  Handlers extends Record<string, ObjectHandler<State>>,
+  Reads extends Record<string, ReadHandler<State>> = NoReads,
+>(definition: ObjectDefinition<State, Handlers, Reads>): DefinedObject<State, Handlers, Reads> {
+  const program = checkDefinition(definition as ObjectDefinition<unknown, object, object>);
+  return {
+    reads: readMakers(definition.reads ?? {}) as ReadMakers<State, Reads>,
+    commands: commandMakers(program.handlers.keys()) as CommandMakers<Handlers>,
+    create: () => new ObjectMachine<State>(program),
+  };
+}
+
+function checkDefinition(definition: ObjectDefinition<unknown, object, object>): ObjectProgram {
+  const { initial, commands, reads = {}, alarmAt, migrations = [], legacy } = definition ?? {};
+  const { maxStateBytes = DEFAULT_MAX_STATE_BYTES } = definition ?? {};
+  checkFunction(initial, "initial");
+  if (typeof commands !== "object" || commands === null)
+    throw badDefinition("commands must be an object of functions");
+  for (const name of ["encode", "decode"])
+    if (name in definition) throw badDefinition(`defineObject has no ${name}: its state is plain data`);
+  for (const [name, handler] of Object.entries(commands)) {
+    checkCommandName(name);
+    if (typeof handler === "object" && handler?.since !== undefined)
+      throw badDefinition(
+        `command ${name} has \`since\`, which defineObject does not need: give the function alone`,
+      );
+    checkFunction(handler, `command ${name}`);
+  }
+  for (const [name, read] of Object.entries(reads)) checkFunction(read, `read ${name}`);
+  if (alarmAt !== undefined) checkFunction(alarmAt, "alarmAt");
+  if (!(typeof maxStateBytes === "number" && maxStateBytes > 0))
+    throw badDefinition("maxStateBytes must be a number above 0");
+  return {
+    initial,
+    // Looked up by what a client has sent: "constructor" and its like must find nothing.
+    handlers: new Map(Object.entries(commands)),
+    alarmAt,
+    migrations: checkMigrations(migrations),
+    legacy: legacy === undefined ? undefined : checkLegacy(legacy),
+    maxStateBytes,
+  };
+}
+
+function checkMigrations(migrations: readonly Migration[]): Migration[] {
+  if (!Array.isArray(migrations))
+    throw badDefinition('migrations must be an array, as [{ tag: "v2", up(state) { … } }]');
+  return migrations.map((migration: Partial<Migration> | null, at) => {
+    const { tag, up } = migration ?? {};
+    if (typeof tag !== "string" || tag === "")
+      throw badDefinition(`migration ${at + 1} needs a tag, as { tag: "v2", up(state) { … } }`);
+    if (migrations.findIndex((one) => one.tag === tag) < at)
+      throw badDefinition(`two migrations have the tag "${tag}"`);
+    checkFunction(up, `up of migration "${tag}"`);
+    return { tag, up: up! };
+  });
+}
+
+function checkLegacy(legacy: NonNullable<ObjectDefinition<unknown, object>["legacy"]>): LegacyProgram {
+  if (typeof legacy === "object" && legacy !== null) {
+    if ("initial" in legacy) return defineStateMachine(legacy);
+    if (typeof legacy.create === "function" && !(legacy.create() instanceof ObjectMachine)) return legacy;
+  }
+  throw badDefinition("legacy must be what defineStateMachine takes or returns");
+}
+
+function checkFunction(value: unknown, what: string): void {
+  if (typeof value !== "function") throw badDefinition(`${what} must be a function`);
+  if (Object.prototype.toString.call(value) !== "[object Function]")
+    throw badDefinition(
+      `${what} is async or a generator, and must not wait for anything: do I/O before the command, or in \`alarm\``,
+    );
+}
+
+function badDefinition(message: string): RaftLiteError {
+  return new RaftLiteError("bad-definition", message, { status: 400 });
+}

@@ -1,0 +1,123 @@
+import type { Edit, WrittenItem } from "./edits.ts";
+import { IN_PLACE, writePrimitive } from "./edits.ts";
+import type { Kind } from "./kinds.ts";
+import { itemsOf, kindOf, stepName } from "./kinds.ts";
+import { liveOf, Part, pathOf } from "./part.ts";
+import { runsOf } from "./runs.ts";
+
+/** As for a stored state (state-writer.ts). It also bounds the length of paths. */
+const MAX_DEPTH = 500;
+/** A text from this length on is written by its difference from the one that it replaces. */
+const LONG_TEXT = 256;
+
+/** A live object whose items are to be written. */
+interface Job {
+  readonly live: object;
+  /** The part that it is, or that it replaces. */
+  readonly base: Part | null;
+  readonly isInPlace: boolean;
+  readonly depth: number;
+  /** Its place in the state, for a message. */
+  readonly place: () => string;
+}
+
+/** Writes what a handler has done to the live objects as edits (edits.ts). */
+export class EditWriter {
+  readonly #partOf: (live: object) => Part | undefined;
+  readonly #jobs: Job[] = [];
+  /** The edit of each new object. */
+  readonly #numbers = new Map<object, number>();
+
+  /** `partOf`: the part of a live object, if the last walk has reached it. */
+  constructor(partOf: (live: object) => Part | undefined) {
+    this.#partOf = partOf;
+  }
+
+  /** Throws a TypeError that names the place of the first value that is no plain data. */
+  write(changed: readonly Part[]): Edit[] {
+    for (const part of changed) {
+      const depth = pathOf(part).length;
+      this.#jobs.push({ live: part.live!, base: part, isInPlace: true, depth, place: () => placeOf(part) });
+    }
+    const edits: Edit[] = [];
+    // Writing one job adds others.
+    for (const job of this.#jobs) edits.push(this.#editOf(job));
+    return edits;
+  }
+
+  #editOf(job: Job): Edit {
+    const { live, isInPlace, depth, place } = job;
+    const kind = depth > MAX_DEPTH + 1 ? `more than ${MAX_DEPTH} levels deep` : kindOf(live);
+    if (typeof kind === "string") throw new TypeError(`${place()} is ${kind}`);
+    const base = job.base?.kind === kind ? job.base : null;
+    if (isInPlace && base === null)
+      throw new TypeError(`${place()} is an object whose prototype was changed`);
+    const before = base?.items ?? [];
+    const values = itemsOf(kind, live);
+    const after = values.map((value, at) => this.#itemOf(value, before[at]));
+    const edit: Edit = [isInPlace ? IN_PLACE : kind, base && [before.length, ...pathOf(base)]];
+    if (base === null) {
+      for (let at = 0; at < after.length; at++) edit.push(this.#write(job, kind, after, at, undefined));
+      return edit;
+    }
+    let at = 0;
+    let replaced = 0;
+    for (const { start, length } of runsOf(before, after)) {
+      if (start >= 0) edit.push([start, length]);
+      else
+        edit.push(
+          writeText(after[at], before, replaced) ?? this.#write(job, kind, after, at, before[replaced]),
+        );
+      at += length;
+      replaced = start >= 0 ? start + length : replaced + 1;
+    }
+    return edit;
+  }
+
+  /** A value as the lists of parts have it, unless it is a new object. `likely`: the item that was at its position. */
+  #itemOf(value: unknown, likely: unknown): unknown {
+    if (typeof value !== "object" || value === null) return value;
+    return liveOf(likely) === value ? likely : (this.#partOf(value) ?? value);
+  }
+
+  #write(job: Job, kind: Kind, items: readonly unknown[], at: number, replaced: unknown): WrittenItem {
+    const item = items[at];
+    if (item instanceof Part) return { path: pathOf(item) };
+    const place = () => (job.depth === 0 ? "state" : job.place() + stepName(kind, items, at));
+    if (typeof item === "function" || typeof item === "symbol")
+      throw new TypeError(`${place()} is a ${typeof item}`);
+    if (typeof item !== "object" || item === null) return writePrimitive(item);
+    let edit = this.#numbers.get(item);
+    if (edit === undefined) {
+      // `state.list = state.list.filter(…)` is written by the list that it replaces.
+      const base = replaced instanceof Part ? replaced : null;
+      edit = this.#jobs.push({ live: item, base, isInPlace: false, depth: job.depth + 1, place }) - 1;
+      this.#numbers.set(item, edit);
+    }
+    return { edit };
+  }
+}
+
+/** The root's only item is the state. */
+function placeOf(part: Part): string {
+  let place = "";
+  for (let one = part; one.parent?.parent; one = one.parent)
+    place = stepName(one.parent.kind, one.parent.items, one.position) + place;
+  return `state${place}`;
+}
+
+/** undefined: the item is no long text that replaces one. */
+function writeText(text: unknown, before: readonly unknown[], at: number): WrittenItem | undefined {
+  const old = before[at];
+  if (typeof text !== "string" || typeof old !== "string" || text.length < LONG_TEXT) return undefined;
+  const shared = Math.min(text.length, old.length);
+  let head = 0;
+  while (head < shared && text.charCodeAt(head) === old.charCodeAt(head)) head++;
+  let tail = 0;
+  while (
+    head + tail < shared &&
+    text.charCodeAt(text.length - 1 - tail) === old.charCodeAt(old.length - 1 - tail)
+  )
+    tail++;
+  return { text: [at, head, text.slice(head, text.length - tail), tail] };
+}

@@ -1,0 +1,139 @@
+import { fromBase64, toBase64 } from "../../base64.ts";
+import { joinBytes } from "../../join-bytes.ts";
+
+/** The kinds of objects in a state, each as a flat list of items. The numbers are stored, and must never change. */
+export const FIELDS = 0;
+export const BARE_FIELDS = 1;
+export const ARRAY = 2;
+export const MAP = 3;
+export const SET = 4;
+export const DATE = 5;
+export const BYTES = 6;
+
+export type Kind = 0 | 1 | 2 | 3 | 4 | 5 | 6;
+
+export const PROTOTYPES: readonly (object | null)[] = [
+  Object.prototype,
+  null,
+  Array.prototype,
+  Map.prototype,
+  Set.prototype,
+  Date.prototype,
+  Uint8Array.prototype,
+];
+
+/** Bytes are listed in chunks, so that a change of a few logs one chunk. */
+const CHUNK_BYTES = 384;
+
+type Fields = Record<string, unknown>;
+
+/** The kind of an object, or in words why it is no plain data. An object of a derived class would not come back as one. */
+export function kindOf(value: object): Kind | string {
+  const kind = PROTOTYPES.indexOf(Object.getPrototypeOf(value)) as Kind | -1;
+  if (kind === -1) return `an object of class ${value.constructor?.name}`;
+  if (Object.getOwnPropertySymbols(value).length > 0) return "an object with a symbol as a name";
+  if (kind === BYTES) return kind;
+  const names = Object.keys(value);
+  if (kind === ARRAY) {
+    const { length } = value as unknown[];
+    // Names of its own come after all positions.
+    const isDense = names.length === length && (length === 0 || names.at(-1) === String(length - 1));
+    return isDense ? kind : "an array with holes or with names";
+  }
+  if (kind > ARRAY)
+    return names.length === 0 ? kind : `a ${value.constructor.name} with a field, ${names[0]}`;
+  const getter = names.find((name) => Object.getOwnPropertyDescriptor(value, name)!.get !== undefined);
+  return getter === undefined ? kind : `an object with a getter, ${getter}`;
+}
+
+/** Fields and maps list a name or key before each value. */
+export function itemsOf(kind: Kind, live: object): unknown[] {
+  const items: unknown[] = [];
+  if (kind === FIELDS || kind === BARE_FIELDS) {
+    for (const name of Object.keys(live)) items.push(name, (live as Fields)[name]);
+  } else if (kind === MAP) {
+    for (const [key, value] of live as Map<unknown, unknown>) items.push(key, value);
+  } else if (kind === DATE) {
+    items.push((live as Date).getTime());
+  } else if (kind === BYTES) {
+    const bytes = live as Uint8Array;
+    for (let at = 0; at < bytes.length; at += CHUNK_BYTES)
+      items.push(toBase64(bytes.subarray(at, at + CHUNK_BYTES)));
+  } else {
+    return [...(live as Iterable<unknown>)];
+  }
+  return items;
+}
+
+export function bytesOf(items: readonly unknown[]): Uint8Array {
+  return joinBytes(items.map((chunk) => fromBase64(chunk as string)!));
+}
+
+/** An object that `fill` can give these items. */
+export function createEmpty(kind: Kind, items: readonly unknown[]): object {
+  if (kind === FIELDS) return {};
+  if (kind === BARE_FIELDS) return Object.create(null);
+  if (kind === ARRAY) return [];
+  if (kind === MAP) return new Map();
+  if (kind === SET) return new Set();
+  return kind === DATE ? new Date(0) : new Uint8Array(bytesOf(items).length);
+}
+
+/** Gives `live` exactly these items, in their order. It removes only what is out of place. */
+export function fill(kind: Kind, live: object, items: readonly unknown[]): void {
+  if (kind === FIELDS || kind === BARE_FIELDS) fillFields(live as Fields, items);
+  else if (kind === ARRAY) fillArray(live as unknown[], items);
+  else if (kind === MAP) fillMap(live as Map<unknown, unknown>, items);
+  else if (kind === SET) fillSet(live as Set<unknown>, items);
+  else if (kind === DATE) (live as Date).setTime(items[0] as number);
+  else (live as Uint8Array).set(bytesOf(items));
+}
+
+/** Calls `remove` for the keys that are not the next one of `items`. Those that stay are a beginning of `items`. */
+function removeMisplaced(
+  keys: Iterable<unknown>,
+  items: readonly unknown[],
+  stride: number,
+  remove: (key: unknown) => void,
+): void {
+  let at = 0;
+  for (const key of keys) {
+    if (at < items.length && Object.is(key, items[at])) at += stride;
+    else remove(key);
+  }
+}
+
+function fillFields(live: Fields, items: readonly unknown[]): void {
+  removeMisplaced(Object.keys(live), items, 2, (name) => delete live[name as string]);
+  for (let at = 0; at < items.length; at += 2) {
+    const [name, value] = [items[at] as string, items[at + 1]];
+    if (name !== "__proto__") live[name] = value;
+    // An assignment would change the prototype.
+    else Object.defineProperty(live, name, { value, writable: true, enumerable: true, configurable: true });
+  }
+}
+
+function fillArray(live: unknown[], items: readonly unknown[]): void {
+  for (let at = 0; at < items.length; at++) live[at] = items[at];
+  live.length = items.length;
+}
+
+function fillMap(live: Map<unknown, unknown>, items: readonly unknown[]): void {
+  removeMisplaced(live.keys(), items, 2, (key) => live.delete(key));
+  for (let at = 0; at < items.length; at += 2) live.set(items[at], items[at + 1]);
+}
+
+function fillSet(live: Set<unknown>, items: readonly unknown[]): void {
+  removeMisplaced(live, items, 1, (item) => live.delete(item));
+  for (let at = live.size; at < items.length; at++) live.add(items[at]);
+}
+
+/** The step from an object to its item at `at`, for a message. */
+export function stepName(kind: Kind, items: readonly unknown[], at: number): string {
+  if (kind === ARRAY) return `[${at}]`;
+  if (kind === SET) return ` (member ${at + 1} of the set)`;
+  if (kind !== MAP) return `.${items[at - 1]}`;
+  if (at % 2 === 0) return ` (key ${at / 2 + 1} of the map)`;
+  const key = items[at - 1];
+  return `.get(${Object(key) === key ? "…" : JSON.stringify(String(key))})`;
+}

@@ -1,0 +1,169 @@
+import { EditWriter } from "./edit-writer.ts";
+import type { Edit, Swap } from "./edits.ts";
+import { IN_PLACE, readEdits, writePrimitive } from "./edits.ts";
+import { ARRAY, BYTES, createEmpty, fill } from "./kinds.ts";
+import { isPart, isUnchanged, Part } from "./part.ts";
+
+/** Edits that were applied. */
+export interface AppliedEdits {
+  readonly swaps: readonly Swap[];
+  /** The state has grown by this much at most. */
+  readonly addedBytes: number;
+}
+
+/**
+ * The replicated state, as a graph of parts that only edits change. Handlers and reads get *live* objects that mirror the
+ * parts, and may do anything to them: `diff` turns that into edits, and `open` takes it back. A member that only applies
+ * changes builds no live objects.
+ */
+export class Mirror {
+  /** Its only item is the state. */
+  readonly #root = new Part(ARRAY);
+  #parts = new WeakMap<object, Part>();
+  /** Parts whose list has changed since their live object was filled. */
+  readonly #stale = new Set<Part>();
+  /** Rises when the live objects are discarded. A part that only an undo holds keeps its discarded one. */
+  #generation = 1;
+  #walks = 0;
+  #walkedBytes = 0;
+
+  /** A mirror of a copy of `state`. Throws as `diff` does. */
+  static of(state: unknown): Mirror {
+    const mirror = new Mirror();
+    mirror.open();
+    (mirror.#root.live as unknown[]).push(state);
+    mirror.apply(mirror.diff());
+    mirror.discardLive();
+    return mirror;
+  }
+
+  /** The state as live objects that equal the parts, whatever was done to them before. */
+  open(): unknown {
+    if (this.#root.live === null) this.#build();
+    else if (!this.#refill() || this.isTouched()) {
+      this.discardLive();
+      this.#build();
+    }
+    return (this.#root.live as unknown[])[0];
+  }
+
+  /** Whether the live objects were changed since `open`. */
+  isTouched(): boolean {
+    return this.#walk().some((part) => !isUnchanged(part));
+  }
+
+  /** false: the program has made an object unfit, as by freezing it. */
+  #refill(): boolean {
+    try {
+      this.#build();
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  #build(): void {
+    const liveOf = (item: unknown): unknown => {
+      if (!isPart(item)) return item;
+      if (item.generation === this.#generation) return item.live;
+      item.generation = this.#generation;
+      item.live = createEmpty(item.kind, item.items);
+      this.#parts.set(item.live, item);
+      this.#stale.add(item);
+      return item.live;
+    };
+    liveOf(this.#root);
+    // The loop also visits the parts that it adds.
+    for (const part of this.#stale) {
+      fill(part.kind, part.live!, part.items.map(liveOf));
+      if (part.kind === BYTES) part.decoded = (part.live as Uint8Array).slice();
+    }
+    this.#stale.clear();
+  }
+
+  /** The next `open` builds new live objects, so the program cannot reach the state through those that it still holds. */
+  discardLive(): void {
+    for (const part of this.#walk()) {
+      part.live = null;
+      part.decoded = null;
+    }
+    this.#generation++;
+    this.#parts = new WeakMap();
+    this.#stale.clear();
+  }
+
+  /** What was done to the live objects since `open`. Throws a TypeError that names a value that is no plain data. */
+  diff(): Edit[] {
+    const changed = this.#walk().filter((part) => !isUnchanged(part));
+    const partOf = (live: object) => {
+      const part = this.#parts.get(live);
+      // An object that has left the state has no path. If it comes back, it is a new one.
+      return part?.walk === this.#walks ? part : undefined;
+    };
+    return new EditWriter(partOf).write(changed);
+  }
+
+  /** Throws as `readEdits`, and has changed nothing then. */
+  apply(edits: readonly Edit[]): AppliedEdits {
+    const applied = readEdits(this.#root, edits);
+    this.toggle(applied);
+    return applied;
+  }
+
+  /** Undoes the newest edits that are in force, or redoes the oldest that were undone. */
+  toggle({ swaps }: AppliedEdits): void {
+    for (const swap of swaps) {
+      const { part } = swap;
+      [part.items, swap.items] = [swap.items, part.items];
+      [part.bytes, swap.bytes] = [swap.bytes, part.bytes];
+      if (part.generation === this.#generation) this.#stale.add(part);
+    }
+  }
+
+  /** The size of the state as of the last `open`, `diff` or `measure`. */
+  get knownBytes(): number {
+    return this.#walkedBytes;
+  }
+
+  measure(): number {
+    this.#walk();
+    return this.#walkedBytes;
+  }
+
+  /** The edits that make this state in an empty mirror. Later changes do not disturb the iteration. */
+  dump(): Iterable<Edit> {
+    const parts = this.#walk();
+    const lists = parts.map(({ items }) => items);
+    const numbers = new Map(parts.map((part, edit) => [part, edit]));
+    return (function* () {
+      for (const [at, items] of lists.entries()) {
+        const edit: Edit = at === 0 ? [IN_PLACE, [0]] : [parts[at]!.kind, null];
+        for (const item of items)
+          edit.push(isPart(item) ? { edit: numbers.get(item)! } : writePrimitive(item));
+        yield edit;
+      }
+    })();
+  }
+
+  /** All parts of the state, breadth first, so that paths are short. It records each one's path, and the size. */
+  #walk(): Part[] {
+    const walk = ++this.#walks;
+    const parts = [this.#root];
+    let bytes = 0;
+    for (const part of parts) {
+      const { items } = part;
+      bytes += part.bytes;
+      for (let at = 0; at < items.length; at++) {
+        const item = items[at];
+        if (!isPart(item) || item.walk === walk) continue;
+        item.walk = walk;
+        item.parent = part;
+        item.position = at;
+        parts.push(item);
+      }
+    }
+    this.#root.walk = walk;
+    this.#walkedBytes = bytes;
+    return parts;
+  }
+}

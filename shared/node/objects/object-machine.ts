@@ -1,0 +1,248 @@
+import { RaftLiteError } from "../../errors.ts";
+import { joinBytes } from "../../join-bytes.ts";
+import { FIRST_LEVEL, LEVEL_WITH_CHANGES } from "../../raft/level.ts";
+import { asResult } from "../../refusal.ts";
+import { DELETED, DELETION_SCHEMA, DELETION_TEXT } from "../../storage/deletion.ts";
+import type { LogEntry } from "../../storage/entry.ts";
+import { TEXT_SCHEMA } from "../../storage/entry.ts";
+import type { Command } from "../state-machine/command.ts";
+import type {
+  CommandRunner,
+  EntryPlace,
+  PreparedChange,
+  ProgramProblem,
+  StoredAlarm,
+} from "../state-machine/command-runner.ts";
+import { decodeArgument, describeTyped, partsOf, TYPED_SCHEMA } from "../state-machine/command-text.ts";
+import type { MemoryStateMachine } from "../state-machine/define-state-machine.ts";
+import { stateFromText } from "../state-machine/state-text.ts";
+import { isChange, readHead, writeChange } from "./change-entry.ts";
+import { ChangeLog } from "./change-log.ts";
+import { LegacyState } from "./legacy-state.ts";
+import { Mirror } from "./mirror.ts";
+import type { ObjectProgram } from "./object-program.ts";
+import { alarmTimeOf, migrate, missingMigrations, refusePromise } from "./object-program.ts";
+import { runCommand } from "./run-command.ts";
+
+/** Characters of a command that its change keeps, for /status and the log lines. */
+const MAX_LABEL_LENGTH = 256;
+/** No version of logged commands stops it, because a change may follow that makes them irrelevant. */
+const ANY_VERSION = 2 ** 31 - 1;
+
+/** The state machine of `defineObject`: the leader runs handlers (`runner`), and `apply` takes what they changed. */
+export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandRunner {
+  readonly volatile = true;
+  readonly version = ANY_VERSION;
+  readonly knownLevel = LEVEL_WITH_CHANGES;
+  readonly runner: CommandRunner = this;
+  readonly #program: ObjectProgram;
+  #changes = new ChangeLog();
+  /** null: a change has replaced it. */
+  #legacy: LegacyState | null;
+  /** What reads get where the replicated state lacks migrations, or does not exist yet. It lasts until the next change. */
+  #migrated: Mirror | null = null;
+  #isDeleted = false;
+  #level = FIRST_LEVEL;
+  #wantsSnapshot = false;
+
+  constructor(program: ObjectProgram) {
+    this.#program = program;
+    this.#legacy = new LegacyState(program.legacy);
+  }
+
+  /** Whatever is done to it is taken back before the next read or command. Throws the `problem`, if there is one. */
+  get state(): State {
+    return this.#view().open() as State;
+  }
+
+  /** Runs many reads for the price of one, unless one of them changes the state. */
+  readAll<Value>(reads: readonly ((machine: Pick<MemoryStateMachine<State>, "state">) => Value)[]): Value[] {
+    const view = this.#view();
+    const shared = { state: view.open() as State };
+    const values = reads.map((read) => read(shared));
+    return reads.length > 1 && view.isTouched() ? reads.map((read) => read(this)) : values;
+  }
+
+  #view(): Mirror {
+    const { problem } = this;
+    if (problem !== null)
+      throw new RaftLiteError(problem.code, problem.message, { status: 503, details: { outcome: "none" } });
+    const { tags } = this.#changes.facts;
+    const missing = missingMigrations(this.#program, tags ?? []);
+    if (tags !== null && missing.length === 0) return this.#changes.applied();
+    if (this.#migrated !== null) return this.#migrated;
+    const isNew = tags === null && this.#legacy!.isEmpty;
+    const stored = () => (tags === null ? this.#legacy!.copy() : this.#changes.applied().open());
+    this.#migrated = Mirror.of(
+      isNew ? refusePromise("initial", this.#program.initial()) : migrate(stored(), missing),
+    );
+    return this.#migrated;
+  }
+
+  // ---- the runner ----
+
+  get problem(): ProgramProblem | null {
+    const ofLegacy = this.#legacy?.problem ?? null;
+    if (ofLegacy !== null) return { code: "legacy-missing", message: ofLegacy };
+    const unknown = this.#changes.facts.tags?.find(
+      (tag) => !this.#program.migrations.some((one) => one.tag === tag),
+    );
+    if (unknown === undefined) return null;
+    const message = `The state has had the migration "${unknown}", which this program lacks: deploy a program that has it`;
+    return { code: "program-too-old", message };
+  }
+
+  get snapshotNeed(): "held" | "due" | "usual" {
+    if (
+      this.#changes.isInChange ||
+      (this.#legacy !== null && (this.#legacy.isEmpty || this.#legacy.problem !== null))
+    )
+      return "held";
+    return this.#wantsSnapshot ? "due" : "usual";
+  }
+
+  mayLog(command: Command): boolean {
+    return this.#legacy?.since(command) != null;
+  }
+
+  run(entry: LogEntry): PreparedChange {
+    const changes = this.#changes;
+    const draft = changes.draft();
+    const { outcome, bytesBefore, bug } = runCommand(this.#program, draft, entry, () => this.#view());
+    return {
+      entries: changes.propose(draft, entry, this.#labelOf(entry.data), outcome),
+      ...(bug !== undefined && { bug }),
+      shrinks: () => outcome.isRefusal === undefined && draft.mirror.measure() < bytesBefore,
+      drop: () => changes.dropNewest(),
+    };
+  }
+
+  labelOnly(command: Command): Command {
+    return writeChange("", this.#labelOf(command), null)[0]!;
+  }
+
+  #labelOf({ schema, bytes }: Command): string {
+    const text =
+      schema === TYPED_SCHEMA
+        ? describeTyped(new TextDecoder().decode(bytes))
+        : new TextDecoder().decode(bytes.subarray(0, 4 * MAX_LABEL_LENGTH));
+    return text.length > MAX_LABEL_LENGTH ? `${text.slice(0, MAX_LABEL_LENGTH).toWellFormed()}…` : text;
+  }
+
+  dropPending(): void {
+    this.#changes.dropPending();
+  }
+
+  get alarm(): StoredAlarm | null | undefined {
+    return this.#legacy === null || this.#isDeleted ? this.#changes.facts.alarm : undefined;
+  }
+
+  alarmTime(): number | null {
+    if (this.#isDeleted) return null;
+    return alarmTimeOf(this.#program, { open: () => this.state });
+  }
+
+  alarmIn({ data }: LogEntry): StoredAlarm | null {
+    return isChange(data.schema) ? (readHead(data.bytes).end?.alarm ?? null) : null;
+  }
+
+  moveAlarm(alarm: StoredAlarm | null, place: EntryPlace): PreparedChange | null {
+    const changes = this.#changes;
+    const draft = changes.draft();
+    // A pending command has had the last word.
+    if (draft.facts.tags === null || draft.facts.alarm?.at !== changes.facts.alarm?.at) return null;
+    draft.facts = { ...draft.facts, alarm };
+    return {
+      entries: changes.propose(draft, place, null, {}),
+      shrinks: () => true,
+      drop: () => changes.dropNewest(),
+    };
+  }
+
+  // ---- the state machine ----
+
+  open(): void {}
+
+  flush(): void {}
+
+  followLevel(level: number): void {
+    this.#level = level;
+  }
+
+  levelOf(schema: number): number {
+    return schema === DELETION_SCHEMA ? FIRST_LEVEL : LEVEL_WITH_CHANGES;
+  }
+
+  /** For logged commands alone: a new command belongs to no version. */
+  since(schema: number, bytes: Uint8Array): number {
+    return isChange(schema) ? 1 : (this.#legacy?.since({ schema, bytes }) ?? 1);
+  }
+
+  /** The leader's program decides whether the command exists. */
+  acceptText(text: string): Uint8Array {
+    const [name, argument] = partsOf(text);
+    decodeArgument(name, TEXT_SCHEMA, argument);
+    return new TextEncoder().encode(text.trim());
+  }
+
+  deletes(schema: number): boolean {
+    return schema === DELETION_SCHEMA;
+  }
+
+  describe(schema: number, bytes: Uint8Array): string {
+    if (schema === DELETION_SCHEMA) return DELETION_TEXT;
+    if (isChange(schema)) return readHead(bytes).end?.label ?? "";
+    const text = new TextDecoder().decode(bytes);
+    return schema === TYPED_SCHEMA ? describeTyped(text) : text;
+  }
+
+  apply(entry: LogEntry): unknown {
+    const { schema } = entry.data;
+    if (schema === DELETION_SCHEMA) return DELETED;
+    if (!isChange(schema) || this.#level < LEVEL_WITH_CHANGES) return this.#applyLogged(entry);
+    const outcome = this.#changes.apply(entry);
+    if (outcome === null) return undefined;
+    if (this.#legacy !== null && this.#changes.facts.tags !== null) {
+      // After that no start needs the logged commands.
+      this.#wantsSnapshot = !this.#legacy.isEmpty;
+      this.#legacy = null;
+      this.#isDeleted = false;
+      this.#migrated = null;
+    } else if (outcome.result !== undefined && outcome.isRefusal === undefined) this.#migrated = null;
+    const result = outcome.result === undefined ? undefined : stateFromText(outcome.result);
+    return outcome.isRefusal ? result : asResult(result);
+  }
+
+  #applyLogged(entry: LogEntry): unknown {
+    if (this.#legacy === null)
+      throw new Error(`a command is logged after a change, at Raft index ${entry.index}`);
+    this.#migrated = null;
+    this.#isDeleted = false;
+    return this.#legacy.apply(entry, this.#level);
+  }
+
+  erase(_storage: unknown, index: number): void {
+    this.#reset(new ChangeLog(), new LegacyState(this.#program.legacy));
+    this.#isDeleted = index > 0;
+  }
+
+  #reset(changes: ChangeLog, legacy: LegacyState | null): void {
+    this.#changes = changes;
+    this.#legacy = legacy;
+    this.#migrated = null;
+    this.#isDeleted = false;
+    this.#wantsSnapshot = false;
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    this.#wantsSnapshot = false;
+    return (this.#legacy ?? this.#changes).snapshot();
+  }
+
+  restore(parts: Iterable<Uint8Array>): void {
+    const bytes = joinBytes([...parts]);
+    const changes = ChangeLog.restore(bytes);
+    this.#reset(changes ?? new ChangeLog(), changes === null ? new LegacyState(this.#program.legacy) : null);
+    this.#legacy?.restore(bytes);
+  }
+}

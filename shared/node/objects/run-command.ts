@@ -1,0 +1,145 @@
+import { RaftLiteError } from "../../errors.ts";
+import type { Refusal } from "../../refusal.ts";
+import { isMadeRefusal } from "../../refusal.ts";
+import { sizeText } from "../../size-text.ts";
+import type { LogEntry } from "../../storage/entry.ts";
+import { TEXT_SCHEMA } from "../../storage/entry.ts";
+import type { StoredAlarm } from "../state-machine/command-runner.ts";
+import { decodeArgument, partsOf, TYPED_SCHEMA } from "../state-machine/command-text.ts";
+import { copyResult, reasonOf } from "../state-machine/define-state-machine.ts";
+import type { CommandMoment } from "../state-machine/deterministic-run.ts";
+import { SeededRandom, seedOf } from "../state-machine/entry-random.ts";
+import { stateToText } from "../state-machine/state-text.ts";
+import type { ChangeOutcome, Draft } from "./change-log.ts";
+import type { Mirror } from "./mirror.ts";
+import type { ObjectProgram } from "./object-program.ts";
+import { alarmTimeOf, migrate, missingMigrations } from "./object-program.ts";
+
+export interface CommandRun {
+  readonly outcome: ChangeOutcome;
+  /** The size of the state that the handler got. */
+  readonly bytesBefore: number;
+  /** What the program has thrown, if that was no RaftLiteError. */
+  readonly bug?: unknown;
+}
+
+/**
+ * Runs one command at the leader, and adds what it has changed to `draft`. It never throws: a failure is the command's
+ * outcome, and changes nothing. `firstState` gives the state of an object that has had no change, with all migrations.
+ */
+export function runCommand(
+  program: ObjectProgram,
+  draft: Draft,
+  entry: LogEntry,
+  firstState: () => Mirror,
+): CommandRun {
+  const { mirror } = draft;
+  let kept = { steps: 0, facts: draft.facts };
+  try {
+    if (draft.facts.tags === null) {
+      // Even a refusal stores the first state, so that one command ends the need for `initial` and `legacy`.
+      const first = firstState();
+      draft.add([...first.dump()]);
+      draft.facts = { tags: program.migrations.map(({ tag }) => tag), alarm: null };
+      kept = { steps: 1, facts: draft.facts };
+    }
+    const call = parse(program, entry);
+    addMigrations(program, draft);
+    const state = mirror.open();
+    const result = call(state);
+    const bytesBefore = mirror.knownBytes;
+    const edits = mirror.diff();
+    // After the diff, because `alarmAt` must not change the state.
+    const alarm = alarmAfter(draft.facts.alarm, alarmTimeOf(program, { open: () => state }));
+    if (bytesBefore + draft.add(edits) > program.maxStateBytes)
+      checkSize(mirror.measure(), bytesBefore, program);
+    draft.facts = { tags: draft.facts.tags, alarm };
+    return { outcome: { result }, bytesBefore };
+  } catch (error) {
+    draft.undoTo(kept.steps);
+    draft.facts = kept.facts;
+    if (error instanceof RaftLiteError)
+      return { outcome: refusalOf(error), bytesBefore: Number.POSITIVE_INFINITY };
+    // A promise that the handler has begun may still write to them.
+    mirror.discardLive();
+    const failed = new RaftLiteError("command-failed", reasonOf(error));
+    return { outcome: refusalOf(failed), bytesBefore: Number.POSITIVE_INFINITY, bug: error ?? failed };
+  }
+}
+
+/** Returns a function that runs the handler, and gives its result as text. */
+function parse({ handlers }: ObjectProgram, entry: LogEntry): (state: unknown) => string {
+  const { schema, bytes } = entry.data;
+  if (schema !== TEXT_SCHEMA && schema !== TYPED_SCHEMA)
+    throw new RaftLiteError("unknown-schema", `no command has schema ${schema}`, { status: 400 });
+  const [name, written] = partsOf(new TextDecoder().decode(bytes));
+  const handler = handlers.get(name);
+  if (handler === undefined) {
+    const message = `no command is called "${name.slice(0, 100)}"; there are: ${[...handlers.keys()].join(", ")}`;
+    throw new RaftLiteError("unknown-command", message, { status: 400 });
+  }
+  const argument = decodeArgument(name, schema, written);
+  return (state) => {
+    const result = handler(state as never, argument as never, momentOf(entry));
+    if (!isMadeRefusal(result)) return textOf(copyResult(name, result));
+    const { refused, message, status } = result as Refusal;
+    throw new RaftLiteError(refused, message, { status });
+  };
+}
+
+/** As `defineStateMachine` gives it, but without the replaced globals that its functions rely on there. */
+function momentOf(entry: LogEntry): CommandMoment {
+  let seeded: SeededRandom | undefined;
+  const source = () => {
+    seeded ??= new SeededRandom(`${seedOf(entry)} moment`);
+    return seeded;
+  };
+  return Object.defineProperties(
+    { time: entry.data.time, index: entry.index },
+    { random: { value: () => source().fraction() }, randomUUID: { value: () => source().uuid() } },
+  ) as CommandMoment;
+}
+
+/** They are a step of their own, so that the state's limit does not count them against the command. */
+function addMigrations(program: ObjectProgram, draft: Draft): void {
+  const tags = draft.facts.tags!;
+  const missing = missingMigrations(program, tags);
+  if (missing.length === 0) return;
+  migrate(draft.mirror.open(), missing);
+  draft.add(draft.mirror.diff());
+  draft.facts = { ...draft.facts, tags: [...tags, ...missing.map(({ tag }) => tag)] };
+}
+
+/** An alarm whose time stays keeps its backoff. */
+export function alarmAfter(before: StoredAlarm | null, at: number | null): StoredAlarm | null {
+  if (at === null) return null;
+  return at === before?.at ? before : { at, ringAt: at, failures: 0 };
+}
+
+function checkSize(bytes: number, bytesBefore: number, { maxStateBytes }: ObjectProgram): void {
+  if (bytes <= maxStateBytes || bytes <= bytesBefore) return;
+  const message = `the state would take ${sizeText(bytes)}, and may take ${sizeText(maxStateBytes)}: remove data, or raise maxStateBytes`;
+  throw new RaftLiteError("state-too-large", message, { status: 413, details: { bytes, maxStateBytes } });
+}
+
+/** `applied` tells a caller that no other member would answer otherwise. */
+function refusalOf({ code, message, status, details }: RaftLiteError): ChangeOutcome {
+  const ours = { outcome: "none", ...(status >= 500 && { applied: true }) };
+  const write = (own: unknown) =>
+    textOf({
+      refused: String(code),
+      message,
+      status: Number(status),
+      details: { ...(own as object), ...ours },
+    } satisfies Refusal);
+  try {
+    return { result: write(copyResult(code, details)), isRefusal: true };
+  } catch {
+    // The refusal counts for more than details that cannot be sent.
+    return { result: write({}), isRefusal: true };
+  }
+}
+
+function textOf(value: unknown): string {
+  return [...stateToText(value, true)].join("");
+}

@@ -1,0 +1,68 @@
+/** `length` items of the earlier list from `start` on; with `start` -1, one item that is written out. */
+export interface Run {
+  readonly start: number;
+  readonly length: number;
+}
+
+const NEW_ITEM: Run = { start: -1, length: 1 };
+/** Where the earlier list is tried first: in step, and after an entry or two of a map were removed or added. */
+const OFFSETS = [0, 1, 2, 4, -1, -2];
+/** A match of this length ends the search. */
+const LONG_MATCH = 6;
+/** So many items are searched one by one before an index pays. */
+const PLAIN_SEARCHES = 8;
+
+/** Describes `after` by what it shares with `before`. It is greedy, and takes linear time. */
+export function runsOf(before: readonly unknown[], after: readonly unknown[]): Run[] {
+  const runs: Run[] = [];
+  const find = finder(before);
+  let expected = 0;
+  for (let at = 0; at < after.length; ) {
+    let best: Run = { start: -1, length: 0 };
+    const attempt = (start: number): void => {
+      const length = start < 0 ? 0 : matchLength(before, start, after, at);
+      if (length > best.length) best = { start, length };
+    };
+    const isDone = () => best.length >= LONG_MATCH || at + best.length === after.length;
+    for (const offset of OFFSETS) if (!isDone()) attempt(expected + offset);
+    // Both lists may end alike.
+    if (!isDone()) attempt(before.length - (after.length - at));
+    if (!isDone()) attempt(find(after[at]));
+    const run = best.length >= (isCheap(after[at]) ? 3 : 1) ? best : NEW_ITEM;
+    runs.push(run);
+    at += run.length;
+    expected = run === NEW_ITEM ? expected + 1 : run.start + run.length;
+  }
+  return runs;
+}
+
+function matchLength(
+  before: readonly unknown[],
+  start: number,
+  after: readonly unknown[],
+  at: number,
+): number {
+  const limit = Math.min(before.length - start, after.length - at);
+  let length = 0;
+  while (length < limit && Object.is(before[start + length], after[at + length])) length++;
+  return length;
+}
+
+/** Whether an item is shorter than a run that refers to it. */
+function isCheap(item: unknown): boolean {
+  return typeof item === "string" ? item.length < 10 : typeof item !== "object" || item === null;
+}
+
+/** Returns a function that gives an item's first position, or -1. */
+function finder(items: readonly unknown[]): (item: unknown) => number {
+  let searches = 0;
+  let index: Map<unknown, number> | undefined;
+  return (item) => {
+    if (++searches <= PLAIN_SEARCHES) return items.indexOf(item);
+    if (index === undefined) {
+      index = new Map();
+      for (let at = items.length - 1; at >= 0; at--) index.set(items[at], at);
+    }
+    return index.get(item) ?? -1;
+  };
+}

@@ -1,0 +1,200 @@
+import type { LogIndex, Term } from "../../raft/types.ts";
+import type { NodeApi } from "../api.ts";
+import type { NodeContext } from "../node-context.ts";
+import { bugText } from "../objects/bug-text.ts";
+import { alarmAfter } from "../objects/run-command.ts";
+import type { CommandRunner, StoredAlarm } from "../state-machine/command-runner.ts";
+import type { CommandAppender } from "./command-appender.ts";
+
+type Requests = Pick<NodeApi, "read"> & { readonly appender: CommandAppender };
+
+const FIRST_PAUSE_MS = 1000;
+const MAX_PAUSE_MS = 3_600_000;
+/** A follower's host wakes it this much later than the leader's, which has mostly moved the alarm by then. */
+const FOLLOWER_DELAY_MS = 10_000;
+/** A run that takes longer counts as failed, as an alarm of a Durable Object does. */
+const MAX_RUN_MS = 900_000;
+/** The wall clock may step, so the leader reads it at least this often. */
+const CLOCK_POLL_MS = 1000;
+const CONFIRM_MS = 5000;
+
+/**
+ * Runs the program's `alarm` at the leader while an object's alarm is due, at least once. The alarm and its backoff are
+ * replicated, so a new or evicted leader goes on where the last one was.
+ *
+ * A process uses the node's timer. A host that evicts the node is told when to wake it (`onAlarmTime`), and then calls `ring`.
+ */
+export class Alarms {
+  readonly #context: NodeContext;
+  readonly #clients: Requests;
+  readonly #runner: CommandRunner;
+  /** The term in which this node has compared the stored alarm with what its own program says. */
+  #reviewedTerm: Term = 0;
+  /** What this leader has made of the stored alarm `of`. It holds until the log has it, or a command replaces `of`. */
+  #own: {
+    readonly alarm: StoredAlarm | null;
+    readonly of: StoredAlarm | null | undefined;
+    isLogged: boolean;
+  } | null = null;
+  #run: { readonly done: Promise<void>; readonly deadline: number; readonly giveUp: () => void } | null =
+    null;
+  /** By the monotonic clock: no run begins before this, after one that could not confirm its leader. */
+  #restsUntil = 0;
+  /** The entries with an alarm that are not applied yet, and how far the log was searched for them. */
+  #unapplied: { readonly index: LogIndex; readonly ringAt: number }[] = [];
+  #searchedTo: LogIndex = 0;
+  #reported: number | null | undefined;
+
+  constructor(context: NodeContext, clients: Requests, runner: CommandRunner) {
+    this.#context = context;
+    this.#clients = clients;
+    this.#runner = runner;
+  }
+
+  get #alarm(): StoredAlarm | null {
+    const stored = this.#runner.alarm;
+    if (this.#own !== null && !isSame(this.#own.of, stored)) this.#own = null;
+    return this.#own === null ? (stored ?? null) : this.#own.alarm;
+  }
+
+  get #leads(): boolean {
+    return this.#clients.appender.isCurrent && this.#runner.problem === null;
+  }
+
+  get deadline(): number {
+    const { options, clock } = this.#context;
+    if (this.#run !== null) return this.#run.deadline;
+    const alarm = this.#alarm;
+    if (options.onAlarmTime !== undefined || alarm === null || !this.#leads) return Number.POSITIVE_INFINITY;
+    return Math.max(this.#restsUntil, clock.now() + Math.min(alarm.ringAt - clock.wallTime(), CLOCK_POLL_MS));
+  }
+
+  /** Before the core's work of a turn is taken. */
+  poll(now: number): void {
+    const { raft, options } = this.#context;
+    if (this.#run !== null && now >= this.#run.deadline) this.#run.giveUp();
+    if (raft.role !== "Leader") this.#own = null;
+    if (!this.#leads) return;
+    if (this.#reviewedTerm !== raft.term && !raft.quiet) {
+      this.#reviewedTerm = raft.term;
+      this.#review();
+    }
+    if (options.onAlarmTime === undefined && now >= this.#restsUntil) void this.ring();
+    const own = this.#alarm === this.#own?.alarm ? this.#own : null;
+    if (own !== null && !own.isLogged && own.of !== undefined)
+      own.isLogged = this.#clients.appender.appendOwn(
+        (place) => this.#runner.moveAlarm(own.alarm, place),
+        now,
+      );
+  }
+
+  /** A deployment may have changed `alarmAt` since the alarm was stored. Returns whether it is due by this program. */
+  #review(): boolean {
+    const before = this.#alarm;
+    const wallTime = this.#context.clock.wallTime();
+    try {
+      const at = this.#runner.alarmTime();
+      const isDue = at !== null && at <= wallTime;
+      if (at !== (before?.at ?? null) && !(isDue && before !== null && before.at <= wallTime))
+        this.#set(alarmAfter(null, at));
+      return isDue;
+    } catch (error) {
+      this.#report("alarmAt", error);
+      if (before !== null && before.ringAt <= wallTime) this.#postpone(before);
+      return false;
+    }
+  }
+
+  #set(alarm: StoredAlarm | null): void {
+    this.#own = { alarm, of: this.#runner.alarm, isLogged: false };
+    this.#context.schedule();
+  }
+
+  #postpone({ at, failures }: StoredAlarm): void {
+    const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** failures, MAX_PAUSE_MS);
+    this.#set({ at, ringAt: this.#context.clock.wallTime() + pauseMs, failures: failures + 1 });
+  }
+
+  /** Runs the program's `alarm` if it is due and this node leads. Resolves when that has ended, and never rejects. */
+  ring(): Promise<void> {
+    if (this.#run !== null) return this.#run.done;
+    const { clock } = this.#context;
+    const ringAt = this.#ringAt;
+    if (ringAt === null || ringAt > clock.wallTime()) return Promise.resolve();
+    const limit = Promise.withResolvers<never>();
+    limit.promise.catch(() => undefined);
+    const done = this.#confirmAndRun(limit.promise).finally(() => {
+      this.#run = null;
+      this.#context.schedule();
+    });
+    const giveUp = () => limit.reject(new Error(`it has not ended after ${MAX_RUN_MS / 60_000} minutes`));
+    this.#run = { done, deadline: clock.now() + MAX_RUN_MS, giveUp };
+    return done;
+  }
+
+  async #confirmAndRun(limit: Promise<never>): Promise<void> {
+    const { clock, options } = this.#context;
+    // A deposed leader must not ring an alarm that its successor has moved. At a follower the read finds a leader that is gone.
+    const isConfirmed = await this.#clients.read({ timeoutMs: CONFIRM_MS, forward: true }).then(
+      () => true,
+      () => false,
+    );
+    if (!isConfirmed || !this.#leads) {
+      this.#restsUntil = clock.now() + FIRST_PAUSE_MS;
+      return;
+    }
+    if ((this.#alarm?.ringAt ?? Number.POSITIVE_INFINITY) > clock.wallTime() || !this.#review()) return;
+    const rung = this.#alarm!;
+    try {
+      if (options.alarm === undefined)
+        throw "the definition has `alarmAt`, and the option `alarm` is missing";
+      await Promise.race([options.alarm(), limit]);
+    } catch (error) {
+      if (this.#context.isOpen) this.#report("The alarm", error);
+    }
+    if (this.#alarm?.at === rung.at) this.#postpone(rung);
+  }
+
+  #report(what: string, error: unknown): void {
+    this.#context.reporter.report({ type: "program-failed", what, error: bugText(error) });
+  }
+
+  /** An entry that is only stored here may be committed. So its alarm counts, and only an applied entry clears one. */
+  get #ringAt(): number | null {
+    const applied = this.#alarm?.ringAt ?? Number.POSITIVE_INFINITY;
+    const ringAt = this.#unapplied.reduce((soonest, one) => Math.min(soonest, one.ringAt), applied);
+    return ringAt === Number.POSITIVE_INFINITY ? null : ringAt;
+  }
+
+  /** At the end of a turn. So the host sets its alarm together with the write of the turn's entries. */
+  tellHost(): void {
+    const { options, raft } = this.#context;
+    if (options.onAlarmTime === undefined) return;
+    this.#searchUnapplied();
+    const ringAt = this.#ringAt;
+    const time = ringAt === null ? null : ringAt + (raft.role === "Leader" ? 0 : FOLLOWER_DELAY_MS);
+    if (time === this.#reported) return;
+    this.#reported = time;
+    options.onAlarmTime(time);
+  }
+
+  #searchUnapplied(): void {
+    const { applier, tail } = this.#context;
+    for (const entry of tail.range(Math.max(applier.applied, this.#searchedTo) + 1, tail.lastIndex)) {
+      const alarm = entry.kind === "command" ? this.#runner.alarmIn(entry) : null;
+      if (alarm !== null) this.#unapplied.push({ index: entry.index, ringAt: alarm.ringAt });
+    }
+    this.#searchedTo = tail.lastIndex;
+    this.#unapplied = this.#unapplied.filter(({ index }) => index > applier.applied);
+  }
+
+  /** A leader has replaced the log from `index` on. */
+  recordTruncation(index: LogIndex): void {
+    this.#searchedTo = Math.min(this.#searchedTo, index - 1);
+    this.#unapplied = this.#unapplied.filter((one) => one.index < index);
+  }
+}
+
+function isSame(one: StoredAlarm | null | undefined, other: StoredAlarm | null | undefined): boolean {
+  return one === other || (one != null && one.at === other?.at && one.ringAt === other.ringAt);
+}

@@ -1,0 +1,45 @@
+import type { NodeId } from "../../raft/types.ts";
+import type { NodeContext } from "../node-context.ts";
+import type { ProgramProblem } from "../state-machine/command-runner.ts";
+import type { UndecidedCommands } from "./undecided-commands.ts";
+
+/**
+ * Keeps a node whose program cannot read its object's state from leading. Such a node still applies changes and votes. It
+ * may have to win an election, because its log may be the only complete one. So it gets low priority, and hands over.
+ */
+export class ProgramFitness {
+  readonly #context: NodeContext;
+  readonly #undecided: UndecidedCommands;
+  /** A member that has asked this leader for a client. So its own program can read the state, as far as it knows. */
+  #successor: NodeId | null = null;
+  #reported: string | null = null;
+
+  constructor(context: NodeContext, undecided: UndecidedCommands) {
+    this.#context = context;
+    this.#undecided = undecided;
+  }
+
+  /** Why this node serves no client. A problem halfway through a replay does not count, because a later entry may end it. */
+  get problem(): ProgramProblem | null {
+    const { options, applier } = this.#context;
+    const problem = options.stateMachine.runner?.problem ?? null;
+    return problem === null || applier.isBehind || !this.#undecided.isEmpty ? null : problem;
+  }
+
+  recordCaller(member: NodeId): void {
+    this.#successor = member;
+  }
+
+  poll(now: number): void {
+    const { raft, reporter, applier } = this.#context;
+    const { problem } = this;
+    if (problem !== null && problem.message !== this.#reported)
+      reporter.report({ type: "notice", message: problem.message });
+    this.#reported = problem?.message ?? null;
+    const isUnfit = problem !== null || applier.lacksLevel;
+    if (isUnfit !== raft.isDemoted) raft.step({ type: "demote", isDemoted: isUnfit }, now);
+    if (!isUnfit || raft.role !== "Leader" || raft.quiet) this.#successor = null;
+    // The core ignores it until that member has answered a heartbeat.
+    if (this.#successor !== null) raft.step({ type: "transfer", to: this.#successor }, now);
+  }
+}

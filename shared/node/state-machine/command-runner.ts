@@ -1,0 +1,64 @@
+import type { LogIndex, Term } from "../../raft/types.ts";
+import type { LogEntry } from "../../storage/entry.ts";
+import type { Command } from "./command.ts";
+
+/** Where the next entry of a leader will stand. */
+export interface EntryPlace {
+  readonly index: LogIndex;
+  readonly term: Term;
+}
+
+/** What a leader is to append. Later runs build on it, unless it is dropped first. */
+export interface PreparedChange {
+  /** The last one gets the command's origin. */
+  readonly entries: readonly Command[];
+  /** What the program has thrown, if that was no refusal. */
+  readonly bug?: unknown;
+  /** Whether it is taken also when the disks are nearly full. */
+  shrinks(): boolean;
+  /** It was not appended. */
+  drop(): void;
+}
+
+/** Times are milliseconds since the epoch. */
+export interface StoredAlarm {
+  /** What `alarmAt` has returned. */
+  readonly at: number;
+  /** When it is to run next: at `at`, or after a backoff. */
+  readonly ringAt: number;
+  /** How many runs have left it at `at`. */
+  readonly failures: number;
+}
+
+/** Why a program cannot read its state. The node answers 503 with it. */
+export interface ProgramProblem {
+  readonly code: string;
+  readonly message: string;
+}
+
+/** The part of an object's state machine that only the node uses (docs/internals/objects.md). */
+export interface CommandRunner {
+  /** As of the last applied entry. A later entry may end it. */
+  readonly problem: ProgramProblem | null;
+  /** Whether the state must not be stored now, or is to be stored at once. */
+  readonly snapshotNeed: "held" | "due" | "usual";
+  /** Whether a command may be logged as it is, below the level of changes. */
+  mayLog(command: Command): boolean;
+  /**
+   * Runs the command of `entry` on the state at the end of the leader's log. Every entry before it must be applied, or come
+   * from this runner.
+   */
+  run(entry: LogEntry): PreparedChange;
+  /** An entry that only names a command, for a call that has expired. It is never applied. */
+  labelOnly(command: Command): Command;
+  /** The leader or the term has changed, so the unapplied changes may be replaced. */
+  dropPending(): void;
+  /** As of the last applied entry. undefined: the object has had no change, so nothing is stored. */
+  readonly alarm: StoredAlarm | null | undefined;
+  /** When the alarm of the applied state is due by this program; null: never. Throws what the program throws. */
+  alarmTime(): number | null;
+  /** The alarm that an entry sets, which need not be applied. */
+  alarmIn(entry: LogEntry): StoredAlarm | null;
+  /** A change of the alarm alone, under the conditions of `run`. null: a pending command has moved it. */
+  moveAlarm(alarm: StoredAlarm | null, place: EntryPlace): PreparedChange | null;
+}

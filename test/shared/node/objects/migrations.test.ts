@@ -1,0 +1,193 @@
+import { describe, expect, test } from "vitest";
+import { defineObject } from "../../../../shared/node/objects/define-object.ts";
+import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
+import { ObjectWorld } from "../support/object-world.ts";
+
+const three = <Value>(value: Value) => [value, value, value];
+
+const V1 = {
+  initial: () => ({ euros: 0 }),
+  commands: { add: (state, euros: number) => (state.euros += euros) },
+};
+const v1 = defineObject(V1);
+const TO_CENTS = {
+  tag: "cents",
+  up(state) {
+    state.cents = 100 * state.euros;
+    delete state.euros;
+  },
+};
+const v2 = (more: object = {}) =>
+  defineObject({
+    initial: () => ({ cents: 1 }),
+    commands: {
+      add: (state, cents: number) => (state.cents += cents),
+      broken: (state) => state.no.such,
+    },
+    migrations: [TO_CENTS],
+    ...more,
+  });
+const TOO_OLD = { code: "program-too-old", status: 503 };
+
+describe("migrations", () => {
+  test("a new object skips them", async () => {
+    const world = await ObjectWorld.start(v2());
+    expect(await world.call("add 5")).toBe(6);
+  });
+
+  test("reads and failed commands migrate in memory, so a rollback is safe; the next change stores them once", async () => {
+    const world = await ObjectWorld.start(v1);
+    await world.call("add 3");
+    await world.deploy(v2());
+    expect(await world.states()).toEqual(three({ cents: 300 }));
+    await expect(world.call("broken")).rejects.toMatchObject({ code: "command-failed" });
+    await world.deploy(v1);
+    expect(await world.call("add 1")).toBe(4);
+    await world.deploy(v2());
+    expect(await world.call("add 5")).toBe(405);
+    await world.deploy(v2());
+    expect(await world.states()).toEqual(three({ cents: 405 }));
+  });
+
+  test("one that throws changes nothing, and can be corrected", async () => {
+    const world = await ObjectWorld.start(v1);
+    await world.call("add 3");
+    await world.deploy(v2({ migrations: [TO_CENTS, { tag: "bad", up: (state) => state.no.such }] }));
+    await expect(world.call("add 5")).rejects.toThrow('the migration "bad" failed');
+    await world.deploy(v2());
+    expect(await world.call("add 5")).toBe(305);
+  });
+
+  test("a program that lacks a stored one serves nothing and logs nothing, until it is replaced", async () => {
+    const world = await ObjectWorld.start(v2());
+    await world.call("add 5");
+    await world.deploy(v1);
+    await expect(world.call("add 1")).rejects.toMatchObject(TOO_OLD);
+    await world.run(30_000);
+    const { term, commitIndex } = world.leader.status;
+    for (const machine of world.machines) {
+      await expect(world.look(({ state }) => state, machine)).rejects.toMatchObject(TOO_OLD);
+      await expect(world.call("add 1", machine)).rejects.toMatchObject({
+        ...TOO_OLD,
+        details: { outcome: "none" },
+      });
+      expect(machine.node.health()).toEqual({ healthy: false, reason: expect.stringContaining('"cents"') });
+      expect(machine.eventsOf("notice")).toHaveLength(1);
+    }
+    await world.run(30_000);
+    expect([commitIndex, world.leader.status.term]).toEqual([0, term]);
+    await world.deploy(v2());
+    expect(await world.call("add 1")).toBe(7);
+  });
+
+  test.each([false, true])(
+    "such a leader hands over, and does not take it back; the others have low priority: %s",
+    async (isLow) => {
+      const world = await ObjectWorld.start(v2(), ({ id }) => ({
+        electionPriority: isLow && id !== "A" ? "low" : "normal",
+      }));
+      await world.call("add 5");
+      const [a, b, c] = world.machines;
+      for (const machine of world.machines) machine.crash();
+      await world.deploy(v1, [a!]);
+      await world.run(400);
+      await world.deploy(v2(), [b!, c!]);
+      await world.until(() => world.leaders.length > 0);
+      expect(world.leader).toBe(a);
+      expect(await world.call("add 1", b)).toBe(7);
+      const { term } = world.leader.status;
+      await world.run(60_000);
+      expect([world.leader === a, world.leader.status.term]).toEqual([false, term]);
+    },
+  );
+});
+
+describe("legacy", () => {
+  const released = defineStateMachine(V1);
+
+  async function written(count = 3) {
+    const world = await ObjectWorld.start(released);
+    for (let n = 0; n < count; n++) await world.call("add 1");
+    return world;
+  }
+
+  test.each([3, 40])(
+    "%d logged commands are read, rolled back, converted with all migrations, and then need it no more",
+    async (count) => {
+      const world = await written(count);
+      await world.deploy(v2({ legacy: released }));
+      expect(await world.states()).toEqual(three({ cents: 100 * count }));
+      await world.deploy(released);
+      expect(await world.call("add 1")).toBe(count + 1);
+      const [away] = world.followers;
+      await world.deploy(v2({ legacy: V1 }));
+      await world.states();
+      world.fate = (_call, to) => (to === away && world.leaders[0]?.raft.level === 7 ? "lost" : "arrives");
+      expect(
+        await world.call(
+          "add 5",
+          world.machines.find((one) => one !== away),
+        ),
+      ).toBe(100 * count + 105);
+      world.heal();
+      await world.deploy(v2());
+      await world.run(3000);
+      expect(await world.states()).toEqual(three({ cents: 100 * count + 105 }));
+    },
+  );
+
+  test("without it an unconverted object stops and says so, and has lost nothing", async () => {
+    const world = await written(40);
+    await world.deploy(v2());
+    await world.run(2000);
+    const stopped = { code: "legacy-missing", message: expect.stringContaining("`legacy`") };
+    await expect(world.call("add 1")).rejects.toMatchObject(stopped);
+    await expect(world.look(({ state }) => state)).rejects.toMatchObject(stopped);
+    await world.deploy(released);
+    expect(await world.states()).toEqual(three({ euros: 40 }));
+  });
+
+  test("the conversion heals members that had split", async () => {
+    const world = await written();
+    for (const [at, machine] of world.machines.entries()) {
+      const legacy = { ...V1, commands: { add: (state) => (state.euros += at) } };
+      await world.deploy(v2({ legacy }), [machine]);
+    }
+    const cents = await world.call("add 0");
+    expect(await world.states()).toEqual(three({ cents }));
+  });
+
+  test("commands are refused at once while a member runs the earlier program, whose own commands are logged", async () => {
+    const world = await written();
+    const [old] = world.followers;
+    const upgraded = world.machines.filter((one) => one !== old);
+    await world.deploy(v2({ legacy: released }), upgraded);
+    await world.states();
+    const startedAt = world.now;
+    await expect(world.call("add 5", upgraded[0])).rejects.toMatchObject({
+      code: "older-members",
+      status: 409,
+    });
+    expect(world.now - startedAt).toBeLessThan(50);
+    expect(await world.call("add 1", old)).toBe(4);
+    await world.deploy(v2({ legacy: released }), [old!]);
+    await world.states();
+    expect(await world.call("add 5", upgraded[0])).toBe(405);
+  });
+
+  test("after the conversion the earlier program logs no command, and serves nothing", async () => {
+    const world = await written();
+    await world.deploy(v2({ legacy: released }));
+    await world.call("add 5");
+    await world.run(100);
+    const { commitIndex } = world.leader.status;
+    await world.deploy(released);
+    for (const machine of world.machines)
+      await expect(world.call("add 1", machine)).rejects.toMatchObject(TOO_OLD);
+    await world.deploy(v2());
+    expect([await world.states(), world.leader.status.commitIndex]).toEqual([
+      three({ cents: 305 }),
+      commitIndex,
+    ]);
+  });
+});

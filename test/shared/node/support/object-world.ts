@@ -1,0 +1,75 @@
+import type { NodeOptions } from "../../../../shared/node/node-options.ts";
+import { EmbeddedNode } from "../../../../shared/node/requests/embedded-node.ts";
+import type { Command } from "../../../../shared/node/state-machine/command.ts";
+import type { Machine } from "./machine.ts";
+import { Waiting } from "./waiting.ts";
+import { isCaughtUp, World } from "./world.ts";
+
+interface Program {
+  create(): never;
+}
+
+/** Processes in virtual time, each of which runs a program that a test can replace. */
+export class ObjectWorld extends World {
+  readonly #replicas = new Map<Machine, never>();
+
+  static async start(
+    program: Program,
+    options: (machine: Machine, world: ObjectWorld) => Partial<NodeOptions> = () => ({}),
+    ids = ["A", "B", "C"],
+  ): Promise<ObjectWorld> {
+    const world = new ObjectWorld(ids, {});
+    for (const machine of world.machines) machine.options = options(machine, world);
+    await world.deploy(program);
+    await world.until(() =>
+      world.machines.every((machine) => machine.knowsAll && isCaughtUp(world, machine)),
+    );
+    return world;
+  }
+
+  /** Crashes the machines, and starts them with `program`. */
+  async deploy(program: Program, machines: readonly Machine[] = this.machines): Promise<void> {
+    for (const machine of machines) if (machine.isUp) machine.crash();
+    for (const machine of machines) {
+      machine.program = () => this.#replicas.set(machine, program.create()).get(machine);
+      machine.events = [];
+      await machine.start();
+    }
+  }
+
+  get wallTime(): number {
+    return 1_700_000_000_000 + this.now;
+  }
+
+  embedded(machine: Machine): EmbeddedNode<never> {
+    return new EmbeddedNode(machine.node, this.#replicas.get(machine));
+  }
+
+  get #anyMachine(): Machine {
+    return this.leaders[0] ?? this.machines.find(({ isUp }) => isUp)!;
+  }
+
+  send(command: Command | string, at = this.#anyMachine): Waiting<never> {
+    return new Waiting(
+      this.embedded(at)
+        .execute(command)
+        .then(({ result }) => result),
+    );
+  }
+
+  call(command: Command | string, at = this.#anyMachine): Promise<never> {
+    return this.answer(this.send(command, at));
+  }
+
+  look(read: (machine: never) => unknown, at = this.#anyMachine): Promise<never> {
+    return this.answer(new Waiting(this.embedded(at).read(read)));
+  }
+
+  /** A linearizable read of the whole state at every machine that is up. */
+  async states(): Promise<unknown[]> {
+    const states = [];
+    for (const machine of this.machines.filter(({ isUp }) => isUp))
+      states.push(await this.look(({ state }) => structuredClone(state), machine));
+    return states;
+  }
+}
