@@ -216,6 +216,7 @@ export class NodeLoop {
     if (this.#groupCommit.isEmpty) this.#disk.poll(now, this.#snapshotReceiver.takesSpace);
     for (const event of this.context.takeEvents()) this.#dispatcher.dispatch(event, now);
     this.#dispatcher.reportDirectory(now);
+    this.clients.versionGate.noticeMembers();
     if (!directory.isDiscovering) this.#discoveryDone.resolve();
     const { outside } = directory;
     if (outside !== null) this.clients.rejectAll((outcome) => notAMemberError(outside.message, outcome));

@@ -6,7 +6,7 @@ import { liveOf, Part, pathOf } from "./part.ts";
 import { runsOf } from "./runs.ts";
 
 /** As for a stored state (state-writer.ts). It also bounds the length of paths. */
-const MAX_DEPTH = 500;
+export const MAX_DEPTH = 500;
 /** A text from this length on is written by its difference from the one that it replaces. */
 const LONG_TEXT = 256;
 
@@ -99,7 +99,7 @@ export class EditWriter {
 }
 
 /** The root's only item is the state. */
-function placeOf(part: Part): string {
+export function placeOf(part: Part): string {
   let place = "";
   for (let one = part; one.parent?.parent; one = one.parent)
     place = stepName(one.parent.kind, one.parent.items, one.position) + place;

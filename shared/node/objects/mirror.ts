@@ -1,8 +1,9 @@
-import { EditWriter } from "./edit-writer.ts";
+import { EditWriter, MAX_DEPTH, placeOf } from "./edit-writer.ts";
 import type { Edit, Swap } from "./edits.ts";
 import { IN_PLACE, readEdits, writePrimitive } from "./edits.ts";
-import { ARRAY, BYTES, createEmpty, fill } from "./kinds.ts";
-import { isPart, isUnchanged, Part } from "./part.ts";
+import type { Kind } from "./kinds.ts";
+import { ARRAY, BYTES, createEmpty, fill, itemsOf, PROTOTYPES } from "./kinds.ts";
+import { isPart, isUnchanged, Part, pathOf } from "./part.ts";
 
 /** Edits that were applied. */
 export interface AppliedEdits {
@@ -26,6 +27,7 @@ export class Mirror {
   #generation = 1;
   #walks = 0;
   #walkedBytes = 0;
+  #walkedDepth = 0;
 
   /** A mirror of a copy of `state`. Throws as `diff` does. */
   static of(state: unknown): Mirror {
@@ -100,7 +102,13 @@ export class Mirror {
       // An object that has left the state has no path. If it comes back, it is a new one.
       return part?.walk === this.#walks ? part : undefined;
     };
-    return new EditWriter(partOf).write(changed);
+    try {
+      return new EditWriter(partOf).write(changed);
+    } catch {
+      // The value may be in an object that was removed. Only this rare case pays for a second walk.
+      const kept = reachableFrom(this.#root.live!);
+      return new EditWriter(partOf).write(changed.filter(({ live }) => kept.has(live!)));
+    }
   }
 
   /** Throws as `readEdits`, and has changed nothing then. */
@@ -123,6 +131,18 @@ export class Mirror {
   /** The size of the state as of the last `open`, `diff` or `measure`. */
   get knownBytes(): number {
     return this.#walkedBytes;
+  }
+
+  /**
+   * After the edits of the last `diff` were applied. They may have put existing parts deeper, which no edit shows. Throws
+   * as `diff` does.
+   */
+  checkDepth(edits: readonly Edit[]): void {
+    const before = this.#walkedDepth;
+    if (2 * before + edits.length <= MAX_DEPTH) return;
+    const deepest = this.#walk().at(-1)!;
+    if (this.#walkedDepth > Math.max(before, MAX_DEPTH + 1))
+      throw new TypeError(`${placeOf(deepest).slice(0, 200)}… is more than ${MAX_DEPTH} levels deep`);
   }
 
   measure(): number {
@@ -164,6 +184,17 @@ export class Mirror {
     }
     this.#root.walk = walk;
     this.#walkedBytes = bytes;
+    this.#walkedDepth = pathOf(parts.at(-1)!).length;
     return parts;
   }
+}
+
+function reachableFrom(root: object): Set<object> {
+  const found = new Set([root]);
+  for (const live of found) {
+    const kind = PROTOTYPES.indexOf(Object.getPrototypeOf(live));
+    for (const item of kind === -1 ? [] : itemsOf(kind as Kind, live))
+      if (typeof item === "object" && item !== null) found.add(item);
+  }
+  return found;
 }

@@ -21,8 +21,8 @@ import { ChangeLog } from "./change-log.ts";
 import { LegacyState } from "./legacy-state.ts";
 import { Mirror } from "./mirror.ts";
 import type { ObjectProgram } from "./object-program.ts";
-import { alarmTimeOf, migrate, missingMigrations, refusePromise } from "./object-program.ts";
-import { runCommand } from "./run-command.ts";
+import { alarmTimeOf, migrateAll, missingMigrations, refusePromise } from "./object-program.ts";
+import { firstAlarm, runCommand } from "./run-command.ts";
 
 /** Characters of a command that its change keeps, for /status and the log lines. */
 const MAX_LABEL_LENGTH = 256;
@@ -41,6 +41,8 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   #legacy: LegacyState | null;
   /** What reads get where the replicated state lacks migrations, or does not exist yet. It lasts until the next change. */
   #migrated: Mirror | null = null;
+  /** Of the state that logged commands have made. undefined: not computed since the last one. */
+  #legacyAlarm: StoredAlarm | null | undefined;
   #isDeleted = false;
   #level = FIRST_LEVEL;
   #wantsSnapshot = false;
@@ -73,9 +75,9 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     if (this.#migrated !== null) return this.#migrated;
     const isNew = tags === null && this.#legacy!.isEmpty;
     const stored = () => (tags === null ? this.#legacy!.copy() : this.#changes.applied().open());
-    this.#migrated = Mirror.of(
-      isNew ? refusePromise("initial", this.#program.initial()) : migrate(stored(), missing),
-    );
+    this.#migrated = isNew
+      ? Mirror.of(refusePromise("initial", this.#program.initial()))
+      : migrateAll(stored(), missing);
     return this.#migrated;
   }
 
@@ -134,7 +136,12 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   }
 
   get alarm(): StoredAlarm | null | undefined {
-    return this.#legacy === null || this.#isDeleted ? this.#changes.facts.alarm : undefined;
+    if (this.#legacy === null || this.#isDeleted) return this.#changes.facts.alarm;
+    if (this.#legacy.isEmpty) return undefined;
+    // No entry has it, so every member computes it, also after an eviction.
+    if (this.#legacyAlarm === undefined)
+      this.#legacyAlarm = firstAlarm(this.#program, { open: () => this.state });
+    return this.#legacyAlarm;
   }
 
   alarmTime(): number | null {
@@ -217,6 +224,7 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     if (this.#legacy === null)
       throw new Error(`a command is logged after a change, at Raft index ${entry.index}`);
     this.#migrated = null;
+    this.#legacyAlarm = undefined;
     this.#isDeleted = false;
     return this.#legacy.apply(entry, this.#level);
   }
@@ -229,6 +237,7 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   #reset(changes: ChangeLog, legacy: LegacyState | null): void {
     this.#changes = changes;
     this.#legacy = legacy;
+    this.#legacyAlarm = undefined;
     this.#migrated = null;
     this.#isDeleted = false;
     this.#wantsSnapshot = false;

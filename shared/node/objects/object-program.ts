@@ -1,6 +1,6 @@
 import type { Moment } from "../state-machine/deterministic-run.ts";
 import type { LegacyProgram } from "./legacy-state.ts";
-import type { Mirror } from "./mirror.ts";
+import { Mirror } from "./mirror.ts";
 
 /** Brings a state one step forward, by changing it. */
 export interface Migration {
@@ -32,17 +32,33 @@ export function missingMigrations({ migrations }: ObjectProgram, tags: readonly 
   return migrations.filter(({ tag }) => !tags.includes(tag));
 }
 
-export function migrate(state: unknown, migrations: readonly Migration[]): unknown {
-  for (const { tag, up } of migrations) {
-    try {
-      refusePromise("it", up(state));
-    } catch (cause) {
-      throw new Error(`the migration "${tag}" failed: ${cause instanceof Error ? cause.message : cause}`, {
-        cause,
-      });
-    }
+export function migrate(state: unknown, { tag, up }: Migration): void {
+  try {
+    refusePromise("it", up(state));
+  } catch (cause) {
+    throw new Error(`the migration "${tag}" failed: ${cause instanceof Error ? cause.message : cause}`, {
+      cause,
+    });
   }
-  return state;
+}
+
+/** Changes `state`, and returns a mirror of the result. Each migration gets a copy of the constants that the last one has used. */
+export function migrateAll(state: unknown, migrations: readonly Migration[]): Mirror {
+  let current = state;
+  for (const [at, migration] of migrations.entries()) {
+    if (at > 0) current = copyIfPlain(current);
+    migrate(current, migration);
+  }
+  return Mirror.of(current);
+}
+
+/** The state of a legacy program may need several migrations to become plain data. */
+function copyIfPlain(state: unknown): unknown {
+  try {
+    return Mirror.of(state).open();
+  } catch {
+    return state;
+  }
 }
 
 /** When the alarm of a state is due; null: never. `open` is not called for a program without alarms. */

@@ -6,10 +6,11 @@ import type { LogEntry } from "../../storage/entry.ts";
 import { TEXT_SCHEMA } from "../../storage/entry.ts";
 import type { StoredAlarm } from "../state-machine/command-runner.ts";
 import { decodeArgument, partsOf, TYPED_SCHEMA } from "../state-machine/command-text.ts";
-import { copyResult, reasonOf } from "../state-machine/define-state-machine.ts";
+import { copyResult, DEEPEST_RESULT } from "../state-machine/define-state-machine.ts";
 import type { CommandMoment } from "../state-machine/deterministic-run.ts";
 import { SeededRandom, seedOf } from "../state-machine/entry-random.ts";
-import { stateToText } from "../state-machine/state-text.ts";
+import { StateWriter } from "../state-machine/state-writer.ts";
+import { bugReason } from "./bug-text.ts";
 import type { ChangeOutcome, Draft } from "./change-log.ts";
 import type { Mirror } from "./mirror.ts";
 import type { ObjectProgram } from "./object-program.ts";
@@ -40,19 +41,20 @@ export function runCommand(
       // Even a refusal stores the first state, so that one command ends the need for `initial` and `legacy`.
       const first = firstState();
       draft.add([...first.dump()]);
-      draft.facts = { tags: program.migrations.map(({ tag }) => tag), alarm: null };
+      draft.facts = { tags: program.migrations.map(({ tag }) => tag), alarm: firstAlarm(program, first) };
       kept = { steps: 1, facts: draft.facts };
     }
     const call = parse(program, entry);
     addMigrations(program, draft);
     const state = mirror.open();
     const result = call(state);
-    const bytesBefore = mirror.knownBytes;
     const edits = mirror.diff();
+    const bytesBefore = mirror.knownBytes;
     // After the diff, because `alarmAt` must not change the state.
     const alarm = alarmAfter(draft.facts.alarm, alarmTimeOf(program, { open: () => state }));
-    if (bytesBefore + draft.add(edits) > program.maxStateBytes)
-      checkSize(mirror.measure(), bytesBefore, program);
+    const addedBytes = draft.add(edits);
+    mirror.checkDepth(edits);
+    if (bytesBefore + addedBytes > program.maxStateBytes) checkSize(mirror.measure(), bytesBefore, program);
     draft.facts = { tags: draft.facts.tags, alarm };
     return { outcome: { result }, bytesBefore };
   } catch (error) {
@@ -62,7 +64,7 @@ export function runCommand(
       return { outcome: refusalOf(error), bytesBefore: Number.POSITIVE_INFINITY };
     // A promise that the handler has begun may still write to them.
     mirror.discardLive();
-    const failed = new RaftLiteError("command-failed", reasonOf(error));
+    const failed = new RaftLiteError("command-failed", bugReason(error));
     return { outcome: refusalOf(failed), bytesBefore: Number.POSITIVE_INFINITY, bug: error ?? failed };
   }
 }
@@ -100,14 +102,25 @@ function momentOf(entry: LogEntry): CommandMoment {
   ) as CommandMoment;
 }
 
-/** They are a step of their own, so that the state's limit does not count them against the command. */
+/** Each is a step of its own, which copies its constants, and does not count against the command's size. */
 function addMigrations(program: ObjectProgram, draft: Draft): void {
   const tags = draft.facts.tags!;
   const missing = missingMigrations(program, tags);
   if (missing.length === 0) return;
-  migrate(draft.mirror.open(), missing);
-  draft.add(draft.mirror.diff());
+  for (const migration of missing) {
+    migrate(draft.mirror.open(), migration);
+    draft.add(draft.mirror.diff());
+  }
   draft.facts = { ...draft.facts, tags: [...tags, ...missing.map(({ tag }) => tag)] };
+}
+
+/** The alarm of a state that no handler has made. If `alarmAt` throws, the leader's review reports that (requests/alarms.ts). */
+export function firstAlarm(program: ObjectProgram, state: Pick<Mirror, "open">): StoredAlarm | null {
+  try {
+    return alarmAfter(null, alarmTimeOf(program, state));
+  } catch {
+    return null;
+  }
 }
 
 /** An alarm whose time stays keeps its backoff. */
@@ -128,7 +141,7 @@ function refusalOf({ code, message, status, details }: RaftLiteError): ChangeOut
   const write = (own: unknown) =>
     textOf({
       refused: String(code),
-      message,
+      message: String(message),
       status: Number(status),
       details: { ...(own as object), ...ours },
     } satisfies Refusal);
@@ -141,5 +154,5 @@ function refusalOf({ code, message, status, details }: RaftLiteError): ChangeOut
 }
 
 function textOf(value: unknown): string {
-  return [...stateToText(value, true)].join("");
+  return [...new StateWriter(true, [], DEEPEST_RESULT).write(value)].join("");
 }

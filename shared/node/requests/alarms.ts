@@ -91,16 +91,18 @@ export class Alarms {
   /** A deployment may have changed `alarmAt` since the alarm was stored. Returns whether it is due by this program. */
   #review(): boolean {
     const before = this.#alarm;
-    const wallTime = this.#context.clock.wallTime();
+    const { clock } = this.#context;
     try {
       const at = this.#runner.alarmTime();
+      // Read afterwards, because `alarmAt` may return the present time.
+      const wallTime = clock.wallTime();
       const isDue = at !== null && at <= wallTime;
       if (at !== (before?.at ?? null) && !(isDue && before !== null && before.at <= wallTime))
         this.#set(alarmAfter(null, at));
       return isDue;
     } catch (error) {
       this.#report("alarmAt", error);
-      if (before !== null && before.ringAt <= wallTime) this.#postpone(before);
+      if (before !== null && before.ringAt <= clock.wallTime()) this.#postpone(before);
       return false;
     }
   }

@@ -24,7 +24,8 @@ export class VersionGate {
   readonly #context: NodeContext;
   readonly #requests: Requests;
   readonly #peers: Peers;
-  readonly #waiting = new Set<() => void>();
+  /** Each with the level that its command needs. */
+  readonly #waiting = new Map<() => void, number | undefined>();
 
   constructor(context: NodeContext, requests: Requests, peers: Peers) {
     this.#context = context;
@@ -72,6 +73,8 @@ export class VersionGate {
     const deadline = clock.now() + options.timeoutMs;
     /** When the present leader was first asked. */
     let asked: { readonly leader: NodeId | null; readonly at: number } | null = null;
+    if (raft.quiet && this.#requirementOf(command, options)?.level === LEVEL_WITH_CHANGES)
+      levels.forgetBelow(LEVEL_WITH_CHANGES);
     for (;;) {
       this.#context.wake();
       const { leader } = this.#context.view;
@@ -84,7 +87,7 @@ export class VersionGate {
         throw olderMembersError();
       if (asked === null || asked.leader !== leader) asked = { leader, at: clock.now() };
       const waitMs = Math.min(deadline - clock.now(), leader === null ? LEADER_POLL_MS : PATIENCE_MS);
-      const end = await this.#requests.wait((wake) => this.#subscribe(wake), { waitMs });
+      const end = await this.#requests.wait((wake) => this.#subscribe(wake, requirement?.level), { waitMs });
       const isEarly = this.has(command, options);
       const timeoutMs = deadline - clock.now();
       if (!isEarly && timeoutMs > 0)
@@ -103,13 +106,20 @@ export class VersionGate {
     }
   }
 
-  #subscribe(wake: () => void): () => void {
-    this.#waiting.add(wake);
+  #subscribe(wake: () => void, level: number | undefined): () => void {
+    this.#waiting.set(wake, level);
     return () => this.#waiting.delete(wake);
+  }
+
+  /** A leader that has just started hears of an older member only after a command was held. */
+  noticeMembers(): void {
+    if (this.#context.options.stateMachine.runner === undefined || this.#waiting.size === 0) return;
+    if (!this.#peers.directory.levels.hasMemberBelow(LEVEL_WITH_CHANGES)) return;
+    for (const [wake, level] of [...this.#waiting]) if (level === LEVEL_WITH_CHANGES) wake();
   }
 
   /** The configuration has changed, and may now allow the held commands. */
   noticeConfiguration(): void {
-    for (const wake of [...this.#waiting]) wake();
+    for (const wake of [...this.#waiting.keys()]) wake();
   }
 }

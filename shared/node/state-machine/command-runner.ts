@@ -53,7 +53,7 @@ export interface CommandRunner {
   labelOnly(command: Command): Command;
   /** The leader or the term has changed, so the unapplied changes may be replaced. */
   dropPending(): void;
-  /** As of the last applied entry. undefined: the object has had no change, so nothing is stored. */
+  /** As of the last applied entry. undefined: the object is new, so nothing is stored. */
   readonly alarm: StoredAlarm | null | undefined;
   /** When the alarm of the applied state is due by this program; null: never. Throws what the program throws. */
   alarmTime(): number | null;

@@ -202,7 +202,7 @@ function readMaker<State>(name: string, read: ReadHandler<State>): (argument: un
 }
 
 /** Copying a deeper result could overflow the stack, which is smaller on some machines. */
-const DEEPEST_RESULT = 1000;
+export const DEEPEST_RESULT = 1000;
 /** Characters. It becomes part of an answer and of a line in a log. */
 const LONGEST_REASON = 500;
 

@@ -24,9 +24,11 @@ export class StateWriter {
   readonly #open: OpenObject[] = [];
   readonly #takesBuffers: boolean;
   readonly #deleted: readonly string[];
+  readonly #maxDepth: number;
   #text = "";
 
-  constructor(takesBuffers: boolean, deleted: readonly string[]) {
+  constructor(takesBuffers: boolean, deleted: readonly string[], maxDepth = DEEPEST_STATE) {
+    this.#maxDepth = maxDepth;
     this.#deleted = deleted;
     this.#takesBuffers = takesBuffers;
   }
@@ -81,7 +83,7 @@ export class StateWriter {
     const number = this.#numbers.get(value);
     if (number !== undefined) return `{"$same":${number}}`;
     this.#numbers.set(value, this.#numbers.size);
-    if (this.#open.length > DEEPEST_STATE) throw this.#refusal(`more than ${DEEPEST_STATE} levels deep`);
+    if (this.#open.length > this.#maxDepth) throw this.#refusal(`more than ${this.#maxDepth} levels deep`);
     const isBytes = this.#takesBuffers && value instanceof Uint8Array;
     // The prototype itself is compared: an object of a derived class would come back as one of the class below it.
     switch (isBytes ? Uint8Array.prototype : Object.getPrototypeOf(value)) {

@@ -98,6 +98,11 @@ export class MemberLevels {
     return this.#membersWhere((id) => (this.#levels.get(id) ?? level) < level).length > 0;
   }
 
+  /** A member may have got another program while the cluster was quiet. Its next message says which. */
+  forgetBelow(level: number): void {
+    for (const [id, known] of this.#levels) if (known < level) this.#levels.delete(id);
+  }
+
   /** Whether all members support membership changes. The cluster's level then rises as soon as a change needs it. */
   get allowChanges(): boolean {
     return this.inForce > FIRST_LEVEL || this.#membersWhere((id) => this.of(id) === FIRST_LEVEL).length === 0;
