@@ -29,7 +29,7 @@ import type { ObjectIdentity } from "./object-identity.ts";
 import { memberLog, objectLog } from "./object-log.ts";
 import { presented } from "./presented-node.ts";
 
-type ObjectHandler = (request: Request) => Promise<Response>;
+type FetchOfNode = (request: Request) => Promise<Response>;
 
 /** For how many URLs of the Worker a handler is kept. */
 const MOST_URLS = 16;
@@ -87,7 +87,7 @@ export async function openNode<Machine extends StateMachine>(
   const address = addresses.of(id);
   const replaces = config.replacements.get(id);
   /** By the URL under which the Worker serves the cluster. */
-  const handlers = new Map<string, ObjectHandler>();
+  const handlers = new Map<string, FetchOfNode>();
   const node: RaftNode = await RaftNode.open({
     id,
     peers: addresses.peersOf(id),
@@ -148,7 +148,7 @@ export async function openNode<Machine extends StateMachine>(
     lines.report({ now: host.clock.now(), trace: { type: "refused", peer, address: where, code, message } });
   }
 
-  function createHandlerFor(workerUrl: string, workerPath: string): ObjectHandler {
+  function createHandlerFor(workerUrl: string, workerPath: string): FetchOfNode {
     const show = (text: string) => addresses.shown(text, workerUrl);
     const problemsOf = (raft: NodeStatus["raft"]) => differences(raft).map(({ message }) => message);
     const store = stateMachine instanceof KeyValueStore ? stateMachine : null;

@@ -112,6 +112,7 @@ export class EventDispatcher {
     const message = this.#peers.divergence.check(received);
     if (message === null) return;
     if (message.type === "ReadIndex") this.#clients.fitness.recordCaller(message.from);
+    if (message.type === "AppendEntries") this.#clients.fitness.beforeAppend(message.leaderCommit, now);
     raft.step({ type: "message", message }, now);
     if (message.type === "ReadIndexResponse") catchUp.recordReadIndex(message, now);
     const question = message.type === "AppendEntries" ? catchUp.recordAppend(message, now) : null;

@@ -9,6 +9,7 @@ import {
   createEntry,
   electionTimeoutMinMs,
   electorateOf,
+  isLowPriority,
   trace,
 } from "./core.ts";
 import { hasUsedUpRounds, lastSendable, roundsPerStart } from "./hibernation.ts";
@@ -175,6 +176,8 @@ export function onAppendEntriesResponse(core: Core, message: AppendEntriesRespon
   }
   progress.contactAt = state.now;
   progress.answered = true;
+  // A demotion has ended. The cluster must not become quiet before a heartbeat has considered a transfer.
+  if (progress.lowPriority && message.lowPriority !== true && isLowPriority(core)) recordActivity(core);
   progress.lowPriority = message.lowPriority === true;
   // A follower cannot have answered a round that was not sent to it.
   progress.ackedRound = Math.max(progress.ackedRound, Math.min(message.round, progress.sentRound));

@@ -34,7 +34,7 @@ const MARK = "\0raft-lite object 1\n";
 const SNAPSHOT_PART_LENGTH = 64 << 10;
 
 /** A change that the leader is making. Its steps are in force in the mirror. */
-export class Draft {
+export class ChangeDraft {
   readonly steps: AppliedEdits[] = [];
   /** Each step as JSON. */
   readonly texts: string[] = [];
@@ -67,7 +67,7 @@ export class Draft {
  * The state of an object as of the applied changes, and at the leader also as of those that it has appended since. One mirror
  * serves both: pending changes are undone for a read, and redone for the next handler. So commands stay pipelined.
  */
-export class ChangeLog {
+export class ObjectChanges {
   readonly #mirror = new Mirror();
   #facts = NO_FACTS;
   #pending: PendingChange[] = [];
@@ -100,9 +100,9 @@ export class ChangeLog {
   }
 
   /** Begins a change on the state at the end of the leader's log. `propose` or `undoTo(0)` must follow. */
-  draft(): Draft {
+  draft(): ChangeDraft {
     this.#moveTo(this.#pending.length);
-    return new Draft(this.#mirror, this.#newestFacts);
+    return new ChangeDraft(this.#mirror, this.#newestFacts);
   }
 
   get #newestFacts(): ObjectFacts {
@@ -111,7 +111,7 @@ export class ChangeLog {
 
   /** The entries for a draft, of which the first gets `place`. `label`: see `writeChange`. */
   propose(
-    { steps, texts, facts }: Draft,
+    { steps, texts, facts }: ChangeDraft,
     place: EntryPlace,
     label: string | null,
     outcome: ChangeOutcome,
@@ -187,14 +187,14 @@ export class ChangeLog {
   }
 
   /** null: the bytes are not what `snapshot` gives. */
-  static restore(bytes: Uint8Array): ChangeLog | null {
+  static restore(bytes: Uint8Array): ObjectChanges | null {
     const decoder = new TextDecoder();
     if (decoder.decode(bytes.subarray(0, MARK.length)) !== MARK) return null;
     const [facts, ...edits] = JSON.parse(decoder.decode(bytes.subarray(MARK.length))) as [
       ObjectFacts,
       ...Edit[],
     ];
-    const log = new ChangeLog();
+    const log = new ObjectChanges();
     log.#facts = facts;
     log.#mirror.apply(edits);
     return log;

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import type {
   CommandMakers,
   DefinedStateMachine,
+  NoReads,
   ReadHandler,
   ReadMakers,
   StateMachineDefinition,
@@ -24,8 +25,6 @@ import type { Migration, ObjectProgram } from "./object-program.ts";
  * logged and becomes `command-failed` 500.
  */
 export type ObjectHandler<State> = (state: State, argument: never, at: CommandMoment) => unknown;
-
-type NoReads = Record<never, never>;
 
 export interface ObjectDefinition<State, Handlers, Reads = NoReads> {
   /**

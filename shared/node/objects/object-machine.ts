@@ -17,7 +17,7 @@ import { decodeArgument, describeTyped, partsOf, TYPED_SCHEMA } from "../state-m
 import type { MemoryStateMachine } from "../state-machine/define-state-machine.ts";
 import { stateFromText } from "../state-machine/state-text.ts";
 import { isChange, readHead, writeChange } from "./change-entry.ts";
-import { ChangeLog } from "./change-log.ts";
+import { ObjectChanges } from "./change-log.ts";
 import { LegacyState } from "./legacy-state.ts";
 import { Mirror } from "./mirror.ts";
 import type { ObjectProgram } from "./object-program.ts";
@@ -36,7 +36,7 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   readonly knownLevel = LEVEL_WITH_CHANGES;
   readonly runner: CommandRunner = this;
   readonly #program: ObjectProgram;
-  #changes = new ChangeLog();
+  #changes = new ObjectChanges();
   /** null: a change has replaced it. */
   #legacy: LegacyState | null;
   /** What reads get where the replicated state lacks migrations, or does not exist yet. It lasts until the next change. */
@@ -157,7 +157,7 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     const changes = this.#changes;
     const draft = changes.draft();
     // A pending command has had the last word.
-    if (draft.facts.tags === null || draft.facts.alarm?.at !== changes.facts.alarm?.at) return null;
+    if (draft.facts.tags === null || draft.facts.alarm?.at !== this.alarm?.at) return null;
     draft.facts = { ...draft.facts, alarm };
     return {
       entries: changes.propose(draft, place, null, {}),
@@ -230,11 +230,11 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   }
 
   erase(_storage: unknown, index: number): void {
-    this.#reset(new ChangeLog(), new LegacyState(this.#program.legacy));
+    this.#reset(new ObjectChanges(), new LegacyState(this.#program.legacy));
     this.#isDeleted = index > 0;
   }
 
-  #reset(changes: ChangeLog, legacy: LegacyState | null): void {
+  #reset(changes: ObjectChanges, legacy: LegacyState | null): void {
     this.#changes = changes;
     this.#legacy = legacy;
     this.#legacyAlarm = undefined;
@@ -250,8 +250,11 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
 
   restore(parts: Iterable<Uint8Array>): void {
     const bytes = joinBytes([...parts]);
-    const changes = ChangeLog.restore(bytes);
-    this.#reset(changes ?? new ChangeLog(), changes === null ? new LegacyState(this.#program.legacy) : null);
+    const changes = ObjectChanges.restore(bytes);
+    this.#reset(
+      changes ?? new ObjectChanges(),
+      changes === null ? new LegacyState(this.#program.legacy) : null,
+    );
     this.#legacy?.restore(bytes);
   }
 }

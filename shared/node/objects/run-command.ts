@@ -11,7 +11,7 @@ import type { CommandMoment } from "../state-machine/deterministic-run.ts";
 import { SeededRandom, seedOf } from "../state-machine/entry-random.ts";
 import { StateWriter } from "../state-machine/state-writer.ts";
 import { bugReason } from "./bug-text.ts";
-import type { ChangeOutcome, Draft } from "./change-log.ts";
+import type { ChangeDraft, ChangeOutcome } from "./change-log.ts";
 import type { Mirror } from "./mirror.ts";
 import type { ObjectProgram } from "./object-program.ts";
 import { alarmTimeOf, migrate, missingMigrations } from "./object-program.ts";
@@ -30,7 +30,7 @@ export interface CommandRun {
  */
 export function runCommand(
   program: ObjectProgram,
-  draft: Draft,
+  draft: ChangeDraft,
   entry: LogEntry,
   firstState: () => Mirror,
 ): CommandRun {
@@ -103,7 +103,7 @@ function momentOf(entry: LogEntry): CommandMoment {
 }
 
 /** Each is a step of its own, which copies its constants, and does not count against the command's size. */
-function addMigrations(program: ObjectProgram, draft: Draft): void {
+function addMigrations(program: ObjectProgram, draft: ChangeDraft): void {
   const tags = draft.facts.tags!;
   const missing = missingMigrations(program, tags);
   if (missing.length === 0) return;

@@ -1,10 +1,10 @@
 /** `length` items of the earlier list from `start` on; with `start` -1, one item that is written out. */
-export interface Run {
+export interface ListRun {
   readonly start: number;
   readonly length: number;
 }
 
-const NEW_ITEM: Run = { start: -1, length: 1 };
+const NEW_ITEM: ListRun = { start: -1, length: 1 };
 /** Where the earlier list is tried first: in step, and after an entry or two of a map were removed or added. */
 const OFFSETS = [0, 1, 2, 4, -1, -2];
 /** A match of this length ends the search. */
@@ -13,12 +13,12 @@ const LONG_MATCH = 6;
 const PLAIN_SEARCHES = 8;
 
 /** Describes `after` by what it shares with `before`. It is greedy, and takes linear time. */
-export function runsOf(before: readonly unknown[], after: readonly unknown[]): Run[] {
-  const runs: Run[] = [];
+export function runsOf(before: readonly unknown[], after: readonly unknown[]): ListRun[] {
+  const runs: ListRun[] = [];
   const find = finder(before);
   let expected = 0;
   for (let at = 0; at < after.length; ) {
-    let best: Run = { start: -1, length: 0 };
+    let best: ListRun = { start: -1, length: 0 };
     const attempt = (start: number): void => {
       const length = start < 0 ? 0 : matchLength(before, start, after, at);
       if (length > best.length) best = { start, length };

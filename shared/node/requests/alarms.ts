@@ -6,7 +6,7 @@ import { alarmAfter } from "../objects/run-command.ts";
 import type { CommandRunner, StoredAlarm } from "../state-machine/command-runner.ts";
 import type { CommandAppender } from "./command-appender.ts";
 
-type Requests = Pick<NodeApi, "read"> & { readonly appender: CommandAppender };
+type AlarmRequests = Pick<NodeApi, "read"> & { readonly appender: CommandAppender };
 
 const FIRST_PAUSE_MS = 1000;
 const MAX_PAUSE_MS = 3_600_000;
@@ -26,7 +26,7 @@ const CONFIRM_MS = 5000;
  */
 export class Alarms {
   readonly #context: NodeContext;
-  readonly #clients: Requests;
+  readonly #clients: AlarmRequests;
   readonly #runner: CommandRunner;
   /** The term in which this node has compared the stored alarm with what its own program says. */
   #reviewedTerm: Term = 0;
@@ -45,7 +45,7 @@ export class Alarms {
   #searchedTo: LogIndex = 0;
   #reported: number | null | undefined;
 
-  constructor(context: NodeContext, clients: Requests, runner: CommandRunner) {
+  constructor(context: NodeContext, clients: AlarmRequests, runner: CommandRunner) {
     this.#context = context;
     this.#clients = clients;
     this.#runner = runner;

@@ -1,4 +1,4 @@
-import type { NodeId } from "../../raft/types.ts";
+import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
 import type { ProgramProblem } from "../state-machine/command-runner.ts";
 import type { UndecidedCommands } from "./undecided-commands.ts";
@@ -28,6 +28,18 @@ export class ProgramFitness {
 
   recordCaller(member: NodeId): void {
     this.#successor = member;
+  }
+
+  /**
+   * The response to an AppendEntries tells the leader this node's priority. A node that has yet to apply what it stored before
+   * its start, or what it has missed, may find a problem there. So it does not ask for leadership. `poll` ends that.
+   */
+  beforeAppend(leaderCommit: LogIndex, now: number): void {
+    const { raft, options, applier } = this.#context;
+    const { runner } = options.stateMachine;
+    if (runner === undefined || raft.isDemoted) return;
+    const isUnsure = !this.#undecided.isEmpty || applier.isBehind || leaderCommit > raft.lastIndex;
+    if (isUnsure || runner.problem !== null) raft.step({ type: "demote", isDemoted: true }, now);
   }
 
   poll(now: number): void {

@@ -38,7 +38,7 @@ export type CommandHandler<State> = (state: State, argument: never, at: CommandM
  */
 export type ReadHandler<State> = (state: State, argument: never) => unknown;
 
-type NoReads = Record<never, never>;
+export type NoReads = Record<never, never>;
 
 /** A command that a later version of the program has brought. */
 export interface NewerCommand<State> {

@@ -128,6 +128,19 @@ test("a leader whose program lacks a migration hands over, and evictions do not 
   expect(group.B.status.term).toBe(term);
 });
 
+test("A gets leadership back after it has missed changes", async () => {
+  const { group, result } = await start(object());
+  await result(add(1));
+  group.A.crash();
+  await result(add(1), group.B);
+  await rest(group);
+  await group.run(20_000);
+  await group.A.start();
+  await result(add(1), group.B);
+  await rest(group);
+  expect(group.leader.id).toBe("A");
+});
+
 test("a leader refuses at once while a member runs the earlier program, and not once that is replaced", async () => {
   const { group, deploy, result } = await start(released);
   await result(add(1));

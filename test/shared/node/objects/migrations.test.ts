@@ -97,6 +97,12 @@ describe("migrations", () => {
       expect(await world.call("add 1", b)).toBe(7);
       const { term } = world.leader.status;
       await world.run(60_000);
+      // After a start it finds out only when it has applied its log.
+      for (let start = 0; start < 5; start++) {
+        await world.call("add 1", b);
+        await world.deploy(v1, [a!]);
+        await world.run(4000);
+      }
       expect([world.leader === a, world.leader.status.term]).toEqual([false, term]);
     },
   );
