@@ -6,23 +6,26 @@ import type { TestNode } from "../../../support/process/test-node.ts";
 import type { Format } from "./content.ts";
 import { contentOf } from "./content.ts";
 
+/** Format 8 is that of objects alone, so it holds no store. make-released-object.ts made it. */
+type StoredFormat = Format | 8;
+
 /** Directories of two members of one cluster, and what they hold; make-released-data.ts made them. */
-export function folderOf(format: Format): string {
+export function folderOf(format: StoredFormat): string {
   return resolve(import.meta.dirname, `../released-data/format-${format}`);
 }
 
 /** What the release answered when it was asked as `readContent` asks. */
-export function storedContent(format: Format = 2): string {
+export function storedContent(format: StoredFormat = 2): string {
   return readFileSync(join(folderOf(format), "content.jsonl"), "utf8");
 }
 
 /** The backup that the release made of that data. */
-export function storedBackup(format: Format = 4): Buffer {
+export function storedBackup(format: StoredFormat = 4): Buffer {
   return brotliDecompressSync(readFileSync(join(folderOf(format), "backup.br")));
 }
 
 /** Puts a member's files where a node looks for them. */
-export function unpackMember(id: "B" | "C", directory: string, format: Format = 2): void {
+export function unpackMember(id: "B" | "C", directory: string, format: StoredFormat = 2): void {
   mkdirSync(directory, { recursive: true });
   const folder = join(folderOf(format), id);
   for (const file of readdirSync(folder)) {

@@ -14,6 +14,7 @@ import type { Release } from "./release.ts";
 export const GROUPS_FOLDER = resolve(import.meta.dirname, "../released-data/groups");
 
 const WORKER = "test/worker/support/released-groups-worker.ts";
+const CONVERTED_WORKER = "test/worker/support/converted-groups-worker.ts";
 const PROGRAM = [WORKER, "test/system/compat/support/ledger.ts"];
 
 /** Each is a store and a ledger. `kept` is never deleted, `gone` is deleted last, and `anew` is written after its deletion. */
@@ -41,11 +42,13 @@ export async function deployGroups(
   sandbox: Sandbox,
   release: Release,
   from?: string,
+  ledger: "released" | "converting" | "object" = "released",
 ): Promise<MiniflareEdge> {
   if (release.folder !== CHECKOUT)
     for (const file of PROGRAM) cpSync(join(CHECKOUT, file), join(release.folder, file));
   const edge = await MiniflareEdge.open(sandbox, {
-    entry: relative(CHECKOUT, join(release.folder, WORKER)),
+    entry: relative(CHECKOUT, join(release.folder, ledger === "released" ? WORKER : CONVERTED_WORKER)),
+    vars: ledger === "converting" ? { LEGACY: "1" } : {},
     binding: "STORES",
     className: "Store",
     otherClasses: { LEDGERS: "Ledger" },

@@ -1,0 +1,114 @@
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect } from "vitest";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import type { LedgerNode } from "./support/ledger-nodes.ts";
+import { ledgerNodes, restoreLedger } from "./support/ledger-nodes.ts";
+import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
+import { storedBackup, storedContent, unpackMember } from "./support/released-data.ts";
+import { ask, deployGroups, storedGroupsContent, unpackGroups } from "./support/released-groups.ts";
+
+/** From `defineStateMachine` on b6b6f25 to `defineObject`. */
+
+function filesOf({ dataDirectory }: LedgerNode): Record<string, string> {
+  const names = readdirSync(dataDirectory).filter((name) => /^raft\.sqlite(-wal)?$/.test(name));
+  const files = names.map((name) => [name, readFileSync(join(dataDirectory, name), "base64")]);
+  return Object.fromEntries(files.filter(([, content]) => content !== ""));
+}
+
+describe.concurrent.skipIf(firstReleaseMissing !== null)("with b6b6f25", () => {
+  test("a cluster converts once its last member is upgraded, and that release then refuses the data", async ({
+    sandbox,
+  }) => {
+    const release = unpackRelease(sandbox, "third");
+    const cluster = await ledgerNodes(sandbox, "ABC");
+    const [a, b, c] = cluster.nodes as [LedgerNode, LedgerNode, LedgerNode];
+    for (const node of cluster.nodes) await node.deploy("released", release);
+    await cluster.leader();
+    await a.send("memo", "m".repeat(300_000));
+    await a.send("enter", { name: "first", amount: 1 });
+    for (const [at, node] of [a, b].entries()) {
+      await node.deploy("converting");
+      expect(await node.read()).toEqual(await c.read());
+      await cluster.leader();
+      expect(await node.send("memo", "early")).toMatchObject({ status: 409, code: "older-members" });
+      expect(await c.send("enter", { name: node.id, amount: 1 })).toMatchObject({ result: 2 + at });
+    }
+    // Nothing new was written, so the way back is open.
+    await a.deploy("released", release);
+    const { entries, memos } = await a.read();
+    for (const node of [a, c]) {
+      await node.deploy("converting");
+      await node.read();
+    }
+    await cluster.leader();
+    expect(await c.send("memo", "converted")).toMatchObject({ status: 200, result: 2 });
+    await cluster.converged();
+    for (const node of cluster.nodes) await node.stop();
+
+    const files = filesOf(a);
+    await a.deploy("released", release);
+    expect((await a.process.ended()).code).not.toBe(0);
+    expect(a.process.transcript()).toContain("written by a newer Raft Lite (schema 8;");
+    expect(filesOf(a)).toEqual(files);
+
+    for (const node of cluster.nodes) await node.deploy("object");
+    for (const node of cluster.nodes) {
+      expect(await node.read()).toEqual({ entries, memos: [...memos, "converted"] });
+      expect(await node.read("reminder")).toMatchObject({ migrated: 1 });
+    }
+  });
+
+  test("groups convert one by one, and only the converted ones are lost to a rollback", async ({
+    sandbox,
+  }) => {
+    const stored = storedGroupsContent();
+    const objects = sandbox.folder("objects");
+    unpackGroups(objects);
+    let edge = await deployGroups(sandbox, PRESENT, objects, "converting");
+    const handle = (name: string, method: string, argument: unknown = null, statuses = [200]) =>
+      ask(`${edge.url}/call/${name}/${method}`, "POST", JSON.stringify(argument), statuses);
+    const deploy = async (release: typeof PRESENT, program: "released" | "object") => {
+      await edge.stop();
+      edge = await deployGroups(sandbox, release, edge.directory, program);
+    };
+    for (const [name, { ledger }] of Object.entries(stored))
+      expect(await handle(name, "all")).toEqual(ledger);
+    expect(await handle("kept", "enter", { name: "round-0-last", amount: 1 }, [409])).toBe("taken");
+    expect(await handle("gone", "memo", "again")).toBe(1);
+    for (const path of ["kept", "gone"].flatMap((name) => ["A", "B", "C"].map((id) => `${name}/${id}`)))
+      await until(`${path} has the level of changes`, async () => {
+        const status = await ask(`${edge.url}/ledgers/${path}/status?log=0`);
+        return (status as { raft: { level: number } }).raft.level === 7;
+      });
+
+    await deploy(unpackRelease(sandbox, "third"), "released");
+    expect(await handle("anew", "all")).toEqual(stored.anew!.ledger);
+    expect(await handle("new-0", "memo", "old")).toBe(2);
+    await expect(ask(`${edge.url}/ledgers/kept/A/status`)).rejects.toThrow("storage-too-new");
+
+    await deploy(PRESENT, "object");
+    expect(await handle("kept", "all")).toEqual(stored.kept!.ledger);
+    expect(await handle("gone", "all")).toEqual({ entries: [], memos: ["again"] });
+    expect(await handle("anew", "all", null, [503])).toBe("legacy-missing");
+  });
+});
+
+test.concurrent.for(["directory", "backup"])(
+  "an object's %s of format 8 opens whole, with its migration and its alarm",
+  async (kind, { sandbox }) => {
+    const file = join(sandbox.directory, "backup");
+    writeFileSync(file, storedBackup(8));
+    const node =
+      kind === "backup"
+        ? await restoreLedger(sandbox, file, "B")
+        : (await ledgerNodes(sandbox, "B")).node("B");
+    if (kind === "directory") unpackMember("B", node.dataDirectory, 8);
+    node.start();
+    const { entries, memos } = await node.read();
+    expect({ entries, memos: memos.map(({ length }) => length) }).toEqual(JSON.parse(storedContent(8)));
+    expect(await node.untilRung()).toEqual({ at: null, rung: ["B"], migrated: 1 });
+    expect(await node.send("enter", { name: "new", amount: 1 })).toMatchObject({ result: 4 });
+  },
+);

@@ -1,0 +1,34 @@
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Sandbox } from "../../support/process/sandbox.ts";
+import { keep } from "./support/keep.ts";
+import { ledgerNodes } from "./support/ledger-nodes.ts";
+import { folderOf } from "./support/released-data.ts";
+
+/**
+ * Makes released-data/format-8 anew, with this checkout: `node test/system/compat/make-released-object.ts`. It is the directory and a
+ * backup of a converted ledger. Its stored state has a migration, and the changes after it have an alarm that is due, a refusal,
+ * and several pieces. Once format 8 is released, the files must stay.
+ */
+await using sandbox = new Sandbox();
+const folder = folderOf(8);
+const node = (await ledgerNodes(sandbox, "B")).node("B");
+await node.deploy("released");
+await node.send("enter", { name: "logged", amount: 2 ** 40 });
+await node.deploy("converting");
+await node.send("enter", { name: "stored", amount: 1 });
+// The next state is stored only when the changes outweigh this one.
+await node.send("hugeMemo", 800_000);
+await node.deploy("hanging");
+await node.send("enter", { name: "changed ключ", amount: -1 });
+await node.send("enter", { name: "logged", amount: 0 });
+await node.send("hugeMemo", 600_000);
+await node.send("remindAt", 1_700_000_000_000);
+const { entries, memos } = await node.read();
+const backup = await (await fetch(`${node.url}/v1/backup?stale`)).bytes();
+await node.stop();
+rmSync(folder, { recursive: true, force: true });
+keep(join(folder, "B/raft.sqlite"), readFileSync(join(node.dataDirectory, "raft.sqlite")));
+keep(join(folder, "backup"), backup);
+const content = { entries, memos: memos.map(({ length }) => length) };
+writeFileSync(join(folder, "content.jsonl"), `${JSON.stringify(content)}\n`);
