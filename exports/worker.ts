@@ -13,6 +13,7 @@ export type {
   RaftGroups,
   RaftGroupsOptions,
   RaftMachineGroups,
+  RaftMachineGroupsOptions,
 } from "../worker/groups/create-raft-groups.ts";
 export { createRaftGroups } from "../worker/groups/create-raft-groups.ts";
 export type { GroupHandle, GroupMachine } from "../worker/groups/handle.ts";

@@ -85,7 +85,7 @@ export class ObjectChaos {
       storage.kv.put(STOPPED, true);
       target.stop();
       target.forgetFailures();
-      // A stopped node needs no alarm.
+      // A stopped node needs no alarm of its own.
       this.#alarm.clear();
     } else if (action === "start") {
       this.isStopped = false;

@@ -26,6 +26,11 @@ export interface RaftObjectOptions<Machine extends StateMachine = KeyValueStore>
    * these routes too. RaftLiteErrors are answered as problem details. The size of bodies is not limited.
    */
   readonly fetch?: ProgramRoutes<Machine> | undefined;
+  /**
+   * Runs at the leader while the `alarmAt` of an object (`defineObject`) is due, at least once. It may do I/O, and must send
+   * a command that moves the time. Otherwise, and if it throws, it runs again after 1 s, rising to an hour.
+   */
+  readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
 }
 
 /** The members that a node's object adds to those of its base. */
@@ -69,7 +74,7 @@ export function createRaftObject<
   Base extends DurableObjectBase,
   Machine extends StateMachine = KeyValueStore,
 >(base: Base, options: RaftObjectOptions<Machine> = {}): RaftObjectClass<Base, Machine> {
-  const { binding = DEFAULT_BINDING, stateMachine, fetch } = options;
+  const { binding = DEFAULT_BINDING, stateMachine, fetch, alarm } = options;
   if (typeof base !== "function") {
     throw usageError('createRaftObject takes DurableObject, imported from "cloudflare:workers"');
   }
@@ -79,6 +84,7 @@ export function createRaftObject<
     throw usageError("stateMachine must be a function that makes one, e.g. () => counter.create()");
   }
   if (fetch !== undefined && typeof fetch !== "function") throw usageError("fetch must be a function");
+  if (alarm !== undefined && typeof alarm !== "function") throw usageError("alarm must be a function");
   // Without a given state machine, `Machine` is its default type.
   const createMachine =
     stateMachine ?? (() => new KeyValueStore(EDGE_STORE_LIMITS) as StateMachine as Machine);
@@ -89,7 +95,7 @@ export function createRaftObject<
 
     constructor(state: ObjectState, env: object) {
       super(state, env);
-      this.#object = new ObjectNode(state, env, { binding, createMachine, fetch });
+      this.#object = new ObjectNode(state, env, { binding, createMachine, fetch, alarm });
     }
 
     get node(): EmbeddedNode<Machine> {

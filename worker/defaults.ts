@@ -43,6 +43,13 @@ export const BACKSTOP_MS = 45_000;
 export const FIRST_CATCH_UP_MS = 60_000;
 export const LONGEST_CATCH_UP_MS = 86_400_000;
 
+/** A program's alarm that stays due rings again after a pause, which rises with its age from the first to the maximum. */
+export const FIRST_RETRY_MS = 10_000;
+export const MAX_RETRY_MS = 3_600_000;
+
+/** The platform refuses an alarm after the year 2189. */
+export const MAX_ALARM_TIME = Date.UTC(2189, 0, 1);
+
 /** An object that is called deeper restarts the count. The rest up to the platform's 16 is for a late alarm. */
 export const DEEPEST_CALL = 8;
 

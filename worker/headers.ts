@@ -17,3 +17,6 @@ export const CALL_HEADER = "raft-lite-call";
 
 /** On a request to a group's member: the name of its object, percent-encoded. */
 export const NAME_HEADER = "raft-lite-name";
+
+/** On the request that opens a watch: the read and its argument (groups/watched-read.ts). */
+export const WATCH_HEADER = "raft-lite-watch";

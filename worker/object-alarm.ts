@@ -1,6 +1,14 @@
 import type { AlarmReason } from "../shared/node/node-options.ts";
 import type { CallDepth } from "../shared/node/ports.ts";
-import { BACKSTOP_MS, DEEPEST_CALL, FIRST_CATCH_UP_MS, LONGEST_CATCH_UP_MS } from "./defaults.ts";
+import {
+  BACKSTOP_MS,
+  DEEPEST_CALL,
+  FIRST_CATCH_UP_MS,
+  FIRST_RETRY_MS,
+  LONGEST_CATCH_UP_MS,
+  MAX_ALARM_TIME,
+  MAX_RETRY_MS,
+} from "./defaults.ts";
 import type { ObjectStorage } from "./platform.ts";
 
 /** An alarm is the first event of its chain. A request has come through the Worker. */
@@ -10,9 +18,10 @@ const DEPTH_OF_REQUEST = 2;
 type AlarmStorage = Pick<ObjectStorage, "setAlarm" | "deleteAlarm">;
 
 /**
- * An object's one alarm, which serves two purposes. It starts an evicted node that has a reason to run. And it restarts
- * the platform's count of nested calls: a call counts as made by the object's newest incoming event, so objects that call
- * each other in turn get ever deeper, and the platform refuses a call beyond a depth of 16.
+ * An object's one alarm, which serves three purposes. It starts an evicted node that has a reason to run. It rings the
+ * program's alarm (`defineObject`). And it restarts the platform's count of nested calls: a call counts as made by the
+ * object's newest incoming event, so objects that call each other in turn get ever deeper, and the platform refuses a call
+ * beyond a depth of 16. The earliest of the three times is stored.
  *
  * Each change of the alarm is a billed row. Times are milliseconds since the epoch.
  */
@@ -27,17 +36,47 @@ export class ObjectAlarm implements CallDepth {
   /** Set while the alarm is to ring at once, because of the depth. */
   #resetAt: number | null = null;
   #depth = DEPTH_OF_REQUEST;
+  /** The program's time. undefined: the node has not told it yet. */
+  #programAt: number | null | undefined;
+  /** When the alarm is to ring for the program: at its time, or after a pause. Until that time is known, the found alarm. */
+  #programRingsAt: number | null;
 
-  /** `stored`: the alarm that the object found at its start. */
-  constructor(storage: AlarmStorage, stored: number | null, onError: (error: unknown) => void) {
+  /** `stored`: the alarm that the object found at its start. `mayBeProgram`: the program may have asked for it. */
+  constructor(
+    storage: AlarmStorage,
+    stored: number | null,
+    onError: (error: unknown) => void,
+    mayBeProgram = false,
+  ) {
     this.#storage = storage;
     this.#onError = onError;
     this.#stored = stored;
-    this.#wakeAt = stored;
+    this.#wakeAt = mayBeProgram ? null : stored;
+    this.#programAt = mayBeProgram ? undefined : null;
+    this.#programRingsAt = mayBeProgram ? stored : null;
   }
 
+  /** Whether the node is to be woken for a reason of its own. */
   get isPending(): boolean {
     return this.#wakeAt !== null;
+  }
+
+  get knowsProgramTime(): boolean {
+    return this.#programAt !== undefined;
+  }
+
+  /** Returns whether the found alarm has turned out to be the node's own, because this time does not explain it. */
+  setProgramTime(time: number | null): boolean {
+    const at = time === null ? null : Math.min(Math.max(time, 1), MAX_ALARM_TIME);
+    if (at === this.#programAt) return false;
+    const found = this.#programAt === undefined ? this.#programRingsAt : null;
+    const isOwn = found !== null && (at === null || found < at);
+    if (isOwn) this.#wakeAt = Math.min(this.#wakeAt ?? found, found);
+    this.#programAt = at;
+    // A time that stays due keeps its pause over an eviction.
+    this.#programRingsAt = found !== null && !isOwn && at! <= Date.now() ? found : at;
+    this.#store();
+    return isOwn;
   }
 
   /**
@@ -61,6 +100,7 @@ export class ObjectAlarm implements CallDepth {
     this.#store();
   }
 
+  /** The node has no reason of its own. */
   clear(): void {
     this.#wakeAt = null;
     this.#store();
@@ -68,10 +108,19 @@ export class ObjectAlarm implements CallDepth {
 
   /**
    * The alarm rings. Returns whether the node is to be woken. It is set again then, because the object may be evicted
-   * before its node knows whether it still has a reason.
+   * before its node knows whether it still has a reason, or before the program has moved its time.
+   *
+   * `since`: the program's time has not been due here before this moment.
    */
-  ring(): boolean {
-    const isForDepth = this.#resetAt !== null && (this.#wakeAt === null || this.#wakeAt > Date.now());
+  ring(since = 0): boolean {
+    const now = Date.now();
+    const isDue = (at: number | null) => at !== null && at <= now;
+    const isForDepth = this.#resetAt !== null && !isDue(this.#wakeAt) && !isDue(this.#programRingsAt);
+    const programAt = this.#programAt === undefined ? 0 : this.#programAt;
+    if (!isForDepth && isDue(programAt)) {
+      const ageMs = now - Math.max(programAt!, since);
+      this.#programRingsAt = now + Math.min(Math.max(ageMs, FIRST_RETRY_MS), MAX_RETRY_MS);
+    }
     this.#depth = DEPTH_OF_ALARM;
     this.#stored = null;
     this.#resetAt = null;
@@ -100,7 +149,8 @@ export class ObjectAlarm implements CallDepth {
   }
 
   #store(): void {
-    const at = this.#resetAt ?? this.#wakeAt;
+    const times = [this.#wakeAt, this.#programRingsAt].filter((time) => time !== null);
+    const at = this.#resetAt ?? (times.length === 0 ? null : Math.min(...times));
     if (at === this.#stored) return;
     this.#stored = at;
     this.#write(at).catch(this.#onError);

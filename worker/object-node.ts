@@ -38,6 +38,9 @@ import { within } from "./within.ts";
 /** For all objects in this isolate, which outlives them. A new isolate takes longer than a backoff. */
 const failures = new Failures();
 
+/** A key in the object's key-value storage: when the alarm first rang while the node could not tell the program's time. */
+const UNANSWERED_SINCE = "alarm-unanswered-since";
+
 /** Only a node that was evicted goes on as it was. One that was stopped, or has failed, starts like a process. */
 type NodeStart = Pick<RunningNodeParts<StateMachine>, "quiet" | "resumesTerm">;
 
@@ -46,6 +49,8 @@ export interface ObjectNodeOptions<Machine extends StateMachine> {
   readonly binding: string;
   readonly createMachine: () => Machine;
   readonly fetch: ProgramRoutes<Machine> | undefined;
+  /** Runs at the leader while the alarm of an object is due. */
+  readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
   /** Left out: the object is a node of the single cluster. May throw. */
   readonly identify?: (environment: Environment, name: string) => ObjectIdentity;
   /** Sees a client's request before the node, unless the object is absent. null: the node is to answer. May throw. */
@@ -87,9 +92,12 @@ export class ObjectNode<Machine extends StateMachine> {
 
   async #restore(): Promise<void> {
     const { storage } = this.#state;
-    this.#alarm = new ObjectAlarm(storage, await storage.getAlarm(), (error) => {
+    const onError = (error: unknown) => {
       if (this.#running !== null) this.#fail(error);
-    });
+    };
+    const mayBeProgram =
+      this.#options.alarm !== undefined && missingSql(this.#state) === null && this.#hasTables;
+    this.#alarm = new ObjectAlarm(storage, await storage.getAlarm(), onError, mayBeProgram);
     await this.#begin();
   }
 
@@ -248,22 +256,25 @@ export class ObjectNode<Machine extends StateMachine> {
 
   /** Never rejects. */
   async #open(identity: ObjectIdentity, start: NodeStart): Promise<void> {
-    const { createMachine, fetch } = this.#options;
+    const { createMachine, fetch, alarm } = this.#options;
     const { config, stubOf } = identity;
     const addresses = new Addresses(config);
     try {
       if (identity.group !== undefined) keepLearnedName(this.#state, identity.label);
+      const stateMachine = createMachine();
       const running = await openNode({
         identity,
         addresses,
         storage: this.#state.storage,
         transport: new ObjectTransport({ addresses, secret: config.secret, stubOf }),
-        stateMachine: createMachine(),
+        stateMachine,
         fetch,
+        alarm,
         callDepth: this.#alarm,
         ...start,
         onQuiet: () => this.#noteLife(),
         onAlarmReason: (reason) => this.#followAlarmReason(reason),
+        onAlarmTime: (time) => this.#followAlarmTime(time),
         onFatal: (error) => this.#fail(error),
       });
       // The user may have stopped the node in the meantime.
@@ -273,6 +284,7 @@ export class ObjectNode<Machine extends StateMachine> {
       this.#noteLife();
       running.node.cutOff(this.isCutOff);
       running.start();
+      if (stateMachine.runner === undefined) this.#followAlarmTime(null);
       this.#discover(running);
     } catch (error) {
       this.#refusal = this.#recordFailure(error);
@@ -292,6 +304,7 @@ export class ObjectNode<Machine extends StateMachine> {
     const why = "was removed from its cluster: take it out of RAFT_NODES. A new node needs a new name";
     this.#removal = this.#unavailable(NOT_A_MEMBER, why);
     failures.forget(this.#key);
+    this.#alarm.setProgramTime(null);
     this.#log("log", `${this.#removal.message}`);
     return this.#removal;
   }
@@ -325,18 +338,43 @@ export class ObjectNode<Machine extends StateMachine> {
     if (this.#running !== null) this.#alarm.follow(reason, this.#running.node.lastEntryTime);
   }
 
-  /** The constructor has already started the node, so this has only to wake it. */
+  #followAlarmTime(time: number | null): void {
+    if (this.#running === null) return;
+    const { node } = this.#running;
+    const { kv } = this.#state.storage;
+    if (!this.#alarm.knowsProgramTime && kv.get(UNANSWERED_SINCE) !== undefined) kv.delete(UNANSWERED_SINCE);
+    // It has started quiet, although its peers expect it. A hibernating node waits for its alarm.
+    if (this.#alarm.setProgramTime(time) && !node.hibernates) node.wake();
+  }
+
+  /** See `ObjectAlarm.ring`. A node that cannot run keeps ringing, because only a start after the repair finds its time. */
+  #dueSince(): number {
+    if (this.#alarm.knowsProgramTime) return this.#running?.node.lastEntryTime ?? 0;
+    const { kv } = this.#state.storage;
+    if (kv.get(UNANSWERED_SINCE) === undefined) kv.put(UNANSWERED_SINCE, Date.now());
+    return kv.get(UNANSWERED_SINCE) as number;
+  }
+
+  /** The constructor has already started the node, so this has only to wake it. The program's alarm runs nowhere else. */
   async alarm(): Promise<void> {
     // The platform repeats the alarm in a new instance, which gets the name that the alarm was set with.
-    if (this.isNameless && this.#hasTables) return this.#state.abort("the alarm needs the object's name");
-    if (!this.#alarm.ring()) return;
+    if (this.#lacksName) return this.#state.abort("the alarm needs the object's name");
+    if (!this.#alarm.ring(this.#dueSince())) return;
     await this.#wake();
     this.#running?.node.wake();
-    void this.#opening?.then(() => this.#running?.node.wake());
+    const opened = this.#opening?.then(() => this.#running?.node.wake());
     const backoff = failures.refusal(this.#key, Date.now());
     const isBackingOff = backoff !== null && this.#obstacle() === backoff;
     const takesPart = this.#running !== null && !this.#running.node.isOutside;
     if (!takesPart && this.#opening === null && !isBackingOff) this.#alarm.clear();
+    if (this.#options.alarm !== undefined) await opened;
+    await this.#running?.node.ringAlarm();
+  }
+
+  /** A member of a group has data, and no name by which to open it. */
+  get #lacksName(): boolean {
+    const isMember = this.#options.identify !== undefined;
+    return isMember && this.isNameless && this.#hasTables && nameOfMember(this.#state) === undefined;
   }
 
   /** For the other objects. It cannot be called from outside. */

@@ -57,10 +57,15 @@ export interface GroupNamespace extends ObjectNamespace {
 export interface ObjectSocket {
   send(message: string): void;
   close(code?: number, reason?: string): void;
+  /** Keeps a small value with the socket while the object is evicted. */
+  serializeAttachment(value: unknown): void;
+  deserializeAttachment(): unknown;
 }
 
 /** The part of `DurableObjectState` for WebSockets that stay open while the object is evicted. */
 export interface SocketState {
-  acceptWebSocket(socket: ObjectSocket): void;
-  getWebSockets(): ObjectSocket[];
+  acceptWebSocket(socket: ObjectSocket, tags?: string[]): void;
+  getWebSockets(tag?: string): ObjectSocket[];
+  /** The platform answers one text with another, and does not wake the object. */
+  setWebSocketAutoResponse(pair: { readonly request: string; readonly response: string }): void;
 }

@@ -54,6 +54,9 @@ export interface RunningNodeParts<Machine extends StateMachine> {
   /** The node has become quiet, or is awake again. */
   readonly onQuiet: () => void;
   readonly onAlarmReason: (reason: AlarmReason) => void;
+  /** The program's option. */
+  readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
+  readonly onAlarmTime?: (time: number | null) => void;
   /** The node has failed, and its state in memory may be wrong. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -75,7 +78,7 @@ export interface RunningObjectNode<Machine extends StateMachine> {
 export async function openNode<Machine extends StateMachine>(
   parts: RunningNodeParts<Machine>,
 ): Promise<RunningObjectNode<Machine>> {
-  const { identity, addresses, storage, stateMachine, fetch } = parts;
+  const { identity, addresses, storage, stateMachine, fetch, alarm } = parts;
   const { id, label, config, group } = identity;
   const lines = group === undefined ? objectLog(label, config) : memberLog(label, config);
   const diskSpace = () => {
@@ -118,6 +121,8 @@ export async function openNode<Machine extends StateMachine>(
     isDurableObject: (peer) => addresses.objectAt(peer) !== null,
     resumesTerm: parts.resumesTerm,
     onAlarmReason: parts.onAlarmReason,
+    alarm: alarm && (() => alarm(embedded)),
+    onAlarmTime: parts.onAlarmTime,
     maxWaitingBytes: MAX_WAITING_BYTES,
     keptResultBytes: group ? MEMBER_KEPT_RESULT_BYTES : KEPT_RESULT_BYTES,
     flushAfterMs: FLUSH_AFTER_MS,
@@ -126,7 +131,7 @@ export async function openNode<Machine extends StateMachine>(
     whileOpening: turnAfter(PARTS_PER_TURN),
     ...group,
   });
-  const embedded = new EmbeddedNode(node, stateMachine);
+  const embedded: EmbeddedNode<Machine> = new EmbeddedNode(node, stateMachine);
   const differences = (raft: NodeStatus["raft"]) => disagreements(config.nodes, addresses, id, raft);
   return {
     node,

@@ -1,8 +1,9 @@
 import { RaftLiteError } from "../errors.ts";
 import type { CallId } from "../storage/entry.ts";
+import { MEMBER_IDS } from "./defaults.ts";
 import type { Stopwatch } from "./stopwatch.ts";
 import type { MemberProblem, ReplyVerdict } from "./verdict.ts";
-import { isInDoubt, verdictOf } from "./verdict.ts";
+import { awaitsDeployment, isInDoubt, verdictOf } from "./verdict.ts";
 
 export interface MemberReply<Answer> {
   readonly answer: Answer;
@@ -56,6 +57,8 @@ export class Attempts<Answer> {
   readonly #done = Promise.withResolvers<void>();
   /** The members whose newest attempt has ended with `no-leader`. */
   readonly #leaderless = new Set<string>();
+  /** The members whose newest attempt has ended with an error that only a deployment ends. */
+  readonly #outdated = new Set<string>();
   readonly #refusers = new Set<string>();
   #isClosed = false;
   /** The newest error of an attempt that has changed nothing, and of one that may have. */
@@ -78,6 +81,7 @@ export class Attempts<Answer> {
   }
 
   get needsAnother(): boolean {
+    if (this.#outdated.size === MEMBER_IDS.length) return false;
     return this.taken === null && this.withoutResult === null && this.misdated === null;
   }
 
@@ -118,6 +122,7 @@ export class Attempts<Answer> {
     );
     this.#open.set(member, { abort, ended });
     this.#leaderless.delete(member);
+    this.#outdated.delete(member);
     return ended;
   }
 
@@ -157,6 +162,7 @@ export class Attempts<Answer> {
     }
     if (isUnknown) this.#unknown = reply;
     else this.#refused = reply;
+    if (awaitsDeployment(problem)) this.#outdated.add(member);
     if (problem.code === "no-leader") this.#leaderless.add(member);
     if (verdict === "unavailable") {
       this.#onFailure(member);

@@ -13,7 +13,9 @@ export interface CommandRequest {
 export type HandleRequest =
   | CommandRequest
   /** A read of the program's state machine, by its name. */
-  | { readonly read: string; readonly argument: unknown };
+  | { readonly read: string; readonly argument: unknown }
+  /** A read of whether the group's object has an alarm. */
+  | { readonly hasAlarm: true };
 
 /** An error travels as plain data, because RPC does not keep its class. */
 export type MemberAnswer = (
@@ -41,7 +43,9 @@ export function replyOf(answer: MemberAnswer): MemberReply<MemberAnswer> {
   if (error === undefined) return { answer, time };
   const { outcome, applied, time: refusedAt } = error.details;
   const problem = { code: error.code, status: error.status, outcome, applied };
-  return { answer, problem, time: typeof refusedAt === "number" ? refusedAt : time };
+  // A handler's details may have a `time` of their own.
+  const isMisdated = error.status === 503 && applied !== true && typeof refusedAt === "number";
+  return { answer, problem, time: isMisdated ? refusedAt : time };
 }
 
 export function valueOrThrow(answer: MemberAnswer): unknown {

@@ -57,6 +57,11 @@ export function verdictOf(problem: MemberProblem | undefined, hasTime: boolean):
   return isRefusal ? "refused" : "final";
 }
 
+/** Whether the member has changed nothing, and will answer the same until a deployment. */
+export function awaitsDeployment({ code, outcome }: MemberProblem): boolean {
+  return outcome === "none" && ["older-members", "program-too-old", "legacy-missing"].includes(code);
+}
+
 /** Whether the attempt may have put its write into the log. An unexpected error says nothing about that. */
 export function isInDoubt({ code, outcome }: MemberProblem): boolean {
   return outcome === "unknown" || (code === "internal" && outcome !== "none");

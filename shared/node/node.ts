@@ -117,6 +117,11 @@ export class RaftNode implements NodeApi {
     return this.#loop.isQuiet;
   }
 
+  /** Whether the cluster consists of Durable Objects alone, which sleep (hibernation.ts). */
+  get hibernates(): boolean {
+    return this.#loop.context.hibernates;
+  }
+
   /** The cluster of this node's peers has no slot for it. The node serves no client and takes no part. */
   get isOutside(): boolean {
     return this.#loop.isOutside;

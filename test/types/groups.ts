@@ -1,5 +1,6 @@
 import { DurableObject } from "cloudflare:workers";
 import { createClient } from "../../shared/client/client.ts";
+import { defineObject } from "../../shared/node/objects/define-object.ts";
 import { defineStateMachine } from "../../shared/node/state-machine/define-state-machine.ts";
 import { createRaftGroups } from "../../worker/groups/create-raft-groups.ts";
 
@@ -70,3 +71,35 @@ stores.getByName("acme");
 createRaftGroups(DurableObject, { env, place: () => ({ locations: ["weur", "enam"] }) });
 // @ts-expect-error: `machine` is the definition, because each member creates its own state
 createRaftGroups(DurableObject, { env, machine: show.create() });
+
+const room = defineObject({
+  initial: () => ({ holds: new Map<string, number>() }),
+  commands: { expire: (state, seat: string) => state.holds.delete(seat) },
+  reads: { held: (state) => [...state.holds.keys()], until: (state, seat: string) => state.holds.get(seat) },
+  alarmAt: (state) => Math.min(...state.holds.values()),
+});
+const rooms = createRaftGroups(DurableObject, {
+  env,
+  machine: room,
+  async alarm(group, name) {
+    (await group.expire(name)) satisfies boolean;
+    // @ts-expect-error: a seat is text
+    await group.expire(1);
+  },
+});
+
+export async function useWatch(): Promise<[Response, Response, Response, boolean]> {
+  // @ts-expect-error: the read needs its argument
+  await rooms.watch("friday", "until");
+  // @ts-expect-error: a command is no read
+  await rooms.watch("friday", "expire", "1A");
+  return [
+    await rooms.watch("friday", "held"),
+    await rooms.watch("friday", "until", "1A"),
+    await shows.watch("friday", "holder", "1A"),
+    await rooms.runAlarm("friday"),
+  ];
+}
+
+// @ts-expect-error: key-value groups have no alarm
+createRaftGroups(DurableObject, { env, alarm: () => undefined });

@@ -12,13 +12,16 @@ beforeEach(() => {
 afterEach(() => vi.restoreAllMocks());
 
 /** `writes`: how far ahead the alarm was set each time; null for a deletion. */
-function alarmOver(stored: number | null = null) {
+function alarmOver(stored: number | null = null, mayBeProgram = false) {
   const writes: (number | null)[] = [];
   const storage = {
     setAlarm: async (at: number) => void writes.push(at - now),
     deleteAlarm: async () => void writes.push(null),
   };
-  return { writes, alarm: new ObjectAlarm(storage, stored, (error) => expect.unreachable(String(error))) };
+  return {
+    writes,
+    alarm: new ObjectAlarm(storage, stored, (error) => expect.unreachable(String(error)), mayBeProgram),
+  };
 }
 
 describe("an object's alarm", () => {
@@ -76,6 +79,66 @@ describe("an object's alarm", () => {
     const { alarm } = alarmOver(now + 10);
     alarm.record(DEEPEST_CALL + 1);
     now += 10;
+    expect(alarm.ring()).toBe(true);
+  });
+});
+
+describe("the program's time in an object's alarm", () => {
+  it("is stored if it is the earlier one, and neither time clears the other", () => {
+    const { alarm, writes } = alarmOver();
+    alarm.setProgramTime(now + 5 * MINUTE);
+    alarm.follow("awake", now);
+    alarm.follow("none", now);
+    alarm.follow("awake", now);
+    alarm.setProgramTime(now + 1000);
+    alarm.setProgramTime(null);
+    expect(writes).toEqual([5 * MINUTE, BACKSTOP_MS, 5 * MINUTE, BACKSTOP_MS, 1000, BACKSTOP_MS]);
+  });
+
+  it("explains a found alarm, which is then no reason of the node and costs no row", () => {
+    const { alarm, writes } = alarmOver(now + MINUTE, true);
+    alarm.follow("none", now);
+    expect(alarm.setProgramTime(now + MINUTE)).toBe(false);
+    expect([alarm.isPending, writes]).toEqual([false, []]);
+    alarm.setProgramTime(null);
+    expect(writes).toEqual([null]);
+  });
+
+  it.each([null, 2 * MINUTE])("leaves a found alarm to the node if the program asks for %s", (aheadMs) => {
+    const { alarm, writes } = alarmOver(now + MINUTE, true);
+    expect(alarm.setProgramTime(aheadMs && now + aheadMs)).toBe(true);
+    expect([alarm.isPending, writes]).toEqual([true, []]);
+  });
+
+  it("rings again while it stays due, at pauses that rise to an hour and survive an eviction", () => {
+    const due = now;
+    const pauses: number[] = [];
+    for (let ring = 0; ring < 12; ring++) {
+      const { alarm, writes } = alarmOver(null, true);
+      alarm.setProgramTime(due);
+      expect(alarm.ring()).toBe(true);
+      alarm.follow("none", now);
+      const stored = now + writes.at(-1)!;
+      const next = alarmOver(stored, true);
+      next.alarm.setProgramTime(due);
+      expect(next.writes).toEqual([]);
+      pauses.push((stored - now) / 1000);
+      now = stored;
+    }
+    expect(pauses).toEqual([10, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600, 3600]);
+  });
+
+  it("counts the age of a time long past from the entry that has set it", () => {
+    const { alarm, writes } = alarmOver();
+    alarm.setProgramTime(0);
+    alarm.ring(now - 500);
+    expect(writes).toEqual([1 - now, 10_000]);
+  });
+
+  it("is not taken for a reset of the depth when both are due", () => {
+    const { alarm } = alarmOver();
+    alarm.setProgramTime(now);
+    alarm.record(DEEPEST_CALL + 1);
     expect(alarm.ring()).toBe(true);
   });
 });

@@ -1,13 +1,10 @@
 import { httpError } from "../../shared/http/http-error.ts";
-import type { ObjectSocket, SocketState } from "../platform.ts";
+import type { SocketState } from "../platform.ts";
+import { acceptSocket, useSockets } from "./sockets.ts";
 
-/** The close code "Service Restart", after which a client is to connect again. */
-const RESTART = 1012;
+const TAG = "changes";
 
-/**
- * The sockets of `v1/changes` at one member. They are the platform's hibernatable WebSockets, so they stay open while the
- * object is evicted, and cost nothing then. A message has the applied index alone: the client reads what it needs.
- */
+/** The sockets of `v1/changes` at one member. A message has the applied index alone: the client reads what it needs. */
 export class ChangeSockets {
   readonly #state: SocketState;
 
@@ -18,32 +15,14 @@ export class ChangeSockets {
   /** Throws for a request that asks for no WebSocket. */
   open(request: Request, index: number): Response {
     checkUpgrade(request);
-    const { WebSocketPair } = globalThis as unknown as {
-      WebSocketPair: new () => [ObjectSocket, ObjectSocket];
-    };
-    const pair = new WebSocketPair();
-    this.#state.acceptWebSocket(pair[1]);
-    pair[1].send(JSON.stringify({ index }));
-    return new Response(null, { status: 101, webSocket: pair[0] } as ResponseInit);
+    const { socket, reply } = acceptSocket(this.#state, TAG);
+    socket.send(JSON.stringify({ index }));
+    return reply;
   }
 
   announce(index: number): void {
     const message = JSON.stringify({ index });
-    this.#each((socket) => socket.send(message));
-  }
-
-  closeAll(reason: string): void {
-    this.#each((socket) => socket.close(RESTART, reason));
-  }
-
-  #each(use: (socket: ObjectSocket) => void): void {
-    for (const socket of this.#state.getWebSockets()) {
-      try {
-        use(socket);
-      } catch {
-        // The socket is closing, which must not fail the node.
-      }
-    }
+    useSockets(this.#state.getWebSockets(TAG), (socket) => socket.send(message));
   }
 }
 

@@ -3,7 +3,9 @@ import { usageError } from "../../shared/config/usage-error.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { Failover } from "../../shared/groups/failover.ts";
 import type { HandleRequest, MemberAnswer, MemberRpc } from "../../shared/groups/member-rpc.ts";
+import { webHost } from "../../shared/http/host.ts";
 import { percentDecoded } from "../../shared/http/percent-decoded.ts";
+import { problemReply, publicError } from "../../shared/http/reply.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { DELETION } from "../../shared/storage/deletion.ts";
 import { checkPath } from "../below.ts";
@@ -13,17 +15,20 @@ import { NAME_HEADER } from "../headers.ts";
 import type { Environment } from "../load-environment.ts";
 import { checkBinding, loadEnvironment } from "../load-environment.ts";
 import type { DurableObjectBase, ObjectSocket, ObjectState, SocketState } from "../platform.ts";
+import { errorLine } from "../running-node.ts";
 import { GROUPS_BINDING, GROUPS_PATH } from "./defaults.ts";
+import { openWatch } from "./forward.ts";
 import type { AuthorizeGroup } from "./group-front.ts";
 import { GroupFront } from "./group-front.ts";
 import type { MemberOptions } from "./group-member.ts";
 import { GroupMember } from "./group-member.ts";
 import { checkGroupName } from "./group-name.ts";
 import type { GroupHandle, GroupMachine, GroupTarget } from "./handle.ts";
-import { checkMachine, createHandle, execute } from "./handle.ts";
+import { checkMachine, createHandle, execute, hasAlarm } from "./handle.ts";
 import type { PlaceGroup } from "./places.ts";
 import { GroupObjects } from "./places.ts";
 import { platformHost } from "./platform-host.ts";
+import { watchedText } from "./watched-read.ts";
 
 export interface RaftGroupsOptions {
   /** `env` of "cloudflare:workers". It is read at the first use. */
@@ -37,6 +42,22 @@ export interface RaftGroupsOptions {
   /** Asked by `fetch` after the token was checked. false: 403 `forbidden`. Handles do not ask it. */
   readonly authorize?: AuthorizeGroup | undefined;
 }
+
+/** The options of groups that run a state machine of your own. */
+export interface RaftMachineGroupsOptions<Machine extends GroupMachine> extends RaftGroupsOptions {
+  /** What `defineObject` or `defineStateMachine` returns. */
+  readonly machine: Machine;
+  /**
+   * Runs at a group's leader while its `alarmAt` is due, at least once. It may do I/O, and must send `group` a command that
+   * moves the time. Otherwise, and if it throws, it runs again after 1 s, rising to an hour.
+   */
+  readonly alarm?: ((group: GroupHandle<Machine>, name: string) => unknown) | undefined;
+}
+
+type AnyOptions = RaftGroupsOptions & {
+  readonly machine?: GroupMachine | undefined;
+  readonly alarm?: MemberOptions["alarm"];
+};
 
 /** The members that a group's object adds to those of its base. The platform and the other objects call them. */
 export interface RaftGroupMember {
@@ -64,6 +85,22 @@ export interface RaftMachineGroups<Base extends DurableObjectBase, Machine exten
    * once, and a read is linearizable. Both reject with RaftLiteErrors.
    */
   getByName(name: string): GroupHandle<Machine>;
+  /**
+   * The response to a client's WebSocket request. The socket sends `{"value":…}` with the read's result: first from a
+   * linearizable read, then whenever the result differs. If the read throws, it sends `{"error":{"code":…}}`. It hibernates,
+   * and answers the text `ping` with `pong`. No token is checked, and `authorize` is not asked. Never rejects: if no socket
+   * can be opened, the response has problem details.
+   */
+  watch<Read extends keyof Machine["reads"] & string>(
+    name: string,
+    read: Read,
+    ...argument: Parameters<Machine["reads"][Read]>
+  ): Promise<Response>;
+  /**
+   * For tests: runs the option `alarm` here and at once if the group has an alarm, whatever its time. Resolves with whether
+   * it ran, and rejects with what it throws.
+   */
+  runAlarm(name: string): Promise<boolean>;
 }
 
 /**
@@ -79,7 +116,7 @@ export interface RaftMachineGroups<Base extends DurableObjectBase, Machine exten
  */
 export function createRaftGroups<Base extends DurableObjectBase, Machine extends GroupMachine>(
   base: Base,
-  options: RaftGroupsOptions & { readonly machine: Machine },
+  options: RaftMachineGroupsOptions<Machine>,
 ): RaftMachineGroups<Base, Machine>;
 export function createRaftGroups<Base extends DurableObjectBase>(
   base: Base,
@@ -87,10 +124,11 @@ export function createRaftGroups<Base extends DurableObjectBase>(
 ): RaftGroups<Base>;
 export function createRaftGroups(
   base: DurableObjectBase,
-  options: RaftGroupsOptions & { readonly machine?: GroupMachine | undefined },
+  given: RaftGroupsOptions,
 ): RaftGroups<DurableObjectBase> {
+  const options: AnyOptions = given;
   checkOptions(base, options);
-  const { env, binding = GROUPS_BINDING, machine, place, path = GROUPS_PATH, authorize } = options;
+  const { env, binding = GROUPS_BINDING, machine, place, path = GROUPS_PATH, authorize, alarm } = options;
   const failover = new Failover(platformHost);
   let front: GroupFront | undefined;
 
@@ -105,7 +143,7 @@ export function createRaftGroups(
   }
 
   return {
-    Member: createMemberClass(base, { binding, machine, place }),
+    Member: createMemberClass(base, { binding, machine, place, alarm }),
     async fetch(request) {
       try {
         front ??= new GroupFront(environment().config, { path, authorize, targetOf });
@@ -122,14 +160,29 @@ export function createRaftGroups(
         checkGroupName(name);
         return createHandle(machine, () => targetOf(name));
       },
+      async watch(name: string, read: string, argument: unknown) {
+        try {
+          return await openWatch(targetOf(checkGroupName(name)), watchedText(machine, read, argument));
+        } catch (error) {
+          if (!(error instanceof RaftLiteError)) console.error(`raft-lite: ${errorLine(error)}`);
+          return problemReply(webHost, publicError(error));
+        }
+      },
+      async runAlarm(name: string) {
+        if (alarm === undefined) throw usageError("runAlarm needs the option alarm");
+        const target = targetOf(checkGroupName(name));
+        if (!(await hasAlarm(target))) return false;
+        await alarm(
+          createHandle(machine, () => target),
+          name,
+        );
+        return true;
+      },
     }),
   };
 }
 
-function checkOptions(
-  base: unknown,
-  options: RaftGroupsOptions & { readonly machine?: GroupMachine | undefined },
-): void {
+function checkOptions(base: unknown, options: AnyOptions): void {
   if (typeof base !== "function")
     throw usageError('createRaftGroups takes DurableObject, imported from "cloudflare:workers"');
   if (typeof options?.env !== "object" || options.env === null)
@@ -139,7 +192,8 @@ function checkOptions(
   checkBinding(binding);
   checkPath(path);
   if (machine !== undefined) checkMachine(machine);
-  for (const name of ["place", "authorize"] as const)
+  else if (options.alarm !== undefined) throw usageError("alarm needs a machine that defineObject has made");
+  for (const name of ["place", "authorize", "alarm"] as const)
     if (options[name] !== undefined && typeof options[name] !== "function")
       throw usageError(`${name} must be a function`);
 }
@@ -183,7 +237,7 @@ function createMemberClass(
       return this.#member.isBlank(depth);
     }
 
-    /** A client has nothing to say on a socket of changes. */
+    /** A client has nothing to say on a socket. The platform answers `ping`. */
     webSocketMessage(): void {}
 
     webSocketClose(socket: ObjectSocket): void {

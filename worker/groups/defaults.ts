@@ -15,6 +15,9 @@ export const GROUP_TIMEOUT_MS = 10_000;
 /** How long a stale read waits for a member that was blank to get the group's data. It is less than a silence. */
 export const CATCH_UP_MS = 1500;
 
+/** Characters of a watched read's name and argument. With the rest they fit into the 2,048 bytes of a socket's attachment. */
+export const MAX_WATCH_LENGTH = 1900;
+
 /** Thousands of members share the 128 MB of an isolate, so each has smaller limits than a node of the single cluster. */
 export const MEMBER_WAITING_BYTES = 2 << 20;
 export const MEMBER_CACHE_BYTES = 256 << 10;

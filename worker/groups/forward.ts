@@ -9,11 +9,11 @@ import { jsonText, PROBLEM_TYPE } from "../../shared/http/reply.ts";
 import { members, parseJson } from "../../shared/json.ts";
 import type { CallId } from "../../shared/storage/entry.ts";
 import { drain, drainingHost } from "../drain.ts";
-import { CALL_HEADER, LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER } from "../headers.ts";
+import { CALL_HEADER, LEADER_HEADER, NOT_RUNNING_HEADER, PATH_HEADER, WATCH_HEADER } from "../headers.ts";
 import type { ObjectSocket } from "../platform.ts";
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { GroupTarget } from "./handle.ts";
-import { isRead, waitOf } from "./requests.ts";
+import { isRead, WATCH_PATH, waitOf } from "./requests.ts";
 
 /** Passes a client's request to the members of a group. Its path begins at their routes; `base` is the path before that. */
 
@@ -48,6 +48,16 @@ export async function forwardToGroup(target: GroupTarget, request: Request, base
     discard,
   });
   return await withStatus(reply, retryStatusOf(request, reply.status));
+}
+
+/** Opens a watch at whichever member can serve it. `watched`: see watched-read.ts. */
+export function openWatch({ name, objects, failover }: GroupTarget, watched: string): Promise<Response> {
+  const headers = { upgrade: "websocket", [WATCH_HEADER]: watched };
+  const send = async ({ member, timeoutMs, signal }: MemberAttempt) => {
+    const asked = new Request(`http://member${WATCH_PATH}?timeout=${timeoutMs}ms`, { headers, signal });
+    return await readReply(await objects.stubOf(member).fetch(asked));
+  };
+  return failover.ask({ name, isWrite: false, timeoutMs: GROUP_TIMEOUT_MS, send, discard });
 }
 
 /** Problem details repeat the status in their body. */

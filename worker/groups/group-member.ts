@@ -2,16 +2,18 @@ import { RaftLiteError } from "../../shared/errors.ts";
 import type { FoundingMember } from "../../shared/groups/blank-member.ts";
 import { executeCall, isGroupEmpty } from "../../shared/groups/blank-member.ts";
 import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
+import { Failover } from "../../shared/groups/failover.ts";
 import type { HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
 import { errorAnswer } from "../../shared/groups/member-rpc.ts";
 import { httpError } from "../../shared/http/http-error.ts";
-import { parametersOf } from "../../shared/http/parameters.ts";
+import { parametersOf, timeoutMs as timeoutOf } from "../../shared/http/parameters.ts";
 import { publicError } from "../../shared/http/reply.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { printable } from "../../shared/printable.ts";
 import { KeyValueStore } from "../../shared/store/key-value-store.ts";
 import type { Config } from "../config.ts";
 import { COMMIT_NOTICE_MS, EDGE_STORE_LIMITS } from "../defaults.ts";
-import { CALL_HEADER } from "../headers.ts";
+import { CALL_HEADER, WATCH_HEADER } from "../headers.ts";
 import type { Environment } from "../load-environment.ts";
 import type { ObjectIdentity } from "../object-identity.ts";
 import { namelessError } from "../object-name.ts";
@@ -23,20 +25,26 @@ import { ChangeSockets } from "./change-sockets.ts";
 import {
   CATCH_UP_MS,
   GROUP_QUIESCE_AFTER_MS,
+  GROUP_TIMEOUT_MS,
   MEMBER_CACHE_BYTES,
   MEMBER_WAITING_BYTES,
   MEMBER_WAITS,
 } from "./defaults.ts";
-import type { GroupMachine } from "./handle.ts";
+import type { GroupHandle, GroupMachine } from "./handle.ts";
+import { createHandle } from "./handle.ts";
 import type { PlaceGroup } from "./places.ts";
 import { GroupObjects } from "./places.ts";
 import { platformHost } from "./platform-host.ts";
-import { isForChanges, isRead, waitOf } from "./requests.ts";
+import { isForChanges, isForWatch, isRead, waitOf } from "./requests.ts";
+import { closeSockets } from "./sockets.ts";
+import { WatchSockets } from "./watch-sockets.ts";
+import { lookOf, watchedLook } from "./watched-read.ts";
 
 export interface MemberOptions {
   readonly binding: string;
   readonly machine: GroupMachine | undefined;
   readonly place: PlaceGroup | undefined;
+  readonly alarm: ((group: GroupHandle<GroupMachine>, name: string) => unknown) | undefined;
 }
 
 /** One of the three objects of a group. It is the same node as in the single cluster, but for its founding (blank-member.ts). */
@@ -44,22 +52,29 @@ export class GroupMember {
   readonly node: ObjectNode<StateMachine>;
   readonly #options: MemberOptions;
   readonly #sockets: ChangeSockets;
+  readonly #watches: WatchSockets;
   readonly #founding: FoundingMember;
   /** There once the node has its identity. */
   #objects!: GroupObjects;
+  #name!: string;
 
   constructor(state: ObjectState & SocketState, env: object, options: MemberOptions) {
-    const { binding, machine } = options;
+    const { binding, machine, alarm } = options;
     this.#options = options;
     this.#sockets = new ChangeSockets(state);
+    this.#watches = new WatchSockets(state, machine, {
+      running: () => this.node.running(),
+      log: (line) => console.error(`[Node ${printable(this.node.identity.label)}] ${line}`),
+    });
     this.node = new ObjectNode(state, env, {
       binding,
       createMachine: () =>
         machine?.create() ?? new KeyValueStore({ ...EDGE_STORE_LIMITS, cachedBytes: MEMBER_CACHE_BYTES }),
       fetch: undefined,
+      alarm: alarm && (() => alarm(this.#ownHandle(), this.#name)),
       identify: (environment, name) => this.#identify(environment, name, state),
       intercept: (request) => this.#intercept(request),
-      onStopped: () => this.#sockets.closeAll("this member is stopped"),
+      onStopped: () => closeSockets(state, "this member is stopped"),
     });
     const { node } = this;
     this.#founding = {
@@ -83,6 +98,7 @@ export class GroupMember {
     const objects = new GroupObjects(environment, name, this.#options.place);
     if (state.id.name === undefined && objects.objectIdOf(id) !== state.id.toString()) throw namelessError();
     this.#objects = objects;
+    this.#name = name;
     const config = memberConfig(environment.config, id);
     const { quiesceAfterMs } = config;
     return {
@@ -105,14 +121,32 @@ export class GroupMember {
         tailBytes: MEMBER_CACHE_BYTES,
         dropsCachesWhenQuiet: true,
         maxWaits: MEMBER_WAITS,
-        onApplied: (index) => this.#sockets.announce(index),
+        onApplied: (index) => {
+          this.#sockets.announce(index);
+          this.#watches.refreshSoon();
+        },
       },
     };
+  }
+
+  /**
+   * A handle whose every attempt goes to this member's node, which forwards it if it no longer leads. Through a stub each
+   * command would be one call deeper than the one before it (object-alarm.ts).
+   */
+  #ownHandle(): GroupHandle<GroupMachine> {
+    const stub = { raftAsk: (request: HandleRequest, timeoutMs: number) => this.#answer(request, timeoutMs) };
+    const target = {
+      name: this.#name,
+      objects: { stubOf: () => stub },
+      failover: new Failover(platformHost),
+    };
+    return createHandle(this.#options.machine!, () => target);
   }
 
   /** Answers the requests that the node is not needed for. null: the node is to answer. */
   async #intercept(request: Request): Promise<Response | null> {
     if (isForChanges(request)) return this.#sockets.open(request, await this.#appliedIndex());
+    if (isForWatch(request)) return await this.#watch(request);
     const [id, until] = request.headers.get(CALL_HEADER)?.split(" ") ?? [];
     if (id !== undefined) Object.assign(request, { call: { id, until: Number(until) } });
     const wasBlank = this.node.isBlank;
@@ -123,6 +157,23 @@ export class GroupMember {
     }
     if (wasBlank && isRead(request) && parametersOf(request.url).has("stale")) await this.#catchUp();
     return null;
+  }
+
+  async #watch({ url, headers }: Request): Promise<Response> {
+    const { machine } = this.#options;
+    const watched = headers.get(WATCH_HEADER) ?? "";
+    watchedLook(machine, watched);
+    if (await isGroupEmpty(this.#founding, platformHost)) {
+      const reply = this.#watches.open(watched, machine!.create(), 0);
+      // The first write may have come while the other members were asked.
+      if (!this.node.isBlank) this.#watches.refreshSoon();
+      return reply;
+    }
+    const { embedded } = await this.node.running();
+    const timeoutMs = timeoutOf({ parameters: parametersOf(url) }, GROUP_TIMEOUT_MS);
+    const open = (current: StateMachine) =>
+      this.#watches.open(watched, current, embedded.status(0).raft.appliedIndex);
+    return await embedded.read(open, { timeoutMs });
   }
 
   /** A stale read wakes nobody, so a member that was blank would show an empty group until the leader's next call. */
@@ -153,12 +204,17 @@ export class GroupMember {
   }
 
   /** See `MemberRpc`. */
-  async ask(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer> {
+  ask(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer> {
     this.node.callDepth.recordRequest();
+    return this.#answer(request, timeoutMs);
+  }
+
+  async #answer(request: HandleRequest, timeoutMs: number): Promise<MemberAnswer> {
     try {
       const { absence } = this.node;
       if (absence !== null) throw absence;
       if ("command" in request) return await executeCall(this.#founding, request, timeoutMs);
+      if ("hasAlarm" in request) return { value: await this.#hasAlarm(timeoutMs) };
       return { value: await this.#read(request.read, request.argument, timeoutMs) };
     } catch (error) {
       if (!(error instanceof RaftLiteError))
@@ -169,13 +225,14 @@ export class GroupMember {
 
   async #read(name: string, argument: unknown, timeoutMs: number): Promise<unknown> {
     const { machine } = this.#options;
-    const read =
-      machine !== undefined && Object.hasOwn(machine.reads, name) ? machine.reads[name] : undefined;
-    // During a deployment the Worker may be newer than this member.
-    if (machine === undefined || read === undefined)
-      throw httpError(400, "unknown-command", `no read is called "${name}"`, { outcome: "none" });
-    const look = read(argument as never) as (stateMachine: StateMachine) => unknown;
-    if (await isGroupEmpty(this.#founding, platformHost)) return look(machine.create());
+    const look = lookOf(machine, name, argument);
+    if (await isGroupEmpty(this.#founding, platformHost)) return look(machine!.create());
+    return await (await this.node.running()).embedded.read(look, { timeoutMs });
+  }
+
+  async #hasAlarm(timeoutMs: number): Promise<boolean> {
+    if (await isGroupEmpty(this.#founding, platformHost)) return false;
+    const look = ({ runner }: StateMachine) => runner !== undefined && runner.alarmTime() !== null;
     return await (await this.node.running()).embedded.read(look, { timeoutMs });
   }
 }

@@ -1,6 +1,11 @@
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { Failover } from "../../shared/groups/failover.ts";
-import type { CommandRequest, HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
+import type {
+  CommandRequest,
+  HandleRequest,
+  MemberAnswer,
+  MemberRpc,
+} from "../../shared/groups/member-rpc.ts";
 import { replyOf, valueOrThrow } from "../../shared/groups/member-rpc.ts";
 import type { Command } from "../../shared/node/state-machine/command.ts";
 import { copyArgument } from "../../shared/node/state-machine/command-text.ts";
@@ -8,7 +13,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
 import { GROUP_TIMEOUT_MS } from "./defaults.ts";
 import type { GroupObjects } from "./places.ts";
 
-/** What groups need of the result of `defineStateMachine`. */
+/** What groups need of the result of `defineObject` or `defineStateMachine`. */
 export interface GroupMachine {
   readonly commands: Readonly<Record<string, (argument: never) => Command>>;
   readonly reads: Readonly<Record<string, (argument: never) => (stateMachine: never) => unknown>>;
@@ -30,17 +35,22 @@ export type GroupHandle<Machine extends GroupMachine> = {
     : never;
 };
 
-/** One group as the Worker reaches it. */
-export interface GroupTarget {
+/** One group as a handle reaches it. */
+export interface HandleTarget {
   readonly name: string;
-  readonly objects: GroupObjects;
+  readonly objects: { stubOf(member: string): Pick<MemberRpc, "raftAsk"> };
   readonly failover: Failover;
+}
+
+/** One group as the Worker reaches it. */
+export interface GroupTarget extends HandleTarget {
+  readonly objects: GroupObjects;
 }
 
 /** Throws `wrong-usage` for a machine that can have no handle. */
 export function checkMachine(machine: GroupMachine): void {
   if (typeof machine?.create !== "function" || machine.commands === undefined || machine.reads === undefined)
-    throw usageError("machine must be what defineStateMachine returns");
+    throw usageError("machine must be what defineStateMachine returns, or what defineObject returns");
   for (const name of [...Object.keys(machine.commands), ...Object.keys(machine.reads)]) {
     if (name === "then")
       throw usageError('no command or read of a group can be called "then": `await` would call it');
@@ -54,7 +64,7 @@ export function checkMachine(machine: GroupMachine): void {
 /** `target` is called by each method, because `env` may not be there yet. */
 export function createHandle<Machine extends GroupMachine>(
   machine: Machine,
-  target: () => GroupTarget,
+  target: () => HandleTarget,
 ): GroupHandle<Machine> {
   const handle: Record<string, (argument: never) => Promise<unknown>> = Object.create(null);
   for (const [name, encode] of Object.entries(machine.commands))
@@ -71,15 +81,20 @@ export function createHandle<Machine extends GroupMachine>(
 
 /** Carries out a command once. Rejects with RaftLiteErrors. */
 export function execute(
-  target: GroupTarget,
+  target: HandleTarget,
   { schema, bytes }: Command,
   timeoutMs = GROUP_TIMEOUT_MS,
 ): Promise<unknown> {
   return ask(target, { command: { schema, bytes } }, timeoutMs);
 }
 
+/** A linearizable read. */
+export async function hasAlarm(target: HandleTarget): Promise<boolean> {
+  return (await ask(target, { hasAlarm: true }, GROUP_TIMEOUT_MS)) === true;
+}
+
 async function ask(
-  { name, objects, failover }: GroupTarget,
+  { name, objects, failover }: HandleTarget,
   request: Exclude<HandleRequest, CommandRequest> | Omit<CommandRequest, "call">,
   timeoutMs: number,
 ): Promise<unknown> {

@@ -11,6 +11,13 @@ export function isForChanges(request: Request): boolean {
   return /^\/v1\/changes\/?$/.test(new URL(request.url).pathname);
 }
 
+/** Only `watch` asks for it: the Worker of every release refuses clients' requests below /raft (group-front.ts). */
+export const WATCH_PATH = "/raft/watch";
+
+export function isForWatch(request: Request): boolean {
+  return new URL(request.url).pathname === WATCH_PATH;
+}
+
 /** How long a blocking read may wait for a change. null: the request is none, also if its member will refuse it. */
 export function waitOf(request: Request): number | null {
   if (!isRead(request) || !/^\/v1\/(kv|session)(\/|$)/.test(new URL(request.url).pathname)) return null;

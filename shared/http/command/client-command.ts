@@ -1,6 +1,8 @@
 import { TIME_HEADER } from "../../call-id.ts";
 import { RaftLiteError } from "../../errors.ts";
 import type { CommandOutcome, RequestOptions } from "../../node/api.ts";
+import { resultToJson } from "../../node/state-machine/result-json.ts";
+import type { Refusal } from "../../refusal.ts";
 import { isRefusal, refusalError } from "../../refusal.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withHeaders } from "../host.ts";
@@ -40,7 +42,7 @@ export function clientCommand(
       outcome = "unknown";
       const committed = await node.execute(schema, bytes, options);
       time = committed.time;
-      if (isRefusal(committed.result)) throw refusalError(committed.result);
+      if (isRefusal(committed.result)) throw refusalError(withJsonDetails(committed.result));
       if (time === undefined) return answer(committed);
       return withHeaders(host, await answer(committed), { [TIME_HEADER]: String(time) });
     } catch (error) {
@@ -49,10 +51,17 @@ export function clientCommand(
   };
 }
 
+/** A handler's details may hold all that a result may, and are written as a result is. */
+function withJsonDetails(refusal: Refusal): Refusal {
+  return refusal.details === undefined
+    ? refusal
+    : { ...refusal, details: JSON.parse(resultToJson(refusal.details)!) };
+}
+
 /** `time`: of the call whose result the error is. A node gives the time of a misdated call in the error's details. */
 function withLogTime(error: RaftLiteError, time: number | undefined): RaftLiteError {
   const { code, message, status, details, cause } = error;
-  const logTime = time ?? details.time;
+  const logTime = time ?? (status === 503 && details.applied !== true ? details.time : undefined);
   if (typeof logTime !== "number") return error;
   return new RaftLiteError(code, message, { status, details: { ...details, [LOG_TIME]: logTime }, cause });
 }

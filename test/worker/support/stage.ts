@@ -1,4 +1,4 @@
-import { evictDurableObject, runInDurableObject } from "cloudflare:test";
+import { evictDurableObject, runDurableObjectAlarm, runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { expect } from "vitest";
 import { RaftLiteError } from "../../../shared/errors.ts";
@@ -6,7 +6,7 @@ import type { NodeStatus } from "../../../shared/node/api.ts";
 import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
 import type { RaftGroupsOptions, RaftMachineGroups } from "../../../worker/groups/create-raft-groups.ts";
 import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
-import type { GroupMachine } from "../../../worker/groups/handle.ts";
+import type { GroupHandle, GroupMachine } from "../../../worker/groups/handle.ts";
 import type { Settings } from "../../../worker/settings.ts";
 import type { Id, Reply } from "./cluster.ts";
 import { ids, ORIGIN, until } from "./cluster.ts";
@@ -27,8 +27,10 @@ export interface SeenCall {
   readonly jurisdiction: string;
 }
 
-export interface StageOptions<Machine> extends Pick<RaftGroupsOptions, "place" | "path" | "authorize"> {
+export interface StageOptions<Machine extends GroupMachine>
+  extends Pick<RaftGroupsOptions, "place" | "path" | "authorize"> {
   readonly machine?: Machine;
+  readonly alarm?: (group: GroupHandle<Machine>, name: string) => unknown;
   /** Beside RAFT_CHAOS=1. The timings are the defaults. */
   readonly settings?: Settings;
   /** In place of the platform's ids of objects. */
@@ -50,6 +52,8 @@ export class Stage<Machine extends GroupMachine = never> {
   readonly nameless = new Set<string>();
   /** Makes each call. */
   intercept: (call: SeenCall, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
+  /** Settings of the members' next instances, as after a deployment. */
+  deployed: Settings = {};
   readonly #prefix = crypto.randomUUID();
   readonly #options: StageOptions<Machine>;
 
@@ -104,6 +108,15 @@ export class Stage<Machine extends GroupMachine = never> {
     return runInDurableObject(this.#stub("", `${id}/room`), (member) => member.alarm());
   }
 
+  alarmOf(id: Id): Promise<number | null> {
+    return this.inside(id, ({ storage }) => storage.getAlarm());
+  }
+
+  /** As a user's test rings an alarm. */
+  runAlarmOf(id: Id): Promise<boolean> {
+    return runDurableObjectAlarm(this.#stub("", `${id}/room`));
+  }
+
   /** The names of the member's tables, and `alarm` if it has one. */
   stored(id: Id): Promise<string[]> {
     return this.inside(id, async ({ storage }) => {
@@ -141,7 +154,12 @@ export class Stage<Machine extends GroupMachine = never> {
   }
 
   #env(from: string): object {
-    return { RAFT_CHAOS: "1", ...this.#options.settings, RAFT_GROUPS: this.#namespace(from, "") };
+    return {
+      RAFT_CHAOS: "1",
+      ...this.#options.settings,
+      ...this.deployed,
+      RAFT_GROUPS: this.#namespace(from, ""),
+    };
   }
 
   #namespace(from: string, jurisdiction: string): object {

@@ -1,0 +1,230 @@
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { defineObject } from "../../../shared/node/objects/define-object.ts";
+import type { GroupHandle } from "../../../worker/groups/handle.ts";
+import { ids } from "../support/cluster.ts";
+import { refusedCalls } from "../support/object-calls.ts";
+import { counter, eventually, pause, Stage } from "../support/stage.ts";
+
+const HOUR = 3_600_000;
+
+const timer = defineObject({
+  initial: () => ({ at: null as number | null, count: 0 }),
+  commands: {
+    set: (state, at: number | null) => void Object.assign(state, { at }),
+    add: (state) => ++state.count,
+  },
+  reads: { at: (state) => state.at, count: (state) => state.count },
+  alarmAt: (state) => state.at,
+});
+
+type Timer = GroupHandle<typeof timer>;
+
+function staged(work: (group: Timer, runs: number) => unknown = (group) => group.set(null)) {
+  const runs: { name: string; time: number }[] = [];
+  const stage = new Stage({
+    machine: timer,
+    alarm: (group, name) => work(group, runs.push({ name, time: Date.now() })),
+  });
+  return { stage, runs, room: stage.groups.getByName("room") };
+}
+
+function alarmsOf(stage: Stage<typeof timer>): Promise<(number | null)[]> {
+  return Promise.all(ids.map((id) => stage.alarmOf(id)));
+}
+
+function hasNoAlarm(stage: Stage<typeof timer>): Promise<true> {
+  return eventually("no member has an alarm", async () => (await alarmsOf(stage)).every((at) => at === null));
+}
+
+describe.concurrent("the alarm of a group", () => {
+  it("rings once in an evicted group, not early, and leaves no alarm", async () => {
+    const { stage, runs, room } = staged();
+    await room.add();
+    const at = Date.now() + 4000;
+    await room.set(at);
+    await stage.evict();
+    await hasNoAlarm(stage);
+    expect(runs.map(({ name, time }) => [name, time >= at])).toEqual([["room", true]]);
+    expect(await room.at()).toBe(null);
+  });
+
+  it("is stored at B and C 10 s later, outlasts reads and evictions, wakes no member, and ends with a deletion", async () => {
+    const { stage, room } = staged();
+    const at = Date.now() + HOUR;
+    await room.set(at);
+    await stage.evict();
+    stage.calls.length = 0;
+    expect(await alarmsOf(stage)).toEqual([at, at + 10_000, at + 10_000]);
+    await stage.silence();
+    expect(stage.calls).toEqual([]);
+    await room.at();
+    await stage.silence();
+    expect(await alarmsOf(stage)).toEqual([at, at + 10_000, at + 10_000]);
+    await stage.groups.delete("room");
+    await hasNoAlarm(stage);
+  });
+
+  it("runs again after a throw and after a slow run that leaves the time, with a backoff that all members keep", async () => {
+    const { stage, runs, room } = staged(async (group, run) => {
+      if (run === 1) throw new Error("the mail server is down");
+      // The group has fallen asleep by then.
+      if (run === 2) await pause(1000);
+      else await group.set(null);
+    });
+    await room.set(Date.now());
+    await eventually("it has run twice", () => runs.length >= 2);
+    await eventually(
+      "B knows of the second pause",
+      async () => (await stage.alarmOf("B"))! >= runs[1]!.time + 13_000,
+    );
+    await hasNoAlarm(stage);
+    expect(runs).toHaveLength(3);
+    expect(runs[1]!.time - runs[0]!.time).toBeGreaterThanOrEqual(1000);
+    expect(runs[2]!.time - runs[1]!.time).toBeGreaterThanOrEqual(3000);
+  });
+
+  it("sends many commands in a row without a deeper call", async () => {
+    const { stage, room } = staged(async (group) => {
+      for (let n = 1; n <= 40; n++) expect([await group.add(), await group.count()]).toEqual([n, n]);
+      await group.set(null);
+    });
+    await room.set(1);
+    await hasNoAlarm(stage);
+    expect(await room.count()).toBe(40);
+    expect(stage.calls.filter(({ method }) => method === "raftAsk")).toHaveLength(2);
+    expect(refusedCalls).toEqual([]);
+  });
+
+  it("forwards the commands of a member that is deposed while it runs", async () => {
+    let isDeposed = false;
+    let count = 0;
+    const { stage, runs, room } = staged(async (group, run) => {
+      if (run > 1) return await group.set(null);
+      await eventually("A is deposed", () => isDeposed);
+      count = await group.add();
+    });
+    await room.set(Date.now());
+    await eventually("it runs", () => runs.length > 0);
+    await stage.chaos("cut", "A");
+    await room.set(null);
+    await stage.chaos("reconnect", "A");
+    isDeposed = true;
+    await eventually("its command is answered", () => count === 1);
+    expect(await room.count()).toBe(1);
+  });
+
+  it("rings without A, and A drops its own alarm when it is back", async () => {
+    const { stage, runs, room } = staged();
+    await room.add();
+    await room.set(Date.now() + 2500);
+    await stage.chaos("stop", "A");
+    await eventually("it has rung", () => runs.length > 0);
+    await eventually("the command is done", async () => (await room.at()) === null);
+    await stage.chaos("start", "A");
+    await hasNoAlarm(stage);
+    expect(runs).toHaveLength(1);
+  });
+
+  it("rings when A has acknowledged and failed, and B was evicted with the entry unapplied", async () => {
+    const { stage, runs, room } = staged();
+    await room.add();
+    await stage.chaos("stop", "C");
+    await stage.silence();
+    const before = (await stage.status("B")).raft.lastIndex;
+    // B hears nothing after the call that has brought the entry.
+    let hasEntry = false;
+    stage.intercept = async ({ from, to }, send) => {
+      if (from !== "A") return await send();
+      if (hasEntry) throw new Error("Network connection lost.");
+      const reply = await send();
+      if (to === "B") hasEntry = (await stage.status("B")).raft.lastIndex > before;
+      return reply;
+    };
+    const at = Date.now() + 1500;
+    await room.set(at);
+    const { raft } = await stage.status("B");
+    expect(raft.appliedIndex).toBeLessThan(raft.lastIndex);
+    expect(await stage.alarmOf("B")).toBe(at + 10_000);
+    stage.broken.add("A");
+    await stage.kill("A");
+    await stage.kill("B");
+    // C has never seen the entry, and is evicted before it can call an election.
+    stage.intercept = ({ from }, send) =>
+      from === "C" && Date.now() < at + 10_000 ? Promise.reject(new Error("lost")) : send();
+    await stage.chaos("start", "C");
+    await stage.kill("C");
+    await eventually("it has rung", () => runs.length > 0);
+  });
+
+  it.each(["stopped", "misconfigured"])("is not lost while all members are %s", async (fault) => {
+    const { stage, runs, room } = staged();
+    await room.set(Date.now() + HOUR);
+    const at = Date.now() + 4000;
+    await room.set(at);
+    if (fault === "stopped") await stage.chaos("stop", ...ids);
+    else stage.deployed = { RAFT_HEARTBEAT: "soon" };
+    for (const id of ids) await stage.kill(id);
+    await eventually("A has rung in vain", async () => (await stage.alarmOf("A"))! > at);
+    expect(runs).toEqual([]);
+    // Without RAFT_CHAOS a stored stop does not count.
+    stage.deployed = { RAFT_CHAOS: "0" };
+    for (const id of ids) await stage.kill(id);
+    await eventually("it has rung", () => runs.length > 0);
+  });
+
+  it("is kept by a member that was opened by its id", async () => {
+    const { stage, room } = staged();
+    const at = Date.now() + HOUR;
+    await room.set(at);
+    await stage.evict();
+    stage.nameless.add("A");
+    await expect(stage.ring("A")).rejects.toThrow("the alarm needs the object's name");
+    expect(await stage.alarmOf("A")).toBe(at);
+  });
+
+  it("takes a time that the platform would refuse", async () => {
+    const { stage, runs, room } = staged();
+    await room.set(Number.MAX_SAFE_INTEGER);
+    await stage.silence();
+    expect(await alarmsOf(stage)).toEqual(ids.map(() => Date.UTC(2189, 0, 1)));
+    await room.set(-5);
+    await hasNoAlarm(stage);
+    expect(runs).toHaveLength(1);
+  });
+});
+
+describe("an alarm in a user's test", () => {
+  afterEach(() => vi.useRealTimers());
+
+  it("is rung and awaited by runDurableObjectAlarm once the clock says so", async () => {
+    const { stage, runs, room } = staged(async (group) => {
+      await pause(300);
+      await group.set(null);
+    });
+    const at = Date.now() + HOUR;
+    await room.set(at);
+    expect([await stage.runAlarmOf("A"), runs.length]).toEqual([true, 0]);
+    vi.useFakeTimers({ toFake: ["Date"], now: at });
+    expect(await stage.runAlarmOf("A")).toBe(true);
+    expect([runs.length, await room.at()]).toEqual([1, null]);
+  });
+
+  it("is run by runAlarm whatever its time, if there is one", async () => {
+    const { stage, runs, room } = staged((group, run) =>
+      run === 1 ? Promise.reject(new Error("a bug")) : group.set(null),
+    );
+    expect([await stage.groups.runAlarm("room"), await stage.founded()]).toEqual([false, []]);
+    await room.set(Date.now() + HOUR);
+    await expect(stage.groups.runAlarm("room")).rejects.toThrow("a bug");
+    expect([await stage.groups.runAlarm("room"), await stage.groups.runAlarm("room")]).toEqual([true, false]);
+    expect(runs).toHaveLength(2);
+  });
+
+  it("is refused for wrong options", async () => {
+    expect(() => new Stage({ alarm: () => undefined })).toThrow("alarm needs a machine");
+    expect(() => new Stage({ machine: timer, alarm: 5 as never })).toThrow("alarm must be a function");
+    await expect(new Stage({ machine: counter }).groups.runAlarm("room")).rejects.toThrow(
+      "needs the option alarm",
+    );
+  });
+});

@@ -1,0 +1,191 @@
+import { describe, expect, it, vi } from "vitest";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { defineObject } from "../../../shared/node/objects/define-object.ts";
+import { WATCH_HEADER } from "../../../worker/headers.ts";
+import { ids } from "../support/cluster.ts";
+import { counter, eventually, problemOf, Stage } from "../support/stage.ts";
+
+const readRuns = new Map<string, number>();
+
+const board = defineObject({
+  initial: () => ({ notes: new Map<string, unknown>(), queue: [3, 1, 2] }),
+  commands: { put: (state, [key, value]: [string, unknown]) => void state.notes.set(key, value) },
+  reads: {
+    note(state, key: string) {
+      readRuns.set(key, (readRuns.get(key) ?? 0) + 1);
+      const note = state.notes.get(key);
+      if (note === "secret") throw new RaftLiteError("private", "not for you", { status: 403 });
+      if (note === "broken") throw new TypeError("a bug in a read");
+      return note;
+    },
+    echo: (state, value: unknown) => [value, state.notes.size],
+    sorted: (state) => [state.queue.sort(), state.notes.size],
+    queue: (state) => [state.queue, state.notes.size],
+  },
+});
+
+async function listen(opening: Promise<Response>) {
+  const reply = await opening;
+  expect(reply.status).toBe(101);
+  const socket = reply.webSocket!;
+  const heard = {
+    socket,
+    messages: [] as string[],
+    closeCode: 0,
+    /** Waits for as many messages, and expects just these. */
+    async expect(...messages: string[]): Promise<void> {
+      await eventually(
+        `${messages.length} messages are there`,
+        () => heard.messages.length >= messages.length,
+      );
+      expect(heard.messages.splice(0)).toEqual(messages);
+    },
+  };
+  socket.addEventListener("message", ({ data }) => void heard.messages.push(data));
+  socket.addEventListener("close", ({ code }) => {
+    heard.closeCode = code;
+  });
+  socket.accept();
+  return heard;
+}
+
+function staged() {
+  const stage = new Stage({ machine: board });
+  return { stage, groups: stage.groups, room: stage.groups.getByName("room") };
+}
+
+describe.concurrent("watch", () => {
+  it("founds no group, sends only results that differ, and goes on after evictions and a deletion", async () => {
+    const { stage, groups, room } = staged();
+    const socket = await listen(groups.watch("room", "note", "a"));
+    await socket.expect('{"value":null}');
+    for (const id of ids) expect(await stage.stored(id)).toEqual([]);
+    await room.put(["a", new Map([[1n, new Date(0)]])]);
+    await socket.expect('{"value":[["1","1970-01-01T00:00:00.000Z"]]}');
+    await stage.evict();
+    await room.put(["other", 1]);
+    await stage.evict();
+    await room.put(["a", 2]);
+    await socket.expect('{"value":2}');
+    await groups.delete("room");
+    await socket.expect('{"value":null}');
+  });
+
+  it("answers ping without a wake", async () => {
+    const { stage, groups } = staged();
+    const socket = await listen(groups.watch("room", "note", "b"));
+    await stage.evict();
+    for (const id of ids) stage.broken.add(id);
+    socket.socket.send("ping");
+    await socket.expect('{"value":null}', "pong");
+  });
+
+  it("runs each distinct read once for a change, and no read sees what another has changed", async () => {
+    const { stage, groups, room } = staged();
+    await room.put(["c", 1]);
+    const same = await Promise.all([1, 2, 3].map(() => listen(groups.watch("room", "note", "c"))));
+    await stage.silence();
+    readRuns.delete("c");
+    await room.put(["c", 2]);
+    for (const socket of same) await socket.expect('{"value":1}', '{"value":2}');
+    expect(readRuns.get("c")).toBe(1);
+    const all = [
+      await listen(groups.watch("room", "queue")),
+      await listen(groups.watch("room", "sorted")),
+      await listen(groups.watch("room", "queue", ...([0] as unknown as []))),
+    ];
+    await room.put(["d", 1]);
+    for (const [at, order] of ["3,1,2", "1,2,3", "3,1,2"].entries())
+      await all[at]!.expect(`{"value":[[${order}],1]}`, `{"value":[[${order}],2]}`);
+  });
+
+  it("sends the code of a read's error, logs a bug, and goes on", async () => {
+    const { groups, room } = staged();
+    const logged = vi.spyOn(console, "error");
+    await room.put(["e", "secret"]);
+    const socket = await listen(groups.watch("room", "note", "e"));
+    await socket.expect('{"error":{"code":"private"}}');
+    await room.put(["e", "broken"]);
+    await socket.expect('{"error":{"code":"read-failed"}}');
+    expect(logged.mock.calls.join()).toMatch(/\/room.*a bug in a read at /);
+    await room.put(["e", 1]);
+    await socket.expect('{"value":1}');
+  });
+
+  it("is closed by a member that stops, and then opens at another with the newest value", async () => {
+    const { stage, groups, room } = staged();
+    const first = await listen(groups.watch("room", "note", "f"));
+    await room.put(["f", 1]);
+    await stage.chaos("stop", "A");
+    await eventually("the socket is closed", () => first.closeCode === 1012);
+    const second = await listen(groups.watch("room", "note", "f"));
+    await second.expect('{"value":1}');
+    await room.put(["f", 2]);
+    await second.expect('{"value":2}');
+  });
+
+  it("sends nothing from before its last message", async () => {
+    const { stage, groups, room } = staged();
+    await room.put(["g", 1]);
+    const socket = await listen(groups.watch("room", "note", "g"));
+    // As if the member had applied one entry more before it started again.
+    await stage.inside("A", (state) => {
+      const [own] = state.getWebSockets();
+      const attachment = own!.deserializeAttachment();
+      own!.serializeAttachment({ ...attachment, index: attachment.index + 1 });
+    });
+    await room.put(["g", 2]);
+    await stage.silence();
+    await room.put(["g", 3]);
+    await socket.expect('{"value":1}', '{"value":3}');
+  });
+
+  it("serves a defineStateMachine machine, beside v1/changes", async () => {
+    const { groups } = new Stage({ machine: counter });
+    const watch = await listen(groups.watch("room", "count"));
+    const changes = await listen(
+      groups.fetch(new Request("http://worker/g/room/v1/changes", { headers: { upgrade: "websocket" } })),
+    );
+    await groups.getByName("room").add(5);
+    await watch.expect('{"value":0}', '{"value":5}');
+    await eventually("the other socket has heard of it", () => changes.messages.length > 1);
+    for (const message of changes.messages) expect(message).toMatch(/^{"index":\d+}$/);
+  });
+
+  it("keeps an argument with types and any characters, up to the size of an attachment", async () => {
+    const { stage, groups, room } = staged();
+    const long = "x".repeat(1800);
+    const socket = await listen(groups.watch("room", "echo", new Set([5n, "é😀\n", long])));
+    await stage.evict();
+    await room.put(["h", 1]);
+    await socket.expect(...[0, 1].map((size) => `{"value":[["5","é😀\\n","${long}"],${size}]}`));
+  });
+
+  it("refuses mistakes with problem details, and calls no member for them", async () => {
+    const { stage, groups } = staged();
+    const replies = await Promise.all([
+      groups.watch("", "queue"),
+      groups.watch("room", "constructor" as "queue"),
+      groups.watch("room", "echo", () => 1),
+      groups.watch("room", "echo", "x".repeat(2000)),
+    ]);
+    const problems = replies.map(
+      async (reply) => `${reply.status} ${(await reply.json<{ code: string }>()).code}`,
+    );
+    expect(await Promise.all(problems)).toEqual([
+      "400 bad-group-name",
+      "400 unknown-command",
+      "400 bad-argument",
+      "400 bad-argument",
+    ]);
+    expect(stage.calls).toEqual([]);
+  });
+
+  it("is no route of the Worker", async () => {
+    const { stage } = staged();
+    const headers = { upgrade: "websocket", [WATCH_HEADER]: '["queue",0]' };
+    for (const path of ["/raft/watch", "/A/raft/watch", "/A//raft/watch", "/A/v1/../raft/watch"])
+      expect(problemOf(await stage.ask(`/g/room${path}`, { headers }))).toBe("403 raft-routes-closed");
+    expect(stage.calls).toEqual([]);
+  });
+});

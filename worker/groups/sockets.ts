@@ -1,0 +1,39 @@
+import type { ObjectSocket, SocketState } from "../platform.ts";
+
+/** A member's sockets are the platform's hibernatable WebSockets. They stay open while it is evicted, and cost nothing then. */
+
+/** The close code "Service Restart", after which a client is to connect again. */
+const RESTART = 1012;
+
+const platform = globalThis as unknown as {
+  WebSocketPair: new () => [ObjectSocket, ObjectSocket];
+  WebSocketRequestResponsePair: new (
+    request: string,
+    response: string,
+  ) => { request: string; response: string };
+};
+
+/** Returns the object's end of a new socket, and the reply that has the client's end. */
+export function acceptSocket(state: SocketState, tag: string): { socket: ObjectSocket; reply: Response } {
+  const pair = new platform.WebSocketPair();
+  state.acceptWebSocket(pair[1], [tag]);
+  return { socket: pair[1], reply: new Response(null, { status: 101, webSocket: pair[0] } as ResponseInit) };
+}
+
+export function answerPings(state: SocketState): void {
+  state.setWebSocketAutoResponse(new platform.WebSocketRequestResponsePair("ping", "pong"));
+}
+
+export function useSockets(sockets: readonly ObjectSocket[], use: (socket: ObjectSocket) => void): void {
+  for (const socket of sockets) {
+    try {
+      use(socket);
+    } catch {
+      // The socket is closing, which must not fail the node.
+    }
+  }
+}
+
+export function closeSockets(state: SocketState, reason: string): void {
+  useSockets(state.getWebSockets(), (socket) => socket.close(RESTART, reason));
+}

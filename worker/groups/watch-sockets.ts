@@ -1,0 +1,140 @@
+import { RaftLiteError } from "../../shared/errors.ts";
+import { publicError } from "../../shared/http/reply.ts";
+import { bugText } from "../../shared/node/objects/bug-text.ts";
+import { resultToJson } from "../../shared/node/state-machine/result-json.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { printable } from "../../shared/printable.ts";
+import { hashText } from "../../shared/raft/encoding.ts";
+import { crc32c } from "../../shared/storage/crc32c.ts";
+import type { ObjectSocket, SocketState } from "../platform.ts";
+import type { RunningObjectNode } from "../running-node.ts";
+import type { GroupMachine } from "./handle.ts";
+import { acceptSocket, answerPings, useSockets } from "./sockets.ts";
+import { watchedLook } from "./watched-read.ts";
+
+const TAG = "watch";
+
+/** What a socket keeps over an eviction. */
+interface WatchAttachment {
+  /** See `watchedText`. */
+  readonly watched: string;
+  /** Of the last message. */
+  readonly digest: string;
+  /** The applied index of the last message. A member that starts again may be behind it for a while. */
+  readonly index: number;
+}
+
+interface WatchMessage {
+  readonly text: string;
+  readonly digest: string;
+}
+
+type MessageMaker = (stateMachine: StateMachine) => WatchMessage;
+
+interface WatchedMember {
+  /** Rejects if the node does not run. */
+  running(): Promise<RunningObjectNode<StateMachine>>;
+  log(line: string): void;
+}
+
+/** The sockets of `watch` at one member. Each gets the result of its read whenever that differs from the last one sent. */
+export class WatchSockets {
+  readonly #state: SocketState;
+  readonly #machine: GroupMachine | undefined;
+  readonly #member: WatchedMember;
+  #isRefreshDue = false;
+
+  constructor(state: SocketState, machine: GroupMachine | undefined, member: WatchedMember) {
+    this.#state = state;
+    this.#machine = machine;
+    this.#member = member;
+  }
+
+  /** The first message comes from `current`, which has applied the log up to `index`. */
+  open(watched: string, current: StateMachine, index: number): Response {
+    const message = this.#makerOf(watched)(current);
+    const { socket, reply } = acceptSocket(this.#state, TAG);
+    answerPings(this.#state);
+    send(socket, watched, message, index);
+    return reply;
+  }
+
+  /** The state may have changed. The reads run after the node's turn, so that they delay no answer. */
+  refreshSoon(): void {
+    if (this.#isRefreshDue || this.#state.getWebSockets(TAG).length === 0) return;
+    this.#isRefreshDue = true;
+    setTimeout(async () => {
+      const running = await this.#member.running().catch(() => null);
+      this.#isRefreshDue = false;
+      if (running !== null) this.#refresh(running);
+    }, 0);
+  }
+
+  #refresh(running: RunningObjectNode<StateMachine>): void {
+    const index = running.node.status(0).raft.appliedIndex;
+    const attachments = new Map<ObjectSocket, WatchAttachment>();
+    useSockets(this.#state.getWebSockets(TAG), (socket) => {
+      const attachment = socket.deserializeAttachment() as WatchAttachment;
+      if (attachment.index < index) attachments.set(socket, attachment);
+    });
+    const distinct = [...new Set(Array.from(attachments.values(), ({ watched }) => watched))];
+    const messages = distinct.length === 0 ? null : this.#messagesOf(distinct, running);
+    if (messages === null) return;
+    const byRead = new Map(distinct.map((watched, at) => [watched, messages[at]!]));
+    useSockets([...attachments.keys()], (socket) => {
+      const { watched, digest } = attachments.get(socket)!;
+      const message = byRead.get(watched)!;
+      if (message.digest !== digest) send(socket, watched, message, index);
+    });
+  }
+
+  /** null: the node has no state to show yet, and will apply more. */
+  #messagesOf(
+    reads: readonly string[],
+    { node, embedded }: RunningObjectNode<StateMachine>,
+  ): WatchMessage[] | null {
+    try {
+      if (node.undecided() !== null) return null;
+    } catch (error) {
+      const { code } = publicError(error);
+      return code === "program-too-old" ? reads.map(() => errorMessage(code)) : null;
+    }
+    const makers = reads.map((watched) => this.#makerOf(watched));
+    const current: StateMachine & { readAll?(all: MessageMaker[]): WatchMessage[] } = embedded.stateMachine;
+    try {
+      if (current.readAll !== undefined) return current.readAll(makers);
+    } catch {
+      // The state cannot be opened, which each read reports.
+    }
+    return makers.map((make) => make(current));
+  }
+
+  #makerOf(watched: string): MessageMaker {
+    return (current) => {
+      try {
+        return messageOf(`{"value":${resultToJson(watchedLook(this.#machine, watched)(current)) ?? "null"}}`);
+      } catch (error) {
+        // The client gets the code alone.
+        const bug = error instanceof RaftLiteError ? error.code === "read-failed" && error.cause : error;
+        if (bug)
+          this.#member.log(`A watched read failed: ${printable(bugText(bug).replaceAll(/\s*\n\s*/g, " "))}`);
+        return errorMessage(error instanceof RaftLiteError ? error.code : "read-failed");
+      }
+    };
+  }
+}
+
+function send(socket: ObjectSocket, watched: string, { text, digest }: WatchMessage, index: number): void {
+  socket.send(text);
+  socket.serializeAttachment({ watched, digest, index } satisfies WatchAttachment);
+}
+
+function errorMessage(code: string): WatchMessage {
+  return messageOf(JSON.stringify({ error: { code } }));
+}
+
+/** Two unrelated hashes of 32 bits, because the platform's digests are asynchronous. */
+function messageOf(json: string): WatchMessage {
+  const text = printable(json);
+  return { text, digest: `${text.length} ${hashText(text)} ${crc32c(new TextEncoder().encode(text))}` };
+}

@@ -1,0 +1,33 @@
+import { httpError } from "../../shared/http/http-error.ts";
+import { copyArgument } from "../../shared/node/state-machine/command-text.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { stateFromText, stateToText } from "../../shared/node/state-machine/state-text.ts";
+import { MAX_WATCH_LENGTH } from "./defaults.ts";
+import type { GroupMachine } from "./handle.ts";
+
+/** A read with its argument. */
+export type Look = (stateMachine: StateMachine) => unknown;
+
+/** Throws `unknown-command`, because during a deployment the Worker may be newer than a member, and `bad-argument`. */
+export function lookOf(machine: GroupMachine | undefined, read: string, argument: unknown): Look {
+  if (machine === undefined || !Object.hasOwn(machine.reads, read))
+    throw httpError(400, "unknown-command", `no read is called "${read}"`, { outcome: "none" });
+  return machine.reads[read]!(argument as never) as Look;
+}
+
+/** A read's name and argument as printable ASCII, which a header and a socket's attachment can hold. Throws as `lookOf`. */
+export function watchedText(machine: GroupMachine, read: string, argument: unknown): string {
+  lookOf(machine, read, argument);
+  const text = [...stateToText([read, copyArgument(read, argument).value], true)]
+    .join("")
+    .replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  if (text.length <= MAX_WATCH_LENGTH) return text;
+  const message = `the argument of ${read} is too long for a watch: it takes ${text.length} bytes, and a socket keeps ${MAX_WATCH_LENGTH}`;
+  throw httpError(400, "bad-argument", message);
+}
+
+/** The read that `watchedText` has written. Throws as `lookOf`. */
+export function watchedLook(machine: GroupMachine | undefined, text: string): Look {
+  const [read, argument] = stateFromText(text) as [string, unknown];
+  return lookOf(machine, read, argument);
+}
