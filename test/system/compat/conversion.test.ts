@@ -17,7 +17,7 @@ function filesOf({ dataDirectory }: LedgerNode): Record<string, string> {
   return Object.fromEntries(files.filter(([, content]) => content !== ""));
 }
 
-describe.concurrent.skipIf(firstReleaseMissing !== null)("with b6b6f25", () => {
+describe.skipIf(firstReleaseMissing !== null).concurrent("with b6b6f25", () => {
   test("a cluster converts once its last member is upgraded, and that release then refuses the data", async ({
     sandbox,
   }) => {

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { defineObject } from "../../../../shared/node/objects/define-object.ts";
 import type { EmbeddedNode } from "../../../../shared/node/requests/embedded-node.ts";
 import type { Machine } from "../support/machine.ts";
+import type { Untyped } from "../support/object-world.ts";
 import { ObjectWorld } from "../support/object-world.ts";
 
 const timer = (more: object = {}) =>
@@ -13,7 +14,7 @@ const timer = (more: object = {}) =>
   });
 
 async function ringing(
-  onRing: (node: EmbeddedNode<never>, count: number) => unknown,
+  onRing: (node: EmbeddedNode<Untyped>, count: number) => unknown,
   program = timer(),
   ids?: string[],
 ) {
@@ -31,7 +32,7 @@ async function ringing(
   return { world, rings, set, secondsAfter };
 }
 
-const clear = (node: EmbeddedNode<never>) => node.execute("set null");
+const clear = (node: EmbeddedNode<Untyped>) => node.execute("set null");
 
 test("it rings once when it is due, and not if a command has moved or cleared it", async () => {
   const { world, rings, set } = await ringing(clear);
@@ -67,11 +68,13 @@ test("the pause rises to an hour, and a run that never ends counts as failed", a
     timer(),
     ["A"],
   );
-  world.leader.timings = {
-    heartbeatMs: 60_000,
-    electionTimeoutMinMs: 600_000,
-    electionTimeoutMaxMs: 900_000,
-  };
+  Object.assign(world.leader, {
+    timings: {
+      heartbeatMs: 60_000,
+      electionTimeoutMinMs: 600_000,
+      electionTimeoutMaxMs: 900_000,
+    },
+  });
   await world.deploy(timer());
   await world.until(() => world.leaders.length === 1, 1e6);
   const at = await set(0);
@@ -103,9 +106,11 @@ test("a deployment that changes `alarmAt` counts without a command, and stores n
   const { world, set, secondsAfter } = await ringing(clear, timer({ alarmAt: undefined }));
   const at = await set(3000);
   await world.run(1000);
-  await world.deploy(timer({ alarmAt: (state) => state.at + 1000, migrations: [{ tag: "v2", up() {} }] }));
+  await world.deploy(
+    timer({ alarmAt: (state: Untyped) => state.at + 1000, migrations: [{ tag: "v2", up() {} }] }),
+  );
   await world.run(1000);
-  await world.deploy(timer({ alarmAt: (state) => state.at && state.at + 5000 }));
+  await world.deploy(timer({ alarmAt: (state: Untyped) => state.at && state.at + 5000 }));
   await world.run(20_000);
   expect(secondsAfter(at)).toEqual([5]);
 });
@@ -117,7 +122,7 @@ test("an alarm of the first state rings without any command", async () => {
 });
 
 test("`alarmAt` cannot change the state, and fails the command if it gives no time", async () => {
-  const alarmAt = (state) => (state.at === 1 ? "soon" : void Object.assign(state, { spoilt: true }));
+  const alarmAt = (state: Untyped) => (state.at === 1 ? "soon" : void Object.assign(state, { spoilt: true }));
   const { world } = await ringing(clear, timer({ alarmAt }));
   await world.call("set 2");
   await expect(world.call("set 1")).rejects.toThrow("alarmAt returned a string");

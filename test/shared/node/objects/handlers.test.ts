@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import { defineObject } from "../../../../shared/node/objects/define-object.ts";
+import type { Untyped } from "../support/object-world.ts";
 import { ObjectWorld } from "../support/object-world.ts";
 
 /** A handler runs once, at the leader, and the log carries what it changed. */
@@ -11,7 +12,7 @@ const DEFAULTS = { notes: [] as string[] };
 function desk(more: object = {}) {
   const runs = { count: 0 };
   const object = defineObject({
-    initial: () => ({ ...DEFAULTS, queue: [], blob: "" }),
+    initial: () => ({ ...DEFAULTS, queue: [] as Untyped[], blob: "" }),
     commands: {
       join(state, who: unknown) {
         runs.count++;
@@ -29,7 +30,7 @@ function desk(more: object = {}) {
       },
       broken(state) {
         state.queue.length = 0;
-        return state.absent.colour;
+        return (state as Untyped).absent.colour;
       },
       overflow(state) {
         const deeper = (): number => state.queue.push(1) + deeper();
@@ -129,7 +130,7 @@ test("a read that sorts, and a promise that writes later, change no member", asy
 
 test("many reads at once do not see what one of them changes", () => {
   const object = desk({ initial: () => ({ queue: ["zoe", "ann"] }) });
-  expect(object.create().readAll([object.reads.sorted(), object.reads.queue()])).toEqual([
+  expect((object.create() as Untyped).readAll([object.reads.sorted(), object.reads.queue()])).toEqual([
     ["ann", "zoe"],
     ["zoe", "ann"],
   ]);

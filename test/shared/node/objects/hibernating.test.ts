@@ -1,10 +1,12 @@
 import { expect, test } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import { defineObject } from "../../../../shared/node/objects/define-object.ts";
+import type { Command } from "../../../../shared/node/state-machine/command.ts";
 import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
 import { DELETION_SCHEMA } from "../../../../shared/storage/deletion.ts";
 import { Group } from "../support/groups.ts";
 import type { Machine } from "../support/machine.ts";
+import type { Untyped } from "../support/object-world.ts";
 import { rest, watchCalls } from "../support/objects.ts";
 
 /** Objects in a group, whose members hibernate. */
@@ -12,9 +14,9 @@ import { rest, watchCalls } from "../support/objects.ts";
 const DEFINITION = {
   initial: () => ({ count: 0, at: null as number | null, text: "" }),
   commands: {
-    add: (state, by: number) => (state.count += by),
-    set: (state, at: number | null) => (state.at = at),
-    fill: (state, length: number) => void Object.assign(state, { text: "x".repeat(length) }),
+    add: (state: Untyped, by: number) => (state.count += by),
+    set: (state: Untyped, at: number | null) => (state.at = at),
+    fill: (state: Untyped, length: number) => void Object.assign(state, { text: "x".repeat(length) }),
     refuse() {
       throw new RaftLiteError("no", "never", { status: 409 });
     },
@@ -25,8 +27,8 @@ const { add, set, fill, refuse } = object().commands;
 const released = defineStateMachine(DEFINITION);
 const DELETE = { schema: DELETION_SCHEMA, bytes: new Uint8Array(0) };
 
-async function start(first: { create(): unknown }) {
-  const programs = new Map<Machine, typeof first>();
+async function start(first: Untyped) {
+  const programs = new Map<Machine, Untyped>();
   const told = new Map<Machine, number | null>();
   const rings: string[] = [];
   const group = await Group.start(first);
@@ -37,7 +39,7 @@ async function start(first: { create(): unknown }) {
     }
     for (const machine of machines) await machine.start();
   };
-  const replicas = new Map<Machine, never>();
+  const replicas = new Map<Machine, Untyped>();
   for (const machine of group.machines) {
     machine.program = () => replicas.set(machine, programs.get(machine)!.create()).get(machine);
     machine.options = {
@@ -54,7 +56,7 @@ async function start(first: { create(): unknown }) {
     await group.settle();
     return group.machines.filter(({ isUp }) => isUp).map((machine) => replicas.get(machine).state.count);
   };
-  const result = async (command, at?: Machine) => (await group.execute(command, at)).result;
+  const result = async (command: Command, at?: Machine) => (await group.execute(command, at)).result;
   return { group, deploy, counts, result, told, rings };
 }
 

@@ -1,18 +1,19 @@
 import { describe, expect, test } from "vitest";
 import { defineObject } from "../../../../shared/node/objects/define-object.ts";
 import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
+import type { Untyped } from "../support/object-world.ts";
 import { ObjectWorld } from "../support/object-world.ts";
 
 const three = <Value>(value: Value) => [value, value, value];
 
 const V1 = {
   initial: () => ({ euros: 0 }),
-  commands: { add: (state, euros: number) => (state.euros += euros) },
+  commands: { add: (state: Untyped, euros: number) => (state.euros += euros) },
 };
 const v1 = defineObject(V1);
 const TO_CENTS = {
   tag: "cents",
-  up(state) {
+  up(state: Untyped) {
     state.cents = 100 * state.euros;
     delete state.euros;
   },
@@ -22,7 +23,7 @@ const v2 = (more: object = {}) =>
     initial: () => ({ cents: 1 }),
     commands: {
       add: (state, cents: number) => (state.cents += cents),
-      broken: (state) => state.no.such,
+      broken: (state: Untyped) => state.no.such,
     },
     migrations: [TO_CENTS],
     ...more,
@@ -52,7 +53,7 @@ describe("migrations", () => {
   test("one that throws changes nothing, and can be corrected", async () => {
     const world = await ObjectWorld.start(v1);
     await world.call("add 3");
-    await world.deploy(v2({ migrations: [TO_CENTS, { tag: "bad", up: (state) => state.no.such }] }));
+    await world.deploy(v2({ migrations: [TO_CENTS, { tag: "bad", up: (state: Untyped) => state.no.such }] }));
     await expect(world.call("add 5")).rejects.toThrow('the migration "bad" failed');
     await world.deploy(v2());
     expect(await world.call("add 5")).toBe(305);
@@ -156,7 +157,7 @@ describe("legacy", () => {
   test("the conversion heals members that had split", async () => {
     const world = await written();
     for (const [at, machine] of world.machines.entries()) {
-      const legacy = { ...V1, commands: { add: (state) => (state.euros += at) } };
+      const legacy = { ...V1, commands: { add: (state: Untyped) => (state.euros += at) } };
       await world.deploy(v2({ legacy }), [machine]);
     }
     const cents = await world.call("add 0");

@@ -3,13 +3,14 @@ import { Mirror } from "../../../../shared/node/objects/mirror.ts";
 import { stateFromText, stateToText } from "../../../../shared/node/state-machine/state-text.ts";
 import { Random } from "../../../../sim/random.ts";
 import { seeds } from "../../../support/seed.ts";
+import type { Untyped } from "../support/object-world.ts";
 
 /** The text shows order, shared objects and cycles too. */
 const textOf = (state: unknown) => [...stateToText(state)].join("");
 const throughJson = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value));
 
 function objectsOf(state: object) {
-  const found = new Set<never>([state]);
+  const found = new Set<Untyped>([state]);
   for (const one of found) {
     if (one instanceof Uint8Array) continue;
     const inside = one instanceof Map ? [...one].flat() : one instanceof Set ? [...one] : Object.values(one);
@@ -19,7 +20,7 @@ function objectsOf(state: object) {
 }
 
 /** Does the same to equal states for the same seed. */
-function changeAtRandom(state, random: Random): void {
+function changeAtRandom(state: Untyped, random: Random): void {
   const objects = objectsOf(state);
   const name = () => random.pick(["a", "b", "c", "7", "2", "$set", "é\ud800"]);
   const value = (): unknown =>
@@ -82,7 +83,7 @@ test.each(seeds(30))(
         leader.toggle(applied);
         expect(textOf(leader.open())).toBe(before);
         if (random.chance(0.3)) {
-          plain = stateFromText(before);
+          plain = stateFromText(before) as Untyped;
           continue;
         }
         changeAtRandom(leader.open(), random);
@@ -142,7 +143,7 @@ describe("a small change of a large state is small", () => {
   });
 });
 
-test.each<[string, (state: never) => unknown]>([
+test.each<[string, (state: Untyped) => unknown]>([
   ["state.f is a function", (state) => (state.f = () => 1)],
   ['state.map.get("k").when is an object of class RegExp', (state) => (state.map.get("k").when = /x/)],
   ["state.list[1].deep[0] is a symbol", (state) => state.list.push({ deep: [Symbol()] })],
@@ -170,9 +171,9 @@ test.each<[string, (state: never) => unknown]>([
 test("an object that the program has frozen, or still holds, does not stay in the state", () => {
   const constant = { notes: ["shared"] };
   const mirror = Mirror.of({ own: {} });
-  Object.freeze(Object.assign(mirror.open(), { constant }).own);
+  Object.freeze(Object.assign(mirror.open() as Untyped, { constant }).own);
   mirror.apply(mirror.diff());
-  const state = mirror.open();
+  const state = mirror.open() as Untyped;
   state.own.x = 1;
   state.constant.notes.push("private");
   expect(constant.notes).toEqual(["shared"]);

@@ -2,18 +2,19 @@ import { expect, test } from "vitest";
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import { defineObject } from "../../../../shared/node/objects/define-object.ts";
 import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
+import type { Untyped } from "../support/object-world.ts";
 import { ObjectWorld } from "../support/object-world.ts";
 
 /** Programs that do what is allowed and unusual. */
 
-const alone = (definition: object) => ObjectWorld.start(defineObject(definition), undefined, ["A"]);
+const alone = (definition: Untyped) => ObjectWorld.start(defineObject(definition), undefined, ["A"]);
 
 test("the limit holds for the first command after a start from a stored state", async () => {
   const program = (maxStateBytes: number) => ({
     initial: () => ({ texts: [] as string[] }),
     commands: {
-      add: (state, length: number) => state.texts.push("x".repeat(length)),
-      replace: (state, length: number) => state.texts.fill("y".repeat(length)).length,
+      add: (state: Untyped, length: number) => state.texts.push("x".repeat(length)),
+      replace: (state: Untyped, length: number) => state.texts.fill("y".repeat(length)).length,
     },
     maxStateBytes,
   });
@@ -30,8 +31,8 @@ test("an object that has left the state may get anything, unless it has come bac
   const world = await alone({
     initial: () => ({ jobs: [{ id: 1 }, { id: 2 }] }),
     commands: {
-      take: (state) => Object.assign(state.jobs.shift(), { pattern: /x/ }).id,
-      move: (state) =>
+      take: (state: Untyped) => Object.assign(state.jobs.shift(), { pattern: /x/ }).id,
+      move: (state: Untyped) =>
         void Object.assign(state, { done: [Object.assign(state.jobs.shift(), { pattern: /x/ })] }),
     },
   });
@@ -44,10 +45,10 @@ test("a state that grows deeper step by step ends at the same depth as one that 
   const world = await alone({
     initial: () => ({ top: null }),
     commands: {
-      push(state, count: number) {
+      push(state: Untyped, count: number) {
         for (let n = 0; n < count; n++) state.top = { below: state.top };
       },
-      pop: (state) => void Object.assign(state, { top: state.top.below }),
+      pop: (state: Untyped) => void Object.assign(state, { top: state.top.below }),
     },
   });
   await world.call("push 400");
@@ -61,8 +62,8 @@ test("a migration does not change the constant that the one before has used", as
   const defaults = { admins: [] as string[] };
   const first = { initial: () => ({ owner: "ann" }), commands: { touch() {} } };
   const migrations = [
-    { tag: "settings", up: (state) => (state.settings = defaults) },
-    { tag: "admins", up: (state) => state.settings.admins.push(state.owner) },
+    { tag: "settings", up: (state: Untyped) => (state.settings = defaults) },
+    { tag: "admins", up: (state: Untyped) => state.settings.admins.push(state.owner) },
   ];
   const world = await alone(first);
   await world.call("touch");
@@ -83,8 +84,8 @@ test("the migrations of a conversion may take several steps to plain data", asyn
   const world = await ObjectWorld.start(legacy, undefined, ["A"]);
   await world.call("touch");
   const migrations = [
-    { tag: "count", up: (state) => (state.count = 0) },
-    { tag: "text", up: (state) => (state.pattern = state.pattern.source) },
+    { tag: "count", up: (state: Untyped) => (state.count = 0) },
+    { tag: "text", up: (state: Untyped) => (state.pattern = state.pattern.source) },
   ];
   await world.deploy(defineObject({ initial: () => ({}), commands: { touch() {} }, legacy, migrations }));
   await world.call("touch");
@@ -133,9 +134,12 @@ test("results are those of defineStateMachine", async () => {
     ...[new (class Point {})(), new Error("x"), /x/, new Array(2), () => 1, new Float64Array(1)],
     ...[nested(450), nested(900), nested(1100), "x".repeat(1_500_000)],
   ];
-  const definition = { initial: () => ({}), commands: { give: (_state, at: number) => results[at] } };
+  const definition = {
+    initial: () => ({}),
+    commands: { give: (_state: Untyped, at: number) => results[at] },
+  };
   const answers = [];
-  for (const define of [defineStateMachine, defineObject]) {
+  for (const define of [defineStateMachine, defineObject] as Untyped[]) {
     const world = await ObjectWorld.start(define(definition), undefined, ["A"]);
     const own = [];
     for (const at of results.keys()) own.push(await world.call(`give ${at}`).catch(({ code }) => code));

@@ -5,13 +5,17 @@ import type { Machine } from "./machine.ts";
 import { Waiting } from "./waiting.ts";
 import { isCaughtUp, World } from "./world.ts";
 
+/** The state of a test's program, whose shape changes with migrations and handlers. */
+// biome-ignore lint/suspicious/noExplicitAny: no one type describes it.
+export type Untyped = any;
+
 interface Program {
-  create(): never;
+  create(): Untyped;
 }
 
 /** Processes in virtual time, each of which runs a program that a test can replace. */
 export class ObjectWorld extends World {
-  readonly #replicas = new Map<Machine, never>();
+  readonly #replicas = new Map<Machine, Untyped>();
 
   static async start(
     program: Program,
@@ -41,7 +45,7 @@ export class ObjectWorld extends World {
     return 1_700_000_000_000 + this.now;
   }
 
-  embedded(machine: Machine): EmbeddedNode<never> {
+  embedded(machine: Machine): EmbeddedNode<Untyped> {
     return new EmbeddedNode(machine.node, this.#replicas.get(machine));
   }
 
@@ -49,7 +53,7 @@ export class ObjectWorld extends World {
     return this.leaders[0] ?? this.machines.find(({ isUp }) => isUp)!;
   }
 
-  send(command: Command | string, at = this.#anyMachine): Waiting<never> {
+  send(command: Command | string, at = this.#anyMachine): Waiting<Untyped> {
     return new Waiting(
       this.embedded(at)
         .execute(command)
@@ -57,17 +61,17 @@ export class ObjectWorld extends World {
     );
   }
 
-  call(command: Command | string, at = this.#anyMachine): Promise<never> {
+  call(command: Command | string, at = this.#anyMachine): Promise<Untyped> {
     return this.answer(this.send(command, at));
   }
 
-  look(read: (machine: never) => unknown, at = this.#anyMachine): Promise<never> {
+  look(read: (machine: Untyped) => unknown, at = this.#anyMachine): Promise<Untyped> {
     return this.answer(new Waiting(this.embedded(at).read(read)));
   }
 
   /** A linearizable read of the whole state at every machine that is up. */
-  async states(): Promise<unknown[]> {
-    const states = [];
+  async states(): Promise<Untyped[]> {
+    const states: Untyped[] = [];
     for (const machine of this.machines.filter(({ isUp }) => isUp))
       states.push(await this.look(({ state }) => structuredClone(state), machine));
     return states;

@@ -1,4 +1,5 @@
 import { parseArgs } from "node:util";
+import type { StateMachine } from "../../../../exports/node.ts";
 import { startNode } from "../../../../exports/node-host.ts";
 import { ledger } from "./ledger.ts";
 
@@ -14,7 +15,7 @@ const object =
   program === "released" ? null : (await import("./ledger-object.ts")).ledgerObject(program === "converting");
 const [min, max] = (values["election-timeout"] ?? "150-300").split("-").map(Number) as [number, number];
 
-const node = await startNode({
+const node = await startNode<StateMachine>({
   id: id!,
   port: Number(port),
   dataDir: `.raft-lite/${id}`,

@@ -2,14 +2,18 @@ import { defineObject, RaftLiteError } from "../../../../exports/main.ts";
 import type { LedgerState } from "./ledger.ts";
 import { ledger } from "./ledger.ts";
 
-interface State extends LedgerState {
+export interface RemindingState extends LedgerState {
   reminder: { at: number | null; readonly rung: string[]; readonly migrated: number };
 }
 
 /** The successor of ledger.ts. The fixture of format 8 holds its state, so the tag and the state's shape must stay. */
 export const ledgerObject = (hasLegacy: boolean) =>
   defineObject({
-    initial: (): State => ({ entries: new Map(), memos: [], reminder: { at: null, rung: [], migrated: 0 } }),
+    initial: (): RemindingState => ({
+      entries: new Map(),
+      memos: [],
+      reminder: { at: null, rung: [], migrated: 0 },
+    }),
     commands: {
       enter({ entries }, { name, amount }: { name: string; amount: number }) {
         const details = { since: entries.get(name)?.id };
@@ -39,7 +43,7 @@ export const ledgerObject = (hasLegacy: boolean) =>
     migrations: [
       {
         tag: "reminder",
-        up(state: Partial<State>) {
+        up(state: Partial<RemindingState>) {
           state.reminder = { at: null, rung: [], migrated: (state.reminder?.migrated ?? 0) + 1 };
         },
       },
