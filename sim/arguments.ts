@@ -10,6 +10,8 @@ export interface Arguments {
   readonly traceDirectory: string | undefined;
   /** Worker processes. */
   readonly jobs: number;
+  /** `--objects`: only the runs of `defineObject`, one for each seed. */
+  readonly objects?: true;
 }
 
 /** A mistake in the command line, in one line. */
@@ -17,11 +19,12 @@ export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-export const usage = `usage: npm run sim [-- --seeds N --seed S --jobs J --trace DIR]
+export const usage = `usage: npm run sim [-- --seeds N --seed S --jobs J --trace DIR --objects]
   --seeds N --seed S   runs the seeds S to S+N-1
   --seeds N            runs the seeds 0 to N-1 (100 unless given)
   --seed S             runs this one and prints everything that happens in it
   --seed S --trace DIR puts into DIR what its nodes record, for raft-lite verify
+  --objects            runs a program of defineObject for each seed, and nothing else
   --jobs J             worker processes (as many as there are processors)
 Seeds are whole numbers from 0 to 2147483647.`;
 
@@ -31,7 +34,9 @@ const defaultCount = 100;
 
 /** `processors`: how many the machine has. Throws UsageError. */
 export function parseArguments(args: readonly string[], processors: number): Arguments {
-  const { seeds, seed, jobs, trace: traceDirectory } = readFlags(args, ["seeds", "seed", "jobs", "trace"]);
+  const objects = args.includes("--objects");
+  const others = args.filter((one) => one !== "--objects");
+  const { seeds, seed, jobs, trace: traceDirectory } = readFlags(others, ["seeds", "seed", "jobs", "trace"]);
   const first = seed === undefined ? 0 : wholeNumber("--seed", seed, 0, mostSeeds - 1);
   const trace = seed !== undefined && seeds === undefined;
   const count = seeds !== undefined ? wholeNumber("--seeds", seeds, 1, mostSeeds) : trace ? 1 : defaultCount;
@@ -40,7 +45,7 @@ export function parseArguments(args: readonly string[], processors: number): Arg
       `--seeds ${count} from --seed ${first} on goes beyond the last seed, ${mostSeeds - 1}`,
     );
   }
-  if (traceDirectory !== undefined && (!trace || traceDirectory === "")) {
+  if (traceDirectory !== undefined && (!trace || objects || traceDirectory === "")) {
     throw new UsageError("--trace takes a directory, and goes with --seed alone");
   }
   return {
@@ -48,6 +53,7 @@ export function parseArguments(args: readonly string[], processors: number): Arg
     count,
     trace,
     traceDirectory,
+    ...(objects && { objects }),
     jobs: jobs === undefined ? Math.max(1, processors) : wholeNumber("--jobs", jobs, 1, mostJobs),
   };
 }

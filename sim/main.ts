@@ -2,12 +2,12 @@ import { existsSync, readdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import type { Arguments } from "./arguments.ts";
 import { parseArguments, UsageError, usage } from "./arguments.ts";
-import { checkCoverage } from "./checkers/coverage.ts";
+import { checkCoverage, checkObjectCoverage } from "./checkers/coverage.ts";
 import { Recordings } from "./checkers/recordings.ts";
 import { runSeeds } from "./pool.ts";
 import type { SeedResult } from "./run-seed.ts";
-import { runSeed } from "./run-seed.ts";
-import { evidenceLine, seedLines, totalsTable } from "./summary.ts";
+import { runObject, runSeed } from "./run-seed.ts";
+import { evidenceLine, objectLines, seedLines, totalsTable } from "./summary.ts";
 import type { HistoryFigures } from "./workloads/store/figures.ts";
 
 /** `npm run sim`. The last two lines count the seeds that passed and those that failed. Exit code 1 when one failed. */
@@ -20,12 +20,12 @@ async function main(args: readonly string[]): Promise<number> {
     console.error(`sim: ${error.message}\n${usage}`);
     return 2;
   }
-  const { first, count, jobs, trace, traceDirectory } = parsed;
+  const { first, count, jobs, trace, traceDirectory, objects = false } = parsed;
   const totals = new Map<string, number>();
   const histories: HistoryFigures[] = [];
   let failed = 0;
   const take = (result: SeedResult) => {
-    console.log(seedLines(result));
+    console.log(objects ? objectLines(result) : seedLines(result));
     for (const [what, times] of result.counts) totals.set(what, (totals.get(what) ?? 0) + times);
     histories.push(result.figures);
     if (result.failure !== null) failed++;
@@ -35,14 +35,16 @@ async function main(args: readonly string[]): Promise<number> {
     return 2;
   }
   const recordings = traceDirectory === undefined ? undefined : new Recordings(first);
-  if (trace) take(await runSeed(first, { trace: (line) => console.log(line), recordings }));
-  else await runSeeds(first, count, jobs, take);
+  const print = (line: string) => console.log(line);
+  if (trace)
+    take(await (objects ? runObject(first, { trace: print }) : runSeed(first, { trace: print, recordings })));
+  else await runSeeds(first, count, jobs, take, objects);
 
   if (traceDirectory !== undefined) await recordings?.write(traceDirectory);
 
   console.log(`\nin all:\n${totalsTable(totals)}`);
-  console.log(`\n${evidenceLine(histories)}`);
-  const coverage = checkCoverage(totals, histories);
+  if (!objects) console.log(`\n${evidenceLine(histories)}`);
+  const coverage = objects ? checkObjectCoverage(totals, count) : checkCoverage(totals, histories);
   console.log(`\n${coverage.text}`);
   console.log(`\nseeds passed: ${count - failed}\nseeds failed: ${failed}`);
   return failed > 0 || coverage.failed ? 1 : 0;

@@ -6,12 +6,13 @@ import { noResult } from "./run-seed.ts";
 /** A seed that takes longer than this, in real time, hangs. Beside other work a worker may get a fiftieth of a processor. */
 const limitMs = 600_000;
 
-/** Runs seeds in worker processes. `onResult` gets the results in the order of the seeds. */
+/** Runs seeds in worker processes. `onResult` gets the results in the order of the seeds. `objects`: see `Arguments`. */
 export async function runSeeds(
   first: number,
   count: number,
   jobs: number,
   onResult: (result: SeedResult) => void,
+  objects = false,
 ): Promise<void> {
   const end = first + count;
   let next = first;
@@ -27,7 +28,7 @@ export async function runSeeds(
   const work = async () => {
     let worker: ChildProcess | null = null;
     while (next < end) {
-      worker ??= fork(new URL("./worker.ts", import.meta.url));
+      worker ??= fork(new URL("./worker.ts", import.meta.url), objects ? ["--objects"] : []);
       const result = await runIn(worker, next++);
       if (worker.exitCode !== null || worker.killed) worker = null;
       hand(result);

@@ -2,6 +2,7 @@ import type { LogEntry } from "../shared/storage/entry.ts";
 import { KeyValueStore } from "../shared/store/key-value-store.ts";
 import { simulateGroup } from "./groups/simulate-group.ts";
 import type { InvariantName } from "./invariants/violation.ts";
+import { simulateObject } from "./objects/simulate-object.ts";
 import { Random } from "./random.ts";
 import type { SimulationOptions, SimulationReport } from "./simulate.ts";
 import { simulate } from "./simulate.ts";
@@ -35,6 +36,8 @@ const shareOfMemberChanges = 0.4;
 const shareOfObjects = 0.25;
 /** Of the seeds with objects. */
 const shareOfGroups = 0.6;
+/** One of so many seeds also has a run of `defineObject`, unless the caller chooses the runs by `space`. */
+const seedsPerObjectRun = 5;
 /** Each new leader starts all TTLs anew. At the full rate few leaders last long enough to end a session. */
 const faultRatesWithLocks = [1, 0.4, 0.2, 0.2];
 
@@ -66,15 +69,18 @@ interface SeedOptions extends Omit<SimulationOptions, "seed"> {
 }
 
 /** Simulates the key-value store. Never rejects. */
-export async function runSeed(
-  seed: number,
-  { space = seed % 10 === 9, group, ...given }: SeedOptions = {},
-): Promise<SeedResult> {
+export async function runSeed(seed: number, seedOptions: SeedOptions = {}): Promise<SeedResult> {
+  const hasProgram = seedOptions.space === undefined && seed % seedsPerObjectRun === 2;
+  const { space = seed % 10 === 9, group, ...given } = seedOptions;
   const objects = given.recordings === undefined && new Random(seed, "objects").chance(shareOfObjects);
   const options = { objects, ...given };
   const hasGroup = group ?? (options.objects && new Random(seed, "groups").chance(shareOfGroups));
   let result = await runFaults(seed, options);
-  for (const run of [...(space ? [runSpace] : []), ...(hasGroup ? [runGroup] : [])]) {
+  for (const run of [
+    ...(space ? [runSpace] : []),
+    ...(hasGroup ? [runGroup] : []),
+    ...(hasProgram ? [runObject] : []),
+  ]) {
     if (result.failure !== null) break;
     const { counts, failure } = await run(seed, options);
     result = { ...result, counts: [...result.counts, ...counts], failure };
@@ -89,6 +95,11 @@ export async function runSeed(
  */
 export function runGroup(seed: number, options: SpaceOptions = {}): Promise<SeedResult> {
   return resultOfSecond(seed, simulateGroup(seed, options));
+}
+
+/** The run of a `defineObject` program alone. Never rejects. */
+export function runObject(seed: number, { trace, watched }: SpaceOptions = {}): Promise<SeedResult> {
+  return resultOfSecond(seed, simulateObject(seed, { trace, watched }));
 }
 
 /**

@@ -1,4 +1,6 @@
 import { RaftLiteError } from "../shared/errors.ts";
+import type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
+import { knownLevelOf } from "../shared/node/state-machine/common-version.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
 import type { NodeId } from "../shared/raft/types.ts";
 import { awaitRest, evictAll, hibernate, keepRunning } from "./checkers/hibernation.ts";
@@ -34,9 +36,10 @@ import { Monitor } from "./invariants/monitor.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
 import { Random } from "./random.ts";
+import type { Scenario } from "./scenario.ts";
 import { ClientLoop } from "./workloads/client-loop.ts";
 
-export interface SimulationOptions {
+export interface SimulationOptions<Machine extends StateMachine = StateMachine> {
   /** 0 to 2^31 - 1: the same seed is the same run, to the byte. */
   readonly seed: number;
   /** Called with one line for each event. */
@@ -53,6 +56,8 @@ export interface SimulationOptions {
    * @internal
    */
   readonly objects?: boolean | undefined;
+  /** For `defineObject`, as in `startNode`. It must wait for nothing but the node, because time is virtual. */
+  alarm?(node: EmbeddedNode<Machine>): unknown;
   /** Takes the nodes' recordings. */
   readonly recordings?: Recordings | undefined;
 }
@@ -71,9 +76,9 @@ export interface SimulationReport<Op = unknown> {
 
 const LARGEST_SEED = 2 ** 31 - 1;
 /** Every run has at least so many events and answered operations, and its faults last at least so long. */
-const minEvents = 3000;
-const minOperations = 500;
-const faultsMs = { low: 10_000, high: 30_000 };
+const usualLength = { minEvents: 3000, minOperations: 500, faultsMs: { low: 10_000, high: 30_000 } };
+/** A scenario is a seed's second run. */
+const scenarioLength = { minEvents: 1000, minOperations: 100, faultsMs: { low: 5000, high: 12_000 } };
 /** The faults last no longer than this, also when the cluster has answered too few operations by then. */
 const longestFaultsMs = 40_000;
 const eventsPerTurn = 256;
@@ -83,21 +88,38 @@ const eventsPerObservation = 40;
  * Runs a cluster of whole nodes with this state machine through crashes, partitions and the other faults of
  * `faults.ts`, while `clients` use it. Then the cluster recovers, and the clients' history is checked. Throws
  * `bad-seed` for a seed that is out of range.
+ *
+ * In the handlers and reads of `defineObject`, `Date` and random numbers are those of the simulated machine.
  */
-export async function simulate<Machine extends StateMachine, Op extends Operation<Machine>>(
+export function simulate<Machine extends StateMachine, Op extends Operation<Machine>>(
   createStateMachine: () => Machine,
   clients: Clients<Machine, Op>,
-  options: SimulationOptions,
+  options: SimulationOptions<NoInfer<Machine>>,
+): Promise<SimulationReport<Op>> {
+  return simulateScenario(createStateMachine, clients, options, null);
+}
+
+/** @internal */
+export async function simulateScenario<Machine extends StateMachine, Op extends Operation<Machine>>(
+  createStateMachine: () => Machine,
+  clients: Clients<Machine, Op>,
+  options: SimulationOptions<Machine>,
+  scenario: Scenario | null,
 ): Promise<SimulationReport<Op>> {
   const { seed, trace, watched, recordings, memberChanges = false, objects = false } = options;
   if (!Number.isInteger(seed) || seed < 0 || seed > LARGEST_SEED) {
     const message = `seed is ${seed}; it must be a whole number from 0 to ${LARGEST_SEED}`;
     throw new RaftLiteError("bad-seed", message, { status: 400 });
   }
+  const { minEvents, minOperations, faultsMs } = scenario === null ? usualLength : scenarioLength;
   const random = new Random(seed, "simulation");
   const scheduler = new Scheduler(eventsPerTurn);
   const counts = new Counts();
-  const behaviour = { createStateMachine, dump: (machine: Machine) => clients.dump(machine) };
+  const behaviour = {
+    createStateMachine,
+    dump: (machine: Machine) => clients.dump(machine),
+    ...(options.alarm && { alarm: options.alarm }),
+  };
   const drawn = drawCluster(random.fork("cluster"), scheduler, behaviour);
   const plan = objects ? asObjects(drawn) : drawn;
   const network = new SimulatedNetwork(scheduler, random.fork("network"), counts, plan.network);
@@ -171,6 +193,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
 
   async function play(): Promise<void> {
     faults.start();
+    scenario?.start(cluster, faults);
     lulls.start();
     const mayChange = startDirectoryFaults(seed, cluster, faults);
     const changes = memberChanges ? new MemberChanges(seed, cluster, faults) : null;
@@ -185,6 +208,7 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     await runUntil(() => scheduler.now >= until && hasEnough(), longestFaultsMs);
 
     faults.end();
+    scenario?.endFaults();
     lulls.end();
     const hasRoomAt = emptyDisks();
     for (const machine of latecomers) machine.start();
@@ -213,13 +237,14 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
     if (objects) evictAll(recovery);
     if (serves) await awaitTimers(recovery, timers);
     await runUntil(() => scheduler.now >= hasRoomAt, longestFaultsMs);
+    if (serves) await scenario?.settle();
     if (serves && objects) await hibernate(recovery, new Random(seed, "hibernation"));
     if (serves && changes !== null) await awaitAddresses(recovery, () => changes.addresses.outdated());
     if (serves) await finish(recovery, changes?.waitsForLevel());
 
     check("linearizability", () => clients.judge(history.records));
     check("answers-follow-log", () => clients.compare?.(history.records, monitor.log) ?? null);
-    if (serves && objects) await setObjectsBack(seed, cluster, textWrite);
+    if (serves && objects) await setObjectsBack(seed, cluster, scenario?.write ?? textWrite);
   }
 
   function check(invariant: InvariantName, refute: () => string | null): void {
@@ -248,9 +273,11 @@ export async function simulate<Machine extends StateMachine, Op extends Operatio
 
   /** Reads /status, /health and /metrics of a node. */
   function observe(): void {
-    const { id, node } = observeRandom.pick(cluster.machines);
+    const { id, node, process } = observeRandom.pick(cluster.machines);
     if (node === null) return;
-    monitor.shown(node.status(3), id);
+    // A program of `defineStateMachine` cannot describe the changes of an object.
+    const level = monitor.logs.committedConfiguration?.level ?? 0;
+    if (level <= knownLevelOf(process!.stateMachine)) monitor.shown(node.status(3), id);
     node.health();
     node.metrics();
   }

@@ -1,3 +1,4 @@
+import { inObjectRuns } from "./objects/simulate-object.ts";
 import type { SeedResult } from "./run-seed.ts";
 import type { HistoryFigures } from "./workloads/store/figures.ts";
 import { describeFigures, isEvidence } from "./workloads/store/figures.ts";
@@ -17,8 +18,19 @@ export function seedLines({ seed, events, virtualMs, figures, counts, failure }:
   ];
   const doubt = isEvidence(figures) ? "" : " (does not count)";
   const line = `seed ${seed}: ${parts.join(", ")}${doubt}`;
-  if (failure === null) return line;
-  return `${line}\nFAILED at ${failure.at.toFixed(3)} ms: ${failure.message}\nreplay: npm run sim -- --seed ${seed}`;
+  return line + failureLines(failure, `--seed ${seed}`);
+}
+
+/** The same for `--objects`. */
+export function objectLines({ seed, events, virtualMs, counts, failure }: SeedResult): string {
+  const of = (what: string) => `${new Map(counts).get(inObjectRuns(what)) ?? 0} ${what}`;
+  const line = `seed ${seed}: ${events} events, ${(virtualMs / 1000).toFixed(1)} s, ${["changes", "deployments", "alarms"].map(of).join(", ")}`;
+  return line + failureLines(failure, `--objects --seed ${seed}`);
+}
+
+function failureLines(failure: SeedResult["failure"], flags: string): string {
+  if (failure === null) return "";
+  return `\nFAILED at ${failure.at.toFixed(3)} ms: ${failure.message}\nreplay: npm run sim -- ${flags}`;
 }
 
 /** How much the histories of all seeds prove together. */

@@ -1,6 +1,7 @@
 import { Faults } from "../faults/faults.ts";
 import { SET_BACK_EVENTS } from "../faults/set-backs.ts";
 import { mustOccurInGroups } from "../groups/simulate-group.ts";
+import { mustOccurWithObjects } from "../objects/simulate-object.ts";
 import { mustOccurWithQuota } from "../space/simulate-space.ts";
 import { mustOccurWithLocks } from "../workloads/locks/coverage.ts";
 import type { HistoryFigures } from "../workloads/store/figures.ts";
@@ -91,6 +92,7 @@ export const mustOccur: readonly string[] = [
   "objects: rested as a minority",
   ...SET_BACK_EVENTS,
   ...mustOccurInGroups,
+  ...mustOccurWithObjects,
   "crashes with unsynced writes",
   "failed nodes",
   "elections",
@@ -129,21 +131,39 @@ export const mustOccur: readonly string[] = [
   ...mustOccurWithLocks,
 ];
 
+interface Coverage {
+  readonly failed: boolean;
+  readonly text: string;
+}
+
 /** Checks that a run covered all the events that it must test. `histories` has one element for each seed. */
 export function checkCoverage(
   counts: ReadonlyMap<string, number>,
   histories: readonly HistoryFigures[],
-): { readonly failed: boolean; readonly text: string } {
-  if (histories.length < seedsForCoverage) {
-    const text = `coverage: not checked, it needs ${seedsForCoverage} seeds and this run had ${histories.length}`;
+): Coverage {
+  const fewCount = histories.filter(isEvidence).length < shareOfEvidence * histories.length;
+  const gaps = fewCount ? [`fewer than ${shareOfEvidence * 100}% of the histories count`] : [];
+  return coverageOf(mustOccur, counts, histories.length, gaps);
+}
+
+/** The same for `--objects`. */
+export function checkObjectCoverage(counts: ReadonlyMap<string, number>, seeds: number): Coverage {
+  return coverageOf(mustOccurWithObjects, counts, seeds, []);
+}
+
+function coverageOf(
+  required: readonly string[],
+  counts: ReadonlyMap<string, number>,
+  seeds: number,
+  otherGaps: readonly string[],
+): Coverage {
+  if (seeds < seedsForCoverage) {
+    const text = `coverage: not checked, it needs ${seedsForCoverage} seeds and this run had ${seeds}`;
     return { failed: false, text };
   }
-  const absent = mustOccur.filter((what) => (counts.get(what) ?? 0) === 0);
-  const gaps = absent.length > 0 ? [`never occurred: ${absent.join("; ")}`] : [];
-  if (histories.filter(isEvidence).length < shareOfEvidence * histories.length) {
-    gaps.push(`fewer than ${shareOfEvidence * 100}% of the histories count`);
-  }
+  const absent = required.filter((what) => (counts.get(what) ?? 0) === 0);
+  const gaps = [...(absent.length > 0 ? [`never occurred: ${absent.join("; ")}`] : []), ...otherGaps];
   if (gaps.length > 0)
     return { failed: true, text: gaps.map((gap) => `coverage: FAILED, ${gap}`).join("\n") };
-  return { failed: false, text: `coverage: passed, all ${mustOccur.length} required events occurred` };
+  return { failed: false, text: `coverage: passed, all ${required.length} required events occurred` };
 }

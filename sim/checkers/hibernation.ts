@@ -1,4 +1,3 @@
-import { longestCatchUpMs } from "../cluster/simulated-alarm.ts";
 import type { SimulatedObject } from "../cluster/simulated-object.ts";
 import { objectsAmong } from "../cluster/simulated-object.ts";
 import { hasMajority } from "../invariants/members.ts";
@@ -78,7 +77,7 @@ async function missEntry(recovery: Recovery, [away, ...others]: SimulatedObject[
   evictAll(recovery);
   away.start();
   const hasCaughtUp = () => storedCommit(recovery, away) === logs.committedIndex;
-  if (!(await waitFor(recovery, hasCaughtUp, longestCatchUpMs + restWithinMs)))
+  if (!(await waitFor(recovery, hasCaughtUp, away.alarm.maxCatchUpMs + restWithinMs)))
     throw stuck(recovery, "liveness", `no alarm has brought ${away.id} up to entry ${logs.committedIndex}`);
   recovery.cluster.monitor.does(away.id, "has caught up");
   recovery.cluster.counts.add("objects: caught up by an alarm");

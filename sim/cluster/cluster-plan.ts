@@ -30,7 +30,7 @@ const names: readonly NodeId[] = ["A", "B", "C", "D", "E"];
 export function drawCluster<Machine extends StateMachine>(
   random: Random,
   scheduler: Scheduler,
-  behaviour: Pick<MachineOptions<Machine>, "createStateMachine" | "dump">,
+  behaviour: Pick<MachineOptions<Machine>, "createStateMachine" | "dump" | "alarm">,
 ): ClusterPlan<Machine> {
   const size = random.chance(0.08) ? 1 : random.chance(0.65) ? 3 : 5;
   const ids = names.slice(0, size);

@@ -17,6 +17,9 @@ export class MachineClock {
   readonly #scheduler: Scheduler;
   readonly #rate: number;
   #offsetMs: number;
+  #latestBeforeStep = 0;
+  /** Called after each step. */
+  onStep: () => void = () => {};
 
   constructor(scheduler: Scheduler, { rate, offsetMs }: ClockFault) {
     this.#scheduler = scheduler;
@@ -26,7 +29,14 @@ export class MachineClock {
 
   /** Sets the time of day forward or back, as an NTP daemon does when it is too far off. */
   stepWallTime(byMs: number): void {
+    this.#latestBeforeStep = this.latestWallTime;
     this.#offsetMs += byMs;
+    this.onStep();
+  }
+
+  /** The latest time of day that it has ever shown. */
+  get latestWallTime(): number {
+    return Math.max(this.#latestBeforeStep, this.wallTime());
   }
 
   trueMs(localMs: number): number {
@@ -38,14 +48,14 @@ export class MachineClock {
     const startedAt = this.#scheduler.now;
     return {
       now: () => (this.#scheduler.now - startedAt) * this.#rate,
-      wallTime: () => this.#wallTime(),
+      wallTime: () => this.wallTime(),
     };
   }
 
   /** The clock of an object's instance, which has only `Date.now()` and `setTimeout`. `later` takes true time. */
   ofObject(later: (delayMs: number, task: () => void) => void): ObjectClock {
     return new ObjectClock({
-      now: () => this.#wallTime(),
+      now: () => this.wallTime(),
       after: (delayMs, task) => {
         let isCancelled = false;
         later(this.trueMs(delayMs), () => isCancelled || task());
@@ -56,7 +66,7 @@ export class MachineClock {
     });
   }
 
-  #wallTime(): number {
+  wallTime(): number {
     return Math.floor(EPOCH_MS + this.#offsetMs + this.#scheduler.now * this.#rate);
   }
 }

@@ -5,6 +5,7 @@ import type { NodeOptions } from "../../shared/node/node-options.ts";
 import type { ListedPeer } from "../../shared/node/peers/discovery/peer-list.ts";
 import { REMOVED } from "../../shared/node/peers/identity/peer-refusals.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
+import { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { JoinOptions } from "../../shared/node/wire/messages.ts";
 import type { ElectionPriority, RaftLimits } from "../../shared/raft/core.ts";
@@ -14,6 +15,7 @@ import type { Random } from "../random.ts";
 import { keyWithoutValue, STORE_TABLES, storedState } from "../workloads/store/stored-state.ts";
 import { CrashingStorage } from "./crashing-storage.ts";
 import type { MachineClock } from "./machine-clock.ts";
+import { machineGlobals } from "./machine-globals.ts";
 import { nodeIdOf } from "./machine-names.ts";
 import type { Endpoint } from "./network.ts";
 import { ObservedDisk } from "./observed-disk.ts";
@@ -46,6 +48,8 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   createStateMachine(): Machine;
   /** The whole state, as text. */
   dump(machine: Machine): string;
+  /** See `SimulationOptions.alarm`. */
+  alarm?(node: EmbeddedNode<Machine>): unknown;
   readonly random: Random;
 }
 
@@ -183,6 +187,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
     const witness = this.#witness;
     const { stateMachine } = process;
     const dump = () => options.dump(stateMachine);
+    const globals = machineGlobals(process.clock, this.#random);
+    const { alarm } = options;
     const address = this.wrongAddress ?? this.address;
     RaftNode.open({
       // Peers, timings, limits and priority have the same names there.
@@ -202,7 +208,8 @@ export class SimulatedMachine<Machine extends StateMachine = StateMachine> imple
       compaction: options.compaction ?? COMPACTION[id.charCodeAt(0) % COMPACTION.length],
       snapshotAfterBytes: 500 * 4 ** (id.charCodeAt(0) % 4),
       storage: process.disk,
-      stateMachine: observeStateMachine(id, stateMachine, dump, witness),
+      stateMachine: observeStateMachine(id, stateMachine, dump, witness, globals),
+      alarm: alarm && (() => globals(() => alarm(new EmbeddedNode(process.node!, stateMachine)))),
       host: {
         ...createSimulatedHost(
           this,

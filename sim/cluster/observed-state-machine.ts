@@ -1,6 +1,10 @@
+import type { CommandRunner } from "../../shared/node/state-machine/command-runner.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { NodeId } from "../../shared/raft/types.ts";
+import type { LogEntry } from "../../shared/storage/entry.ts";
+import { CHANGE_SCHEMA } from "../../shared/storage/entry.ts";
 import type { Witness } from "../invariants/monitor.ts";
+import type { MachineGlobals } from "./machine-globals.ts";
 
 /** So often the whole state is compared with the other replicas': a difference is found near the entry that caused it. */
 const entriesPerDump = 16;
@@ -13,13 +17,18 @@ export function observeStateMachine(
   inner: StateMachine,
   dump: () => string,
   witness: Witness,
+  globals: MachineGlobals,
 ): StateMachine {
   const { volatile = false, version = 1, since, snapshot, restore } = inner;
   let isSmall = volatile;
-  const { neededEntries, forgetSome, copy, close, erase, stateTables } = inner;
+  const { neededEntries, forgetSome, copy, close, erase, stateTables, knownLevel, runner, acceptText } =
+    inner;
   return {
     volatile,
     version,
+    ...(knownLevel !== undefined && { knownLevel }),
+    ...(runner && { runner: withGlobals(runner, globals) }),
+    ...(acceptText && { acceptText: (text) => acceptText.call(inner, text) }),
     ...(stateTables && { stateTables }),
     ...(since && { since: (schema, bytes) => since.call(inner, schema, bytes) }),
     open(storage, applied, fail) {
@@ -38,8 +47,9 @@ export function observeStateMachine(
     apply(entry) {
       const result = inner.apply(entry);
       witness.applied(id, entry, result);
-      if (isSmall || entry.index % entriesPerDump === 0) {
-        const text = dump();
+      const isDue = isSmall || entry.index % entriesPerDump === 0;
+      const text = !isDue ? null : runner ? replicatedState(inner, entry) : dump();
+      if (text !== null) {
         isSmall = volatile && text.length <= smallDumpCharacters;
         witness.dumped(id, entry.index, text);
       }
@@ -55,5 +65,37 @@ export function observeStateMachine(
     ...(restore && { restore: (parts) => restore.call(inner, parts) }),
     deletes: (schema, bytes) => inner.deletes?.(schema, bytes) ?? false,
     describe: (schema, bytes) => inner.describe(schema, bytes),
+  };
+}
+
+/**
+ * An object is compared as it is stored. A read would show migrations that only this member's program has, and would take
+ * back what an earlier read has changed. null: the entry ends no command's change, or the node is about to store the state.
+ */
+function replicatedState(machine: StateMachine, { data }: LogEntry): string | null {
+  if (data.schema !== CHANGE_SCHEMA || machine.runner!.snapshotNeed !== "usual") return null;
+  return Buffer.concat([...machine.snapshot!()])
+    .toString()
+    .replace(/^.*\n/, "");
+}
+
+function withGlobals(runner: CommandRunner, globals: MachineGlobals): CommandRunner {
+  return {
+    get problem() {
+      return runner.problem;
+    },
+    get snapshotNeed() {
+      return runner.snapshotNeed;
+    },
+    get alarm() {
+      return runner.alarm;
+    },
+    run: (entry) => globals(() => runner.run(entry)),
+    alarmTime: () => globals(() => runner.alarmTime()),
+    mayLog: (command) => runner.mayLog(command),
+    labelOnly: (command) => runner.labelOnly(command),
+    dropPending: () => runner.dropPending(),
+    alarmIn: (entry) => runner.alarmIn(entry),
+    moveAlarm: (alarm, place) => runner.moveAlarm(alarm, place),
   };
 }

@@ -1,11 +1,13 @@
 import type { RaftNode } from "../../shared/node/node.ts";
-import type { AlarmReason, NodeOptions } from "../../shared/node/node-options.ts";
+import type { NodeOptions } from "../../shared/node/node-options.ts";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import { InstanceWitness } from "../invariants/instance-witness.ts";
 import type { Witness } from "../invariants/monitor.ts";
 import type { MachineOptions } from "./machine.ts";
 import { SimulatedMachine } from "./machine.ts";
+import { PlatformAlarm } from "./platform-alarm.ts";
+import type { HostAlarm } from "./simulated-alarm.ts";
 import { SimulatedAlarm } from "./simulated-alarm.ts";
 import type { SimulatedProcess } from "./simulated-process.ts";
 import type { World } from "./world.ts";
@@ -33,7 +35,7 @@ interface Afterlife {
  * wait for the start. An object that has crashed is down until `start`.
  */
 export class SimulatedObject<Machine extends StateMachine = StateMachine> extends SimulatedMachine<Machine> {
-  readonly alarm: SimulatedAlarm;
+  readonly alarm: HostAlarm;
   /** It is started whenever it has no instance, as if someone kept asking for its status. */
   isKeptRunning = false;
   readonly #world: World;
@@ -42,12 +44,16 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
   #witness!: InstanceWitness;
   /** What waits for the instance that is starting. */
   #waiting: (() => void)[] = [];
-  #alarmReason: AlarmReason = "none";
 
   constructor(options: MachineOptions<Machine>, world: World) {
     super(options, world);
     this.#world = world;
-    this.alarm = new SimulatedAlarm(world.scheduler, () => this.#onAlarm());
+    const ring = () => this.#onAlarm();
+    const isGone = () => this.hasLostDisk || this.isRetired;
+    this.alarm =
+      options.alarm === undefined
+        ? new SimulatedAlarm(world.scheduler, options.clock, { ring, isGone })
+        : new PlatformAlarm(world.scheduler, options.clock, options.random, { ring, isGone });
   }
 
   get isDown(): boolean {
@@ -68,7 +74,7 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
 
   #boot(): void {
     if (this.process !== null || this.isDown) return;
-    this.#alarmReason = "none";
+    this.alarm.beginInstance(this.#world.monitor.logs.of(this.id).durable.boot > 0);
     super.start(!this.alarm.isPending && this.#resumesTerm);
   }
 
@@ -140,8 +146,12 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
         // The alarm is in the storage, which a replaced instance cannot write.
         if (process !== this.process) return;
         this.#world.monitor.does(this.id, "alarm reason", reason);
-        this.#alarmReason = reason;
-        this.alarm.follow(reason, process.clock.wallTime() - process.node!.lastEntryTime);
+        this.alarm.follow(reason, process.node!);
+      },
+      onAlarmTime: (time) => {
+        if (process !== this.process) return;
+        this.#world.monitor.does(this.id, "alarm time", { time, now: process.clock.wallTime() });
+        this.alarm.followProgram(time);
       },
     };
   }
@@ -153,22 +163,20 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
     ).one();
     if (runs !== 1)
       this.#witness.report("object-keeps-its-run", `${this.id} has stored ${runs} incarnations`);
+    if (this.process!.stateMachine.runner === undefined) this.alarm.followProgram(null);
     for (const deliver of this.#waiting.splice(0)) deliver();
   }
 
   #onAlarm(): void {
-    if (this.hasLostDisk || this.isRetired) return;
-    // The platform repeats an alarm until its handler has run.
-    this.alarm.ringWithin();
-    if (this.#isDown) return;
+    if (this.isDown) return;
     this.#world.counts.add("objects: alarms");
     this.#world.monitor.does(this.id, "alarm");
-    this.reach(() =>
-      this.process?.deliver(() => {
-        this.node?.wake();
-        if (this.#alarmReason !== "awake" && this.#alarmReason !== "timers") this.alarm.follow("none", 0);
-      }),
-    );
+    this.reach(() => {
+      const { process } = this;
+      process?.deliver(() => {
+        if (this.node !== null) this.alarm.handle(this.node, () => process === this.process);
+      });
+    });
   }
 }
 

@@ -12,7 +12,7 @@ import type { SimulationOptions } from "../simulate.ts";
 import { foundingOf } from "./founding.ts";
 import type { Registers } from "./registers.ts";
 
-export type GroupOptions = Pick<SimulationOptions, "trace" | "watched">;
+export type GroupOptions = Pick<SimulationOptions, "trace" | "watched" | "alarm">;
 
 const addressOf = (id: string) => `http://${id.toLowerCase()}.example:8000`;
 
@@ -20,7 +20,7 @@ const addressOf = (id: string) => `http://${id.toLowerCase()}.example:8000`;
 export function createGroup(
   random: Random,
   registers: Registers,
-  { trace, watched }: GroupOptions,
+  { trace, watched, alarm }: GroupOptions,
 ): SimulatedCluster {
   const scheduler = new Scheduler(256);
   const counts = new Counts();
@@ -68,6 +68,7 @@ export function createGroup(
         longestSyncMs: random.pick([2, 2, 30]),
         createStateMachine: registers.create,
         dump: (machine) => JSON.stringify(registers.read(machine)),
+        ...(alarm && { alarm }),
         random: random.fork(`machine ${id}`),
       },
       cluster,

@@ -1,6 +1,5 @@
 import type { Outcome } from "../checkers/history.ts";
 import type { SimulatedMachine } from "../cluster/machine.ts";
-import { longestCatchUpMs } from "../cluster/simulated-alarm.ts";
 import { objectsAmong } from "../cluster/simulated-object.ts";
 import { Counts } from "../counts.ts";
 import { evictObjects } from "../faults/evictions.ts";
@@ -8,10 +7,12 @@ import { Faults } from "../faults/faults.ts";
 import { SET_BACK_EVENTS, setObjectsBack } from "../faults/set-backs.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
+import type { Scenario } from "../scenario.ts";
 import type { SimulationReport } from "../simulate.ts";
 import { DATA_MARK, GroupClients } from "./group-clients.ts";
 import type { GroupOptions } from "./group-cluster.ts";
 import { createGroup } from "./group-cluster.ts";
+import type { Registers } from "./registers.ts";
 import { REGISTERS } from "./registers.ts";
 import { SimulatedMember } from "./simulated-member.ts";
 import { SimulatedWorker } from "./simulated-worker.ts";
@@ -54,14 +55,16 @@ const mostDeletions = 10;
 /**
  * Runs a group through the faults of a cluster of objects, while clients write and delete it through Workers whose calls are
  * unreliable and whose clocks are wrong. After the faults each Worker must get a write through. At the end the group is
- * deleted once more, while one member may be down, and nothing of its data may be left.
+ * deleted once more, while one member may be down, and nothing of its data may be left. With a `scenario` the report has all
+ * counts under their own names.
  */
 export async function simulateGroup(
   seed: number,
   options: GroupOptions,
+  scenario: (Scenario & { readonly registers: Registers }) | null = null,
 ): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
   const random = new Random(seed, "group");
-  const registers = random.pick(REGISTERS);
+  const registers = scenario?.registers ?? random.pick(REGISTERS);
   const cluster = createGroup(random.fork("cluster"), registers, options);
   const { scheduler, monitor, machines } = cluster;
   const members = objectsAmong(machines).map(
@@ -74,6 +77,7 @@ export async function simulateGroup(
   try {
     await runFaults();
     await writeAfterFaults();
+    await scenario?.settle();
     await deleteAtLast();
     await setObjectsBack(seed, cluster, (value) => registers.swap(value, value));
   } catch (error) {
@@ -82,7 +86,13 @@ export async function simulateGroup(
   }
   const counts = new Counts();
   for (const what of COUNTED) for (let n = cluster.counts.get(what); n > 0; n--) counts.add(inGroups(what));
-  return { seed, violation, counts, events: scheduler.events, virtualMs: scheduler.now };
+  return {
+    seed,
+    violation,
+    counts: scenario === null ? counts : cluster.counts,
+    events: scheduler.events,
+    virtualMs: scheduler.now,
+  };
 
   async function runFaults(): Promise<void> {
     const rate = random.pick([0.2, 0.5, 1]);
@@ -94,12 +104,14 @@ export async function simulateGroup(
       late?.start();
     });
     faults.start();
+    scenario?.start(cluster, faults);
     evictObjects(random.uint32(), cluster, rate);
     const clocks = [...workers, ...machines.map(({ options }) => options)].map(({ clock }) => clock);
     stepClocks(cluster, clocks, random.fork("clocks"));
     void clients.start(random.int(2, 4));
     await run(random.between(faultsMs.low, faultsMs.high));
     faults.end();
+    scenario?.endFaults();
     await run(clients.doneAt - scheduler.now);
   }
 
@@ -126,7 +138,7 @@ export async function simulateGroup(
     for (const member of machines) member.evict();
     const hadData = away !== null && tablesWithData(away).length > 0;
     away?.start();
-    await run(longestCatchUpMs + restMs);
+    await run(members[0]!.object.alarm.maxCatchUpMs + restMs);
     for (const member of machines) {
       // Only what is durable counts.
       member.crash(true);

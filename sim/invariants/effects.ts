@@ -1,7 +1,9 @@
 import { getOrAdd } from "../../shared/get-or-add.ts";
 import { resultToJson } from "../../shared/node/state-machine/result-json.ts";
 import type { LogIndex, NodeId, Term } from "../../shared/raft/types.ts";
+import { isRefusal } from "../../shared/refusal.ts";
 import type { LogEntry, Origin } from "../../shared/storage/entry.ts";
+import { CHANGE_SCHEMA } from "../../shared/storage/entry.ts";
 import type { Report } from "./violation.ts";
 
 /** A command that took effect, as the first replica applied it. All others must apply it in the same way. */
@@ -12,6 +14,8 @@ interface Effect {
   readonly command: string;
   /** As JSON. */
   readonly result: string;
+  /** The handler of an object has thrown, so the entry carries only the answer. */
+  readonly isRefusedChange: boolean;
 }
 
 interface Applying {
@@ -63,13 +67,14 @@ export class EffectInvariants {
     }
     replica.applied = entry.index;
     const { schema, bytes, origin } = entry.data;
+    const known = this.#effects[replica.effects];
     const effect: Effect = {
       index: entry.index,
       term: entry.term,
       command: `${schema} ${Buffer.from(bytes).toString("latin1")} ${origin ? originKey(origin) : ""}`,
-      result: resultToJson(result) ?? "",
+      result: known !== undefined && isLost(result) ? known.result : (resultToJson(result) ?? ""),
+      isRefusedChange: schema === CHANGE_SCHEMA && isRefusal(result),
     };
-    const known = this.#effects[replica.effects];
     replica.effects++;
     if (known === undefined) {
       this.#add(id, effect, origin);
@@ -94,7 +99,8 @@ export class EffectInvariants {
   answered(origin: OriginName, index: LogIndex, result: unknown): void {
     const effect = this.#byOrigin.get(originKey(origin));
     const resultText = resultToJson(result) ?? "";
-    if (effect !== undefined && effect.index === index && effect.result === resultText) return;
+    if (effect !== undefined && effect.index === index && (effect.result === resultText || isLost(result)))
+      return;
     this.#report(
       "acknowledged-took-effect",
       `command ${originKey(origin)} was answered with ${resultText} at ${index}, but ${
@@ -124,13 +130,19 @@ export class EffectInvariants {
     if (this.#none.has(key)) this.#reportNone(key, effect);
   }
 
-  #reportNone(key: string, { index }: Effect): void {
+  #reportNone(key: string, { index, isRefusedChange }: Effect): void {
+    if (isRefusedChange) return;
     const problem = `command ${key} was answered with outcome none and took effect at ${index}`;
     this.#report("none-means-none", problem);
   }
 }
 
 export type OriginName = Pick<Origin, "node" | "boot" | "sequence">;
+
+/** An object without `legacy` passes over the logged commands before its conversion. */
+function isLost(result: unknown): boolean {
+  return isRefusal(result) && result.refused === "result-lost";
+}
 
 function originKey({ node, boot, sequence }: OriginName): string {
   return `${node}.${boot}.${sequence}`;

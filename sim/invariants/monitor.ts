@@ -96,6 +96,8 @@ export class Monitor {
   onChange: ((id: NodeId) => void) | null = null;
   /** A new node has the address of an earlier one, which peers may still call there. */
   hasReusedAddress = false;
+  /** A program of `defineStateMachine` may run after a conversion, and is refused then. */
+  hasEarlierProgram = false;
   /** Machines whose id another one is to take over. */
   readonly superseded = new Set<string>();
   /** Called once, when the first entry of all is written. */
@@ -334,6 +336,7 @@ export class Monitor {
    */
   #noteRefusal(id: NodeId, code: string, message: string): void {
     if (this.onChange !== null && refusalsOfChanges.includes(code)) return;
+    if (this.hasEarlierProgram && code === "protocol-version") return;
     if (this.hasReusedAddress && refusalsAtReusedAddress.includes(code)) return;
     if (refusalsOfNamesakes.includes(code) && this.#mayBeOfSuperseded(id, message)) return;
     if (code === "peer-lists-differ") this.#counts.add("lists that seemed to differ");

@@ -92,6 +92,11 @@ export const invariantNames = [
   /** Abandoned sessions and their lock-delays end, without any request. */
   "timers-end",
 
+  /** An object's `alarm` runs only while its state says that it is due, by the leader's clock. */
+  "no-early-alarm",
+  /** After the faults every due alarm rings, without any request, and also while the last leader is down. */
+  "alarms-ring",
+
   /** A node fails only when its storage has failed. */
   "node-does-not-fail",
   /** A node stops when its storage fails. */

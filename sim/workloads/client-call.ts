@@ -4,6 +4,7 @@ import type { RaftNode } from "../../shared/node/node.ts";
 import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
 import type { HistoryRecord, Operation, Outcome, ReadingNode } from "../checkers/history.ts";
 import type { SimulatedMachine } from "../cluster/machine.ts";
+import { machineGlobals } from "../cluster/machine-globals.ts";
 import type { World } from "../cluster/world.ts";
 import type { OriginName } from "../invariants/effects.ts";
 import type { Monitor } from "../invariants/monitor.ts";
@@ -43,7 +44,11 @@ export function callMachine<Machine extends StateMachine>(
     async function carryOut(node: RaftNode, operation: Operation<Machine>): Promise<Outcome> {
       if (operation.type === "command") return await execute(node, operation);
       await settle(node, operation);
-      return { type: "ok", result: operation.read(stateMachine), index: null };
+      const read = () => operation.read(stateMachine);
+      const result = stateMachine.runner
+        ? machineGlobals(process!.clock, machine.options.random)(read)
+        : read();
+      return { type: "ok", result, index: null };
     }
 
     async function settle(node: RaftNode, operation: ClientRead<Machine>): Promise<void> {

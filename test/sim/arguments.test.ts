@@ -12,6 +12,7 @@ test.each([
   ["--seed=2147483647", { first: 2147483647, count: 1, trace: true, jobs: 2 }],
   ["--seeds 2 --seed 2147483646", { first: 2147483646, count: 2, trace: false, jobs: 2 }],
   ["--seed 7 --trace x", { first: 7, count: 1, trace: true, traceDirectory: "x", jobs: 2 }],
+  ["--objects --seeds 5", { first: 0, count: 5, trace: false, jobs: 2, objects: true }],
   ["--jobs 1", { first: 0, count: 100, trace: false, jobs: 1 }],
 ])("npm run sim -- %s", (line, expected) => {
   expect(parse(line)).toEqual(expected);

@@ -36,22 +36,27 @@ type WrittenHead = [
   alarm?: [at: number, ringAt: number, failures: number] | null,
 ];
 
-const PIECE_BYTES = 512 << 10;
+export const PIECE_BYTES = 512 << 10;
 const NEWLINE = 10;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** `label` null: the change is no client's command. */
-export function writeChange(body: string, label: string | null, alarm: StoredAlarm | null): Command[] {
+export function writeChange(
+  body: string,
+  label: string | null,
+  alarm: StoredAlarm | null,
+  pieceBytes = PIECE_BYTES,
+): Command[] {
   const bytes = encoder.encode(body);
-  const count = Math.max(1, Math.ceil(bytes.length / PIECE_BYTES));
+  const count = Math.max(1, Math.ceil(bytes.length / pieceBytes));
   return Array.from({ length: count }, (_, number) => {
     const isLast = number === count - 1;
     const head: WrittenHead = isLast
       ? [number, label ?? "", alarm && [alarm.at, alarm.ringAt, alarm.failures]]
       : [number];
-    const piece = bytes.subarray(number * PIECE_BYTES, (number + 1) * PIECE_BYTES);
+    const piece = bytes.subarray(number * pieceBytes, (number + 1) * pieceBytes);
     return {
       schema: isLast && label !== null ? CHANGE_SCHEMA : SESSION_SCHEMA,
       bytes: joinBytes([encoder.encode(`${JSON.stringify(head)}\n`), piece]),

@@ -115,6 +115,7 @@ export class ObjectChanges {
     place: EntryPlace,
     label: string | null,
     outcome: ChangeOutcome,
+    pieceBytes: number,
   ): Command[] {
     const rest = JSON.stringify({
       ...outcome,
@@ -124,6 +125,7 @@ export class ObjectChanges {
       `{"steps":[${texts}]${rest === "{}" ? "}" : `,${rest.slice(1)}`}`,
       label,
       facts.alarm,
+      pieceBytes,
     );
     this.#pending.push({ index: place.index + entries.length - 1, term: place.term, steps, facts, outcome });
     this.#inForce++;

@@ -16,7 +16,7 @@ import type {
 import { decodeArgument, describeTyped, partsOf, TYPED_SCHEMA } from "../state-machine/command-text.ts";
 import type { MemoryStateMachine } from "../state-machine/define-state-machine.ts";
 import { stateFromText } from "../state-machine/state-text.ts";
-import { isChange, readHead, writeChange } from "./change-entry.ts";
+import { isChange, PIECE_BYTES, readHead, writeChange } from "./change-entry.ts";
 import { ObjectChanges } from "./change-log.ts";
 import { LegacyState } from "./legacy-state.ts";
 import { Mirror } from "./mirror.ts";
@@ -35,6 +35,8 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
   readonly version = ANY_VERSION;
   readonly knownLevel = LEVEL_WITH_CHANGES;
   readonly runner: CommandRunner = this;
+  /** The simulator lowers it, so that small changes take several entries. */
+  pieceBytes = PIECE_BYTES;
   readonly #program: ObjectProgram;
   #changes = new ObjectChanges();
   /** null: a change has replaced it. */
@@ -112,7 +114,7 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     const draft = changes.draft();
     const { outcome, bytesBefore, bug } = runCommand(this.#program, draft, entry, () => this.#view());
     return {
-      entries: changes.propose(draft, entry, this.#labelOf(entry.data), outcome),
+      entries: changes.propose(draft, entry, this.#labelOf(entry.data), outcome, this.pieceBytes),
       ...(bug !== undefined && { bug }),
       shrinks: () => outcome.isRefusal === undefined && draft.mirror.measure() < bytesBefore,
       drop: () => changes.dropNewest(),
@@ -160,7 +162,7 @@ export class ObjectMachine<State> implements MemoryStateMachine<State>, CommandR
     if (draft.facts.tags === null || draft.facts.alarm?.at !== this.alarm?.at) return null;
     draft.facts = { ...draft.facts, alarm };
     return {
-      entries: changes.propose(draft, place, null, {}),
+      entries: changes.propose(draft, place, null, {}, this.pieceBytes),
       shrinks: () => true,
       drop: () => changes.dropNewest(),
     };

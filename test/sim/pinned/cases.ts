@@ -3,13 +3,14 @@ import type { Recordings } from "../../../sim/checkers/recordings.ts";
 import { hasLulls } from "../../../sim/faults/lulls.ts";
 import { repeatsCalls } from "../../../sim/faults/repeated-calls.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
-import type { runGroup, runSeed, runSpace, SeedResult } from "../../../sim/run-seed.ts";
+import type { runGroup, runObject, runSeed, runSpace, SeedResult } from "../../../sim/run-seed.ts";
 
 /** The simulator of this tree, or of a mutant's copy. */
 export interface Simulator {
   readonly runSeed: typeof runSeed;
   readonly runSpace: typeof runSpace;
   readonly runGroup: typeof runGroup;
+  readonly runObject: typeof runObject;
   readonly Recordings: typeof Recordings;
 }
 
@@ -99,6 +100,13 @@ const MUTANTS_OF_GROUPS: Mutants = [
   ["groups-call-dated-by-worker", "liveness"],
 ];
 
+const MUTANTS_OF_OBJECTS: Mutants = [
+  ["object-inherited-log-not-awaited", "node-does-not-fail"],
+  ["object-throw-not-undone", "linearizability"],
+  ["object-alarm-only-when-applied", "alarms-ring"],
+  ["object-alarm-early", "no-early-alarm"],
+];
+
 /** Mutants that are checked only on what the nodes recorded, each by one rule. */
 const RECORDED_MUTANTS = [
   ["core-second-vote-unguarded", "one-vote-per-term"],
@@ -150,6 +158,15 @@ function breaksWithQuota(mutant: string, invariant: InvariantName): PinnedCase {
     name: `${mutant} breaks ${invariant}`,
     mutant,
     isShownBy: async (seed, { runSpace }) => (await runSpace(seed)).failure?.invariant === invariant,
+  };
+}
+
+function breaksObject(mutant: string, invariant: InvariantName): PinnedCase {
+  return {
+    name: `${mutant} breaks ${invariant}`,
+    mutant,
+    isShownBy: async (seed, { runObject }) =>
+      (await runObject(seed, { watched: [invariant] })).failure?.invariant === invariant,
   };
 }
 
@@ -240,6 +257,7 @@ export const CASES: readonly PinnedCase[] = [
   breaks("worker-clock-follows-steps", "ttl-is-kept", LOCKS_ON_OBJECTS),
   ...MUTANTS_OF_SPACE.map(([mutant, invariant]) => breaksWithQuota(mutant, invariant)),
   ...MUTANTS_OF_GROUPS.map(([mutant, invariant]) => breaksInGroup(mutant, invariant)),
+  ...MUTANTS_OF_OBJECTS.map(([mutant, invariant]) => breaksObject(mutant, invariant)),
   ...RECORDED_MUTANTS.map(([mutant, rule]) => isRefused(mutant, rule)),
   isRefused("core-vote-before-durability", "vote-is-durable", MEMBERS, "members: reused an id"),
   ...DIRECTORY_FAULTS.map(holdsWith),

@@ -62,6 +62,13 @@ test.concurrent.each([
   ["node-expired-call-applied", "test/shared/node/groups/calls.test.ts", "an entry past its time"],
   ["store-deletion-ignores-lock", "test/shared/node/groups/deletion-locks.test.ts", "while a key is locked"],
   ["node-snapshot-keeps-deleted-state", "test/shared/node/groups/deletion.test.ts", "erases by a snapshot"],
+  ["object-inherited-log-not-awaited", "test/shared/node/objects/traps.test.ts", "resumes its term"],
+  ["object-deletion-not-awaited", "test/shared/node/objects/traps.test.ts", "behind a deletion"],
+  ["object-change-skipped", "test/shared/node/objects/traps.test.ts", "counts as finished"],
+  ["object-stored-between-pieces", "test/shared/node/objects/traps.test.ts", "stores no state"],
+  ["object-pieces-not-dropped", "test/shared/node/objects/traps.test.ts", "change drops them"],
+  ["object-refused-append-not-undone", "test/shared/node/objects/handlers.test.ts", "a full disk refuses"],
+  ["object-pending-not-undone", "test/shared/node/objects/handlers.test.ts", "a deposed leader undoes"],
   ["worker-blank-answers-alone", "test/worker/groups/founding.test.ts", "does not answer alone"],
 ])("%s fails in %s", { timeout: 300_000 }, async (name, file, title) => {
   using faulty = mutant(name, [

@@ -1,0 +1,15 @@
+import type { Clock } from "../../shared/node/ports.ts";
+import { runDeterministically } from "../../shared/node/state-machine/deterministic-run.ts";
+import type { Random } from "../random.ts";
+
+/** Calls `work` while `Date`, `Math.random` and the random values of `crypto` are those of a simulated machine. */
+export type MachineGlobals = <Result>(work: () => Result) => Result;
+
+/** Each call gets other random numbers, as on a real machine. The seed still decides them. */
+export function machineGlobals(clock: Pick<Clock, "wallTime">, random: Random): MachineGlobals {
+  return (work) => {
+    const data = { time: clock.wallTime(), origin: null, schema: 0, bytes: new Uint8Array(0) };
+    const entry = { index: random.uint32(), term: 0, kind: "command", size: 0, ordinal: 0, data } as const;
+    return runDeterministically(entry, work);
+  };
+}

@@ -1,0 +1,87 @@
+import type { RaftNode } from "../../shared/node/node.ts";
+import type { AlarmReason } from "../../shared/node/node-options.ts";
+import { LONGEST_CATCH_UP_MS } from "../../worker/defaults.ts";
+import { ObjectAlarm } from "../../worker/object-alarm.ts";
+import type { Random } from "../random.ts";
+import type { MachineClock } from "./machine-clock.ts";
+import type { MachineGlobals } from "./machine-globals.ts";
+import { machineGlobals } from "./machine-globals.ts";
+import type { Scheduler } from "./scheduler.ts";
+import type { AlarmOwner, HostAlarm } from "./simulated-alarm.ts";
+
+/** The platform repeats an alarm until its handler has run. */
+const RETRY_MS = 2000;
+
+/**
+ * The alarm of an object whose program has one: the real `ObjectAlarm`, called as worker/object-node.ts calls it. The stored
+ * time follows the object's time of day, and outlives its instances.
+ */
+export class PlatformAlarm implements HostAlarm {
+  readonly maxCatchUpMs = LONGEST_CATCH_UP_MS;
+  readonly #scheduler: Scheduler;
+  readonly #clock: MachineClock;
+  readonly #globals: MachineGlobals;
+  readonly #owner: AlarmOwner;
+  #stored: number | null = null;
+  /** Rises with each timer, so that an earlier one has no effect. */
+  #setting = 0;
+  #instance!: ObjectAlarm;
+  /** The instance whose handler runs. The platform begins no second one meanwhile. */
+  #handling: { readonly instance: ObjectAlarm; readonly isAlive: () => boolean } | null = null;
+
+  constructor(scheduler: Scheduler, clock: MachineClock, random: Random, owner: AlarmOwner) {
+    this.#scheduler = scheduler;
+    this.#clock = clock;
+    this.#globals = machineGlobals(clock, random);
+    this.#owner = owner;
+    clock.onStep = () => this.#schedule();
+  }
+
+  get isPending(): boolean {
+    return this.#instance.isPending;
+  }
+
+  beginInstance(hasTables: boolean): void {
+    const store = async (at: number | Date | null) => {
+      this.#stored = at === null ? null : Number(at);
+      this.#schedule();
+    };
+    const storage = { setAlarm: store, deleteAlarm: () => store(null) };
+    this.#instance = new ObjectAlarm(storage, this.#stored, () => {}, hasTables);
+  }
+
+  follow(reason: AlarmReason, node: RaftNode): void {
+    this.#globals(() => this.#instance.follow(reason, node.lastEntryTime));
+  }
+
+  followProgram(time: number | null): void {
+    this.#globals(() => this.#instance.setProgramTime(time));
+  }
+
+  #schedule(minMs = 0): void {
+    const setting = ++this.#setting;
+    if (this.#stored === null) return;
+    const delayMs = this.#clock.trueMs(this.#stored + 1 - this.#clock.wallTime());
+    this.#scheduler.after(Math.max(minMs, delayMs), () => {
+      if (setting !== this.#setting || this.#owner.isGone()) return;
+      this.#schedule(RETRY_MS);
+      this.#owner.ring();
+    });
+  }
+
+  handle(node: RaftNode, isAlive: () => boolean): void {
+    const instance = this.#instance;
+    if (this.#handling?.isAlive() || this.#stored === null || this.#stored > this.#clock.wallTime()) return;
+    this.#stored = null;
+    const since = instance.knowsProgramTime ? node.lastEntryTime : this.#clock.wallTime();
+    if (!this.#globals(() => instance.ring(since))) return;
+    node.wake();
+    if (node.isOutside) instance.clear();
+    this.#handling = { instance, isAlive };
+    void node.ringAlarm().then(() => {
+      if (this.#handling?.instance !== instance) return;
+      this.#handling = null;
+      this.#schedule();
+    });
+  }
+}

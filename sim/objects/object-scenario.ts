@@ -1,0 +1,189 @@
+import { readHead } from "../../shared/node/objects/change-entry.ts";
+import type { EmbeddedNode } from "../../shared/node/requests/embedded-node.ts";
+import type { StateMachine } from "../../shared/node/state-machine/state-machine.ts";
+import { isRefusal } from "../../shared/refusal.ts";
+import { DELETION_SCHEMA } from "../../shared/storage/deletion.ts";
+import { CHANGE_SCHEMA, SESSION_SCHEMA } from "../../shared/storage/entry.ts";
+import type { SimulatedCluster, SimulatedMachine } from "../cluster/machine.ts";
+import { objectsAmong } from "../cluster/simulated-object.ts";
+import type { Faults } from "../faults/faults.ts";
+import type { Registers } from "../groups/registers.ts";
+import type { CommittedCommand } from "../invariants/committed-log.ts";
+import { hasMajority, roleIn } from "../invariants/members.ts";
+import { Violation } from "../invariants/violation.ts";
+import type { Random } from "../random.ts";
+import type { Scenario } from "../scenario.ts";
+import { Deployments } from "./deployments.ts";
+import type { ProgramResult, ProgramSettings } from "./programs.ts";
+import { COMMANDS, dueTimeOf, readRegisters, stateOf } from "./programs.ts";
+
+/** What may befall the option `alarm` while faults last. */
+export const ALARM_MISHAPS = ["throw", "leave the time", "are slow", "hang", "die"] as const;
+const SHARE_OF_MISHAPS = 0.35;
+
+/** Virtual milliseconds. The backoff that the faults have left may have to pass first. */
+const DRAIN_MS = 600_000;
+/** From an alarm's time until its command is applied: a follower's delay, and an election, on slow clocks. */
+const RING_MS = 30_000;
+const COMMAND_MS = 5000;
+const MAX_ATTEMPTS = 5;
+
+/** Deploys the releases of programs.ts, runs their alarm, and checks when it rings. */
+export class ObjectScenario implements Scenario {
+  readonly registers: Registers;
+  readonly #random: Random;
+  readonly #settings: ProgramSettings;
+  readonly #deployments: Deployments;
+  /** Replicas whose alarm never returns. */
+  readonly #hanging = new WeakSet<StateMachine>();
+  #cluster!: SimulatedCluster;
+  #faults!: Faults;
+  /** As of the last committed command. */
+  #timers = 0;
+  #hasLogged = false;
+  #pieces = 0;
+
+  constructor(random: Random) {
+    this.#random = random;
+    this.#settings = { throwRate: random.pick([0.02, 0.15]), timerRate: random.pick([0.05, 0.4]) };
+    this.#deployments = new Deployments(random.fork("deployments"), this.#settings);
+    this.registers = {
+      name: "an object",
+      create: this.#deployments.create,
+      swap: (key, value) => COMMANDS.swap([key, value]),
+      before: (result) => (result as ProgramResult).before!,
+      read: readRegisters,
+    };
+  }
+
+  readonly write = (value: string) => COMMANDS.swap([value, value]);
+
+  start(cluster: SimulatedCluster, faults: Faults): void {
+    this.#cluster = cluster;
+    this.#faults = faults;
+    this.#deployments.start(cluster, faults);
+    cluster.monitor.log.onCommand = (command) => this.#follow(command);
+  }
+
+  #follow({ schema, bytes, result }: CommittedCommand): void {
+    const { counts } = this.#cluster;
+    if (schema === DELETION_SCHEMA) this.#timers = 0;
+    else if (schema === CHANGE_SCHEMA || schema === SESSION_SCHEMA) {
+      const { number, end } = readHead(bytes);
+      if (number === 0 && this.#pieces > 0) counts.add("changes cut short");
+      this.#pieces = end === undefined ? number + 1 : 0;
+      if (end === undefined) return;
+      counts.add(schema === CHANGE_SCHEMA ? "changes" : "changes of the alarm alone");
+      if (number > 0) counts.add("changes of several pieces");
+      if (this.#hasLogged && !this.#deployments.isConverted) counts.add("conversions");
+      this.#deployments.isConverted = true;
+      if (isRefusal(result)) counts.add(`handlers that threw ${result.refused}`);
+      else this.#timers = (result as ProgramResult | undefined)?.timers ?? this.#timers;
+    } else this.#hasLogged = true;
+  }
+
+  /** The option `alarm`. `Date.now()` is that of the node's machine until the first `await`. */
+  readonly alarm = async (node: EmbeddedNode<StateMachine>): Promise<void> => {
+    const { machines, monitor, counts, scheduler, faultsHaveEnded } = this.#cluster;
+    const random = this.#random;
+    const earlyMs = dueTimeOf(stateOf(node.stateMachine)) - Date.now();
+    if (earlyMs > 0) monitor.report("no-early-alarm", `${node.id} runs the alarm ${earlyMs} ms early`);
+    const mishap = !faultsHaveEnded && random.chance(SHARE_OF_MISHAPS) ? random.pick(ALARM_MISHAPS) : null;
+    monitor.does(node.id, "runs the alarm", { mishap });
+    counts.add("alarms");
+    if (mishap !== null) counts.add(`alarms that ${mishap}`);
+    if (mishap === "throw") throw new Error("the alarm has failed");
+    if (mishap === "leave the time") return;
+    const machine = machines.find(({ process }) => process?.stateMachine === node.stateMachine);
+    if (mishap === "die" && machine !== undefined)
+      scheduler.after(random.exponential(3), () => this.#faults.keepDown(machine, random.between(1, 3000)));
+    if (mishap === "hang") {
+      this.#hanging.add(node.stateMachine);
+      await new Promise(() => {});
+    }
+    if (mishap === "are slow")
+      await new Promise<void>((resolve) => machine?.process?.later(random.between(0, 3000), resolve));
+    await node.execute(COMMANDS.expire());
+  };
+
+  endFaults(): void {
+    this.#settings.throwRate = 0;
+    this.#deployments.finish(this.#cluster);
+    // The node would give such an alarm up after a quarter of an hour, which takes too many events.
+    for (const machine of this.#cluster.machines)
+      if (machine.process !== null && this.#hanging.has(machine.process.stateMachine)) machine.restart();
+  }
+
+  async settle(): Promise<void> {
+    const { machines } = this.#cluster;
+    this.#settings.timerRate = 0;
+    // A timer that a wrong clock has set may be weeks away.
+    const clocks = machines.map(({ options }) => options.clock);
+    const latest = Math.max(...clocks.map((clock) => clock.latestWallTime));
+    for (const clock of clocks) clock.stepWallTime(latest - clock.wallTime());
+    await this.#awaitAlarms(DRAIN_MS, "after the faults");
+    await this.#ringWithoutLeader();
+  }
+
+  /** The leader acknowledges a timer and fails at once. The other objects are evicted before they have applied it. */
+  async #ringWithoutLeader(): Promise<void> {
+    const { machines, monitor, counts } = this.#cluster;
+    const afterMs = this.#random.pick([100, 3000, 8000]);
+    const leader = await this.#arm(afterMs);
+    if (leader === null) return;
+    const others = machines.filter((one) => one !== leader && one.port === "open");
+    const mayFail = hasMajority(monitor.logs.electorateAt(leader.id), (id) =>
+      others.some((one) => one.id === id),
+    );
+    if (mayFail) leader.crash(true);
+    for (const object of objectsAmong(machines)) object.evict();
+    await this.#awaitAlarms(
+      2 * afterMs + RING_MS,
+      mayFail ? `while ${leader.id} is down` : "without a client",
+    );
+    if (mayFail) counts.add("alarms without the last leader");
+    leader.start();
+  }
+
+  /** Resolves with the leader, in the event in which the timer is acknowledged. null: the cluster takes no changes. */
+  async #arm(afterMs: number): Promise<SimulatedMachine | null> {
+    const { machines, monitor } = this.#cluster;
+    if (!this.#deployments.isConverted) return null;
+    const { schema, bytes } = COMMANDS.arm(afterMs);
+    const voters = machines.filter(
+      ({ id, port }) => port === "open" && roleIn(monitor.logs.committedConfiguration, id) === "voter",
+    );
+    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+      const asked = voters.find(({ isLeader }) => isLeader) ?? voters[attempt % voters.length]!;
+      let isArmed = false;
+      asked.reach(() =>
+        asked.node?.execute(schema, bytes, { timeoutMs: COMMAND_MS, forward: true }).then(
+          () => {
+            isArmed = true;
+          },
+          () => {},
+        ),
+      );
+      if (await this.#runUntil(() => isArmed, COMMAND_MS))
+        return voters.find(({ isLeader }) => isLeader) ?? asked;
+    }
+    throw new Violation("liveness", "no timer can be set after the faults", this.#cluster.scheduler.now);
+  }
+
+  async #awaitAlarms(withinMs: number, when: string): Promise<void> {
+    if (await this.#runUntil(() => this.#timers === 0, withinMs)) return;
+    const detail = `${this.#timers} timers have not rung within ${withinMs} ms ${when}`;
+    throw new Violation("alarms-ring", detail, this.#cluster.scheduler.now);
+  }
+
+  async #runUntil(isDone: () => boolean, withinMs: number): Promise<boolean> {
+    const { scheduler, monitor } = this.#cluster;
+    const end = scheduler.now + withinMs;
+    scheduler.at(end, () => {});
+    while (!isDone() && scheduler.now < end) {
+      await scheduler.step();
+      if (monitor.violation !== null) throw monitor.violation;
+    }
+    return isDone();
+  }
+}

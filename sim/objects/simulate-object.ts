@@ -1,0 +1,76 @@
+import { Counts } from "../counts.ts";
+import { simulateGroup } from "../groups/simulate-group.ts";
+import { Random } from "../random.ts";
+import type { SimulationOptions, SimulationReport } from "../simulate.ts";
+import { simulateScenario } from "../simulate.ts";
+import { registerClients } from "./object-clients.ts";
+import { ALARM_MISHAPS, ObjectScenario } from "./object-scenario.ts";
+
+const GROUP = "in a group";
+const PROCESSES = "on processes";
+const OBJECTS = "in a cluster of objects";
+/** By the seed, in turn. A cluster of objects takes the longest. */
+const HOSTS = [GROUP, PROCESSES, GROUP, OBJECTS, GROUP, PROCESSES, GROUP, GROUP];
+const SHARE_OF_MEMBER_CHANGES = 0.25;
+
+/** The events that a long run must have. They are counted apart from those of the seed's other clusters. */
+const REQUIRED = [
+  ...new Set(HOSTS),
+  "changes",
+  "changes of several pieces",
+  "changes of the alarm alone",
+  "handlers that threw unlucky",
+  "handlers that threw command-failed",
+  "deployments",
+  "rollbacks",
+  "conversions",
+  "alarms",
+  ...ALARM_MISHAPS.map((mishap) => `alarms that ${mishap}`),
+  "alarms without the last leader",
+  "deletions",
+  "reads of blank members",
+  "snapshots taken in",
+  "truncations",
+  "objects: resumed terms",
+  "objects: evicted while quiet",
+];
+/** These are too rare for the twenty runs among a hundred seeds. */
+const RARE = ["changes cut short", "program-too-old", "older-members"];
+
+export const inObjectRuns = (what: string): string => `defineObject: ${what.replace("objects: ", "")}`;
+
+export const mustOccurWithObjects: readonly string[] = REQUIRED.map(inObjectRuns);
+
+/** Runs the programs of programs.ts on one kind of host, through its faults and through deployments. */
+export async function simulateObject(
+  seed: number,
+  given: Pick<SimulationOptions, "trace" | "watched">,
+): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
+  const random = new Random(seed, "defineObject");
+  const host = HOSTS[seed % HOSTS.length]!;
+  const scenario = new ObjectScenario(random.fork("scenario"));
+  const { registers, alarm } = scenario;
+  const options = { ...given, alarm };
+  // Another seed than that of the seed's other clusters, so that other faults occur.
+  const own = random.uint32() >>> 1;
+  const report =
+    host === GROUP
+      ? await simulateGroup(own, options, scenario)
+      : await simulateScenario(
+          registers.create,
+          registerClients(random.int(2, 4), registers),
+          {
+            ...options,
+            seed: own,
+            objects: host === OBJECTS,
+            memberChanges: random.chance(SHARE_OF_MEMBER_CHANGES),
+            faultRate: random.pick([0.3, 0.6, 1]),
+          },
+          scenario,
+        );
+  report.counts.add(host);
+  const counts = new Counts();
+  for (const what of [...REQUIRED, ...RARE])
+    for (let n = report.counts.get(what); n > 0; n--) counts.add(inObjectRuns(what));
+  return { ...report, seed, counts };
+}

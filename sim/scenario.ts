@@ -1,0 +1,14 @@
+import type { Command } from "../shared/node/state-machine/command.ts";
+import type { SimulatedCluster } from "./cluster/machine.ts";
+import type { Faults } from "./faults/faults.ts";
+
+/** Faults and checks that a workload adds to the run of a cluster or of a group. */
+export interface Scenario {
+  /** The faults begin. */
+  start(cluster: SimulatedCluster, faults: Faults): void;
+  endFaults(): void;
+  /** The cluster has recovered, and the clients have stopped. Throws a Violation. */
+  settle(): Promise<void>;
+  /** See `setObjectsBack`. */
+  readonly write: (value: string) => Command;
+}
