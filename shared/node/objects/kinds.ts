@@ -65,7 +65,7 @@ export function itemsOf(kind: Kind, live: object): unknown[] {
   return items;
 }
 
-export function bytesOf(items: readonly unknown[]): Uint8Array {
+function bytesOf(items: readonly unknown[]): Uint8Array {
   return joinBytes(items.map((chunk) => fromBase64(chunk as string)!));
 }
 
