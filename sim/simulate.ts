@@ -2,6 +2,7 @@ import { RaftLiteError } from "../shared/errors.ts";
 import type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import { knownLevelOf } from "../shared/node/state-machine/common-version.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
+import { LEVEL_WITH_CHANGES } from "../shared/raft/level.ts";
 import type { NodeId } from "../shared/raft/types.ts";
 import { awaitRest, evictAll, hibernate, keepRunning } from "./checkers/hibernation.ts";
 import type { Clients, HistoryRecord, Operation } from "./checkers/history.ts";
@@ -240,11 +241,19 @@ export async function simulateScenario<Machine extends StateMachine, Op extends 
     if (serves) await scenario?.settle();
     if (serves && objects) await hibernate(recovery, new Random(seed, "hibernation"));
     if (serves && changes !== null) await awaitAddresses(recovery, () => changes.addresses.outdated());
-    if (serves) await finish(recovery, changes?.waitsForLevel());
+    if (serves) await finish(recovery, changes?.waitsForLevel() || isLevelHeldBack());
 
     check("linearizability", () => clients.judge(history.records));
     check("answers-follow-log", () => clients.compare?.(history.records, monitor.log) ?? null);
     if (serves && objects) await setObjectsBack(seed, cluster, scenario?.write ?? textWrite);
+  }
+
+  /** An object takes no command while a member that is gone permanently has not announced the level of changes. */
+  function isLevelHeldBack(): boolean {
+    const { machines } = cluster;
+    const isAnyGone = monitor.outcast !== null || machines.some(({ hasLostDisk }) => hasLostDisk);
+    const level = monitor.logs.committedConfiguration?.level ?? 0;
+    return isAnyGone && level < LEVEL_WITH_CHANGES && machines.some(({ process }) => process?.stateMachine.runner);
   }
 
   function check(invariant: InvariantName, refute: () => string | null): void {
