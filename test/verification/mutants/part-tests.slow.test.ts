@@ -68,6 +68,7 @@ test.concurrent.each([
   ["object-stored-between-pieces", "test/shared/node/objects/traps.test.ts", "stores no state"],
   ["object-pieces-not-dropped", "test/shared/node/objects/traps.test.ts", "change drops them"],
   ["object-refused-append-not-undone", "test/shared/node/objects/handlers.test.ts", "a full disk refuses"],
+  ["object-pending-not-undone", "test/shared/node/objects/traps.test.ts", "a deposed leader undoes"],
   ["worker-blank-answers-alone", "test/worker/groups/founding.test.ts", "does not answer alone"],
 ])("%s fails in %s", { timeout: 300_000 }, async (name, file, title) => {
   using faulty = mutant(name, [

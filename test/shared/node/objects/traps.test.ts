@@ -58,6 +58,19 @@ describe("no handler runs on a stale state", () => {
   });
 });
 
+test("a deposed leader undoes a change that no read or snapshot has rewound", async () => {
+  const world = await ObjectWorld.start(desk);
+  await world.call(join("ann"));
+  await world.run(100);
+  const { leader, followers } = world;
+  world.isolate(leader);
+  const late = world.send(join("late"), leader);
+  expect(await world.call(join("bob"), followers[0])).toBe(2);
+  world.heal();
+  expect(await world.answer(late)).toBe(3);
+  expect(await world.states()).toEqual(three({ queue: ["ann", "bob", "late"] }));
+});
+
 test("members and a restore apply a change whose origin counts as finished, because later ones build on it", async () => {
   const world = await ObjectWorld.start(desk);
   const [follower] = world.followers;
