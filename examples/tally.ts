@@ -1,6 +1,6 @@
-import { defineStateMachine, RaftLiteError } from "raft-lite";
+import { defineObject, RaftLiteError } from "raft-lite";
 
-/** Who asks, and which of that client's requests it is: one that is sent again is carried out once. */
+/** Who asks, and which of that client's requests it is: one that is sent again is executed once. */
 type Ticket = { client: string; number: number };
 /** `newest`: each client's newest request and what came of it. */
 export type State = {
@@ -9,21 +9,23 @@ export type State = {
   newest: Map<string, { number: number; result: unknown }>;
 };
 
-/** A counter and a queue. All nodes carry out the same commands in the same order. */
-export const tally = defineStateMachine({
+export const definition = {
   initial: (): State => ({ count: 0, queue: [], newest: new Map() }),
   commands: {
-    add: (state, request: Ticket & { by: number }) => {
+    add: (state: State, request: Ticket & { by: number }) => {
       check(Number.isSafeInteger(request?.by), "by is not a whole number");
       return once(state, request, () => (state.count += request.by));
     },
-    push: (state, request: Ticket & { item: string }) => {
+    push: (state: State, request: Ticket & { item: string }) => {
       check(typeof request?.item === "string", "item is not a string");
       return once(state, request, () => state.queue.push(request.item));
     },
-    shift: (state, request: Ticket) => once(state, request, () => state.queue.shift() ?? null),
+    shift: (state: State, request: Ticket) => once(state, request, () => state.queue.shift() ?? null),
   },
-});
+};
+
+/** A counter and a queue. The leader runs each handler, and all nodes apply what it changed. */
+export const tally = defineObject(definition);
 
 function once<Result>({ newest }: State, request: Ticket, work: () => Result): Result {
   check(typeof request?.client === "string" && Number.isSafeInteger(request.number), "there is no ticket");

@@ -1,17 +1,21 @@
 import { describe, expect, test } from "vitest";
 import type { State } from "../../examples/tally.ts";
-import { tally } from "../../examples/tally.ts";
+import { definition } from "../../examples/tally.ts";
 import { trySeed } from "../../examples/tally-judge.ts";
+import { defineStateMachine } from "../../exports/main.ts";
 import type { MemoryStateMachine } from "../../exports/node.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 
 type Machine = MemoryStateMachine<State>;
 type Apply = (machine: Machine, entry: LogEntry) => unknown;
 
+/** An object would undo what these tests do to its state. */
+const classical = defineStateMachine(definition);
+
 /** The tally with another `apply`. Each node's is made for itself, so that nodes may differ. */
 function withApply(makeApply: () => Apply, volatile = true): () => Machine {
   return () => {
-    const machine = tally.create();
+    const machine = classical.create();
     const apply = makeApply();
     return Object.create(machine, {
       apply: { value: (entry: LogEntry) => apply(machine, entry) },

@@ -1,83 +1,70 @@
 const show = new URLSearchParams(location.search).get("show") ?? "friday";
-const name = encodeURIComponent(show);
+const path = `/shows/${encodeURIComponent(show)}`;
 const element = (selector) => document.querySelector(selector);
 
 const RETRY_MS = 1000;
-const LONGEST_RETRY_MS = 30_000;
-/** A member that is cut off from the others keeps its sockets open, and sends nothing. */
-const READ_EVERY_MS = 180_000;
+const MAX_RETRY_MS = 30_000;
+/** A member that is cut off from the others keeps its sockets open, and sends nothing. A new socket starts with a fresh read. */
+const RENEW_MS = 180_000;
+
+/** The newest value of the read `seats`. */
+let seats = {};
 
 const buttons = new Map();
 for (const row of "1234") {
   for (const letter of "ABCDEF") {
     const seat = row + letter;
     const button = Object.assign(document.createElement("button"), { textContent: seat });
-    button.addEventListener("click", () => book(seat));
+    button.addEventListener("click", () => take(seat));
     buttons.set(seat, element("#seats").appendChild(button));
   }
 }
 
-async function book(seat) {
+/** The first click holds a seat, and the second books it. */
+async function take(seat) {
+  const [url, done] =
+    seat in seats
+      ? [path, "is yours."]
+      : [`${path}/hold`, "is held for a minute. Click it again to book it."];
   const body = JSON.stringify({ seat, who: element("#who").value });
   try {
-    const reply = await fetch(`/shows/${name}`, { method: "POST", body });
-    element("#note").textContent = reply.ok ? `${seat} is yours.` : (await reply.json()).detail;
+    const reply = await fetch(url, { method: "POST", body });
+    element("#note").textContent = reply.ok ? `${seat} ${done}` : (await reply.json()).detail;
   } catch {
-    element("#note").textContent = `No answer came. ${seat} may be booked.`;
+    element("#note").textContent = `No answer came. ${seat} may be yours.`;
   }
 }
 
-let isReading = false;
-let isStale = false;
-
-/** One read at a time, so that an older answer never replaces a newer one. */
-async function refresh() {
-  isStale = true;
-  if (isReading) return;
-  isReading = true;
-  for (let pauseMs = RETRY_MS; isStale; ) {
-    isStale = false;
-    try {
-      const reply = await fetch(`/shows/${name}`);
-      if (reply.status >= 500) throw new Error(`HTTP ${reply.status}`);
-      if (reply.ok) draw(await reply.json());
-      else element("#note").textContent = (await reply.json()).detail;
-    } catch {
-      isStale = true;
-      pauseMs = await pause(pauseMs);
-    }
-  }
-  isReading = false;
-}
-
-function draw(holders) {
+function draw() {
   for (const [seat, button] of buttons) {
-    button.disabled = seat in holders;
-    button.textContent = seat in holders ? `${seat} ${holders[seat]}` : seat;
+    const { who, until } = seats[seat] ?? {};
+    const isFree = who === undefined;
+    button.className = isFree ? "" : until === null ? "booked" : "held";
+    button.disabled = !isFree && (until === null || who !== element("#who").value);
+    button.textContent = isFree ? seat : `${seat} ${who}`;
   }
 }
 
-/** The socket carries no data. It sends a message when it opens and after each change, and the page then reads. */
-function listen(pauseMs) {
-  const socket = new WebSocket(`${location.origin.replace("http", "ws")}/g/${name}/v1/changes`);
-  socket.addEventListener("message", () => {
+/** The socket sends the seats when it opens, and whenever they differ. */
+function watch(pauseMs) {
+  const socket = new WebSocket(location.origin.replace("http", "ws") + path);
+  const renewal = setTimeout(() => socket.close(), RENEW_MS);
+  socket.addEventListener("message", ({ data }) => {
+    const { value, error } = JSON.parse(data);
+    if (error !== undefined) return socket.close();
     pauseMs = RETRY_MS;
     element("#connection").textContent = "Live";
-    void refresh();
+    seats = value;
+    draw();
   });
-  socket.addEventListener("close", async () => {
+  socket.addEventListener("close", () => {
+    clearTimeout(renewal);
     element("#connection").textContent = "Reconnecting…";
-    listen(await pause(pauseMs));
+    // The pause is random, because a deployment closes all sockets at once.
+    setTimeout(() => watch(Math.min(2 * pauseMs, MAX_RETRY_MS)), pauseMs * (0.5 + Math.random()));
   });
-}
-
-/** Returns the next pause. Its length is random, because a deployment closes all sockets at once. */
-async function pause(ms) {
-  await new Promise((resolve) => setTimeout(resolve, ms * (0.5 + Math.random())));
-  return Math.min(2 * ms, LONGEST_RETRY_MS);
 }
 
 element("h1").textContent = show;
-listen(RETRY_MS);
-void refresh();
-setInterval(refresh, READ_EVERY_MS);
+element("#who").addEventListener("input", draw);
+watch(RETRY_MS);

@@ -1,7 +1,8 @@
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
-import { afterAll, beforeAll, expect } from "vitest";
+import { afterAll, beforeAll, describe, expect } from "vitest";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
 import { CHECKOUT, PINNED_NODE, test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -9,7 +10,7 @@ import { CHROMIUM, openBrowser } from "../../support/process/web-browser.ts";
 import { blocksOf } from "./blocks-of.ts";
 import { pack, run } from "./project.ts";
 
-/** A new user's first minutes with groups: examples/seats and the guide, outside the checkout, with their own tools. */
+/** A new user's first minutes with groups: examples/seats and the guides, outside the checkout, with their own tools. */
 
 const GUIDE = "docs/guides/groups.md";
 const [firstWorker, storesWorker, onNode] = blocksOf(GUIDE, "ts") as [string, string, string];
@@ -53,12 +54,17 @@ async function wranglerDev(sandbox: Sandbox, cwd: string, port: number): Promise
 }
 
 /** A Worker of the guide in a folder of the project, checked against what `wrangler types` makes of it. */
-function guideProject(name: string, source: string, toml: string): string {
+function guideProject(name: string, files: Record<string, string>, toml: string): string {
   const folder = join(project, name);
-  mkdirSync(join(folder, "src"), { recursive: true });
-  writeFileSync(join(folder, "src/index.ts"), source);
+  for (const [file, source] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, file)), { recursive: true });
+    writeFileSync(join(folder, file), source);
+  }
   writeFileSync(join(folder, "wrangler.toml"), toml);
-  cpSync(join(project, "tsconfig.json"), join(folder, "tsconfig.json"));
+  writeFileSync(
+    join(folder, "tsconfig.json"),
+    JSON.stringify({ extends: "../tsconfig.json", include: ["**/*.ts"] }),
+  );
   shell("wrangler types && tsc", folder);
   return folder;
 }
@@ -72,7 +78,7 @@ test("the example pins the tools that the repository is tested with", () => {
 
 test("the example checks its types, passes its tests and bundles", () => {
   shell("npm run check");
-  expect(shell("npm test")).toMatch(/Tests +5 passed/);
+  expect(shell("npm test")).toMatch(/Tests +8 passed/);
   expect(shell("wrangler deploy --dry-run")).toMatch(/env\.SHOWS \(Show\)/);
 });
 
@@ -106,8 +112,11 @@ test.skipIf(CHROMIUM === null)(
     }
     await ann.getByLabel("Your name").fill("<b>ann");
     await ann.getByRole("button", { name: "2C" }).click();
+    await ann.getByText("2C is held").waitFor();
+    await bob.locator(".held:disabled", { hasText: "2C <b>ann" }).waitFor();
+    await ann.getByRole("button", { name: "2C <b>ann" }).click();
     await ann.getByText("2C is yours.").waitFor();
-    await bob.getByRole("button", { name: "2C <b>ann", disabled: true }).waitFor();
+    await bob.locator(".booked:disabled", { hasText: "2C <b>ann" }).waitFor();
 
     // Bob's timers stand still, so the next booking is made while he has no socket.
     await bob.clock.pauseAt(Date.now() + 30_000);
@@ -115,7 +124,7 @@ test.skipIf(CHROMIUM === null)(
     await bob.getByText("Reconnecting").waitFor();
     await wranglerDev(sandbox, project, port!);
     shell(`curl -fs ${url}/shows/friday -d '{"seat":"4F","who":"cy"}'`);
-    await until("bob has reconnected and read", async () => {
+    await until("bob has reconnected", async () => {
       await bob.clock.runFor(1000);
       return await bob.getByRole("button", { name: "4F cy" }).isVisible();
     });
@@ -123,19 +132,128 @@ test.skipIf(CHROMIUM === null)(
   },
 );
 
-test("the guide's first Worker books", async ({ sandbox }) => {
+test("the guide's first Worker books, and the example migrates its data", async ({ sandbox }) => {
   const [port] = await sandbox.ports(1);
-  const stop = await wranglerDev(sandbox, guideProject("first", firstWorker, settings), port!);
-  expect(shell(`curl -s http://127.0.0.1:${port}/ http://127.0.0.1:${port}/`)).toBe(
-    '{"booked":1}{"booked":2}',
+  const url = `http://127.0.0.1:${port}`;
+  // The Worker's name decides which objects it gets.
+  const toml = settings.replace('name = "shows"', 'name = "seats"');
+  const stopFirst = await wranglerDev(
+    sandbox,
+    guideProject("first", { "src/index.ts": firstWorker }, toml),
+    port!,
   );
+  expect(shell(`curl -s ${url}/ ${url}/`)).toBe('{"booked":1}{"booked":2}');
+  await stopFirst();
+
+  const stop = await wranglerDev(sandbox, project, port!);
+  const booked = { who: "ann", until: null };
+  expect(Object.values(JSON.parse(shell(`curl -s ${url}/shows/friday`)))).toEqual([booked, booked]);
+  expect(shell(`curl -s ${url}/shows/friday -d '{"seat":"1A","who":"bob"}'`)).toBe('{"booked":3}');
   await stop();
+});
+
+describe("the guide to objects", () => {
+  /** Each block that names its file in its first line. */
+  const files = Object.fromEntries(
+    blocksOf("docs/guides/objects.md", "ts").flatMap((block) => {
+      const name = /^\/\/ (\S+)\n/.exec(block)?.[1];
+      return name === undefined ? [] : [[name, block] as const];
+    }),
+  );
+  let folder: string;
+
+  beforeAll(() => {
+    folder = guideProject("objects", files, settings);
+    cpSync(join(project, "vitest.config.ts"), join(folder, "vitest.config.ts"));
+  });
+
+  // The example's own tests would find the guide's.
+  afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+  test("passes its test of an alarm", () => {
+    expect(shell("vitest run", folder)).toMatch(/Tests +1 passed/);
+  });
+
+  test("has a Worker whose socket shows a hold", async ({ sandbox }) => {
+    const [port] = await sandbox.ports(1);
+    const stop = await wranglerDev(sandbox, folder, port!);
+    const socket = new WebSocket(`ws://127.0.0.1:${port}/`);
+    const messages: unknown[] = [];
+    socket.addEventListener("message", ({ data }) => messages.push(data));
+    await until("the first value", () => messages.length === 1);
+    expect(shell(`curl -s http://127.0.0.1:${port}/ -d 1A`)).toBe('["1A"]');
+    await until("the second value", () => messages.length === 2);
+    socket.send("ping");
+    await until("the pong", () => messages.length === 3);
+    expect(messages).toEqual(['{"value":[]}', '{"value":["1A"]}', "pong"]);
+    socket.close();
+    await stop();
+  });
+
+  test("has a job that is sent again, under the same key, until it succeeds", async ({ sandbox }) => {
+    const [port] = await sandbox.ports(1);
+    const keys: unknown[] = [];
+    const server = createServer(({ headers }, response) => {
+      response.writeHead(keys.push(headers["idempotency-key"]) === 1 ? 500 : 200).end();
+    }).listen(port!, "127.0.0.1");
+    sandbox.atEnd(() => void server.close().closeAllConnections());
+    const ending = `
+      while ((await node.read(({ state }) => state.waiting.size)) > 0) await new Promise((go) => setTimeout(go, 50));
+      await node.stop();
+      console.log("finished");`;
+    writeFileSync(join(folder, "jobs.ts"), files["jobs.ts"]!.replace(":3000", `:${port}`) + ending);
+    await sandbox.run("jobs", "node", ["jobs.ts"], { cwd: folder, env }).line(/finished/, 30_000);
+    expect(keys).toEqual([expect.any(String), keys[0]]);
+  });
+
+  test("migrates, rolls back, copies and converts as it says", () => {
+    writeFileSync(
+      join(folder, "years.ts"),
+      `import { startNode } from "raft-lite/node-host";
+       import { counter, released } from "./src/counter.ts";
+       import { show as v1 } from "./src/show.ts";
+       import { show as copy } from "./src/show-copy.ts";
+       import { show as v2 } from "./src/show-v2.ts";
+       async function ask(dataDir, program, request) {
+         await using node = await startNode({ id: "A", dataDir, stateMachine: program.create(), log() {} });
+         const answer = typeof request === "function" ? node.read(request) : node.execute(request).then(({ result }) => result);
+         return await answer.catch(({ code }) => code);
+       }
+       await ask("show", v1, v1.commands.hold("1A"));
+       const dump = JSON.parse(JSON.stringify(await ask("show", copy, copy.reads.dump())));
+       await ask("copy", copy, copy.commands.load(dump));
+       await ask("counter", released, released.commands.add(0.5));
+       console.log(JSON.stringify({
+         copied: await ask("copy", v1, v1.reads.held()),
+         loadedTwice: await ask("copy", copy, copy.commands.load(dump)),
+         migrated: await ask("show", v2, v2.reads.holder("1A")),
+         rolledBack: await ask("show", v1, v1.reads.held()),
+         stored: await ask("show", v2, v2.commands.hold({ seat: "1B", who: "ann" })),
+         rolledBackLate: await ask("show", v1, v1.reads.held()),
+         withoutLegacy: await ask("counter", v1, v1.reads.held()),
+         converted: await ask("counter", counter, counter.commands.add(0.9)),
+       }));`,
+    );
+    expect(JSON.parse(shell("node years.ts", folder))).toEqual({
+      copied: ["1A"],
+      loadedTwice: "not-empty",
+      migrated: "unknown",
+      rolledBack: ["1A"],
+      rolledBackLate: "program-too-old",
+      withoutLegacy: "legacy-missing",
+      converted: 1.5,
+    });
+  });
 });
 
 test("the guide's key-value group goes on under Node", async ({ sandbox }) => {
   const [port, nodePort] = await sandbox.ports(2);
   const toml = settings.replace('"SHOWS"', '"RAFT_GROUPS"').replaceAll('"Show"', '"Store"');
-  const stop = await wranglerDev(sandbox, guideProject("stores", storesWorker, toml), port!);
+  const stop = await wranglerDev(
+    sandbox,
+    guideProject("stores", { "src/index.ts": storesWorker }, toml),
+    port!,
+  );
   const group = `http://127.0.0.1:${port}/g/acme`;
   shell(`raft-lite command "SET x=5" --url ${group}`);
   expect(shell(`raft-lite backup acme.backup --url ${group}`)).toContain("1 key");

@@ -112,6 +112,8 @@ test("what the documents show compiles", () => {
   const files = [["docs/guides/embedding.md", "docs/guides/state-machines.md"]].map((pages, at) => {
     const blocks = pages.flatMap((page) => blocksOf(page, "ts"));
     expect(blocks.length).toBeGreaterThan(1);
+    // The other blocks of that page are files, and run in seats.slow.test.ts.
+    blocks.push(blocksOf("docs/guides/objects.md", "ts").at(-1)!);
     // What a block leaves to the reader.
     blocks.unshift(
       'import type { Clients } from "raft-lite/sim";',
