@@ -8,6 +8,7 @@ import type { Usage } from "./edge-bill.ts";
 import { billOf, monthOf, monthOfCycles } from "./edge-bill.ts";
 import { groupsTable } from "./edge-groups.ts";
 import { neighboursTable } from "./edge-neighbours.ts";
+import { objectsTable } from "./edge-objects.ts";
 import { scaleTable } from "./edge-scale.ts";
 import type { Measured, Rows } from "./edge-usage.ts";
 import { measureCycle, measureIdle, measureLoad, measureRows } from "./edge-usage.ts";
@@ -16,7 +17,7 @@ import { median, whole } from "./figures.ts";
 import { readFlags, refuse } from "./flags.ts";
 import { printTable } from "./tables.ts";
 
-const USAGE = `npm run edge:cost -- [--only month|wake|groups|neighbours|scale] [--quick] [--idle 90] [--cycles 5] [--load 30]
+const USAGE = `npm run edge:cost -- [--only month|wake|groups|neighbours|objects|scale] [--quick] [--idle 90] [--cycles 5] [--load 30]
                      [--groups 2000]
 
 What three Durable Objects with the default settings cost a month: measured under Miniflare, times Cloudflare's prices.
@@ -24,12 +25,12 @@ What three Durable Objects with the default settings cost a month: measured unde
 command. --quick: less of everything, in about a minute.
 --only month: the usage and the bill of a month. --only wake: round trips, calls, rows and object-seconds of one request to an
 evicted cluster. --only groups: the same for groups, with their bill and memory, and then the neighbours. --only neighbours: how
-much a group under full load slows another.
+much a group under full load slows another. --only objects: a command of defineObject beside one of defineStateMachine.
 --only scale, which runs only when it is named: --groups groups are written, evicted, left idle and read back, and half as many
 unknown names are read. It needs about 3,000 open files, and exits with 1 if an idle group or an unknown name costs anything.`;
 
 const COMMANDS_A_SECOND = 10;
-const PARTS = ["month", "wake", "groups", "neighbours", "scale"];
+const PARTS = ["month", "wake", "groups", "neighbours", "objects", "scale"];
 
 const quick = process.argv.includes("--quick");
 const defaults = quick
@@ -157,6 +158,7 @@ if (runs("month")) print(await measure());
 if (runs("wake")) for (const table of await wakeTables(sandbox, progress)) printTable(table);
 if (runs("groups")) printTable(await groupsTable(sandbox, quick, progress));
 if (runs("groups") || runs("neighbours")) printTable(await neighboursTable(sandbox, quick ? 3 : 7, progress));
+if (runs("objects")) printTable(await objectsTable(sandbox, progress));
 if (only === "scale") printTable(await scaleTable(sandbox, groups, idle, progress));
 console.log(
   `workerd ${versionOf("workerd")}, Miniflare ${versionOf("miniflare")}, Node ${process.version}, ` +

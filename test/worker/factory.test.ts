@@ -33,6 +33,7 @@ describe("options that cannot be are refused in one line", () => {
     [{ binding: 5 }, /binding must be the name/],
     [{ stateMachine: {} }, /stateMachine must be a function/],
     [{ fetch: "tally" }, /fetch must be a function/],
+    [{ alarm: 5 }, /alarm must be a function/],
   ])("of the object: %o", (options, message) => {
     expect(() => createRaftObject(DurableObject, options)).toThrow(wrongUsage(message));
   });

@@ -1,0 +1,145 @@
+import { readFileSync } from "node:fs";
+import { call } from "../test/support/process/http.ts";
+import type { Sandbox } from "../test/support/process/sandbox.ts";
+import { until } from "../test/support/process/until.ts";
+import { objectsOf } from "../test/system/edge/support/counted-groups.ts";
+import { MiniflareEdge } from "../test/system/edge/support/miniflare-edge.ts";
+import type { ObjectCounts } from "../test/system/edge/support/object-counts.ts";
+import { minus, totalsOf } from "../test/system/edge/support/object-counts.ts";
+import { median } from "./figures.ts";
+import { Isolate } from "./isolate.ts";
+import { cpuUsOf } from "./process-usage.ts";
+import type { Table } from "./tables.ts";
+
+/** What a command costs with `defineObject`, beside `defineStateMachine`. Both run in one runtime, and take turns. */
+
+/** The classes of records-worker.ts: that of `defineStateMachine`, and that of `defineObject`. */
+const CLASSES = ["Replayed", "Changed"] as const;
+const ROUNDS = 5;
+const COMMANDS_PER_ROUND = 60;
+
+/** One group with so many records. */
+class RecordGroup {
+  readonly #edge: MiniflareEdge;
+  readonly #className: string;
+  readonly #records: number;
+  #visits = 0;
+
+  constructor(edge: MiniflareEdge, className: string, records: number) {
+    this.#edge = edge;
+    this.#className = className;
+    this.#records = records;
+  }
+
+  fill(): Promise<void> {
+    return this.#send(`fill/${this.#records}`);
+  }
+
+  /** One after another, each at another record. */
+  async visit(count: number): Promise<void> {
+    for (let n = 0; n < count; n++) await this.#send(`visit/${(7919 * this.#visits++) % this.#records}`);
+  }
+
+  async #send(command: string): Promise<void> {
+    const { status, text } = await call(`${this.#edge.url}/${this.#className}/${this.#records}/${command}`);
+    if (status !== 200) throw new Error(`${command} was answered with ${status} ${text}`);
+  }
+
+  totals(): Promise<ObjectCounts> {
+    return totalsOf(this.#edge, this.#className);
+  }
+
+  async quiet(): Promise<void> {
+    await until("the group is quiet", async () => (await this.totals()).isAwake === 0);
+  }
+
+  /** The first `count` of A, B and C. */
+  async evict(count = 3): Promise<void> {
+    await this.quiet();
+    await this.#edge.evict(objectsOf(String(this.#records)).slice(0, count), this.#className);
+  }
+}
+
+export async function objectsTable(sandbox: Sandbox, progress: (line: string) => void): Promise<Table> {
+  const [inspectorPort] = await sandbox.ports(1);
+  const others = childPids();
+  const edge = await MiniflareEdge.open(sandbox, {
+    entry: "test/worker/support/records-worker.ts",
+    binding: "REPLAYED",
+    className: "Replayed",
+    otherClasses: { CHANGED: "Changed" },
+    isCalm: true,
+    wrapsCalls: false,
+    inspectorPort: inspectorPort!,
+  });
+  const pid = childPids().find((one) => !others.includes(one))!;
+  const cpuMsOf = async (work: () => Promise<void>) => {
+    const before = cpuUsOf(pid);
+    await work();
+    return (cpuUsOf(pid) - before) / 1000;
+  };
+  const [small, large] = [1000, 10_000].map((records) =>
+    CLASSES.map((name) => new RecordGroup(edge, name, records)),
+  );
+  progress("objects: groups of 1,000 and 10,000 records are filled and warmed up");
+  for (const group of [...small!, ...large!]) {
+    await group.fill();
+    await group.visit(2 * COMMANDS_PER_ROUND);
+    await group.evict();
+  }
+  const whileAwake = async (group: RecordGroup) => {
+    await group.visit(1);
+    const ms = await cpuMsOf(() => group.visit(COMMANDS_PER_ROUND));
+    await group.quiet();
+    return ms / COMMANDS_PER_ROUND;
+  };
+  const afterEviction = async (group: RecordGroup) => {
+    await group.evict();
+    // The followers finish after the answer.
+    return await cpuMsOf(() => group.visit(1).then(() => group.quiet()));
+  };
+  const rowsOf = async (group: RecordGroup) => {
+    await group.visit(1);
+    const before = await group.totals();
+    await group.visit(COMMANDS_PER_ROUND);
+    const { rowsWritten, alarmsSet, alarmsDeleted } = minus(await group.totals(), before);
+    return (rowsWritten + alarmsSet + alarmsDeleted) / COMMANDS_PER_ROUND;
+  };
+  const heapOf = async (group: RecordGroup) => {
+    using isolate = await Isolate.attach(inspectorPort!);
+    for (const one of [...small!, ...large!]) await one.evict();
+    await group.visit(1);
+    await group.quiet();
+    const withLeader = await isolate.liveMemory(() => group.totals());
+    await group.evict(1);
+    return (withLeader - (await isolate.liveMemory(() => group.totals()))) / 1e6;
+  };
+  const figures = [
+    ["a command, 1,000 records, ms", small!, whileAwake, ROUNDS, "1.4 ×"],
+    ["a command, 10,000 records, ms", large!, whileAwake, ROUNDS, "1.8 ×"],
+    ["the same after an eviction, ms", large!, afterEviction, ROUNDS, "3 ×"],
+    ["rows of a command", large!, rowsOf, 1, "4"],
+    ["a leader's heap at rest, 10,000 records, MB", large!, heapOf, 1, "11"],
+  ] as const;
+  const rows: string[][] = [];
+  for (const [name, groups, measure, rounds, goal] of figures) {
+    progress(name);
+    const values: number[][] = groups.map(() => []);
+    for (let round = 0; round < rounds; round++)
+      for (const [at, group] of groups.entries()) values[at]!.push(await measure(group));
+    const [replayed, changed] = values.map(median) as [number, number];
+    rows.push([name, replayed.toFixed(1), changed.toFixed(1), `${(changed / replayed).toFixed(2)} ×`, goal]);
+  }
+  await edge.stop();
+  return {
+    title: "Objects: processor time of the Worker and three members, rows and memory",
+    head: ["records of 200 bytes", "defineStateMachine", "defineObject", "ratio", "goal"],
+    rows,
+  };
+}
+
+/** Miniflare does not tell the id of its runtime's process (proc(5), children). */
+function childPids(): number[] {
+  const list = readFileSync(`/proc/${process.pid}/task/${process.pid}/children`, "latin1");
+  return list.split(" ").filter(Boolean).map(Number);
+}

@@ -1,0 +1,133 @@
+import { expect } from "vitest";
+import { call, post } from "../../support/process/http.ts";
+import type { Sandbox } from "../../support/process/sandbox.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { eachAtOnce, GROUP_CLASS, MEMBERS, WITH_GROUPS } from "./support/counted-groups.ts";
+import { MiniflareEdge } from "./support/miniflare-edge.ts";
+import { totalsOf } from "./support/object-counts.ts";
+
+interface Answer<Value> {
+  readonly value?: Value;
+  readonly code?: string;
+  readonly outcome?: string;
+}
+
+async function open(sandbox: Sandbox, wrapsCalls = true) {
+  const entry = "test/worker/support/programs-worker.ts";
+  const edge = await MiniflareEdge.open(sandbox, {
+    entry,
+    isCalm: true,
+    wrapsCalls,
+    vars: { RAFT_CHAOS: "1" },
+    ...WITH_GROUPS,
+  });
+  const get = async <Body>(path: string) => JSON.parse((await call(`${edge.url}/${path}`)).text) as Body;
+  return {
+    edge,
+    get,
+    ask: <Value>(path: string) => get<Answer<Value>>(`call/${path}`),
+    rung: () => get<Record<string, number>>("rung"),
+  };
+}
+
+test("a busy group goes through a gradual deployment with a migration, a rollback, and the deployment again", async ({
+  sandbox,
+}) => {
+  // The deployed class is chosen at each construction, which the wrapper of calls would hide.
+  const { get, ask } = await open(sandbox, false);
+  /** The position that each acknowledged command was given, by its id. */
+  const positions = new Map<number, number>();
+  const refused = new Set<number>();
+  let nextId = 0;
+  let isBusy = true;
+  const clients = Array.from({ length: 4 }, async () => {
+    while (isBusy && nextId < 100_000) {
+      const id = nextId++;
+      const { value, outcome } = await ask<number>(`busy/add/${id}`);
+      if (value !== undefined) positions.set(id, value);
+      else if (outcome === "none") refused.add(id);
+    }
+  });
+  const deploy = (member: string, program: string) => get(`deploy/${member}/${program}`);
+  const serves = async (when: string) => {
+    const wanted = positions.size + 20;
+    await until(`the group serves ${when}`, () => positions.size >= wanted, 60_000);
+  };
+  try {
+    await serves("at first");
+    await ask("idle/add/7");
+    for (const member of ["B", "A", "C"]) {
+      await deploy(member, "second");
+      await serves(`with ${member} deployed`);
+    }
+    expect(await ask("idle/ids")).toEqual({ value: [7] });
+    for (const member of ["A", "B"]) {
+      await deploy(member, "first");
+      await serves(`with ${member} rolled back`);
+    }
+    await deploy("C", "first");
+    await until(
+      "the old program refuses",
+      async () => (await ask("busy/ids")).code === "program-too-old",
+      60_000,
+    );
+    // A group that was only read has not stored the migration.
+    expect([await ask("idle/add/8"), await ask("idle/ids")]).toEqual([{ value: 2 }, { value: [7, 8] }]);
+    for (const member of MEMBERS) {
+      await deploy(member, "second");
+      await serves(`with ${member} deployed again`);
+    }
+  } finally {
+    isBusy = false;
+    await Promise.all(clients);
+  }
+  const ids = await until("a read is answered", async () => (await ask<number[]>("busy/ids")).value ?? null);
+  expect(new Set(ids).size).toBe(ids.length);
+  expect([...positions].filter(([id, position]) => ids[position - 1] !== id)).toEqual([]);
+  expect(ids.filter((id) => refused.has(id))).toEqual([]);
+  // Each member has the same state, which shows when it alone has the program to read it.
+  for (const reader of MEMBERS) {
+    for (const member of MEMBERS) await deploy(member, member === reader ? "second" : "first");
+    expect(
+      await until(`${reader} answers`, async () => (await ask("busy/ids")).value ?? null, 60_000),
+    ).toEqual(ids);
+  }
+}, 300_000);
+
+test("the alarms of 1,000 sleeping groups ring, a third of them with A stopped", async ({ sandbox }) => {
+  const { edge, ask, rung } = await open(sandbox, false);
+  const names = Array.from({ length: 1000 }, (_, number) => `room-${number}`);
+  const times = new Map<string, number>();
+  const withoutA = new Set(names.filter((_, number) => number % 3 === 0));
+  await eachAtOnce(names, 6, async (name) => {
+    // workerd evicts an object after 10 s without an event.
+    const at = Date.now() + 20_000;
+    times.set(name, at);
+    await until(
+      `${name} has its time`,
+      async () => (await ask(`${name}/set/${at}`)).code === undefined,
+      60_000,
+    );
+    if (withoutA.has(name)) expect((await post(`${edge.url}/g/${name}/A/chaos/stop`, {})).status).toBe(200);
+  });
+  await until("all have rung", async () => Object.keys(await rung()).length === names.length, 300_000);
+  const rungAt = await rung();
+  expect(names.filter((name) => rungAt[name]! < times.get(name)!)).toEqual([]);
+  expect((await totalsOf(edge, GROUP_CLASS)).constructions).toBeGreaterThan(5 * names.length);
+}, 1_800_000);
+
+test.for(["1000", "off"])(
+  "the single cluster rings its alarm after a restart, with RAFT_QUIESCE_AFTER=%s",
+  async (after, { sandbox }) => {
+    const { edge, rung } = await open(sandbox);
+    await edge.restart({ RAFT_QUIESCE_AFTER: after });
+    const leader = await edge.cluster.leader();
+    const at = Date.now() + 5000;
+    await leader.insist(`set ${at}`);
+    await edge.restart();
+    expect(
+      await until("it has rung", async () => (await rung()).cluster ?? null, 60_000),
+    ).toBeGreaterThanOrEqual(at);
+  },
+);

@@ -1,0 +1,101 @@
+import { DurableObject, env } from "cloudflare:workers";
+import { defineObject } from "../../../shared/node/objects/define-object.ts";
+import { createRaftObject } from "../../../worker/create-raft-object.ts";
+import { createRaftWorker } from "../../../worker/create-raft-worker.ts";
+import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
+import { answerCounts, counted } from "./counted-objects.ts";
+import type { ObjectClass } from "./object-events.ts";
+import { observed } from "./object-events.ts";
+
+/**
+ * Objects of `defineObject`, as groups and as the single cluster. `/deploy/A/PROGRAM` moves member A of every group to another
+ * program and ends its instances, as a gradual deployment does. `/call/NAME/METHOD/ARGUMENT` uses a handle, and `/rung` tells
+ * when each alarm began the run that cleared its time. The Worker and its objects share an isolate under Miniflare.
+ */
+
+const first = defineObject({
+  initial: () => ({ ids: [] as number[], at: null as number | null }),
+  commands: {
+    add: (state, id: number) => state.ids.push(id),
+    set: (state, at: number | null) => void Object.assign(state, { at }),
+  },
+  reads: { ids: (state) => state.ids, at: (state) => state.at },
+  alarmAt: (state) => state.at,
+});
+
+/** Its handler differs, and its state has another shape. */
+const second = defineObject({
+  initial: () => ({ added: new Map<number, number>(), at: null as number | null }),
+  commands: {
+    add: (state, id: number) => state.added.set(id, Math.random()).size,
+    set: (state, at: number | null) => void Object.assign(state, { at }),
+  },
+  reads: { ids: (state) => [...state.added.keys()], at: (state) => state.at },
+  alarmAt: (state) => state.at,
+  migrations: [
+    {
+      tag: "added",
+      up(state) {
+        state.added = new Map(state.ids.map((id: number) => [id, 0]));
+        delete state.ids;
+      },
+    },
+  ],
+});
+
+const rung: Record<string, number> = {};
+
+async function ring(group: { set(at: null): Promise<unknown> }, name: string): Promise<void> {
+  const startedAt = Date.now();
+  await group.set(null);
+  rung[name] ??= startedAt;
+}
+
+const programs = {
+  first: createRaftGroups(DurableObject, { env, machine: first, alarm: ring }),
+  second: createRaftGroups(DurableObject, { env, machine: second, alarm: ring }),
+};
+const deployed: Record<string, keyof typeof programs> = { A: "first", B: "first", C: "first" };
+
+/** The program's own class, whose instance ends at its first event after a deployment. */
+function classOf(program: keyof typeof programs): ObjectClass {
+  return observed(programs[program].Member, (ctx) => ({
+    construct: (work) => work(),
+    method(_, args, work) {
+      if (deployed[ctx.id.name![0]!] !== program) ctx.abort("the code was updated");
+      return work(args);
+    },
+  }));
+}
+
+const classes = { first: counted("RaftGroup", classOf("first")), second: classOf("second") };
+
+/** Declares the methods. Each instance is one of the deployed program's class. */
+export const RaftGroup = new Proxy(classes.first, {
+  construct: (_, [ctx, own]) => new classes[deployed[ctx.id.name[0]]!](ctx, own as never),
+});
+
+export class RaftObject extends createRaftObject(DurableObject, {
+  stateMachine: () => first.create(),
+  alarm: (node) => ring({ set: () => node.execute(first.commands.set(null)) }, "cluster"),
+}) {}
+
+const cluster = createRaftWorker();
+
+export default {
+  async fetch(request: Request, own: object): Promise<Response> {
+    const [, action, name = "", what = "", argument] = new URL(request.url).pathname.split("/");
+    if (action === "g") return await programs.first.fetch(request);
+    if (action === "rung") return Response.json(rung);
+    if (action === "deploy") {
+      deployed[name] = what as keyof typeof programs;
+      return Response.json(deployed);
+    }
+    if (action !== "call") return answerCounts(request) ?? (await cluster.fetch(request, own));
+    const method = programs.first.getByName(name)[what as "add"];
+    return await method(argument === undefined ? (undefined as never) : Number(argument)).then(
+      (value) => Response.json({ value }),
+      ({ code, details }) => Response.json({ code, outcome: details.outcome }),
+    );
+  },
+};

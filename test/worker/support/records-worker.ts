@@ -1,0 +1,47 @@
+import { DurableObject, env } from "cloudflare:workers";
+import { defineObject } from "../../../shared/node/objects/define-object.ts";
+import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
+import { createRaftGroups } from "../../../worker/groups/create-raft-groups.ts";
+import { answerCounts, counted } from "./counted-objects.ts";
+
+/** One definition as both kinds of state machine, with the members counted. `/CLASS/NAME/COMMAND/NUMBER` sends a command. */
+
+interface State {
+  readonly records: Map<string, { id: number; owner: string; note: string; visits: number }>;
+}
+
+const definition = {
+  initial: (): State => ({ records: new Map() }),
+  commands: {
+    /** Each record has about 200 bytes as JSON. */
+    fill({ records }: State, count: number): void {
+      for (let id = 0; id < count; id++) {
+        const note = Array.from({ length: 14 }, (_, word) => String(1e9 + id * 14 + word)).join("");
+        records.set(`record-${id}`, { id, owner: `owner-${id}`, note, visits: 0 });
+      }
+    },
+    visit: ({ records }: State, id: number): number => ++records.get(`record-${id}`)!.visits,
+  },
+};
+
+const groups = {
+  Replayed: createRaftGroups(DurableObject, {
+    env,
+    binding: "REPLAYED",
+    machine: defineStateMachine(definition),
+  }),
+  Changed: createRaftGroups(DurableObject, { env, binding: "CHANGED", machine: defineObject(definition) }),
+};
+
+export const Replayed = counted("Replayed", groups.Replayed.Member);
+export const Changed = counted("Changed", groups.Changed.Member);
+
+export default {
+  async fetch(request: Request): Promise<Response> {
+    const counts = answerCounts(request);
+    if (counts !== null) return counts;
+    const [, className, name = "", command, number] = new URL(request.url).pathname.split("/");
+    const group = groups[className as keyof typeof groups].getByName(name);
+    return Response.json((await group[command as "fill" | "visit"](Number(number))) ?? null);
+  },
+};
