@@ -150,6 +150,8 @@ export async function perform<Value>(
     }
     if (step === "last-round" && final?.outcome !== "applied") final = last ?? verdict;
     if (step !== "retry") return null;
+    // This node has the call's result.
+    if (hasTime && outcome !== "unknown") final = null;
     if (verdict.nodeFailed) nodes.recordFailure(node, now - startedAt, now);
     if (typeof verdict.details.leader === "string") nodes.recordLeaderId(verdict.details.leader, now);
     // No retry could follow a pause that is longer than the time left.
@@ -177,7 +179,7 @@ export async function perform<Value>(
     const options = { status, details, cause, attempts, retryAfterMs: pauseMs };
     const said = new Map(attempts.map((attempt) => [attempt.node, attempt.said]));
     const heard = [...said].map(([node, words]) => `; ${node}: ${words}`).join("");
-    if (code === "result-lost") {
+    if (code === "result-lost" && found.outcome === "applied") {
       const message = `the write was executed once, and its result is no longer kept${heard}`;
       return new ClientError(code, message, "applied", options);
     }

@@ -103,7 +103,8 @@ function classifyReply({ status, headers, body }: Reply): RetryVerdict {
 function textProblem(headers: Headers, body: Uint8Array): Readonly<Record<string, unknown>> | null {
   const code = headers.get("raft-code");
   if (code === null) return null;
-  return { code, outcome: headers.get("raft-outcome"), detail: new TextDecoder().decode(body) };
+  const detail = new TextDecoder().decode(body);
+  return { code, outcome: headers.get("raft-outcome"), detail, applied: code === "result-lost" };
 }
 
 /** Cut and made printable, because it becomes part of an error's message and any server may have sent it. */

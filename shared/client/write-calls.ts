@@ -85,13 +85,14 @@ export class WriteCalls {
   }
 
   /** A request with the current call was answered by an error. `hasTime`: the reply has the log's time. */
-  recordError(node: KnownNode, { code, outcome }: RetryVerdict, hasTime: boolean): NextStep {
-    if (code === "result-lost" && outcome === "applied") {
+  recordError(node: KnownNode, { code, status, outcome }: RetryVerdict, hasTime: boolean): NextStep {
+    // A program's own error may have any code. It has the log's time, and with 5xx the outcome `applied`.
+    if (code === "result-lost" && outcome === "applied" && !hasTime) {
       this.#isCallUnknown = true;
       this.#mayRepeat = false;
       return "last-round";
     }
-    if (code === "call-expired" || code === "call-too-early") {
+    if ((code === "call-expired" || code === "call-too-early") && status >= 500 && outcome !== "applied") {
       if (!hasTime || !this.#mayLeaveCall) return "last-round";
       this.#leaveCall();
       return "resend";

@@ -122,3 +122,39 @@ test("whichever release answers each request, a write takes effect once at most,
   });
   await fc.assert(property, { numRuns: 300 });
 });
+
+/** An error that is the result of the call's entry. */
+const fromLog =
+  (script: Script): Script =>
+  async (request) => {
+    const reply = await script(request);
+    reply.headers.set("raft-time", String(Date.now()));
+    return reply;
+  };
+
+test.each([
+  [409, { outcome: "none" }, "none"],
+  [500, { outcome: "unknown", applied: true }, "applied"],
+])("the first result %d counts after a node has refused the call", async (status, more, outcome) => {
+  const result = fromLog(problem(status, "taken", more));
+  const { client } = recorded(inTurn(broken, refusesCalls, result), [A, B, C]);
+  expect(await failure(client.put("x", "5"))).toMatchObject({ code: "taken", status, outcome });
+});
+
+test.each([
+  ["call-expired", 410, { outcome: "none" }, "none"],
+  ["call-expired", 503, { outcome: "unknown", applied: true }, "applied"],
+  ["result-lost", 404, { outcome: "none" }, "none"],
+])("a program's own %s with %d is a result like any other", async (code, status, more, outcome) => {
+  const { client, named } = recorded(fromLog(problem(status, code, more)));
+  expect(await failure(client.command("hang up"))).toMatchObject({ code, outcome });
+  expect(named()).toEqual([true]);
+});
+
+test("a transaction whose result is lost ends after one round", async () => {
+  const headers = { "raft-code": "result-lost", "raft-outcome": "unknown" };
+  const { client, named } = recorded(() => new Response("lost", { status: 500, headers }), [A, B]);
+  const error = await failure(client.txn([{ verb: "set", key: "x", value: "1" }]));
+  expect(error).toMatchObject({ code: "result-lost", outcome: "applied" });
+  expect(named()).toEqual([true, true]);
+});
