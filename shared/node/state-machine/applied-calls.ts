@@ -38,6 +38,8 @@ const RESULTS_ROW = `${CALL_MARK}results`;
 /** The longest outcome that is kept with its id, in characters. That of a put has about a hundred. */
 const MAX_SMALL_OUTCOME = 256;
 const MAX_CALLS_IN_ROW = 128;
+/** A caller whose clock is behind waits longer than its call's `until` shows. This is the client's default time limit. */
+const MIN_KEPT_MS = 10_000;
 
 export class AppliedCalls {
   readonly #calls = new Map<string, StoredCall>();
@@ -103,7 +105,8 @@ export class AppliedCalls {
     const row = this.#openRow(lifetimeMs > MAX_CALL_MS ? "far" : "near", index);
     row.calls.push(call);
     row.until = Math.max(row.until, until);
-    row.keptUntil = Math.max(row.keptUntil, now + Math.min(lifetimeMs, MAX_CALL_MS));
+    const keptMs = Math.min(Math.max(lifetimeMs, MIN_KEPT_MS), MAX_CALL_MS);
+    row.keptUntil = Math.max(row.keptUntil, now + keptMs);
   }
 
   #openRow(kind: "near" | "far", index: LogIndex): CallRow {

@@ -187,6 +187,23 @@ describe("clocks", () => {
     expect(await get(client.command("CAS old a b"))).toMatchObject({ result: true });
   });
 
+  test.each(["a proxy", "the client"])(
+    "the client's is so far behind that its call expires at once: %s sends it again",
+    async (who) => {
+      const { other, get, wall, nodes, send } = await warm(["A"]);
+      wall.aheadMs = 1_700_000_000_000 - 14_000;
+      let isFirst = true;
+      const fetch: Send = async (request) => {
+        if (!isFirst || request.method === "GET") return await send(request);
+        isFirst = false;
+        await send(request.clone());
+        for (let n = 0; n < 3; n++) await other.put("other", `${n}`).then(() => pause(1100));
+        return who === "a proxy" ? await send(request) : breakOff();
+      };
+      expect(await get(new Client({ nodes, fetch }).command("CAS old a b"))).toMatchObject({ result: true });
+    },
+  );
+
   test("a call that may have taken effect is never dated anew", async () => {
     const { client, other, get, world, intercept } = await warm(["A"]);
     intercept("-call-", async () => {

@@ -137,13 +137,18 @@ describe.for(REGISTERS)("with $name", (registers) => {
     await fill(group, 5, 500);
     expect(await group.swap("k", "second", group.A, call)).toBe("first");
     await group.run(2000);
-    await fill(group, 5);
+    await fill(group, 4);
     await group.settle();
     for (const { storage } of group.machines) {
       expect(tablesHolding(storage.sql, `"${call.id}"`)).toEqual([]);
       expect(tablesHolding(storage.sql, "first")).not.toContain("sessions");
-      expect(storage.sql.exec("SELECT node FROM sessions").toArray().length).toBeLessThanOrEqual(6);
     }
+    // Short calls are kept for ten seconds.
+    await group.run(8000);
+    await fill(group, 1);
+    await group.settle();
+    for (const { storage } of group.machines)
+      expect(storage.sql.exec("SELECT node FROM sessions").toArray().length).toBeLessThanOrEqual(6);
     await expect(group.execute(second, group.A, call)).rejects.toMatchObject({ code: "call-expired" });
   });
 
