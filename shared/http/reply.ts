@@ -50,7 +50,15 @@ export function publicError(cause: unknown): RaftLiteError {
 }
 
 /** In an error's details: the log's time, for the header `raft-time`. A symbol keeps it out of the body. */
-export const LOG_TIME = Symbol("log time");
+const LOG_TIME = Symbol("log time");
+
+/** `time`: of the call whose result the error is. A node gives the time of a misdated call in the error's details. */
+export function withLogTime(error: RaftLiteError, time?: number): RaftLiteError {
+  const { code, message, status, details, cause } = error;
+  const logTime = time ?? details.time;
+  if (typeof logTime !== "number") return error;
+  return new RaftLiteError(code, message, { status, details: { ...details, [LOG_TIME]: logTime }, cause });
+}
 
 export function headersOf({ status, details }: RaftLiteError): Record<string, string> {
   const headers: Record<string, string> = { "content-type": PROBLEM_TYPE };

@@ -1,13 +1,16 @@
+import { TIME_HEADER } from "../../shared/call-id.ts";
 import { RaftLiteError } from "../../shared/errors.ts";
 import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
+import { valueOrThrow } from "../../shared/groups/member-rpc.ts";
 import type { Guard } from "../../shared/http/access/auth.ts";
 import { guards } from "../../shared/http/access/auth.ts";
 import { behindPageRules } from "../../shared/http/browser/page-gate.ts";
 import { pageAskedFor } from "../../shared/http/browser/page-reply.ts";
+import { clientCallOf } from "../../shared/http/call.ts";
 import { webHost } from "../../shared/http/host.ts";
 import { httpError } from "../../shared/http/http-error.ts";
 import { parametersOf, timeoutMs } from "../../shared/http/parameters.ts";
-import { jsonReply } from "../../shared/http/reply.ts";
+import { jsonReply, withLogTime } from "../../shared/http/reply.ts";
 import { isPeerRouteSegment, isRouteSegment } from "../../shared/ids.ts";
 import { DELETION } from "../../shared/storage/deletion.ts";
 import { below } from "../below.ts";
@@ -22,7 +25,7 @@ import { forwardToGroup, forwardToMember } from "./forward.ts";
 import { groupHealth } from "./group-health.ts";
 import { decodeGroupName } from "./group-name.ts";
 import type { GroupTarget } from "./handle.ts";
-import { execute } from "./handle.ts";
+import { askGroup } from "./handle.ts";
 import { isForChanges } from "./requests.ts";
 
 /** Decides whether a request may use the group of that name. It must not read the request's body. */
@@ -64,7 +67,7 @@ export class GroupFront {
       return await this.#route(request, path);
     } catch (error) {
       if (!(error instanceof RaftLiteError)) console.error(`raft-lite: ${errorLine(error)}`);
-      const reply = await refuse(request, error);
+      const reply = await refuse(request, error instanceof RaftLiteError ? withLogTime(error) : error);
       return path === null ? reply : withPage(reply, request, path.route);
     }
   }
@@ -92,9 +95,7 @@ export class GroupFront {
     // With a slash at its end the path may come from a key such as `..`, which the URL has resolved.
     if (whole.method === "DELETE" && member === undefined && route === "") {
       access.checkAll();
-      const limitMs = timeoutMs({ parameters: parametersOf(whole.url) }, GROUP_TIMEOUT_MS);
-      await drain(whole);
-      return jsonReply(webHost, await execute(targetOf(name), DELETION, limitMs));
+      return await deleteGroup(targetOf(name), whole);
     }
     const base = `${path}/${encodeURIComponent(name)}`;
     this.#checkRoute(whole, parsed, base);
@@ -123,6 +124,16 @@ export class GroupFront {
       nodes: MEMBER_IDS,
     });
   }
+}
+
+async function deleteGroup(target: GroupTarget, request: Request): Promise<Response> {
+  const parameters = parametersOf(request.url);
+  const limitMs = timeoutMs({ parameters }, GROUP_TIMEOUT_MS);
+  await drain(request);
+  const answer = await askGroup(target, { command: DELETION }, limitMs, clientCallOf(parameters));
+  const reply = jsonReply(webHost, valueOrThrow(answer));
+  if (answer.time !== undefined) reply.headers.set(TIME_HEADER, String(answer.time));
+  return reply;
 }
 
 /** The members of a group reach each other by RPC, and are always the same three. */

@@ -1,3 +1,4 @@
+import type { CallId } from "../../shared/call-id.ts";
 import { usageError } from "../../shared/config/usage-error.ts";
 import type { Failover } from "../../shared/groups/failover.ts";
 import type { CommandRequest, HandleRequest, MemberAnswer } from "../../shared/groups/member-rpc.ts";
@@ -63,34 +64,32 @@ export function createHandle<Machine extends GroupMachine>(
     handle[read] = async (argument) => {
       // It throws for an argument that could not reach a member. RPC takes the copy, but no object of a class.
       check(argument);
-      return await ask(target(), { read, argument: copyArgument(read, argument).value }, GROUP_TIMEOUT_MS);
+      return valueOrThrow(await askGroup(target(), { read, argument: copyArgument(read, argument).value }));
     };
   }
   return Object.freeze(handle) as GroupHandle<Machine>;
 }
 
-/** Carries out a command once. Rejects with RaftLiteErrors. */
-export function execute(
-  target: GroupTarget,
-  { schema, bytes }: Command,
-  timeoutMs = GROUP_TIMEOUT_MS,
-): Promise<unknown> {
-  return ask(target, { command: { schema, bytes } }, timeoutMs);
+/** Executes a command once. Rejects with RaftLiteErrors. */
+export async function execute(target: GroupTarget, { schema, bytes }: Command): Promise<unknown> {
+  return valueOrThrow(await askGroup(target, { command: { schema, bytes } }));
 }
 
-async function ask(
+/** `clientCall`: see `GroupRequest.call`. */
+export function askGroup(
   { name, objects, failover }: GroupTarget,
   request: Exclude<HandleRequest, CommandRequest> | Omit<CommandRequest, "call">,
-  timeoutMs: number,
-): Promise<unknown> {
-  const answer = await failover.ask<MemberAnswer>({
+  timeoutMs = GROUP_TIMEOUT_MS,
+  clientCall?: CallId,
+): Promise<MemberAnswer> {
+  return failover.ask<MemberAnswer>({
     name,
     isWrite: "command" in request,
+    call: clientCall,
     timeoutMs,
     async send({ member, call, timeoutMs: limitMs }) {
       const asked = "command" in request ? { ...request, call: call! } : request;
       return replyOf(await objects.stubOf(member).raftAsk(asked, limitMs));
     },
   });
-  return valueOrThrow(answer);
 }

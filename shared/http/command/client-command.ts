@@ -5,7 +5,7 @@ import { isRefusal, refusalError } from "../../refusal.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withHeaders } from "../host.ts";
 import { badParameter, requestOptions } from "../parameters.ts";
-import { LOG_TIME, publicError } from "../reply.ts";
+import { publicError, withLogTime } from "../reply.ts";
 
 /**
  * Whether a failed command may have been carried out. `none`: certainly not, it may be sent again as it is. `unknown`:
@@ -47,14 +47,6 @@ export function clientCommand(
       throw withLogTime(withOutcome(error, outcome), time);
     }
   };
-}
-
-/** `time`: of the call whose result the error is. A node gives the time of a misdated call in the error's details. */
-function withLogTime(error: RaftLiteError, time: number | undefined): RaftLiteError {
-  const { code, message, status, details, cause } = error;
-  const logTime = time ?? details.time;
-  if (typeof logTime !== "number") return error;
-  return new RaftLiteError(code, message, { status, details: { ...details, [LOG_TIME]: logTime }, cause });
 }
 
 /** Every 5xx says whether the command may have been carried out; an outcome that the node has set takes precedence. */

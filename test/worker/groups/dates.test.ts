@@ -1,5 +1,8 @@
 import { describe, expect, it } from "vitest";
+import type { CallId } from "../../../shared/call-id.ts";
 import { createCallId, timeoutWithCall } from "../../../shared/call-id.ts";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { defineStateMachine } from "../../../shared/node/state-machine/define-state-machine.ts";
 import { counter, problemOf, Stage } from "../support/stage.ts";
 
 const HOUR_MS = 3_600_000;
@@ -64,4 +67,52 @@ describe.concurrent("a client's own call", () => {
     expect(Number(reply.headers.get("raft-time"))).toBeGreaterThan(Date.now() - HOUR_MS / 2);
     expect(await stage.get("key")).toBeNull();
   });
+});
+
+describe.concurrent("a deletion with a client's call", () => {
+  const remove = (stage: Stage, call: CallId) =>
+    stage.ask(`/g/room?timeout=${timeoutWithCall(20_000, call)}`, { method: "DELETE" });
+
+  it("leaves later writes alone when it is sent again", async () => {
+    const stage = new Stage();
+    const call = createCallId(Date.now() + 60_000);
+    await remove(stage, call);
+    await stage.put("key", "1");
+    const { headers, json } = await remove(stage, call);
+    expect([json(), headers.has("raft-time")]).toEqual([{ deleted: true }, true]);
+    expect(await stage.get("key")).toBe("1");
+  });
+
+  it("expires with the log's time", async () => {
+    const stage = new Stage();
+    await stage.put("key", "1");
+    const reply = await remove(stage, createCallId(Date.now() - HOUR_MS));
+    expect([problemOf(reply), reply.headers.has("raft-time")]).toEqual(["503 call-expired", true]);
+    expect(await stage.get("key")).toBe("1");
+  });
+});
+
+const strict = defineStateMachine({
+  initial: () => ({}),
+  commands: {
+    refuse(_, { code, status }: { code: string; status: number }) {
+      throw new RaftLiteError(code, "no", { status });
+    },
+  },
+});
+
+it.concurrent.each([
+  ["forbidden", 403],
+  ["overloaded", 429],
+  ["overloaded", 503],
+])("a program's own %s with %d has the log's time, so one member is asked", async (code, status) => {
+  const stage = new Stage({ machine: strict });
+  const body = JSON.stringify({ cmd: `refuse ${JSON.stringify({ code, status })}` });
+  // The first call founds the group, which may take so long that another member is asked.
+  await stage.ask("/g/room/A/command", { method: "POST", body });
+  stage.takeAsked();
+  const reply = await stage.ask("/g/room/command", { method: "POST", body });
+  expect([problemOf(reply), stage.takeAsked()]).toEqual([`${status} ${code}`, "A"]);
+  await expect(stage.groups.getByName("room").refuse({ code, status })).rejects.toMatchObject({ code });
+  expect(stage.takeAsked()).toBe("A");
 });
