@@ -23,6 +23,11 @@ interface ReadBatch {
 
 /** A leader that does not confirm within this time is asked again. */
 const confirmationPatienceMs = 500;
+/**
+ * From a refused attempt to the next. A leader that has stepped down refuses until its followers time out. Without a pause
+ * each refusal would cause a billed call, and objects in one process would keep its timers from ever firing.
+ */
+const refusalPauseMs = 20;
 
 export class ReadIndexQueue {
   #waiting: QueuedRead[] = [];
@@ -33,6 +38,8 @@ export class ReadIndexQueue {
   #count = 0;
   /** When the newest attempt was made. */
   #askedAt = 0;
+  /** The present leader has refused an attempt since then. */
+  #isRefused = false;
 
   readonly #whyNoLeader: () => string | null;
 
@@ -48,10 +55,11 @@ export class ReadIndexQueue {
 
   /** Whether an attempt is to be made. */
   isDue(now: number): boolean {
-    return this.#waiting.length > 0 || now >= this.#askAgainAt;
+    return (this.#waiting.length > 0 && !this.#isRefused) || now >= this.#askAgainAt;
   }
 
   get #askAgainAt(): number {
+    if (this.#isRefused) return this.#askedAt + refusalPauseMs;
     for (const { readIndex } of this.#batches.values()) {
       if (readIndex === null) return this.#askedAt + confirmationPatienceMs;
     }
@@ -74,17 +82,19 @@ export class ReadIndexQueue {
   start(now: number): number {
     const readId = this.#nextId++;
     this.#askedAt = now;
+    this.#isRefused = false;
     if (this.#waiting.length > 0) this.#batches.set(readId, { reads: this.#waiting, readIndex: null });
     this.#waiting = [];
     return readId;
   }
 
-  /** `readIndex` null: refused, to be tried again when there is a leader. */
+  /** `readIndex` null: refused, to be tried again after a pause, or at the next leader. */
   recordOutcome(readId: number, readIndex: LogIndex | null): void {
     if (readId >= this.#nextId) return;
     for (const [id, batch] of this.#batches) {
       if (id > readId) return;
       if (batch.readIndex !== null) continue;
+      this.#isRefused ||= readIndex === null;
       if (readIndex === null) this.#putBack(id, batch);
       else batch.readIndex = readIndex;
     }
@@ -103,6 +113,7 @@ export class ReadIndexQueue {
 
   /** Retries the unconfirmed attempts, because their receiver may no longer lead. */
   recordLeaderChange(): void {
+    this.#isRefused = false;
     for (const [readId, batch] of this.#batches) if (batch.readIndex === null) this.#putBack(readId, batch);
   }
 

@@ -53,12 +53,12 @@ test("attempts of different starts of a node are never taken for each other", as
 });
 
 describe("an attempt is made again under a new id", () => {
-  test("when it was refused", async () => {
+  test("when it was refused, after a pause", async () => {
     const waiting = add();
     const first = reads.start(0);
     reads.recordOutcome(first, null);
-    expect(reads.isDue(0)).toBe(true);
-    const second = reads.start(10);
+    expect([reads.isDue(19), reads.deadline, reads.isDue(20)]).toEqual([false, 20, true]);
+    const second = reads.start(20);
     expect(second).not.toBe(first);
     reads.recordOutcome(first, 1);
     reads.release(1);
