@@ -7,7 +7,7 @@ import { isRefusal, refusalError } from "../../refusal.ts";
 import type { RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withHeaders } from "../host.ts";
 import { badParameter, requestOptions } from "../parameters.ts";
-import { LOG_TIME, publicError } from "../reply.ts";
+import { publicError, withLogTime } from "../reply.ts";
 
 /**
  * Whether a failed command may have been carried out. `none`: certainly not, it may be sent again as it is. `unknown`:
@@ -56,14 +56,6 @@ function withJsonDetails(refusal: Refusal): Refusal {
   return refusal.details === undefined
     ? refusal
     : { ...refusal, details: JSON.parse(resultToJson(refusal.details)!) };
-}
-
-/** `time`: of the call whose result the error is. A node gives the time of a misdated call in the error's details. */
-function withLogTime(error: RaftLiteError, time: number | undefined): RaftLiteError {
-  const { code, message, status, details, cause } = error;
-  const logTime = time ?? (status === 503 && details.applied !== true ? details.time : undefined);
-  if (typeof logTime !== "number") return error;
-  return new RaftLiteError(code, message, { status, details: { ...details, [LOG_TIME]: logTime }, cause });
 }
 
 /** Every 5xx says whether the command may have been carried out; an outcome that the node has set takes precedence. */
