@@ -55,7 +55,7 @@ const LOG_TIME = Symbol("log time");
 /** `time`: of the call whose result the error is. A node gives the time of a misdated call in the error's details. */
 export function withLogTime(error: RaftLiteError, time?: number): RaftLiteError {
   const { code, message, status, details, cause } = error;
-  const logTime = time ?? details.time;
+  const logTime = time ?? (status === 503 && details.applied !== true ? details.time : undefined);
   if (typeof logTime !== "number") return error;
   return new RaftLiteError(code, message, { status, details: { ...details, [LOG_TIME]: logTime }, cause });
 }
