@@ -3,7 +3,7 @@ import type { SimulatedCluster } from "./cluster/machine.ts";
 import type { Faults } from "./faults/faults.ts";
 
 /** Faults and checks that a workload adds to the run of a cluster or of a group. */
-export interface Scenario {
+export interface WorkloadScenario {
   /** The faults begin. */
   start(cluster: SimulatedCluster, faults: Faults): void;
   endFaults(): void;

@@ -37,7 +37,7 @@ import { Monitor } from "./invariants/monitor.ts";
 import type { InvariantName } from "./invariants/violation.ts";
 import { Violation } from "./invariants/violation.ts";
 import { Random } from "./random.ts";
-import type { Scenario } from "./scenario.ts";
+import type { WorkloadScenario } from "./scenario.ts";
 import { ClientLoop } from "./workloads/client-loop.ts";
 
 export interface SimulationOptions<Machine extends StateMachine = StateMachine> {
@@ -105,7 +105,7 @@ export async function simulateScenario<Machine extends StateMachine, Op extends 
   createStateMachine: () => Machine,
   clients: Clients<Machine, Op>,
   options: SimulationOptions<Machine>,
-  scenario: Scenario | null,
+  scenario: WorkloadScenario | null,
 ): Promise<SimulationReport<Op>> {
   const { seed, trace, watched, recordings, memberChanges = false, objects = false } = options;
   if (!Number.isInteger(seed) || seed < 0 || seed > LARGEST_SEED) {

@@ -7,7 +7,7 @@ import { Faults } from "../faults/faults.ts";
 import { SET_BACK_EVENTS, setObjectsBack } from "../faults/set-backs.ts";
 import { Violation } from "../invariants/violation.ts";
 import { Random } from "../random.ts";
-import type { Scenario } from "../scenario.ts";
+import type { WorkloadScenario } from "../scenario.ts";
 import type { SimulationReport } from "../simulate.ts";
 import { DATA_MARK, GroupClients } from "./group-clients.ts";
 import type { GroupOptions } from "./group-cluster.ts";
@@ -61,7 +61,7 @@ const mostDeletions = 10;
 export async function simulateGroup(
   seed: number,
   options: GroupOptions,
-  scenario: (Scenario & { readonly registers: Registers }) | null = null,
+  scenario: (WorkloadScenario & { readonly registers: Registers }) | null = null,
 ): Promise<Omit<SimulationReport, "history" | "leaderChanges">> {
   const random = new Random(seed, "group");
   const registers = scenario?.registers ?? random.pick(REGISTERS);

@@ -12,7 +12,7 @@ import type { CommittedCommand } from "../invariants/committed-log.ts";
 import { hasMajority, roleIn } from "../invariants/members.ts";
 import { Violation } from "../invariants/violation.ts";
 import type { Random } from "../random.ts";
-import type { Scenario } from "../scenario.ts";
+import type { WorkloadScenario } from "../scenario.ts";
 import { Deployments } from "./deployments.ts";
 import type { ProgramResult, ProgramSettings } from "./programs.ts";
 import { COMMANDS, dueTimeOf, readRegisters, stateOf } from "./programs.ts";
@@ -29,7 +29,7 @@ const COMMAND_MS = 5000;
 const MAX_ATTEMPTS = 5;
 
 /** Deploys the releases of programs.ts, runs their alarm, and checks when it rings. */
-export class ObjectScenario implements Scenario {
+export class ObjectScenario implements WorkloadScenario {
   readonly registers: Registers;
   readonly #random: Random;
   readonly #settings: ProgramSettings;

@@ -15,7 +15,7 @@ import type { StateMachine } from "../../shared/node/state-machine/state-machine
  */
 export const LAST_RELEASE = 3;
 
-interface Cell {
+interface RegisterCell {
   readonly value: string;
   readonly at: Date;
   readonly luck: number;
@@ -24,8 +24,8 @@ interface Cell {
 /** Each release has one of the first three fields. */
 interface State {
   values?: Map<string, string>;
-  lists?: Map<string, Cell[]>;
-  shelves?: Map<string, Cell[]>;
+  lists?: Map<string, RegisterCell[]>;
+  shelves?: Map<string, RegisterCell[]>;
   /** When each is due. */
   timers?: Map<string, number>;
 }
@@ -58,7 +58,7 @@ const LEGACY = defineStateMachine({
   },
 });
 
-const cellOf = (value: string): Cell => ({ value, at: new Date(), luck: Math.random() });
+const cellOf = (value: string): RegisterCell => ({ value, at: new Date(), luck: Math.random() });
 const listsOf = (state: State) => (state.shelves ?? state.lists)!;
 
 const MIGRATIONS: readonly Migration[] = [

@@ -26,7 +26,7 @@ async function run(options: Partial<SimulationOptions<Machine>>) {
         if (typeof result === "number") held = result;
       };
     },
-    next: () => ({ type: "command", name: "hold", ...holds.commands.hold() }),
+    next: () => ({ type: "command", ...holds.commands.hold() }),
     unfinished: () => (held > 0 ? ["holds"] : []),
     judge: () => null,
     dump: ({ state }) => JSON.stringify([state.id, ...state.holds]),

@@ -2,7 +2,7 @@ import { runInDurableObject } from "cloudflare:test";
 import { describe, expect, it, vi } from "vitest";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
 import { packExchange } from "../../shared/node/wire/wire-packed.ts";
-import { KNOWN_LEVEL } from "../../shared/raft/level.ts";
+import { AUTOMATIC_LEVEL } from "../../shared/raft/level.ts";
 import { Addresses } from "../../worker/addresses.ts";
 import { readConfig } from "../../worker/config.ts";
 import type { PeerObject } from "../../worker/peer-transport.ts";
@@ -48,8 +48,8 @@ describe("calls between objects", () => {
     await leaderOf();
     const { clusterId, storeId } = (await statusOf("B")).raft;
     const introduction = {
-      version: KNOWN_LEVEL,
-      level: KNOWN_LEVEL,
+      version: AUTOMATIC_LEVEL,
+      level: AUTOMATIC_LEVEL,
       clusterId,
       id: "B",
       storeId,

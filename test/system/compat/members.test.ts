@@ -1,6 +1,6 @@
 import { describe, expect } from "vitest";
 import { createClient } from "../../../shared/client/client.ts";
-import { KNOWN_LEVEL, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
+import { AUTOMATIC_LEVEL, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
 import { Cluster } from "../../support/process/cluster.ts";
 import { call } from "../../support/process/http.ts";
 import type { Sandbox } from "../../support/process/sandbox-test.ts";
@@ -214,7 +214,7 @@ describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeo
 
       await cluster.nodes.find(({ release }) => release !== PRESENT)!.replaceBy(PRESENT);
       await join(cluster, back);
-      await untilLevel(cluster, KNOWN_LEVEL);
+      await untilLevel(cluster, AUTOMATIC_LEVEL);
       await writers.more(10);
       await expectSound(sandbox, cluster, writers);
     },
@@ -225,7 +225,7 @@ describe.skipIf(firstReleaseMissing !== null)("beside nodes of 6b8edf9", { timeo
   }) => {
     const [cluster, writers] = await underLoad(sandbox, [PRESENT, PRESENT, unpackRelease(sandbox, "second")]);
     await join(cluster, await lose(sandbox, cluster, cluster.node("C")));
-    await untilLevel(cluster, KNOWN_LEVEL);
+    await untilLevel(cluster, AUTOMATIC_LEVEL);
     await untilAddressesAgree(cluster);
     await writers.more(10);
     await expectSound(sandbox, cluster, writers);

@@ -1,7 +1,7 @@
 import { writeSync } from "node:fs";
 import { describe, expect } from "vitest";
 import { createClient } from "../../../exports/client.ts";
-import { KNOWN_LEVEL, LEVEL_WITH_GROUPS, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
+import { AUTOMATIC_LEVEL, LEVEL_WITH_GROUPS, LEVEL_WITH_LOCKS } from "../../../shared/raft/level.ts";
 import type { Cluster } from "../../support/process/cluster.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -89,7 +89,7 @@ describe.skipIf(firstReleaseMissing !== null)(
         await writers.more(50);
       }
       await until("the next level, as no node of the first release is left", async () =>
-        (await cluster.statuses()).every(({ raft }) => raft.level === KNOWN_LEVEL),
+        (await cluster.statuses()).every(({ raft }) => raft.level === AUTOMATIC_LEVEL),
       );
       await expectLocks(b);
       await expectNoWayBack(a, first);

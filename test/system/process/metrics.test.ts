@@ -1,6 +1,6 @@
 import { expect } from "vitest";
 import { packageVersion } from "../../../ec2-node/options/version.ts";
-import { KNOWN_LEVEL } from "../../../shared/raft/level.ts";
+import { AUTOMATIC_LEVEL } from "../../../shared/raft/level.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { put, ScrapedCluster, samplesOf } from "../../support/process/scraped-cluster.ts";
 
@@ -28,7 +28,7 @@ test("/metrics has the version of package.json, sessions, held locks, and the re
 
   expect(samplesOf((await cluster.metricsText(node)).replaceAll("raft_lite_", ""))).toMatchObject({
     [`build_info{node="A",version="${packageVersion()}"}`]: 1,
-    level: KNOWN_LEVEL,
+    level: AUTOMATIC_LEVEL,
     sessions: 1,
     locks: 300,
     'refused_requests_total{code="bad-json"}': 1,

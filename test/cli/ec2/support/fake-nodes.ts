@@ -4,7 +4,7 @@ import type { NodeReport, ReportedStatus } from "../../../../cli/support/node-re
 import { RaftLiteError } from "../../../../shared/errors.ts";
 import type { MemberStatus } from "../../../../shared/node/api.ts";
 import { wipedRefusal } from "../../../../shared/node/peers/identity/peer-refusals.ts";
-import { KNOWN_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../../shared/raft/level.ts";
+import { AUTOMATIC_LEVEL, LEVEL_WITH_REUSED_IDS } from "../../../../shared/raft/level.ts";
 import type { Instance } from "./ec2-instance.ts";
 import type { FakeCloud } from "./fake-cloud.ts";
 import type { CommandOutcome } from "./ssm-commands.ts";
@@ -57,7 +57,7 @@ export class FakeNodes {
   readonly waiting = new Set<string>();
   /** Ids of nodes that only their peers reach. */
   readonly hidden = new Set<string>();
-  level = KNOWN_LEVEL;
+  level = AUTOMATIC_LEVEL;
   /** A bundle that does not run: its hash. */
   brokenBundle: string | null = null;
   /** Which node a volume was first used by: its directory is that node's for ever. */

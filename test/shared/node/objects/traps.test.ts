@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import type { MemoryStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
 import { defineObject } from "../../../../shared/node/objects/define-object.ts";
 import type { ObjectMachine } from "../../../../shared/node/objects/object-machine.ts";
 import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
@@ -42,7 +43,7 @@ describe("no handler runs on a stale state", () => {
     group.send(DELETION);
     expect((await group.execute(join("bob"))).result).toBe(1);
     await group.settle();
-    expect(group.machines.map((one) => group.stateMachineOf(one).state)).toEqual(three({ queue: ["bob"] }));
+    expect(group.machines.map((one) => (group.stateMachineOf(one) as MemoryStateMachine<unknown>).state)).toEqual(three({ queue: ["bob"] }));
   });
 
   test("behind a command that the earlier program has logged", async () => {
@@ -78,7 +79,7 @@ test("members and a restore apply a change whose origin counts as finished, beca
   // The follower's second command comes first, and says that its client has given up the first one.
   world.fate = ({ body }, to) => {
     const exchange = JSON.parse(body);
-    const forward = exchange.messages?.find(({ type }) => type === "Forward");
+    const forward = exchange.messages?.find(({ type }: { type: string }) => type === "Forward");
     if (forward?.commands.length !== 2) return "arrives";
     const [late, next] = forward.commands;
     forward.commands = [{ ...next, floor: next.sequence }, late];

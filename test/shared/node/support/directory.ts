@@ -2,7 +2,7 @@ import type { DirectoryOptions } from "../../../../shared/node/peers/discovery/p
 import { PeerDirectory } from "../../../../shared/node/peers/discovery/peer-directory.ts";
 import type { ListedPeer } from "../../../../shared/node/peers/discovery/peer-list.ts";
 import type { Introduction } from "../../../../shared/node/wire/messages.ts";
-import { FIRST_LEVEL, KNOWN_LEVEL } from "../../../../shared/raft/level.ts";
+import { FIRST_LEVEL, AUTOMATIC_LEVEL } from "../../../../shared/raft/level.ts";
 import type { Configuration } from "../../../../shared/raft/types.ts";
 import { addressOf } from "./machine.ts";
 
@@ -30,7 +30,7 @@ export function directoryOf(peers: readonly ListedPeer[], overrides: Overrides =
 
 /** How a node introduces itself, in no cluster and with nothing to say of its list. */
 export function introduction(id: string, rest: Partial<Introduction> = {}): Introduction {
-  return { version: FIRST_LEVEL, level: KNOWN_LEVEL, clusterId: null, id, storeId: storeOf(id), ...rest };
+  return { version: FIRST_LEVEL, level: AUTOMATIC_LEVEL, clusterId: null, id, storeId: storeOf(id), ...rest };
 }
 
 export function storeOf(id: string): string {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { PeerDirectory } from "../../../../../shared/node/peers/discovery/peer-directory.ts";
-import { FIRST_LEVEL, KNOWN_LEVEL } from "../../../../../shared/raft/level.ts";
+import { FIRST_LEVEL, AUTOMATIC_LEVEL } from "../../../../../shared/raft/level.ts";
 import { configurationOf, directoryOf, introduction, listOf, storeOf } from "../../support/directory.ts";
 import { addressOf } from "../../support/machine.ts";
 
@@ -397,7 +397,7 @@ describe("the cluster's level", () => {
 
   test("is the first one where a listed node is of the first release, or was not found", () => {
     for (const [others, level] of [
-      [[introduction("A", { size: 3 }), introduction("B", { size: 3 })], KNOWN_LEVEL],
+      [[introduction("A", { size: 3 }), introduction("B", { size: 3 })], AUTOMATIC_LEVEL],
       [[introduction("A", { size: 3 }), introduction("B", { size: 3, ...old })], undefined],
       [[introduction("A", { size: 3 })], undefined],
     ] as const) {
@@ -411,7 +411,7 @@ describe("the cluster's level", () => {
 
   test("may rise to the level known by the members that were heard, going by their last introduction", () => {
     const directory = bound();
-    expect(directory.levels.next()).toEqual([{ level: KNOWN_LEVEL, knownBy: ["N"] }]);
+    expect(directory.levels.next()).toEqual([{ level: AUTOMATIC_LEVEL, knownBy: ["N"] }]);
     directory.adopt(introduction("A", members));
     directory.adopt(introduction("B", members));
     directory.adopt(introduction("X", members));
@@ -419,19 +419,19 @@ describe("the cluster's level", () => {
     directory.adopt(introduction("B", { ...members, ...old }));
     expect(directory.levels.next()[0]?.knownBy).toEqual(["N", "A"]);
     // With a member of the release before, the cluster rises to that one's level.
-    directory.levels.record(introduction("B", { level: KNOWN_LEVEL - 1 }));
+    directory.levels.record(introduction("B", { level: AUTOMATIC_LEVEL - 1 }));
     expect(directory.levels.next()).toEqual([
-      { level: KNOWN_LEVEL, knownBy: ["N", "A"] },
-      { level: KNOWN_LEVEL - 1, knownBy: ["N", "A", "B"] },
+      { level: AUTOMATIC_LEVEL, knownBy: ["N", "A"] },
+      { level: AUTOMATIC_LEVEL - 1, knownBy: ["N", "A", "B"] },
     ]);
     expect(directory.levels.allowChanges).toBe(true);
   });
 
   test("is what this node introduces itself with", () => {
     const directory = bound();
-    expect(directory.introduction()).toMatchObject({ version: 1, level: KNOWN_LEVEL });
-    directory.setConfiguration({ ...configurationOf(["N", "A", "B"]), level: KNOWN_LEVEL });
-    expect(directory.introduction()).toMatchObject({ version: KNOWN_LEVEL, level: KNOWN_LEVEL });
+    expect(directory.introduction()).toMatchObject({ version: 1, level: AUTOMATIC_LEVEL });
+    directory.setConfiguration({ ...configurationOf(["N", "A", "B"]), level: AUTOMATIC_LEVEL });
+    expect(directory.introduction()).toMatchObject({ version: AUTOMATIC_LEVEL, level: AUTOMATIC_LEVEL });
     expect(directory.levels.next()).toEqual([]);
   });
 });
