@@ -100,7 +100,6 @@ export function simulate<Machine extends StateMachine, Op extends Operation<Mach
   return simulateScenario(createStateMachine, clients, options, null);
 }
 
-/** @internal */
 export async function simulateScenario<Machine extends StateMachine, Op extends Operation<Machine>>(
   createStateMachine: () => Machine,
   clients: Clients<Machine, Op>,
@@ -253,7 +252,9 @@ export async function simulateScenario<Machine extends StateMachine, Op extends 
     const { machines } = cluster;
     const isAnyGone = monitor.outcast !== null || machines.some(({ hasLostDisk }) => hasLostDisk);
     const level = monitor.logs.committedConfiguration?.level ?? 0;
-    return isAnyGone && level < LEVEL_WITH_CHANGES && machines.some(({ process }) => process?.stateMachine.runner);
+    return (
+      isAnyGone && level < LEVEL_WITH_CHANGES && machines.some(({ process }) => process?.stateMachine.runner)
+    );
   }
 
   function check(invariant: InvariantName, refute: () => string | null): void {

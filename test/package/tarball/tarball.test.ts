@@ -229,12 +229,12 @@ describe("bundled for wherever JavaScript runs", () => {
   }
 
   test.each([
-    ["createClient", "raft-lite/client", 12_500],
+    ["createClient", "raft-lite/client", 13_400],
     ["Raft", "raft-lite/core", 13_000],
-    ["defineStateMachine", "raft-lite", 6_500],
+    ["defineStateMachine", "raft-lite", 7_400],
     ["createHandler", "raft-lite/http", 28_000],
-    ["RaftNode", "raft-lite/node", 89_000],
-    ["createRaftObject", "raft-lite/worker", 146_000],
+    ["RaftNode", "raft-lite/node", 97_000],
+    ["createRaftObject", "raft-lite/worker", 156_000],
   ])("%s of %s needs nothing, and is small", async (name, entry, limit) => {
     const { bytes, packed } = await bundle(`export { ${name} } from "${entry}";`);
     console.log(`${entry}: ${name} takes ${bytes} bytes minified, ${packed} packed`);

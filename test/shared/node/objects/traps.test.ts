@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import type { MemoryStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
 import { defineObject } from "../../../../shared/node/objects/define-object.ts";
 import type { ObjectMachine } from "../../../../shared/node/objects/object-machine.ts";
+import type { MemoryStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
 import { defineStateMachine } from "../../../../shared/node/state-machine/define-state-machine.ts";
 import { DELETION } from "../../../../shared/storage/deletion.ts";
 import { begin, partsOf, restored } from "../support/backups.ts";
@@ -43,7 +43,9 @@ describe("no handler runs on a stale state", () => {
     group.send(DELETION);
     expect((await group.execute(join("bob"))).result).toBe(1);
     await group.settle();
-    expect(group.machines.map((one) => (group.stateMachineOf(one) as MemoryStateMachine<unknown>).state)).toEqual(three({ queue: ["bob"] }));
+    expect(
+      group.machines.map((one) => (group.stateMachineOf(one) as MemoryStateMachine<unknown>).state),
+    ).toEqual(three({ queue: ["bob"] }));
   });
 
   test("behind a command that the earlier program has logged", async () => {

@@ -2,7 +2,7 @@ import type { DirectoryOptions } from "../../../../shared/node/peers/discovery/p
 import { PeerDirectory } from "../../../../shared/node/peers/discovery/peer-directory.ts";
 import type { ListedPeer } from "../../../../shared/node/peers/discovery/peer-list.ts";
 import type { Introduction } from "../../../../shared/node/wire/messages.ts";
-import { FIRST_LEVEL, AUTOMATIC_LEVEL } from "../../../../shared/raft/level.ts";
+import { AUTOMATIC_LEVEL, FIRST_LEVEL } from "../../../../shared/raft/level.ts";
 import type { Configuration } from "../../../../shared/raft/types.ts";
 import { addressOf } from "./machine.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { PeerDirectory } from "../../../../../shared/node/peers/discovery/peer-directory.ts";
-import { FIRST_LEVEL, AUTOMATIC_LEVEL } from "../../../../../shared/raft/level.ts";
+import { AUTOMATIC_LEVEL, FIRST_LEVEL } from "../../../../../shared/raft/level.ts";
 import { configurationOf, directoryOf, introduction, listOf, storeOf } from "../../support/directory.ts";
 import { addressOf } from "../../support/machine.ts";
 

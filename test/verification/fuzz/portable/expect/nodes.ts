@@ -10,8 +10,9 @@ import { sizeFaults } from "./query.ts";
 
 const NODES_LIMIT_BYTES = 16 * 1_048_576;
 const LONGEST_NAME = 256;
-/** That the cluster is at, and the highest that is known. */
+/** The level that the cluster is at, and the highest that is known. */
 const LEVEL = 6;
+const KNOWN_LEVEL = 7;
 const SENDER = { RequestVote: "candidateId", AppendEntries: "leaderId", TimeoutNow: "leaderId" } as const;
 
 const BAD_MESSAGE = fault(400, "bad-message");
@@ -45,7 +46,7 @@ export function expectSingle(type: keyof typeof SENDER) {
       const known = typeof id === "string" ? at.storeOf(id) : null;
       const faults = introductionFaults(
         body,
-        { id, storeId: own(body, "storeId") ?? known ?? "", levelUntold: LEVEL },
+        { id, storeId: own(body, "storeId") ?? known ?? "", levelUntold: KNOWN_LEVEL },
         at,
       );
       if (!isName(id) || id === at.self || !isMessage(type, body, id)) faults.push(BAD_MESSAGE);
@@ -81,7 +82,7 @@ function introductionFaults(
   const level = told("level", levelUntold);
   if (!isCount(version) || !isCount(level)) faults.push(BAD_MESSAGE);
   // A node that looks for a cluster is told which one there is, at any level.
-  else if (Number(version) > LEVEL || (Number(level) < LEVEL && clusterId !== null))
+  else if (Number(version) > KNOWN_LEVEL || (Number(level) < LEVEL && clusterId !== null))
     faults.push(fault(403, "protocol-version"));
   const size = own(body, "size");
   if (size !== undefined && !isCount(size)) faults.push(BAD_MESSAGE);

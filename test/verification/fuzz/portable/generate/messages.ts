@@ -107,7 +107,7 @@ const introduction = fc.record(
     ),
     version: fc.oneof(
       { weight: 9, arbitrary: fc.constant<unknown>(1) },
-      { weight: 1, arbitrary: fc.constantFrom<unknown>(6, 7, 0, "1", null) },
+      { weight: 1, arbitrary: fc.constantFrom<unknown>(6, 7, 8, 0, "1", null) },
     ),
     level: fc.oneof(
       { weight: 9, arbitrary: fc.constant<unknown>(6) },
