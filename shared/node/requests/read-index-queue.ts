@@ -55,7 +55,7 @@ export class ReadIndexQueue {
 
   /** Whether an attempt is to be made. */
   isDue(now: number): boolean {
-    return (this.#waiting.length > 0 && !this.#isRefused) || now >= this.#askAgainAt;
+    return (this.#waiting.length > 0 && !this.#isRefused) || (this.#count > 0 && now >= this.#askAgainAt);
   }
 
   get #askAgainAt(): number {

@@ -52,6 +52,13 @@ test("attempts of different starts of a node are never taken for each other", as
   expect(await states(waiting)).toEqual(["pending"]);
 });
 
+test("no attempt follows a refusal if its reads have expired, because it would wake a quiet cluster", () => {
+  add(10);
+  reads.recordOutcome(reads.start(0), null);
+  reads.expire(10, "A");
+  expect([reads.isDue(1000), reads.deadline]).toEqual([false, Number.POSITIVE_INFINITY]);
+});
+
 describe("an attempt is made again under a new id", () => {
   test("when it was refused, after a pause", async () => {
     const waiting = add();
