@@ -11,6 +11,7 @@ import type { StateMachine } from "../shared/node/state-machine/state-machine.ts
 import { printable } from "../shared/printable.ts";
 import { existingTables } from "../shared/storage/schema.ts";
 import { Addresses } from "./addresses.ts";
+import { alarmFailuresIn } from "./alarm-failures.ts";
 import { ObjectChaos } from "./chaos.ts";
 import {
   BACKSTOP_MS,
@@ -275,6 +276,7 @@ export class ObjectNode<Machine extends StateMachine> {
         onQuiet: () => this.#noteLife(),
         onAlarmReason: (reason) => this.#followAlarmReason(reason),
         onAlarmTime: (time) => this.#followAlarmTime(time),
+        alarmFailures: alarmFailuresIn(this.#state.storage),
         onFatal: (error) => this.#fail(error),
       });
       // The user may have stopped the node in the meantime.

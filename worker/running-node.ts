@@ -4,7 +4,7 @@ import { createHandler } from "../shared/http/handler.ts";
 import type { NodeStatus } from "../shared/node/api.ts";
 import { cuttable } from "../shared/node/cuttable-transport.ts";
 import { RaftNode } from "../shared/node/node.ts";
-import type { AlarmReason } from "../shared/node/node-options.ts";
+import type { AlarmReason, NodeOptions } from "../shared/node/node-options.ts";
 import type { CallDepth, Transport } from "../shared/node/ports.ts";
 import { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
@@ -57,6 +57,7 @@ export interface RunningNodeParts<Machine extends StateMachine> {
   /** The program's option. */
   readonly alarm?: ((node: EmbeddedNode<Machine>) => unknown) | undefined;
   readonly onAlarmTime?: (time: number | null) => void;
+  readonly alarmFailures?: NodeOptions["alarmFailures"];
   /** The node has failed, and its state in memory may be wrong. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -123,6 +124,7 @@ export async function openNode<Machine extends StateMachine>(
     onAlarmReason: parts.onAlarmReason,
     alarm: alarm && (() => alarm(embedded)),
     onAlarmTime: parts.onAlarmTime,
+    alarmFailures: parts.alarmFailures,
     maxWaitingBytes: MAX_WAITING_BYTES,
     keptResultBytes: group ? MEMBER_KEPT_RESULT_BYTES : KEPT_RESULT_BYTES,
     flushAfterMs: FLUSH_AFTER_MS,

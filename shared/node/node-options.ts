@@ -97,6 +97,13 @@ export interface NodeOptions {
    * the end of the first turn, and of each one that has changed the time. Default: the node uses its own timer.
    */
   readonly onAlarmTime?: ((time: number | null) => void) | undefined;
+  /**
+   * No entry can hold an alarm's backoff before an object's first change. So a host that evicts keeps the count of failed
+   * runs. It counts only for the applied index that it was written with, and is 0 for any other.
+   */
+  readonly alarmFailures?:
+    | { read(index: LogIndex): number; write(index: LogIndex, count: number): void }
+    | undefined;
   /** Called at the end of a turn that has changed the reason. A host that evicts nodes sets its alarm by it. */
   readonly onAlarmReason?: (reason: AlarmReason) => void;
   /**

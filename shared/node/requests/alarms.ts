@@ -112,7 +112,12 @@ export class Alarms {
     this.#context.schedule();
   }
 
-  #postpone({ at, failures }: StoredAlarm): void {
+  #postpone({ at, failures: known }: StoredAlarm): void {
+    const { options, applier } = this.#context;
+    const kept = options.alarmFailures?.read(applier.applied) ?? 0;
+    const failures = Math.max(known, kept);
+    if (kept > 0 || this.#own?.isLogged === false)
+      options.alarmFailures?.write(applier.applied, failures + 1);
     const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** failures, MAX_PAUSE_MS);
     this.#set({ at, ringAt: this.#context.clock.wallTime() + pauseMs, failures: failures + 1 });
   }

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { defineObject } from "../../../shared/node/objects/define-object.ts";
-import type { GroupHandle } from "../../../worker/groups/handle.ts";
+import type { GroupHandle, GroupMachine } from "../../../worker/groups/handle.ts";
 import { ids } from "../support/cluster.ts";
 import { refusedCalls } from "../support/object-calls.ts";
 import { counter, eventually, pause, Stage } from "../support/stage.ts";
@@ -81,6 +81,32 @@ describe.concurrent("the alarm of a group", () => {
     expect(runs).toHaveLength(3);
     expect(runs[1]!.time - runs[0]!.time).toBeGreaterThanOrEqual(1000);
     expect(runs[2]!.time - runs[1]!.time).toBeGreaterThanOrEqual(3000);
+  });
+
+  it("keeps its backoff over an eviction before the conversion, when no entry can hold it", async () => {
+    const converted = defineObject({
+      legacy: counter,
+      initial: () => ({ count: 0 }),
+      commands: {},
+      alarmAt: (state) => (state.count > 0 ? 1 : null),
+    });
+    let create: GroupMachine["create"] = () => counter.create();
+    const runs: number[] = [];
+    const stage = new Stage({
+      machine: { commands: counter.commands, reads: counter.reads, create: () => create() },
+      alarm: () => void runs.push(Date.now()),
+    });
+    const room = stage.groups.getByName("room");
+    await room.add(1);
+    await stage.evict();
+    create = () => converted.create();
+    await room.count();
+    await eventually("it has run three times", () => runs.length >= 3);
+    await stage.evict();
+    await eventually("it has run again", () => runs.length >= 4);
+    await stage.silence();
+    const pauseMs = (await stage.alarmOf("A"))! - runs[3]!;
+    expect([runs.length, Math.floor(pauseMs / 1000)]).toEqual([4, 8]);
   });
 
   it("sends many commands in a row without a deeper call", async () => {
