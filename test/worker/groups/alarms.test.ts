@@ -117,7 +117,7 @@ describe.concurrent("the alarm of a group", () => {
     await room.set(1);
     await hasNoAlarm(stage);
     expect(await room.count()).toBe(40);
-    expect(stage.calls.filter(({ method }) => method === "raftAsk")).toHaveLength(2);
+    expect(stage.calls.filter(({ from, method }) => method === "raftAsk" && from !== "Worker")).toEqual([]);
     expect(refusedCalls).toEqual([]);
   });
 
