@@ -15,6 +15,7 @@ export type {
   DefinedStateMachine,
   MemoryStateMachine,
   NewerCommand,
+  NoReads,
   ReadHandler,
   ReadMakers,
   StateMachineDefinition,
@@ -22,5 +23,6 @@ export type {
 export { defineStateMachine } from "../shared/node/state-machine/define-state-machine.ts";
 export type { CommandMoment, Moment } from "../shared/node/state-machine/deterministic-run.ts";
 export type { StateMachine, StateTables } from "../shared/node/state-machine/state-machine.ts";
+export type { LogIndex } from "../shared/raft/types.ts";
 export type { LogEntry } from "../shared/storage/entry.ts";
 export type { DurableStorage } from "../shared/storage/port.ts";

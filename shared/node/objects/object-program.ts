@@ -1,4 +1,5 @@
 import type { Moment } from "../state-machine/deterministic-run.ts";
+import { stateToText } from "../state-machine/state-text.ts";
 import type { LegacyProgram } from "./legacy-state.ts";
 import { Mirror } from "./mirror.ts";
 
@@ -34,11 +35,31 @@ export function missingMigrations({ migrations }: ObjectProgram, tags: readonly 
 
 export function migrate(state: unknown, { tag, up }: Migration): void {
   try {
-    refusePromise("it", up(state));
+    const before = textOf(state);
+    const result = refusePromise("it", up(state));
+    if (before !== null && isReplacement(result, state, before))
+      throw new TypeError("it has returned a new state, and must change the one that it is given");
   } catch (cause) {
     throw new Error(`the migration "${tag}" failed: ${cause instanceof Error ? cause.message : cause}`, {
       cause,
     });
+  }
+}
+
+/** An arrow function returns its last assignment. So only a new object beside an unchanged state shows the mistake. */
+function isReplacement(result: unknown, state: unknown, textBefore: string): boolean {
+  if (Object(result) !== result || Object.getPrototypeOf(result) !== Object.getPrototypeOf(state))
+    return false;
+  // An object of the state is written as a reference the second time.
+  return textOf(state) === textBefore && !/\{"\$same":\d+\}\]$/.test(textOf([state, result]) ?? "");
+}
+
+/** null: it is no plain data. */
+function textOf(value: unknown): string | null {
+  try {
+    return [...stateToText(value)].join("");
+  } catch {
+    return null;
   }
 }
 

@@ -92,9 +92,18 @@ describe("its types", () => {
        const wrong: string = (await node.execute(counter.commands.add(1))).result;
        // @ts-expect-error
        counter.commands.add("1");
-       export { read, sum, wrong };`,
+       export { read, sum, wrong };
+       import { defineObject } from "raft-lite";
+       export const stamped = defineObject({ initial: () => ({}), commands: { stamp: (_state, _: void, { index }) => index } });`,
     );
-    const compilerOptions = { noEmit: true, strict: true, target: "es2022", module: "nodenext", types: [] };
+    const compilerOptions = {
+      noEmit: true,
+      declaration: true,
+      strict: true,
+      target: "es2022",
+      module: "nodenext",
+      types: [],
+    };
     project.write("typed.json", JSON.stringify({ compilerOptions, files: ["typed.ts"] }));
     run(tool("tsc"), ["-p", "typed.json"], project.directory);
   });

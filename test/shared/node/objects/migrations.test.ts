@@ -50,6 +50,19 @@ describe("migrations", () => {
     expect(await world.states()).toEqual(three({ cents: 405 }));
   });
 
+  test("one that only returns a new state fails, and one that returns a part of it does not", async () => {
+    const world = await ObjectWorld.start(v1, undefined, ["A"]);
+    await world.call("add 3");
+    await world.deploy(v2({ migrations: [{ tag: "cents", up: () => ({ cents: 300 }) }] }));
+    await expect(world.call("add 5")).rejects.toThrow("has returned a new state");
+    const up = (state: { notes?: object }) => {
+      state.notes ??= {};
+      return state.notes;
+    };
+    await world.deploy(v2({ migrations: [TO_CENTS, { tag: "notes", up }, { tag: "again", up }] }));
+    expect(await world.call("add 5")).toBe(305);
+  });
+
   test("one that throws changes nothing, and can be corrected", async () => {
     const world = await ObjectWorld.start(v1);
     await world.call("add 3");
