@@ -28,7 +28,9 @@ function rangesOfNewLeader(
     reads: { recordLeaderChange: ignored },
     blockingQueries: { endAll: ignored },
   };
-  new CommandRouter(...([context, {}, clients] as unknown as Parts)).noticeLeader();
+  new CommandRouter(
+    ...([context, {}, clients, { recordLeaderChange: ignored }] as unknown as Parts),
+  ).noticeLeader();
   return ranges;
 }
 
