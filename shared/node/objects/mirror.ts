@@ -26,6 +26,10 @@ export class Mirror {
   /** Rises when the live objects are discarded. A part that only an undo holds keeps its discarded one. */
   #generation = 1;
   #walks = 0;
+  /** The last walk, while live objects exist and no change has moved a part. Most changes replace primitives alone. */
+  #walked: Part[] | null = null;
+  /** The size of the parts of `#walked`. */
+  #keptBytes = 0;
   #walkedBytes = 0;
   #walkedDepth = 0;
 
@@ -89,6 +93,7 @@ export class Mirror {
       part.live = null;
       part.decoded = null;
     }
+    this.#walked = null;
     this.#generation++;
     this.#parts = new WeakMap();
     this.#stale.clear();
@@ -125,6 +130,9 @@ export class Mirror {
       [part.items, swap.items] = [swap.items, part.items];
       [part.bytes, swap.bytes] = [swap.bytes, part.bytes];
       if (part.generation === this.#generation) this.#stale.add(part);
+      if (this.#walked === null || part.walk !== this.#walks) continue;
+      if (hasSameParts(part.items, swap.items)) this.#keptBytes += part.bytes - swap.bytes;
+      else this.#walked = null;
     }
   }
 
@@ -166,7 +174,11 @@ export class Mirror {
   }
 
   /** All parts of the state, breadth first, so that paths are short. It records each one's path, and the size. */
-  #walk(): Part[] {
+  #walk(): readonly Part[] {
+    if (this.#walked !== null) {
+      this.#walkedBytes = this.#keptBytes;
+      return this.#walked;
+    }
     const walk = ++this.#walks;
     const parts = [this.#root];
     let bytes = 0;
@@ -185,8 +197,17 @@ export class Mirror {
     this.#root.walk = walk;
     this.#walkedBytes = bytes;
     this.#walkedDepth = pathOf(parts.at(-1)!).length;
+    this.#keptBytes = bytes;
+    if (this.#root.live !== null) this.#walked = parts;
     return parts;
   }
+}
+
+/** Whether both lists have the same parts at the same positions. */
+function hasSameParts(one: readonly unknown[], other: readonly unknown[]): boolean {
+  for (let at = Math.max(one.length, other.length) - 1; at >= 0; at--)
+    if (one[at] !== other[at] && (isPart(one[at]) || isPart(other[at]))) return false;
+  return true;
 }
 
 function reachableFrom(root: object): Set<object> {

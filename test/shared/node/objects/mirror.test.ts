@@ -187,3 +187,20 @@ test("a change is refused by a state that it was not made for", () => {
     expect(mirror.open()).toEqual(other);
   }
 });
+
+test("keeps its size and paths right over changes that move no part, and over those that do", () => {
+  const mirror = Mirror.of({ list: [{ note: "" }, { note: "b" }] });
+  const change = (edit: (list: { note: string }[]) => unknown) => {
+    edit((mirror.open() as { list: { note: string }[] }).list);
+    return mirror.apply(mirror.diff());
+  };
+  const empty = mirror.measure();
+  const longer = change((list) => Object.assign(list[0]!, { note: "12345" }));
+  expect(mirror.measure()).toBe(empty + 5);
+  mirror.toggle(longer);
+  expect(mirror.measure()).toBe(empty);
+  change((list) => list.reverse());
+  change((list) => Object.assign(list[0]!, { note: "c" }));
+  mirror.discardLive();
+  expect(mirror.open()).toEqual({ list: [{ note: "c" }, { note: "" }] });
+});
