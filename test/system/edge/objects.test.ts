@@ -27,7 +27,7 @@ async function open(sandbox: Sandbox, wrapsCalls = true) {
     edge,
     get,
     ask: <Value>(path: string) => get<Answer<Value>>(`call/${path}`),
-    rung: () => get<Record<string, number>>("rung"),
+    rung: () => get<Record<string, number[]>>("rung"),
   };
 }
 
@@ -98,22 +98,29 @@ test("a busy group goes through a gradual deployment with a migration, a rollbac
 test("the alarms of 1,000 sleeping groups ring, a third of them with A stopped", async ({ sandbox }) => {
   const { edge, ask, rung } = await open(sandbox, false);
   const names = Array.from({ length: 1000 }, (_, number) => `room-${number}`);
-  const times = new Map<string, number>();
-  const withoutA = new Set(names.filter((_, number) => number % 3 === 0));
-  await eachAtOnce(names, 6, async (name) => {
+  const times = new Map<string, number[]>();
+  const setTime = async (name: string) => {
     // workerd evicts an object after 10 s without an event.
     const at = Date.now() + 20_000;
-    times.set(name, at);
-    await until(
-      `${name} has its time`,
-      async () => (await ask(`${name}/set/${at}`)).code === undefined,
-      60_000,
-    );
-    if (withoutA.has(name)) expect((await post(`${edge.url}/g/${name}/A/chaos/stop`, {})).status).toBe(200);
+    times.set(name, [...(times.get(name) ?? []), at]);
+    await until(`${name} has its time`, async () => (await ask(`${name}/set/${at}`)).code === undefined);
+    return at;
+  };
+  const withoutA = new Set(names.filter((_, number) => number % 3 === 0));
+  await eachAtOnce(names, 6, async (name) => {
+    const at = await setTime(name);
+    if (!withoutA.has(name)) return;
+    expect((await post(`${edge.url}/g/${name}/A/chaos/stop`, {})).status).toBe(200);
+    // On a busy machine A may have rung before it was stopped.
+    if (Date.now() >= at) await setTime(name);
   });
-  await until("all have rung", async () => Object.keys(await rung()).length === names.length, 300_000);
-  const rungAt = await rung();
-  expect(names.filter((name) => rungAt[name]! < times.get(name)!)).toEqual([]);
+  const silent = async () => {
+    const runs = await rung();
+    return names.filter((name) => !runs[name]?.some((time) => time >= times.get(name)!.at(-1)!));
+  };
+  await expect.poll(silent, { timeout: 180_000, interval: 500 }).toEqual([]);
+  const runs = await rung();
+  expect(names.filter((name) => runs[name]![0]! < times.get(name)![0]!)).toEqual([]);
   expect((await totalsOf(edge, GROUP_CLASS)).constructions).toBeGreaterThan(5 * names.length);
 }, 1_800_000);
 
@@ -127,7 +134,7 @@ test.for(["1000", "off"])(
     await leader.insist(`set ${at}`);
     await edge.restart();
     expect(
-      await until("it has rung", async () => (await rung()).cluster ?? null, 60_000),
+      await until("it has rung", async () => (await rung()).cluster?.[0] ?? null, 60_000),
     ).toBeGreaterThanOrEqual(at);
   },
 );

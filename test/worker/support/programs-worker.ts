@@ -10,7 +10,7 @@ import { observed } from "./object-events.ts";
 /**
  * Objects of `defineObject`, as groups and as the single cluster. `/deploy/A/PROGRAM` moves member A of every group to another
  * program and ends its instances, as a gradual deployment does. `/call/NAME/METHOD/ARGUMENT` uses a handle, and `/rung` tells
- * when each alarm began the run that cleared its time. The Worker and its objects share an isolate under Miniflare.
+ * when each alarm has run. The Worker and its objects share an isolate under Miniflare.
  */
 
 const first = defineObject({
@@ -43,12 +43,11 @@ const second = defineObject({
   ],
 });
 
-const rung: Record<string, number> = {};
+const rung: Record<string, number[]> = {};
 
 async function ring(group: { set(at: null): Promise<unknown> }, name: string): Promise<void> {
-  const startedAt = Date.now();
+  rung[name] = [...(rung[name] ?? []), Date.now()];
   await group.set(null);
-  rung[name] ??= startedAt;
 }
 
 const programs = {
