@@ -13,11 +13,17 @@ import { observed } from "./object-events.ts";
  * when each alarm has run. The Worker and its objects share an isolate under Miniflare.
  */
 
+/** A command may have set a later time since the alarm began to run. */
+function expire(state: { at: number | null }): void {
+  if (state.at !== null && state.at <= Date.now()) state.at = null;
+}
+
 const first = defineObject({
   initial: () => ({ ids: [] as number[], at: null as number | null }),
   commands: {
     add: (state, id: number) => state.ids.push(id),
     set: (state, at: number | null) => void Object.assign(state, { at }),
+    expire,
   },
   reads: { ids: (state) => state.ids, at: (state) => state.at },
   alarmAt: (state) => state.at,
@@ -29,6 +35,7 @@ const second = defineObject({
   commands: {
     add: (state, id: number) => state.added.set(id, Math.random()).size,
     set: (state, at: number | null) => void Object.assign(state, { at }),
+    expire,
   },
   reads: { ids: (state) => [...state.added.keys()], at: (state) => state.at },
   alarmAt: (state) => state.at,
@@ -45,9 +52,9 @@ const second = defineObject({
 
 const rung: Record<string, number[]> = {};
 
-async function ring(group: { set(at: null): Promise<unknown> }, name: string): Promise<void> {
+async function ring(group: { expire(): Promise<unknown> }, name: string): Promise<void> {
   rung[name] = [...(rung[name] ?? []), Date.now()];
-  await group.set(null);
+  await group.expire();
 }
 
 const programs = {
@@ -76,7 +83,7 @@ export const RaftGroup = new Proxy(classes.first, {
 
 export class RaftObject extends createRaftObject(DurableObject, {
   stateMachine: () => first.create(),
-  alarm: (node) => ring({ set: () => node.execute(first.commands.set(null)) }, "cluster"),
+  alarm: (node) => ring({ expire: () => node.execute(first.commands.expire()) }, "cluster"),
 }) {}
 
 const cluster = createRaftWorker();
