@@ -41,7 +41,7 @@ export const BACKSTOP_MS = 45_000;
 
 /** The shortest and the longest pause before a quiet leader calls a member again that was away. */
 export const FIRST_CATCH_UP_MS = 60_000;
-export const LONGEST_CATCH_UP_MS = 86_400_000;
+export const MAX_CATCH_UP_MS = 86_400_000;
 
 /** A program's alarm that stays due rings again after a pause, which rises with its age from the first to the maximum. */
 export const FIRST_RETRY_MS = 10_000;

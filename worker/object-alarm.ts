@@ -5,8 +5,8 @@ import {
   DEEPEST_CALL,
   FIRST_CATCH_UP_MS,
   FIRST_RETRY_MS,
-  LONGEST_CATCH_UP_MS,
   MAX_ALARM_TIME,
+  MAX_CATCH_UP_MS,
   MAX_RETRY_MS,
 } from "./defaults.ts";
 import type { ObjectStorage } from "./platform.ts";
@@ -89,9 +89,7 @@ export class ObjectAlarm implements CallDepth {
     if (reason === "none") this.clear();
     else if (reason !== "member-behind") this.wakeWithin(BACKSTOP_MS);
     else
-      this.wakeWithin(
-        Math.min(FIRST_CATCH_UP_MS + Math.max(0, Date.now() - lastEntryTime), LONGEST_CATCH_UP_MS),
-      );
+      this.wakeWithin(Math.min(FIRST_CATCH_UP_MS + Math.max(0, Date.now() - lastEntryTime), MAX_CATCH_UP_MS));
   }
 
   /** An alarm that is set for an earlier time stays. */

@@ -1,3 +1,4 @@
+import { FIRST_CATCH_UP_MS } from "../../worker/defaults.ts";
 import type { SimulatedObject } from "../cluster/simulated-object.ts";
 import { objectsAmong } from "../cluster/simulated-object.ts";
 import { hasMajority } from "../invariants/members.ts";
@@ -69,7 +70,8 @@ async function missEntry(recovery: Recovery, [away, ...others]: SimulatedObject[
   if (away === undefined || asked === undefined) return;
   if (!hasMajority(logs.electorateAt(asked.id), (id) => others.some((one) => one.id === id))) return;
   away.crash(true);
-  const before = logs.committedIndex;
+  const { scheduler } = recovery.cluster;
+  const [before, began] = [logs.committedIndex, scheduler.now];
   for (let request = 0; request < mostRequests && logs.committedIndex === before; request++)
     await ask(recovery, asked);
   await awaitRest(recovery, `while ${away.id} is down`);
@@ -77,7 +79,8 @@ async function missEntry(recovery: Recovery, [away, ...others]: SimulatedObject[
   evictAll(recovery);
   away.start();
   const hasCaughtUp = () => storedCommit(recovery, away) === logs.committedIndex;
-  if (!(await waitFor(recovery, hasCaughtUp, away.alarm.maxCatchUpMs + restWithinMs)))
+  // The leader's pause grows with the age of its last entry.
+  if (!(await waitFor(recovery, hasCaughtUp, FIRST_CATCH_UP_MS + scheduler.now - began + restWithinMs)))
     throw stuck(recovery, "liveness", `no alarm has brought ${away.id} up to entry ${logs.committedIndex}`);
   recovery.cluster.monitor.does(away.id, "has caught up");
   recovery.cluster.counts.add("objects: caught up by an alarm");

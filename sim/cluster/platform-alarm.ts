@@ -1,23 +1,26 @@
 import type { RaftNode } from "../../shared/node/node.ts";
 import type { AlarmReason } from "../../shared/node/node-options.ts";
-import { LONGEST_CATCH_UP_MS } from "../../worker/defaults.ts";
 import { ObjectAlarm } from "../../worker/object-alarm.ts";
 import type { Random } from "../random.ts";
 import type { MachineClock } from "./machine-clock.ts";
 import type { MachineGlobals } from "./machine-globals.ts";
 import { machineGlobals } from "./machine-globals.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { AlarmOwner, HostAlarm } from "./simulated-alarm.ts";
 
 /** The platform repeats an alarm until its handler has run. */
 const RETRY_MS = 2000;
 
+interface AlarmOwner {
+  ring(): void;
+  /** The object will never run again. */
+  isGone(): boolean;
+}
+
 /**
- * The alarm of an object whose program has one: the real `ObjectAlarm`, called as worker/object-node.ts calls it. The stored
+ * An object's alarm: the real `ObjectAlarm`, called as worker/object-node.ts calls it. The stored
  * time follows the object's time of day, and outlives its instances.
  */
-export class PlatformAlarm implements HostAlarm {
-  readonly maxCatchUpMs = LONGEST_CATCH_UP_MS;
+export class PlatformAlarm {
   readonly #scheduler: Scheduler;
   readonly #clock: MachineClock;
   readonly #globals: MachineGlobals;
@@ -37,17 +40,18 @@ export class PlatformAlarm implements HostAlarm {
     clock.onStep = () => this.#schedule();
   }
 
+  /** Whether a new instance is to start awake. */
   get isPending(): boolean {
     return this.#instance.isPending;
   }
 
-  beginInstance(hasTables: boolean): void {
+  beginInstance(mayBeProgram: boolean): void {
     const store = async (at: number | Date | null) => {
       this.#stored = at === null ? null : Number(at);
       this.#schedule();
     };
     const storage = { setAlarm: store, deleteAlarm: () => store(null) };
-    this.#instance = new ObjectAlarm(storage, this.#stored, () => {}, hasTables);
+    this.#instance = new ObjectAlarm(storage, this.#stored, () => {}, mayBeProgram);
   }
 
   follow(reason: AlarmReason, node: RaftNode): void {
@@ -69,6 +73,7 @@ export class PlatformAlarm implements HostAlarm {
     });
   }
 
+  /** The alarm has reached the newest instance. `isAlive`: it still is the newest. */
   handle(node: RaftNode, isAlive: () => boolean): void {
     const instance = this.#instance;
     if (this.#handling?.isAlive() || this.#stored === null || this.#stored > this.#clock.wallTime()) return;

@@ -7,8 +7,6 @@ import type { Witness } from "../invariants/monitor.ts";
 import type { MachineOptions } from "./machine.ts";
 import { SimulatedMachine } from "./machine.ts";
 import { PlatformAlarm } from "./platform-alarm.ts";
-import type { HostAlarm } from "./simulated-alarm.ts";
-import { SimulatedAlarm } from "./simulated-alarm.ts";
 import type { SimulatedProcess } from "./simulated-process.ts";
 import type { World } from "./world.ts";
 
@@ -35,7 +33,7 @@ interface Afterlife {
  * wait for the start. An object that has crashed is down until `start`.
  */
 export class SimulatedObject<Machine extends StateMachine = StateMachine> extends SimulatedMachine<Machine> {
-  readonly alarm: HostAlarm;
+  readonly alarm: PlatformAlarm;
   /** It is started whenever it has no instance, as if someone kept asking for its status. */
   isKeptRunning = false;
   readonly #world: World;
@@ -50,10 +48,7 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
     this.#world = world;
     const ring = () => this.#onAlarm();
     const isGone = () => this.hasLostDisk || this.isRetired;
-    this.alarm =
-      options.alarm === undefined
-        ? new SimulatedAlarm(world.scheduler, options.clock, { ring, isGone })
-        : new PlatformAlarm(world.scheduler, options.clock, options.random, { ring, isGone });
+    this.alarm = new PlatformAlarm(world.scheduler, options.clock, options.random, { ring, isGone });
   }
 
   get isDown(): boolean {
@@ -74,7 +69,8 @@ export class SimulatedObject<Machine extends StateMachine = StateMachine> extend
 
   #boot(): void {
     if (this.process !== null || this.isDown) return;
-    this.alarm.beginInstance(this.#world.monitor.logs.of(this.id).durable.boot > 0);
+    const hasTables = this.#world.monitor.logs.of(this.id).durable.boot > 0;
+    this.alarm.beginInstance(hasTables && this.options.alarm !== undefined);
     super.start(!this.alarm.isPending && this.#resumesTerm);
   }
 

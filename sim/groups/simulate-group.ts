@@ -1,3 +1,4 @@
+import { FIRST_CATCH_UP_MS } from "../../worker/defaults.ts";
 import type { Outcome } from "../checkers/history.ts";
 import type { SimulatedMachine } from "../cluster/machine.ts";
 import { objectsAmong } from "../cluster/simulated-object.ts";
@@ -138,7 +139,8 @@ export async function simulateGroup(
     for (const member of machines) member.evict();
     const hadData = away !== null && tablesWithData(away).length > 0;
     away?.start();
-    await run(members[0]!.object.alarm.maxCatchUpMs + restMs);
+    // The leader's pause grows with the age of its last entry.
+    await run(FIRST_CATCH_UP_MS + 2 * restMs);
     for (const member of machines) {
       // Only what is durable counts.
       member.crash(true);

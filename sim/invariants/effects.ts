@@ -16,6 +16,7 @@ interface Effect {
   readonly result: string;
   /** The handler of an object has thrown, so the entry carries only the answer. */
   readonly isRefusedChange: boolean;
+  readonly isChange: boolean;
 }
 
 interface Applying {
@@ -25,6 +26,8 @@ interface Applying {
 
 /** The replicas apply the same commands in the same order, each once (paper 5.3, thesis 6.3). */
 export class EffectInvariants {
+  /** An object's first change is committed. A program without `legacy` then passes over the commands before it. */
+  isConverted = false;
   readonly #report: Report;
   readonly #replicas = new Map<NodeId, Applying>();
   readonly #effects: Effect[] = [];
@@ -72,8 +75,12 @@ export class EffectInvariants {
       index: entry.index,
       term: entry.term,
       command: `${schema} ${Buffer.from(bytes).toString("latin1")} ${origin ? originKey(origin) : ""}`,
-      result: known !== undefined && isLost(result) ? known.result : (resultToJson(result) ?? ""),
+      result:
+        known !== undefined && this.#isPassedOver(known, result)
+          ? known.result
+          : (resultToJson(result) ?? ""),
       isRefusedChange: schema === CHANGE_SCHEMA && isRefusal(result),
+      isChange: schema === CHANGE_SCHEMA,
     };
     replica.effects++;
     if (known === undefined) {
@@ -99,7 +106,7 @@ export class EffectInvariants {
   answered(origin: OriginName, index: LogIndex, result: unknown): void {
     const effect = this.#byOrigin.get(originKey(origin));
     const resultText = resultToJson(result) ?? "";
-    if (effect !== undefined && effect.index === index && (effect.result === resultText || isLost(result)))
+    if (effect?.index === index && (effect.result === resultText || this.#isPassedOver(effect, result)))
       return;
     this.#report(
       "acknowledged-took-effect",
@@ -115,6 +122,10 @@ export class EffectInvariants {
     this.#none.add(key);
     const effect = this.#byOrigin.get(key);
     if (effect !== undefined) this.#reportNone(key, effect);
+  }
+
+  #isPassedOver({ isChange }: Effect, result: unknown): boolean {
+    return this.isConverted && !isChange && isRefusal(result) && result.refused === "result-lost";
   }
 
   #add(id: NodeId, effect: Effect, origin: Origin | null): void {
@@ -138,11 +149,6 @@ export class EffectInvariants {
 }
 
 export type OriginName = Pick<Origin, "node" | "boot" | "sequence">;
-
-/** An object without `legacy` passes over the logged commands before its conversion. */
-function isLost(result: unknown): boolean {
-  return isRefusal(result) && result.refused === "result-lost";
-}
 
 function originKey({ node, boot, sequence }: OriginName): string {
   return `${node}.${boot}.${sequence}`;

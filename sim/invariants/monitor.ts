@@ -2,7 +2,7 @@ import { InvariantViolation } from "../../shared/errors.ts";
 import type { NodeStatus } from "../../shared/node/api.ts";
 import type { NodeEvent } from "../../shared/node/observe/events.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
-import { FIRST_LEVEL } from "../../shared/raft/level.ts";
+import { FIRST_LEVEL, LEVEL_WITH_CHANGES, LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { CampaignCause, LogIndex, NodeId } from "../../shared/raft/types.ts";
 import type { LogEntry } from "../../shared/storage/entry.ts";
 import { BOOTS_PER_GENERATION, MachineNames, machineOrigin, nodeIdOf } from "../cluster/machine-names.ts";
@@ -23,6 +23,7 @@ import { Violation } from "./violation.ts";
 /** Refusals that are legitimate during membership changes. recovery.ts detects a node that is refused wrongly. */
 const refusalsOfChanges = ["removed", "join-refused", "not-a-member"];
 const refusalsAtReusedAddress = ["wrong-id", "two-ids-at-one-address"];
+const levelBeforeChanges = `level ${LEVEL_WITH_GROUPS}, this cluster is at level ${LEVEL_WITH_CHANGES}`;
 const refusalsOfNamesakes = ["wrong-store", "duplicate-id"];
 
 /** The names under which events are counted. */
@@ -96,8 +97,8 @@ export class Monitor {
   onChange: ((id: NodeId) => void) | null = null;
   /** A new node has the address of an earlier one, which peers may still call there. */
   hasReusedAddress = false;
-  /** A program of `defineStateMachine` may run after a conversion, and is refused then. */
-  hasEarlierProgram = false;
+  /** Whether a program of `defineStateMachine` has run. After a conversion it is refused for its level. */
+  hasEarlierProgram = (): boolean => false;
   /** Machines whose id another one is to take over. */
   readonly superseded = new Set<string>();
   /** Called once, when the first entry of all is written. */
@@ -336,7 +337,8 @@ export class Monitor {
    */
   #noteRefusal(id: NodeId, code: string, message: string): void {
     if (this.onChange !== null && refusalsOfChanges.includes(code)) return;
-    if (this.hasEarlierProgram && code === "protocol-version") return;
+    if (code === "protocol-version" && this.hasEarlierProgram() && message.includes(levelBeforeChanges))
+      return;
     if (this.hasReusedAddress && refusalsAtReusedAddress.includes(code)) return;
     if (refusalsOfNamesakes.includes(code) && this.#mayBeOfSuperseded(id, message)) return;
     if (code === "peer-lists-differ") this.#counts.add("lists that seemed to differ");

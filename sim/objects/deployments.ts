@@ -24,6 +24,7 @@ export class Deployments {
   /** What a process that starts may get. The last one is being deployed. */
   #offered: readonly number[];
   #newest: number;
+  #hasRunFirstRelease = false;
 
   constructor(random: Random, settings: ProgramSettings) {
     this.#random = random;
@@ -38,13 +39,14 @@ export class Deployments {
     const machine = createRelease(release, !this.isConverted || this.#random.chance(0.5), this.#settings);
     if (release > 0) (machine as ObjectMachine<unknown>).pieceBytes = this.#pieceBytes;
     this.#releases.set(machine, release);
+    this.#hasRunFirstRelease ||= release === 0;
     return machine;
   };
 
   start(cluster: SimulatedCluster, faults: Faults): void {
     const { machines, scheduler, counts, monitor } = cluster;
     const random = this.#random;
-    monitor.hasEarlierProgram = true;
+    monitor.hasEarlierProgram = () => this.#hasRunFirstRelease;
     const restart = (machine: SimulatedMachine) => {
       if (this.#isOutdated(machine)) faults.keepDown(machine, random.between(1, 50));
     };

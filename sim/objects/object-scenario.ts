@@ -77,6 +77,7 @@ export class ObjectScenario implements WorkloadScenario {
       if (number > 0) counts.add("changes of several pieces");
       if (this.#hasLogged && !this.#deployments.isConverted) counts.add("conversions");
       this.#deployments.isConverted = true;
+      this.#cluster.monitor.effects.isConverted = this.#hasLogged;
       if (isRefusal(result)) counts.add(`handlers that threw ${result.refused}`);
       else this.#timers = (result as ProgramResult | undefined)?.timers ?? this.#timers;
     } else this.#hasLogged = true;

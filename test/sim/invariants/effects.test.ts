@@ -1,4 +1,6 @@
 import { describe, expect, test } from "vitest";
+import { RaftLiteError } from "../../../shared/errors.ts";
+import { refusal } from "../../../shared/refusal.ts";
 import { EffectInvariants } from "../../../sim/invariants/effects.ts";
 import type { InvariantName } from "../../../sim/invariants/violation.ts";
 import { command } from "../support.ts";
@@ -54,6 +56,18 @@ describe("replicas", () => {
       differ(effects);
     });
     expect(found).toBe("state-machine-safety");
+  });
+
+  test.each([
+    [false, "state-machine-safety"],
+    [true, undefined],
+  ])("lose the result of a logged command only after a conversion: %s", (isConverted, violation) => {
+    const found = watch((effects) => {
+      apply(effects, "A", command(1, "SET x=1"), "OK");
+      effects.isConverted = isConverted;
+      apply(effects, "B", command(1, "SET x=1"), refusal(new RaftLiteError("result-lost", "not known")));
+    });
+    expect(found).toBe(violation);
   });
 
   test("monotonic-applied: an entry is applied again in one run", () => {
