@@ -1,3 +1,4 @@
+import { CallOrder } from "./call-order.ts";
 import type { Entry } from "./entry.ts";
 import { badInput } from "./errors.ts";
 import type { Send } from "./exchange.ts";
@@ -5,6 +6,7 @@ import type { Lock } from "./held-lock.ts";
 import { checkCount, checkFetch, checkGuards, checkMs, checkToken, nodeUrls } from "./input.ts";
 import type { LockOptions } from "./lock.ts";
 import { elect, LockAttempts } from "./lock.ts";
+import { LockClient } from "./lock-client.ts";
 import type { KnownNode } from "./nodes.ts";
 import { Nodes } from "./nodes.ts";
 import type { CommandResult, Executed, Health, NodeStatus, TypedCommand } from "./observe.ts";
@@ -88,6 +90,8 @@ export class Client {
   /** Without `retryUnknown`, because locks and updates must know the outcome of their writes. */
   readonly #caller: Caller;
   readonly #retryUnknown: boolean;
+  readonly #locks: LockClient;
+  readonly #updates = new CallOrder();
 
   constructor({ nodes, token, fetch, timeoutMs, retryUnknown = false }: ClientOptions) {
     checkToken(token);
@@ -101,6 +105,7 @@ export class Client {
       timeoutMs: timeoutMs ?? DEFAULT_TIMEOUT_MS,
     };
     this.#retryUnknown = retryUnknown;
+    this.#locks = new LockClient(this.#caller);
   }
 
   /** The entry of a key; null when there is no such key. Linearizable, unless `stale`. */
@@ -188,20 +193,20 @@ export class Client {
    */
   async update(key: string, change: Change, options: CallOptions = {}): Promise<Entry | null> {
     checkGuards(options, []);
-    return await update(this.#callerFor(options), key, change, options.signal);
+    return await update(this.#callerFor(options), this.#updates, key, change, options.signal);
   }
 
   /**
-   * Waits for the lock on the key `name`, whose value it replaces and at last deletes (docs/guides/locks.md). Rejects with ClientError
-   * `lock-taken` when the lock is still taken after `timeoutMs`.
+   * Waits for the lock on the key `name`, whose value it replaces and at last deletes (docs/guides/locks.md). Waiters get
+   * it in the order of their arrival. Rejects with ClientError `lock-taken` when the lock is still taken after `timeoutMs`.
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    return await new LockAttempts(this.#caller, name, options).wait(false);
+    return await new LockAttempts(this.#locks, name, options).wait(false);
   }
 
-  /** As `lock`, but resolves with null when the lock is taken. */
+  /** As `lock`, but resolves with null when the lock is taken or has waiters. */
   async tryLock(name: string, options: LockOptions = {}): Promise<Lock | null> {
-    return await new LockAttempts(this.#caller, name, options).once();
+    return await new LockAttempts(this.#locks, name, options).once();
   }
 
   /**
@@ -214,7 +219,7 @@ export class Client {
     lead: (lock: Lock) => Result | Promise<Result>,
     options: LockOptions = {},
   ): Promise<Result> {
-    return await elect(this.#caller, name, lead, options);
+    return await elect(this.#locks, name, lead, options);
   }
 
   /** A command of your own state machine, with the type of its result: `execute(counter.commands.add(5))`. */

@@ -1,11 +1,7 @@
-import { LOCK_KEYS } from "../own-keys.ts";
 import { notDone } from "./errors.ts";
 import { sleep } from "./limit.ts";
 import type { Caller } from "./perform.ts";
-import { perform } from "./perform.ts";
-import { destroySession, renewSession, repeatable } from "./session.ts";
-import type { TxnOperation } from "./txn.ts";
-import { txnCall } from "./txn.ts";
+import { renewSession } from "./session.ts";
 import { watchKey } from "./watch.ts";
 
 /** `Symbol.asyncDispose`, in programs whose types have it. */
@@ -16,7 +12,7 @@ export interface Lock extends Record<DisposeKey, () => Promise<void>> {
   readonly name: string;
   /** The fencing token: higher than that of every earlier holder. */
   readonly token: number;
-  /** For `check-session` in a transaction. */
+  /** For `check-session` in a transaction. No later turn at the lock has this session. */
   readonly session: string;
   /**
    * Fires before another client can hold the lock, with ClientError `lock-lost` or `lock-released`. Reading this
@@ -38,6 +34,10 @@ export interface Lease {
 /** Timers stand still while a machine is suspended, so the clocks are checked this often. */
 const CLOCK_CHECK_MS = 250;
 const LONGEST_RENEWAL_PERIOD_MS = 30_000;
+/** A shorter turn needs no watch of its key, whose abort would close a connection. */
+const WATCH_AFTER_MS = 20;
+/** The id of no session. */
+const NO_SESSION = "00000000-0000-0000-0000-000000000000";
 
 export function renewalPeriodMs(ttlMs: number): number {
   return Math.min(LONGEST_RENEWAL_PERIOD_MS, ttlMs / 3);
@@ -59,31 +59,12 @@ export function stopwatch(): () => number {
   };
 }
 
-/**
- * A lock holds two keys. A deleted key is free at once, before its holder can know. The other key then keeps clients out
- * until the holder has released it.
- */
-export function keysOfLock(name: string): string[] {
-  return [LOCK_KEYS + name, name];
-}
-
-/** Deletes those keys that the session holds, so that its end starts no lock-delay, and destroys it. Never rejects. */
-export async function giveUp(caller: Caller, keys: readonly string[], session: string): Promise<void> {
-  let held = keys;
-  for (let round = 0; round < keys.length && held.length > 0; round++) {
-    const checks = held.map((key): TxnOperation => ({ verb: "check-session", key, session }));
-    const call = txnCall([...checks, ...held.map((key): TxnOperation => ({ verb: "delete", key }))]);
-    const result = await perform(caller, repeatable(call, "the lock was not released")).catch(() => null);
-    if (result === null || result.ok) break;
-    held = held.filter((_, at) => !result.errors.some(({ operation }) => operation === at));
-  }
-  await destroySession(caller, session);
-}
-
 interface Acquired extends Lease {
   readonly name: string;
   readonly token: number;
   readonly ttlMs: number;
+  /** Never rejects. `takeLease` gives the lease for another turn, or null if its session must end with this one. */
+  readonly release: (takeLease: () => Lease | null) => Promise<void>;
 }
 
 /** Renews and watches a lock. `end` is the controller of its signal `lost`. */
@@ -95,6 +76,7 @@ export function holdLock(caller: Caller, acquired: Acquired, end: AbortControlle
   /** Why the last renewal has failed. */
   let failure: unknown;
   let released: Promise<void> | undefined;
+  let sessionUse: "unread" | "read" | "reused" = "unread";
 
   void watchClocks();
   void renew();
@@ -104,7 +86,11 @@ export function holdLock(caller: Caller, acquired: Acquired, end: AbortControlle
   const lock: Omit<Lock, DisposeKey> = {
     name,
     token,
-    session,
+    get session() {
+      if (sessionUse === "reused") return NO_SESSION;
+      sessionUse = "read";
+      return session;
+    },
     get lost() {
       remainingMs();
       return signal;
@@ -119,8 +105,15 @@ export function holdLock(caller: Caller, acquired: Acquired, end: AbortControlle
 
   function release(): Promise<void> {
     finish("lock-released", "was released");
-    released ??= giveUp(caller, keysOfLock(name), session);
+    released ??= acquired.release(takeLease);
     return released;
+  }
+
+  /** A late `check-session` of this turn would pass in a later turn with the same session. So only an unread id is reused. */
+  function takeLease(): Lease | null {
+    if (sessionUse === "read") return null;
+    sessionUse = "reused";
+    return { session, ageMs };
   }
 
   /** Also fires `lost` when no time is left. */
@@ -151,6 +144,8 @@ export function holdLock(caller: Caller, acquired: Acquired, end: AbortControlle
   }
 
   async function watchHolder(): Promise<void> {
+    await sleep(WATCH_AFTER_MS, signal);
+    if (signal.aborted) return;
     for await (const { entry } of watchKey(caller, name, { signal, waitMs: periodMs }))
       if (entry?.session !== session)
         return lose("its key was deleted or released, or its session has ended");

@@ -8,7 +8,7 @@ import { LONGEST_TIMER_MS } from "./limit.ts";
 /** Checks of input before a request is sent. All functions throw ClientError with outcome `none`. */
 
 /** A node's limits (docs/reference/limits.md). It refuses more with 413. */
-const LONGEST_KEY_BYTES = 512;
+export const LONGEST_KEY_BYTES = 512;
 const LARGEST_BODY_BYTES = 1_048_576;
 
 const encoder = new TextEncoder();

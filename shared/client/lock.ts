@@ -1,22 +1,17 @@
 import { bareName } from "../stray-guard.ts";
 import { badInput, ClientError, isTemporary, notDone } from "./errors.ts";
 import type { Lease, Lock } from "./held-lock.ts";
-import { giveUp, holdLock, keysOfLock, renewalPeriodMs, stopwatch } from "./held-lock.ts";
-import { checkKey, checkMs, checkPath } from "./input.ts";
+import { holdLock, renewalPeriodMs, stopwatch } from "./held-lock.ts";
+import { checkKey, checkMs } from "./input.ts";
 import { backoffMs, Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
+import type { LockClient } from "./lock-client.ts";
+import type { LockKeys } from "./lock-keys.ts";
+import { keysOfLock } from "./lock-keys.ts";
+import { hasWaiters, LockWaiter } from "./lock-queue.ts";
+import { giveUp, releaseLock } from "./lock-release.ts";
 import type { Caller } from "./perform.ts";
-import { perform } from "./perform.ts";
-import { getCall } from "./reads.ts";
 import type { SessionRequest } from "./session.ts";
-import {
-  createSession,
-  LONGEST_TTL_MS,
-  renewSession,
-  repeatable,
-  SHORTEST_TTL_MS,
-  TIDY_MS,
-} from "./session.ts";
-import { txnCall } from "./txn.ts";
+import { createSession, LONGEST_TTL_MS, renewSession, SHORTEST_TTL_MS, TIDY_MS } from "./session.ts";
 
 export interface LockOptions {
   /** How long the lock counts as held without a confirmed renewal: from 10,000 ms, the default, to a day. */
@@ -35,6 +30,9 @@ export interface LockOptions {
   /** Called for each error after which the wait continues. Must not throw. */
   readonly onRetry?: ((error: ClientError) => void) | undefined;
 }
+
+/** A step without the lock. After `waiting` the next step follows at once, and after `refused` it follows a pause. */
+type Progress = "waiting" | "refused";
 
 /** With the default lock-delay a holder has this long to stop after `lost`. */
 export const STOP_WITHIN_MS = 3_000;
@@ -55,43 +53,47 @@ function refuseOtherNames(options: LockOptions): void {
   }
 }
 
-/** One call's attempts to get a lock. */
+/** One call's attempts to get a lock. docs/internals/locks.md describes the recipe. */
 export class LockAttempts {
   /** The controller of the lock's signal `lost`. */
   readonly end = new AbortController();
+  readonly #client: LockClient;
   readonly #caller: Caller;
-  readonly #name: string;
+  readonly #keys: LockKeys;
   readonly #options: LockOptions;
   readonly #terms: SessionRequest;
   readonly #limit: Limit;
-  #lease: Lease | null = null;
-  /** The key that the last answered attempt could not get. */
-  #taken: string | null = null;
-  /** An attempt has, or may have, succeeded. */
-  #mayHold = false;
+  /** The call's session, and what that has done at the lock. */
+  #own: { lease: Lease; readonly waiter: LockWaiter } | null = null;
+  /** An answer has shown another holder or waiter. */
+  #isTaken = false;
+  /** False if the token has no right to the queue's keys. */
+  #mayQueue = true;
+  /** This client has just passed the same lock to a waiter. */
+  #isReturning = false;
 
-  constructor(caller: Caller, name: string, options: LockOptions) {
+  constructor(client: LockClient, name: string, options: LockOptions) {
     const { ttlMs = SHORTEST_TTL_MS, holder = "", timeoutMs, signal } = options;
     checkKey(name);
     refuseOtherNames(options);
-    checkPath(keysOfLock(name)[0], "lock's name with its prefix");
+    this.#keys = keysOfLock(name);
     checkMs("timeoutMs", timeoutMs);
     checkMs("ttlMs", ttlMs, LONGEST_TTL_MS, SHORTEST_TTL_MS);
     const { lockDelayMs = Math.min(LONGEST_LOCK_DELAY_MS, ttlMs + STOP_WITHIN_MS) } = options;
     checkMs("lockDelayMs", lockDelayMs, LONGEST_LOCK_DELAY_MS, 0);
     if (typeof holder !== "string" || holder.length > LONGEST_HOLDER)
       throw badInput("bad-holder", `holder is not a string of at most ${LONGEST_HOLDER} characters`);
-    this.#caller = caller;
-    this.#name = name;
+    this.#client = client;
+    this.#caller = client.caller;
     this.#options = options;
     this.#terms = { name: holder, ttlMs, lockDelayMs };
     this.#limit = new Limit(timeoutMs ?? LONGEST_TIMER_MS, signal);
     if (timeoutMs === undefined) this.#limit.stopTimer();
   }
 
-  /** Resolves with null when the lock is taken. */
+  /** Resolves with null when the lock is taken or has waiters. */
   once(): Promise<Lock | null> {
-    return this.#finish(this.#attempt());
+    return this.#finish(this.#takeIfUnwanted());
   }
 
   /** Unless `isPatient`, a cluster that does not answer the first attempt is an error: its address may be wrong. */
@@ -107,92 +109,137 @@ export class LockAttempts {
     } catch (error) {
       this.#options.signal?.throwIfAborted();
       if (error !== this.#limit.signal.reason) throw error;
-      const what = `the lock ${JSON.stringify(this.#name)}`;
+      const what = `the lock ${JSON.stringify(this.#keys.name)}`;
       const within = `within ${this.#options.timeoutMs} ms`;
-      if (this.#taken === null) throw notDone(503, "timeout", `no answer about ${what} ${within}`);
+      if (!this.#isTaken) throw notDone(503, "timeout", `no answer about ${what} ${within}`);
       throw notDone(409, "lock-taken", `${what} did not become free ${within}`);
     } finally {
       this.#limit.dispose();
-      const keys = this.#mayHold ? keysOfLock(this.#name) : [];
-      if (lock === null && this.#lease !== null)
-        await giveUp({ ...this.#caller, timeoutMs: TIDY_MS }, keys, this.#lease.session);
+      if (lock === null) await this.#leave();
     }
+  }
+
+  async #leave(): Promise<void> {
+    const waiter = this.#own?.waiter;
+    this.#own = null;
+    if (waiter !== undefined) await giveUp({ ...this.#caller, timeoutMs: TIDY_MS }, waiter);
   }
 
   async #attemptUntilHeld(isPatient: boolean): Promise<Lock> {
     const { signal } = this.#limit;
-    for (let pauses = 0; ; pauses++) {
+    const lastTurn = this.#client.takeLastTurn(this.#keys.name, this.#terms);
+    this.#isReturning = lastTurn !== null;
+    if (lastTurn?.lease) this.#begin(lastTurn.lease);
+    for (let pauses = 0; ; ) {
       let askedMs = 0;
       try {
-        if (await this.#untilFree()) pauses = 0;
-        const lock = await this.#attempt();
-        if (lock !== null) return lock;
+        const found = this.#own?.waiter.isWaiting ? await this.#advance() : await this.#arrive();
+        if (typeof found !== "string") return found;
+        if (found === "waiting") {
+          pauses = 0;
+          continue;
+        }
       } catch (error) {
-        const goesOn = isPatient || this.#taken !== null;
+        const goesOn = isPatient || this.#isTaken;
         if (!goesOn || !(error instanceof ClientError) || !isTemporary(error)) throw error;
         this.#options.onRetry?.(error);
         askedMs = Math.min(this.#terms.ttlMs, error.retryAfterMs);
       }
-      // The end of a lock-delay wakes no reader, so it is found by trying.
-      await sleep(askedMs + backoffMs(pauses), signal);
+      // The end of a lock-delay wakes no reader, so the first waiter finds it by trying.
+      await sleep(askedMs + backoffMs(pauses++), signal);
     }
   }
 
-  /** Waits by blocking reads while another session holds the key. Resolves with whether one did. */
-  async #untilFree(): Promise<boolean> {
-    if (this.#taken === null) return false;
-    const holdMs = renewalPeriodMs(this.#terms.ttlMs);
-    const caller = { ...this.#caller, timeoutMs: this.#caller.timeoutMs + Math.ceil(holdMs) };
-    for (let index = 0; ; ) {
-      const call = getCall(this.#taken, false, index === 0 ? undefined : { index, holdMs });
-      const found = await perform(caller, call, this.#limit.signal);
-      const holder = found.rows[0]?.session ?? null;
-      if (holder === null || holder === this.#lease?.session) return index > 0;
-      index = found.index;
-      await this.#freshLease();
-    }
-  }
-
-  async #attempt(): Promise<Lock | null> {
-    const { ttlMs, name: value } = this.#terms;
-    const keys = keysOfLock(this.#name);
-    for (;;) {
-      const lease = await this.#freshLease();
-      const txn = txnCall(keys.map((key) => ({ verb: "lock", key, value, session: lease.session })));
-      const call = repeatable(txn, "the lock was not acquired");
-      this.#mayHold = true;
-      const { ok, token, errors } = await perform(this.#caller, call, this.#limit.signal);
-      this.#mayHold = ok;
-      const [refusal] = errors;
-      if (refusal?.message.startsWith("invalid session")) this.#lease = null;
-      else if (refusal !== undefined) {
-        this.#taken = keys[refusal.operation] ?? this.#name;
-        return null;
-      } else if (token === undefined) {
-        throw notDone(502, "no-node", "the answer lacks the header raft-lock-token");
-      } else if (lease.ageMs() < ttlMs - renewalPeriodMs(ttlMs)) {
-        return holdLock(this.#caller, { ...lease, name: this.#name, token, ttlMs }, this.end);
-      }
-      // The session has ended, or the answer came so late that it may have.
-    }
-  }
-
-  /** Renews the session when that is due, and makes one when there is none. */
-  async #freshLease(): Promise<Lease> {
+  /** Takes the lock or a place in its queue, after the earlier calls of this client have done so. */
+  async #arrive(): Promise<Lock | Progress> {
     const { signal } = this.#limit;
-    const old = this.#lease;
-    if (old !== null && old.ageMs() < renewalPeriodMs(this.#terms.ttlMs)) return old;
+    const ticket = this.#client.arrivals.enter(this.#keys.name);
+    try {
+      const { mayBeQueued } = await this.#freshWaiter();
+      await ticket.untilFirst(signal);
+      const lock = this.#isReturning || mayBeQueued ? null : await this.#takeIfUnwanted();
+      if (lock !== null) return lock;
+      const waiter = await this.#freshWaiter();
+      if (!this.#mayQueue) waiter.waitOutside();
+      else if (!(await waiter.join(this.#isReturning, signal))) this.#own = null;
+      this.#isTaken = true;
+      return "waiting";
+    } finally {
+      ticket.leave();
+    }
+  }
+
+  async #takeIfUnwanted(): Promise<Lock | null> {
+    const { signal } = this.#limit;
+    for (;;) {
+      const waiter = await this.#freshWaiter();
+      const isWanted = !waiter.mayHold && (await this.#hasWaiters());
+      // A copy of the request that arrives when this call has a place must not take the lock out of turn.
+      const guards = this.#mayQueue ? [{ verb: "check-not-exists", key: waiter.place } as const] : [];
+      const found = isWanted ? "refused" : await waiter.acquire(signal, ...guards);
+      if (found === "refused") {
+        this.#isTaken = true;
+        return null;
+      }
+      if (found === "ended") this.#own = null;
+      const lock = found === "ended" ? null : this.#hold(found);
+      if (lock !== null) return lock;
+    }
+  }
+
+  async #hasWaiters(): Promise<boolean> {
+    try {
+      return await hasWaiters(this.#caller, this.#keys, this.#limit.signal);
+    } catch (error) {
+      const isForbidden = error instanceof ClientError && error.code === "forbidden";
+      if (!isForbidden || !this.#keys.isShortened) throw error;
+      this.#mayQueue = false;
+      return false;
+    }
+  }
+
+  /** Waits for a change that concerns this waiter, but not beyond its next renewal. */
+  async #advance(): Promise<Lock | Progress> {
+    const waiter = await this.#freshWaiter();
+    if (!waiter.isWaiting) return "waiting";
+    const holdMs = Math.max(1, renewalPeriodMs(this.#terms.ttlMs) - this.#own!.lease.ageMs());
+    const found = await waiter.advance(Math.ceil(holdMs), this.#limit.signal);
+    if (typeof found === "number") return this.#hold(found) ?? "waiting";
+    if (found !== "ended") return found;
+    await this.#leave();
+    return "refused";
+  }
+
+  /** Returns null if the answer came so late that the session may have ended. */
+  #hold(token: number): Lock | null {
+    const { lease, waiter } = this.#own!;
+    const { ttlMs } = this.#terms;
+    if (lease.ageMs() >= ttlMs - renewalPeriodMs(ttlMs)) return null;
+    const release = (takeLease: () => Lease | null) => releaseLock(this.#client, waiter, takeLease);
+    return holdLock(this.#caller, { ...lease, name: this.#keys.name, token, ttlMs, release }, this.end);
+  }
+
+  /** Renews the session when that is due, and makes one when there is none. A new session has no place in the queue. */
+  async #freshWaiter(): Promise<LockWaiter> {
+    const { signal } = this.#limit;
+    const own = this.#own;
+    if (own !== null && own.lease.ageMs() < renewalPeriodMs(this.#terms.ttlMs)) return own.waiter;
     const ageMs = stopwatch();
-    const isAlive = old !== null && (await renewSession(this.#caller, old.session, signal));
-    const session = isAlive ? old.session : await createSession(this.#caller, this.#terms, signal);
-    this.#lease = { ageMs, session };
-    return this.#lease;
+    if (own === null || !(await renewSession(this.#caller, own.lease.session, signal)))
+      return this.#begin({ ageMs, session: await createSession(this.#caller, this.#terms, signal) });
+    own.lease = { ...own.lease, ageMs };
+    return own.waiter;
+  }
+
+  #begin(lease: Lease): LockWaiter {
+    this.#own = { lease, waiter: new LockWaiter(this.#caller, this.#keys, lease.session, this.#terms) };
+    return this.#own.waiter;
   }
 }
 
 /** See `Client.elect`. */
 export async function elect<Result>(
-  caller: Caller,
+  client: LockClient,
   name: string,
   lead: (lock: Lock) => Result | Promise<Result>,
   options: LockOptions,
@@ -200,7 +247,7 @@ export async function elect<Result>(
   if (typeof lead !== "function") throw badInput("bad-lead", "lead is not a function");
   const { signal } = options;
   for (;;) {
-    const acquisition = new LockAttempts(caller, name, options);
+    const acquisition = new LockAttempts(client, name, options);
     const lock = await acquisition.wait(true);
     const resign = (): void => acquisition.end.abort(signal?.reason);
     signal?.addEventListener("abort", resign);

@@ -1,4 +1,5 @@
 import { RECEIPT_KEYS } from "../own-keys.ts";
+import type { CallOrder, Ticket } from "./call-order.ts";
 import { Entry, isSameBytes } from "./entry.ts";
 import { badInput, ClientError, notDone, UnknownOutcomeError } from "./errors.ts";
 import { bytesOf, checkKey } from "./input.ts";
@@ -15,8 +16,17 @@ type Changed = string | Uint8Array | null | undefined;
 /** Gives the new value of a key; null deletes the key, and undefined leaves it. May be called several times. */
 export type Change = (entry: Entry | null) => Changed | Promise<Changed>;
 
-const FIRST_PAUSE_MS = 5;
-const LONGEST_PAUSE_MS = 250;
+const MIN_ATTEMPT_MS = 2;
+const MAX_PAUSE_MS = 5_000;
+
+/**
+ * The pause after `conflicts` attempts in a row. Attempts conflict when they overlap, so the pause is a multiple of an attempt's
+ * duration. It takes only a small part of the time left, so that a call that has often lost still gets many attempts.
+ */
+function pauseMs(conflicts: number, attemptMs: number, remainingMs: number): number {
+  const windowMs = Math.max(MIN_ATTEMPT_MS, attemptMs) * 3 ** conflicts;
+  return Math.random() * Math.min(windowMs, remainingMs / 8, MAX_PAUSE_MS);
+}
 
 /**
  * One read-modify-write. After a lost answer the key does not show whether the write was carried out: another client
@@ -25,9 +35,12 @@ const LONGEST_PAUSE_MS = 250;
  * the two wins.
  *
  * Receipts belong to a session. Its end deletes them, also after a crash, and refuses all writes that are still under way.
+ *
+ * After a conflict the client's updates of that key run one by one in `contended`, until none is left.
  */
 export async function update(
   caller: Caller,
+  contended: CallOrder,
   key: string,
   change: Change,
   signal: AbortSignal | undefined,
@@ -37,6 +50,7 @@ export async function update(
   const limit = new Limit(caller.timeoutMs, signal);
   const over = limit.whenOver();
   let session = "";
+  let ticket: Ticket | undefined;
 
   try {
     const ttlMs = Math.min(LONGEST_TTL_MS, Math.max(SHORTEST_TTL_MS, caller.timeoutMs));
@@ -46,11 +60,16 @@ export async function update(
       signal ?? limit.signal,
     );
     for (let round = 0; ; round++) {
+      if (round > 0 || contended.has(key)) ticket ??= contended.enter(key);
+      // The attempt throws when the limit has ended this wait.
+      await ticket?.untilFirst(limit.signal).catch(() => undefined);
+      const startedAt = performance.now();
       const after = await attempt(`${RECEIPT_KEYS}${session}/${round}`);
       if (after !== undefined) return after;
-      await sleep(Math.random() * Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** round), limit.signal);
+      await sleep(pauseMs(round + 1, performance.now() - startedAt, limit.remainingMs), limit.signal);
     }
   } finally {
+    ticket?.leave();
     limit.dispose();
     if (session !== "") await destroySession(caller, session);
   }

@@ -1,4 +1,5 @@
 import type { LogLine, NodeApi } from "../../node/api.ts";
+import { isQueueKey } from "../../own-keys.ts";
 import { quote } from "../../store/commands/quote.ts";
 import type { Access } from "../access/access.ts";
 import type { RouteContext, RoutedRequest, RouteHandler, StoreReader } from "../context.ts";
@@ -58,7 +59,7 @@ export function observeRoute(
 function seenLocks(node: NodeApi, store: StoreReader, access: Access): SeenLocks | null {
   const shown: SeenLock[] = [];
   let scanned = 0;
-  for (const taken of store.takenKeys?.((key) => access.may("read", key)) ?? []) {
+  for (const taken of store.takenKeys?.((key) => !isQueueKey(key) && access.may("read", key)) ?? []) {
     if (++scanned > MOST_LOCKS_SCANNED || shown.length === MOST_LOCKS_SHOWN) return { shown, hasMore: true };
     if (taken === null) continue;
     const { key, session, isDelayed, timer } = taken;

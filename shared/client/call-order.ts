@@ -1,0 +1,52 @@
+import { sleep } from "./limit.ts";
+
+/** A line that does not move for this time is passed: a Worker may have cancelled the request of its first call. */
+const STALL_MS = 5_000;
+const MAX_PAUSE_MS = 250;
+
+export interface Ticket {
+  /** Resolves when the earlier calls have left. Rejects with the signal's reason. */
+  untilFirst(signal: AbortSignal): Promise<void>;
+  /** Must be called, also after an error. */
+  leave(): void;
+}
+
+/**
+ * Lets the calls of one client pass one by one for each key, in the order in which they were made. A call polls, because in
+ * Workers a request must not wait for another one's promise.
+ */
+export class CallOrder {
+  readonly #lines = new Map<string, Ticket[]>();
+
+  has(key: string): boolean {
+    return this.#lines.has(key);
+  }
+
+  enter(key: string): Ticket {
+    const line = this.#lines.get(key) ?? [];
+    const ticket: Ticket = {
+      untilFirst: (signal) => untilFirst(line, ticket, signal),
+      leave: () => {
+        const at = line.indexOf(ticket);
+        if (at < 0) return;
+        line.splice(at, 1);
+        if (line.length === 0) this.#lines.delete(key);
+      },
+    };
+    line.push(ticket);
+    this.#lines.set(key, line);
+    return ticket;
+  }
+}
+
+async function untilFirst(line: Ticket[], ticket: Ticket, signal: AbortSignal): Promise<void> {
+  let first = line[0];
+  let movedAt = performance.now();
+  for (let ahead = line.indexOf(ticket); ahead > 0; ahead = line.indexOf(ticket)) {
+    if (line[0] !== first) [first, movedAt] = [line[0], performance.now()];
+    if (performance.now() - movedAt >= STALL_MS) first?.leave();
+    // Each call ahead needs a commit, which takes about a millisecond or more.
+    else await sleep(Math.min(MAX_PAUSE_MS, ahead), signal);
+    signal.throwIfAborted();
+  }
+}

@@ -1,0 +1,328 @@
+import { describe, expect, test } from "vitest";
+import { CallOrder } from "../../../shared/client/call-order.ts";
+import { Client } from "../../../shared/client/client.ts";
+import type { LockOptions } from "../../../shared/client/lock.ts";
+import { observe } from "../../page/support.ts";
+import { Waiting } from "../node/support/waiting.ts";
+import { breakOff, pause } from "./lock-support.ts";
+import { contended, isJoin } from "./queue-support.ts";
+
+type Stage = Awaited<ReturnType<typeof contended>>;
+
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
+
+/** `client` has had a turn and waits again, so the release of `held` hands the lock over to it. */
+async function returning({ get, enqueue, other, world }: Stage, client: Client, options: LockOptions = {}) {
+  const first = await get(client.lock("job", options));
+  const { call: second } = await enqueue(other);
+  await get(first.release());
+  const held = await world.answer(second);
+  return { held, ...(await enqueue(client, options)) };
+}
+
+describe("cost", () => {
+  test.each(["one client", "a client each"])(
+    "16 contenders with %s take turns in order, for less than 3 entries a turn",
+    async (kind) => {
+      const { contender, get, entries, remains, world } = await contended();
+      const shared = contender().client;
+      const turns: { at: number; token: number }[] = [];
+      const loop = async (at: number) => {
+        const client = kind === "one client" ? shared : contender().client;
+        for (let round = 0; round < 7; round++) {
+          const lock = await client.lock("job");
+          turns.push({ at, token: lock.token });
+          await pause(5);
+          await lock.release();
+        }
+      };
+      const before = entries();
+      await get(Promise.all(upTo(16).map(loop)));
+      await world.run(300);
+      expect((entries() - before) / turns.length).toBeLessThan(3);
+      expect(turns.slice(16).map(({ at }) => at)).toEqual(turns.slice(0, -16).map(({ at }) => at));
+      expect(turns.filter(({ token }, at) => token <= (turns[at - 1]?.token ?? 0))).toEqual([]);
+      expect(await remains()).toEqual([]);
+    },
+  );
+
+  test("calls of one client are served as they were made, and ten times as many cost the same each", async () => {
+    const { contender, get, entries, counts, counted, remains } = await contended();
+    async function costOf(callers: number) {
+      const { client, link } = contender();
+      let sessions = 0;
+      link.send = async (request) => {
+        // The first call's session comes last.
+        if (request.url.includes("/create") && sessions++ === 0) await pause(50);
+        return await counted(request);
+      };
+      const before = { ...counts, entries: entries() };
+      const order: number[] = [];
+      const take = async (at: number) => {
+        const lock = await client.lock("job");
+        order.push(at);
+        if (at === 0) await pause(callers * 10);
+        await lock.release();
+      };
+      await get(Promise.all(upTo(callers).map(take)));
+      expect(order).toEqual(upTo(callers));
+      expect(await remains()).toEqual([]);
+      const each = (name: keyof typeof counts) => (counts[name] - before[name]) / callers;
+      return {
+        entries: (entries() - before.entries) / callers,
+        requests: each("requests"),
+        bytes: each("bytes"),
+      };
+    }
+    const [few, many] = [await costOf(8), await costOf(80)];
+    expect(many.entries).toBeLessThanOrEqual(5);
+    expect(many.requests).toBeLessThan(1.2 * few.requests);
+    expect(many.bytes).toBeLessThan(1.5 * few.bytes);
+  });
+
+  test("a release wakes the next waiter alone, and the page shows no waiter as a lock", async () => {
+    const { contender, enqueue, get, other, world, counts } = await contended();
+    let lock = await get(other.lock("job"));
+    const calls = [];
+    for (const at of upTo(5)) calls.push((await enqueue(contender().client, { holder: `w${at}` })).call);
+    expect((await observe(world.leader)).locks?.shown).toHaveLength(2);
+    for (const [at, call] of calls.entries()) {
+      counts.wakes = 0;
+      await get(lock.release());
+      lock = await world.answer(call);
+      await world.run(10);
+      expect([counts.wakes, (await get(other.get("job")))?.text()]).toEqual([1, `w${at}`]);
+    }
+  });
+});
+
+describe("a hand-over", () => {
+  test("gives the next holder its value, token and session in the entry of the release", async () => {
+    const stage = await contended();
+    const { get, client, other, world, entries } = stage;
+    const { held, call } = await returning(stage, client, { holder: "me" });
+    const before = entries();
+    await get(held.release());
+    const { token, session } = await world.answer(call);
+    const entry = await get(other.get("job"));
+    expect([token, entries()]).toEqual([before + 1, before + 1]);
+    expect([entry?.text(), entry?.session, entry?.createIndex]).toEqual(["me", session, token]);
+  });
+
+  test.each(["before", "after"])(
+    "lets no check-session of an earlier turn pass; read %s it",
+    async (when) => {
+      const stage = await contended();
+      const { get, client, other, world, enqueue } = stage;
+      const { held, call } = await returning(stage, client);
+      await get(held.release());
+      const first = await world.answer(call);
+      const early = when === "before" ? first.session : undefined;
+      const { call: second } = await enqueue(other);
+      await get(first.release());
+      const { call: third } = await enqueue(client);
+      await get((await world.answer(second)).release());
+      await world.answer(third);
+      const check = client.txn([{ verb: "check-session", key: "job", session: early ?? first.session }]);
+      expect((await get(check)).ok).toBe(false);
+    },
+  );
+
+  test("is undone by a waiter that gives up in the same instant", async () => {
+    const stage = await contended();
+    const { get, client, contender, enqueue, world, intercept, send, remains } = stage;
+    const stop = new AbortController();
+    const { held, call } = await returning(stage, client, { signal: stop.signal });
+    const { call: behind } = await enqueue(contender().client);
+    intercept("/txn", (request) => {
+      stop.abort("enough");
+      return send(request);
+    });
+    await get(held.release());
+    await get((await world.answer(behind, 200)).release());
+    await world.run(300);
+    expect([call.isRefused, await remains()]).toEqual([true, []]);
+  });
+
+  test("does not reach a waiter that has just left", async () => {
+    const stage = await contended();
+    const { get, client, contender, enqueue, world, intercept, send, remains } = stage;
+    const stop = new AbortController();
+    const held = await get(client.lock("job"));
+    await enqueue(contender().client, { signal: stop.signal });
+    const { call: behind } = await enqueue(contender().client);
+    intercept("/txn", async (request) => {
+      stop.abort();
+      await pause(100);
+      return await send(request);
+    });
+    await get(held.release());
+    await get((await world.answer(behind, 200)).release());
+    expect(await remains()).toEqual([]);
+  });
+
+  test("leaves Consul's clients a chance among contenders that never pause", async () => {
+    const { get, contender, other } = await contended();
+    let hasSeenItFree = false;
+    let turns = 0;
+    const loop = async () => {
+      const { client } = contender();
+      while (!hasSeenItFree && turns < 60) {
+        const lock = await client.lock("job");
+        turns++;
+        await pause(10);
+        await lock.release();
+      }
+    };
+    const watch = async () => {
+      for await (const { entry } of other.watch("job")) if (entry === null && turns > 10) break;
+      hasSeenItFree = true;
+    };
+    await get(Promise.all([watch(), ...upTo(4).map(loop)]));
+    expect(turns).toBeLessThan(30);
+  });
+});
+
+describe("a waiter leaves the queue", () => {
+  test("at its timeout or signal, and the others keep their order", async () => {
+    const { get, other, contender, enqueue, world, remains, client } = await contended();
+    const held = await get(other.lock("job"));
+    const stop = new AbortController();
+    const leaves = { signal: stop.signal };
+    const calls = [];
+    for (const options of [leaves, {}, { timeoutMs: 300 }, {}, leaves])
+      calls.push((await enqueue(contender().client, options)).call);
+    stop.abort();
+    await world.run(400);
+    const last = (await enqueue(client)).call;
+    let lock = held;
+    for (const call of [calls[1]!, calls[3]!, last]) {
+      await get(lock.release());
+      lock = await world.answer(call, 100);
+    }
+    await get(lock.release());
+    await world.run(300);
+    expect([calls[2]!.error.code, await remains()]).toEqual(["lock-taken", []]);
+  });
+
+  test("when its session expires, without a lock-delay; meanwhile no caller goes ahead", async () => {
+    const { get, other, contender, enqueue, world, client } = await contended();
+    const held = await get(other.lock("job"));
+    const dead = contender();
+    await enqueue(dead.client);
+    const { call } = await enqueue(contender().client);
+    dead.kill();
+    await get(held.release());
+    expect(await get(client.tryLock("job"))).toBeNull();
+    await world.answer(call, 19_500);
+  });
+
+  test("when it dies as the newest, and later callers still get a place", async () => {
+    const { get, other, contender, enqueue, world, client, places } = await contended();
+    const held = await get(other.lock("job"));
+    const dead = contender();
+    await enqueue(dead.client);
+    dead.kill();
+    await world.until(() => places() === 0);
+    const { call } = await enqueue(client);
+    await get(held.release());
+    await world.answer(call, 100);
+  });
+
+  test.each(["abort", "lost answer"])(
+    "and its unanswered request leaves no second place: %s",
+    async (how) => {
+      const { get, other, client, link, send, world, places, remains } = await contended();
+      const held = await get(other.lock("job"));
+      const stop = new AbortController();
+      let copy: Request | undefined;
+      link.send = async (request) => {
+        const body = await request.clone().text();
+        if (copy !== undefined || !isJoin(body)) return await send(request);
+        copy = new Request(request.url, { method: "PUT", body });
+        await send(request);
+        if (how === "abort") stop.abort();
+        return breakOff();
+      };
+      const call = new Waiting(client.lock("job", { signal: stop.signal }));
+      await world.run(300);
+      expect(places()).toBe(how === "abort" ? 0 : 1);
+      await get(held.release());
+      if (how !== "abort") await get((await world.answer(call, 100)).release());
+      expect((await get(send(copy!))).status).toBe(409);
+      expect(await remains()).toEqual([]);
+    },
+  );
+});
+
+describe("the queue's keys", () => {
+  test("may be deleted: the waiters take new places", async () => {
+    const { get, other, contender, enqueue, world, remains, places } = await contended();
+    const held = await get(other.lock("job"));
+    const served: Promise<void>[] = [];
+    for (const _ of upTo(3)) {
+      served.push(
+        contender()
+          .client.lock("job")
+          .then((lock) => lock.release()),
+      );
+      await world.run(30);
+    }
+    await enqueue(other, { timeoutMs: 100 });
+    await get(other.deleteAll(".raft-lite/"));
+    await world.run(200);
+    expect(places()).toBeGreaterThan(0);
+    await get(held.release());
+    await world.answer(new Waiting(Promise.all(served)), 500);
+    await world.run(300);
+    expect(await remains()).toEqual([]);
+  });
+
+  test("are apart from the user's keys and from those of similar and long names", async () => {
+    const { get, other, client, enqueue, world } = await contended();
+    const long = "é".repeat(247);
+    const names = ["job", "job/", "job/.queue/places", "x".repeat(443), `${long}a`, `${long}b`];
+    const turns = [];
+    for (const name of names)
+      turns.push({ held: await get(other.lock(name)), ...(await enqueue(client, {}, name)) });
+    expect(await get(other.keys("job"))).toEqual(names.slice(0, 3).sort());
+    for (const { held, call } of turns.reverse()) {
+      expect(call.isPending).toBe(true);
+      await get(held.release());
+      await world.answer(call, 100);
+    }
+  });
+
+  test.each([
+    ["short", "app/job"],
+    ["the longest", "x".repeat(495)],
+  ])("need no right but that to a %s name, also among different tokens", async (_, name) => {
+    const tokens = ["a", "b", "c"].map((one) => one.repeat(25));
+    const token = tokens.map((secret) => `app-${secret[0]} ${secret} write:${name}\n`).join("");
+    const { get, nodes, world, remains, counted: fetch } = await contended(["A"], { token: () => token });
+    let holders = 0;
+    const loop = async (secret: string) => {
+      const client = new Client({ nodes, token: secret, fetch });
+      for (const _ of upTo(3)) {
+        const lock = await client.lock(name, { timeoutMs: 5_000 });
+        expect(++holders).toBe(1);
+        await pause(20);
+        holders--;
+        await lock.release();
+      }
+    };
+    await get(Promise.all(tokens.map(loop)));
+    await world.run(300);
+    expect(await remains()).toEqual([]);
+  });
+});
+
+test("a call that a Worker has cancelled holds up the client's later calls only for a while", async () => {
+  const { world } = await contended();
+  const order = new CallOrder();
+  order.enter("job");
+  const later = new Waiting(order.enter("job").untilFirst(new AbortController().signal));
+  await world.run(4_900);
+  expect(later.isPending).toBe(true);
+  await world.answer(later, 200);
+});

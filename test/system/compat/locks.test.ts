@@ -1,0 +1,61 @@
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { describe, expect } from "vitest";
+import * as present from "../../../exports/client.ts";
+import { test } from "../../support/process/sandbox-test.ts";
+import { until } from "../../support/process/until.ts";
+import { mixedCluster } from "./support/mixed-cluster.ts";
+import { firstReleaseMissing, PRESENT, unpackRelease } from "./support/release.ts";
+
+describe.skipIf(firstReleaseMissing !== null)("locks of real processes", { timeout: 240_000 }, () => {
+  test.concurrent.for(["second", "third"] as const)(
+    "clients and nodes of the %s release and the present one: all get turns, and none overlap through kill -9 of the leader",
+    async (name, { sandbox }) => {
+      const release = unpackRelease(sandbox, name);
+      const earlier = (await import(join(release.folder, "shared/client/client.ts"))) as typeof present;
+      const cluster = await mixedCluster(sandbox, [release, release, PRESENT]);
+      cluster.start();
+      await cluster.leader();
+      const nodes = cluster.nodes.map(({ url }) => url);
+      const client = present.createClient({ nodes });
+      await until("the cluster has locks", () =>
+        client.txn([{ verb: "delete", key: "job" }]).catch(() => null),
+      );
+
+      const libraries = [earlier, present, present, present, present];
+      const turns = libraries.map(() => 0);
+      const tokens: number[] = [];
+      const holders: present.Lock[] = [];
+      let overlaps = 0;
+      let isOver = false;
+      const loops = libraries.map(async ({ createClient }, at) => {
+        const own = createClient({ nodes, timeoutMs: 30_000 });
+        while (!isOver) {
+          await using lock = await own.lock("job");
+          if (holders.some(({ lost }) => !lost.aborted)) overlaps++;
+          holders.push(lock);
+          tokens.push(lock.token);
+          turns[at]!++;
+          await sleep(5);
+          await lock.release();
+          // The earlier client takes the lock again at once, and would starve the others as it always did.
+          if (createClient !== present.createClient) await sleep(100);
+        }
+      });
+      const moreTurns = (): Promise<unknown> => {
+        const before = [...turns];
+        return until("each contender has had more turns", () =>
+          turns.every((now, at) => now >= before[at]! + 3),
+        );
+      };
+      await moreTurns();
+      await (await cluster.leader()).kill();
+      await moreTurns();
+      isOver = true;
+      await Promise.all(loops);
+
+      expect([overlaps, tokens]).toEqual([0, [...new Set(tokens)].sort((a, b) => a - b)]);
+      expect(await client.keys("")).toEqual([]);
+    },
+  );
+});
