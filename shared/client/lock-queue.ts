@@ -60,6 +60,8 @@ export class LockWaiter {
   readonly #caller: Caller;
   /** The marker of the waiter before this one. null: there is none. undefined: that is not known. */
   #ahead: string | null | undefined;
+  /** The index of the entry that has made the place and the marker. */
+  #joinedAt = 0;
   /** The key that must change after `index` before this waiter can go on. */
   #blocker: { readonly key: string; readonly index: number } | null = null;
 
@@ -136,10 +138,13 @@ export class LockWaiter {
     this.#blocker = null;
     if (blocker !== null) {
       const caller = { ...this.#caller, timeoutMs: this.#caller.timeoutMs + holdMs };
-      await perform(caller, getCall(blocker.key, false, { index: blocker.index, holdMs }), signal);
+      const call = getCall(blocker.key, false, { index: blocker.index, holdMs });
+      const [entry] = (await perform(caller, call, signal)).rows;
+      // With another read the first waiter would lose every race against clients that have no place.
+      if (this.#ahead === null && !entry?.session) return await this.#acquireAsFirst(signal);
     }
-    const queued = this.mayBeQueued ? [this.place, ...(this.#ahead ? [this.#ahead] : [])] : [];
-    const [name, guard, place, ahead] = await this.#read(
+    const queued = this.mayBeQueued ? [this.place, this.marker, ...(this.#ahead ? [this.#ahead] : [])] : [];
+    const [name, guard, place, marker, ahead] = await this.#read(
       [this.keys.name, this.keys.guard, ...queued],
       signal,
     );
@@ -150,22 +155,26 @@ export class LockWaiter {
       return guard.modifyIndex;
     }
     if (place !== undefined) {
-      if (place.session !== this.session) return "ended";
+      if (place.session !== this.session || marker?.modifyIndex !== place.createIndex) return "ended";
+      this.#joinedAt = place.createIndex;
       if (this.turn !== null) this.#ahead = null;
       if (this.#ahead !== null) {
         // A session that has had its turn may be in the queue again, behind this one.
         const isAhead = ahead?.session && ahead.createIndex < place.createIndex;
-        const marker = isAhead ? ahead : await this.#findAhead(place, signal);
-        this.#ahead = marker?.key ?? null;
+        const before = isAhead ? ahead : await this.#findAhead(place, signal);
+        this.#ahead = before?.key ?? null;
         // The lock's keys were read before the list, so they are read again.
-        return marker === undefined ? "waiting" : this.#waitFor(marker);
+        return before === undefined ? "waiting" : this.#waitFor(before);
       }
     }
     const held = [guard, name].find((entry) => entry?.session && entry.session !== this.session);
-    if (held !== undefined) return this.#waitFor(held);
-    if (place === undefined) return await this.acquire(signal);
+    return held === undefined ? await this.#acquireAsFirst(signal) : this.#waitFor(held);
+  }
+
+  #acquireAsFirst(signal: AbortSignal): Promise<number | "refused" | "ended"> {
+    if (!this.mayBeQueued) return this.acquire(signal);
     // A copy of this request that arrives after the waiter has left must not take the lock.
-    return await this.acquire(signal, { verb: "check-index", key: place.key, index: place.modifyIndex });
+    return this.acquire(signal, { verb: "check-index", key: this.marker, index: this.#joinedAt });
   }
 
   #waitFor({ key, modifyIndex }: Entry): "waiting" {

@@ -18,3 +18,23 @@ it("the client's lock works inside a Worker", async () => {
   expect(await client.keys("")).toEqual([]);
   expect((await ask(`/v1/session/info/${second.session}`)).json()).toEqual([]);
 });
+
+it("contenders inside a Worker take turns in order", async () => {
+  await leaderOf();
+  const worker = (exports as unknown as { default: Fetcher }).default;
+  const client = createClient({ nodes: [ORIGIN], fetch: (request) => worker.fetch(request) });
+  const first = await client.lock("turns");
+  const order: string[] = [];
+  const loops = ["a", "b", "c"].map(async (holder) => {
+    for (let round = 0; round < 3; round++) {
+      const lock = await client.lock("turns", { holder });
+      order.push(holder);
+      await lock.release();
+    }
+  });
+  while ((await client.keys(".raft-lite/locks/turns/.queue/places/")).length < 3);
+  await first.release();
+  await Promise.all(loops);
+  expect(order.join("")).toBe("abcabcabc");
+  expect([await client.keys(""), (await ask("/v1/session/list")).json()]).toEqual([[], []]);
+});

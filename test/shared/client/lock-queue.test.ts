@@ -96,6 +96,19 @@ describe("cost", () => {
   });
 });
 
+test("the first waiter follows a Consul client's release with one request, as waiters without a place do", async () => {
+  const { get, other, contender, enqueue, world, counts, send, nodes } = await contended();
+  const put = (route: string) => get(send(new Request(`${nodes[0]}/v1/${route}`, { method: "PUT" })));
+  const { ID } = (await (await put("session/create")).json()) as { ID: string };
+  await put(`kv/job?acquire=${ID}`);
+  const { call } = await enqueue(contender().client);
+  await enqueue(other);
+  counts.requests = 0;
+  await put(`kv/job?release=${ID}`);
+  await world.answer(call);
+  expect(counts.requests).toBe(1);
+});
+
 describe("a hand-over", () => {
   test("gives the next holder its value, token and session in the entry of the release", async () => {
     const stage = await contended();

@@ -32,6 +32,12 @@ const HOLDER = `
   console.log("lost " + lock.lost.aborted);
   console.log("write " + await write());`;
 
+/** Its last release has a waiter behind it, so the client keeps the session for a moment. */
+const WAITER = `
+  import { createClient } from ${JSON.stringify(`${CHECKOUT}/exports/client.ts`)};
+  await using lock = await createClient({ nodes: [process.argv[1]] }).lock("queue", { holder: "in the queue" });
+  console.log(lock.token);`;
+
 describe.skipIf(process.platform !== "linux").concurrent("locks of real processes", () => {
   test("a holder that is paused beyond its TTL finds its token refused", async () => {
     let highest = 0;
@@ -63,6 +69,29 @@ describe.skipIf(process.platform !== "linux").concurrent("locks of real processe
       expect(await running.ended()).toMatchObject(signal === "SIGSTOP" ? { code: 76 } : { signal });
     },
   );
+
+  test("waiters are served in order past one that was killed, exit by themselves, and leave no session", async () => {
+    const first = await client.lock("queue");
+    const queued = (count: number) =>
+      until(
+        `${count} wait`,
+        async () => (await client.keys(".raft-lite/locks/queue/.queue/places/")).length === count,
+      );
+    const waiters = [];
+    for (const name of ["a", "killed", "b"]) {
+      waiters.push(sandbox.run(name, PINNED_NODE, ["--input-type=module", "-e", WAITER, url]));
+      await queued(waiters.length);
+    }
+    const waiting = client.lock("queue");
+    await queued(4);
+    waiters.splice(1, 1)[0]!.signal("SIGKILL");
+    await first.release();
+    await using last = await waiting;
+    for (const waiter of waiters) expect(await waiter.ended()).toMatchObject({ code: 0 });
+    const tokens = [first.token, ...waiters.map(({ stdout }) => Number(stdout)), last.token];
+    expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
+    expect(await (await fetch(`${url}/v1/session/list`)).text()).not.toContain("in the queue");
+  });
 
   test("when the key is deleted, the command ends before the next holder begins", async () => {
     const { running, pids } = await stubborn("deleted");
