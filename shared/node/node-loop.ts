@@ -15,6 +15,7 @@ import type { NodeOptions } from "./node-options.ts";
 import { Peers } from "./peers/peers.ts";
 import { PersistAndSend } from "./persist-and-send.ts";
 import { mintId } from "./ports.ts";
+import { QuietCaches } from "./quiet-caches.ts";
 import { ClientRequests } from "./requests/client-requests.ts";
 import {
   notAMemberError,
@@ -57,6 +58,7 @@ export class NodeLoop {
   readonly #workHandler: WorkHandler;
   readonly #flushPolicy: FlushPolicy;
   readonly #alarmReasons: AlarmReasons;
+  readonly #quietCaches: QuietCaches;
   #deadline = 0;
   #isTooOld = false;
   #isLogAhead = false;
@@ -94,6 +96,7 @@ export class NodeLoop {
     this.status = new StatusReader(context, this.peers, this.clients, this.#groupCommit);
     this.#shutdown = new GracefulShutdown(context, this.clients, this.#groupCommit);
     this.#alarmReasons = new AlarmReasons(context);
+    this.#quietCaches = new QuietCaches(context, this.peers.rpc);
     this.#disk = new DiskWatch(context, this.peers);
     this.#workHandler = new WorkHandler(context, this.peers, this.clients, this.#persistAndSend);
     this.#dispatcher = new EventDispatcher(
@@ -306,13 +309,7 @@ export class NodeLoop {
     catchUp.poll(now);
     const needed = Math.min(raft.durableIndex, applier.passed);
     tail.evict(needed, raft.replicatedIndex);
-    if (raft.quiet && this.context.options.dropsCachesWhenQuiet) this.#dropCaches(needed);
-  }
-
-  #dropCaches(needed: LogIndex): void {
-    this.context.tail.evictAll(needed);
-    this.context.options.stateMachine.dropCaches?.();
-    this.peers.rpc.dropCaches();
+    this.#quietCaches.poll(now, needed);
   }
 
   /** Phase 6: schedules a turn for the earliest deadline. */
@@ -328,6 +325,7 @@ export class NodeLoop {
       this.#dials ? rpc.askAt : Number.POSITIVE_INFINITY,
       this.#shutdown.deadline,
       this.#snapshotReceiver.restsUntil,
+      this.#quietCaches.deadline,
     );
     options.host.timer.set(at, () => this.context.schedule());
   }

@@ -40,6 +40,10 @@ const DEFAULT_TRIMMED_BYTES = 256;
 const LIVE_SHARE = 1 / 2;
 const LIVE_SHARE_FOR_SPACE = 15 / 16;
 
+const DEFAULT_QUIET_RECORDS = 128;
+/** A quiet store drops its records also when they keep more bytes of entries in memory. */
+const MAX_QUIET_BODY_BYTES = 32 << 10;
+
 interface KeySpaceParts {
   readonly tables: KeyTables;
   readonly log: ChangeLog;
@@ -86,6 +90,8 @@ export class KeySpace {
   #unflushed: KeyRecord[] = [];
   /** The revision of each of these changes. */
   #unflushedRevisions: number[] = [];
+  /** How many changes since the last flush are no longer in those lists, and the revision of the last one. */
+  #dropped = { changes: 0, revision: 0 };
   /** The number of changes for which no flush has written a row to the table of keys yet. */
   #due = 0;
   /** The number of changes in the last flush; 0 after `forgetSome`. */
@@ -260,7 +266,8 @@ export class KeySpace {
       if (this.#unflushedRevisions[at]! <= revision) return false;
       if (this.#unflushed[at]!.key.startsWith(prefix)) return true;
     }
-    return this.#log.lastWritten > revision && this.lastChangeUnder(prefix) > revision;
+    const unlisted = Math.max(this.#log.lastWritten, this.#dropped.revision);
+    return unlisted > revision && this.lastChangeUnder(prefix) > revision;
   }
 
   /** See `findNeededEntries`. Entries up to `trimsUpTo` may be trimmed. */
@@ -331,7 +338,7 @@ export class KeySpace {
     const changed = this.staged.take();
     if (changed.length === 0) return;
     for (const record of changed) {
-      this.#log.add(record);
+      record.segment = this.#log.add(record);
       this.#unflushed.push(record);
       this.#unflushedRevisions.push(revision);
     }
@@ -352,7 +359,24 @@ export class KeySpace {
   }
 
   get isFlushDue(): boolean {
-    return this.#due + this.#unflushed.length >= this.#limits.changesPerFlush;
+    return this.#due + this.#dropped.changes + this.#unflushed.length >= this.#limits.changesPerFlush;
+  }
+
+  /** See `StateMachine.dropCaches`. An open list would read everything again, so nothing is dropped then. */
+  dropCaches(): void {
+    if (!this.#scans.isEmpty) return;
+    this.#tables.dropCaches();
+    this.#cache.dropSegments();
+    let bodyBytes = 0;
+    for (const buffer of new Set(this.#unflushed.map(({ body }) => body?.buffer)))
+      bodyBytes += buffer?.byteLength ?? 0;
+    const records = Math.max(this.#cache.size, this.#unflushed.length);
+    if (records <= (this.#limits.quietRecords ?? DEFAULT_QUIET_RECORDS) && bodyBytes <= MAX_QUIET_BODY_BYTES)
+      return;
+    this.#cache.dropRecords();
+    this.#dropped = { changes: this.#dropped.changes + this.#unflushed.length, revision: this.#lastChange };
+    this.#unflushed = [];
+    this.#unflushedRevisions = [];
   }
 
   /** Writes the committed changes to the tables, in the caller's transaction, and drops their values from memory. */
@@ -361,7 +385,8 @@ export class KeySpace {
     // From now on the values are read from the log's table `entries`.
     for (const record of this.#unflushed) record.body = null;
     this.#deletions.write(this.#log.lastId);
-    const changes = this.#unflushed.length;
+    const changes = this.#dropped.changes + this.#unflushed.length;
+    this.#dropped.changes = 0;
     // On average a flush must write one row for each change. Otherwise the keys that are newer in memory, and the deletions
     // that wait, would grow without limit.
     this.#due += changes;

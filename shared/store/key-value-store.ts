@@ -48,6 +48,8 @@ export class KeyValueStore implements StateMachine {
   /** The last entry that `prepare` was called for. */
   #preparing = 0;
   #fail: (error: unknown) => void = () => undefined;
+  /** See `StateMachine.dropCaches`. */
+  #onRead: (() => void) | undefined;
 
   /** `limits`: when the table of keys is written, and how much is cached. */
   constructor(limits?: Partial<KeySpaceLimits>) {
@@ -162,8 +164,10 @@ export class KeyValueStore implements StateMachine {
     this.#locks.sessions.table.flush();
   }
 
-  dropCaches(): void {
-    this.#opened?.space.values.dropCache();
+  dropCaches(onRead?: () => void): void {
+    this.#onRead = onRead;
+    // The look-ups for an entry refer to records.
+    if (this.#preparing <= this.#applied) this.#opened?.space.dropCaches();
   }
 
   neededEntries(upTo = 0): Generator<void, NeededEntries> {
@@ -252,11 +256,13 @@ export class KeyValueStore implements StateMachine {
     } finally {
       // The caller may stop before the end. Without this the store would keep earlier states for the scan for ever.
       items.return?.();
+      this.#onRead?.();
     }
   }
 
   /** Data that is damaged or cannot be read stops the node, because its other tables may be damaged too. */
   #read<Result>(read: () => Result): Result {
+    this.#onRead?.();
     try {
       return read();
     } catch (error) {

@@ -1,3 +1,4 @@
+import { hashText } from "../../raft/encoding.ts";
 import type { LogIndex } from "../../raft/types.ts";
 import type { CallId, LogEntry } from "../../storage/entry.ts";
 import { CALL_MARK } from "../../storage/entry.ts";
@@ -15,6 +16,8 @@ import { LargeResults, outcomeFromText, outcomeToText } from "./call-results.ts"
  *
  * They are stored in the table `sessions` (command-dedup.ts), and so travel in snapshots. A flush packs its new ids into
  * rows, with the small results. One more row holds the newest large results.
+ *
+ * A quiet node may drop the stored calls from memory. It keeps a hash of each id, and reads a row again when an id matches.
  */
 
 /** A row of the table `sessions`. Here `boot` is the latest `until` in the row. */
@@ -25,7 +28,8 @@ type StoredCall = [id: string, index: LogIndex, until: number, outcome?: string]
 
 /** Calls that are stored in one row, and forgotten together. */
 interface CallRow {
-  readonly calls: StoredCall[];
+  /** Empty while the row is dropped. */
+  calls: StoredCall[];
   /** The latest `until` of the calls. */
   until: number;
   /** By the monotonic clock. */
@@ -41,18 +45,26 @@ const MAX_CALLS_IN_ROW = 128;
 /** A caller whose clock is behind waits longer than its call's `until` shows. This is the client's default time limit. */
 const MIN_KEPT_MS = 10_000;
 
+/** A quiet node keeps so many calls in memory. */
+const MAX_QUIET_CALLS = 128;
+
 export class AppliedCalls {
   readonly #calls = new Map<string, StoredCall>();
   /** By their names. */
   readonly #rows = new Map<string, CallRow>();
+  /** The hashes of the ids in each dropped row, by its name. */
+  readonly #dropped = new Map<string, Int32Array>();
+  readonly #readRow: (name: string) => string;
   /** The rows that take new calls. One that is dated far ahead has a row apart, so that it keeps no other ids alive. */
   #open: { near?: CallRow; far?: CallRow } = {};
   readonly #largeResults: LargeResults;
   readonly #maxResultBytes: number;
 
-  constructor(maxResultBytes = DEFAULT_KEPT_RESULT_BYTES) {
+  /** `readRow`: the column `applied` of a stored row. It is called only after `dropStored`. */
+  constructor(maxResultBytes = DEFAULT_KEPT_RESULT_BYTES, readRow: (name: string) => string = () => "[]") {
+    this.#readRow = readRow;
     this.#maxResultBytes = maxResultBytes;
-    this.#largeResults = new LargeResults(maxResultBytes);
+    this.#largeResults = new LargeResults(maxResultBytes, () => readRow(RESULTS_ROW));
   }
 
   /** Takes a stored row, if it is one of this class's. */
@@ -70,31 +82,64 @@ export class AppliedCalls {
 
   /** The number of ids that are kept. */
   get size(): number {
-    return this.#calls.size;
+    let size = this.#calls.size;
+    for (const { length } of this.#dropped.values()) size += length;
+    return size;
+  }
+
+  /** Drops from memory what is stored. */
+  dropStored(): void {
+    this.#largeResults.dropStored();
+    if (this.#calls.size <= MAX_QUIET_CALLS) return;
+    for (const [name, row] of this.#rows) {
+      if (row.state !== "stored" || this.#dropped.has(name)) continue;
+      this.#dropped.set(
+        name,
+        Int32Array.from(row.calls, ([id]) => hashOf(id)),
+      );
+      for (const [id] of row.calls) this.#calls.delete(id);
+      row.calls = [];
+    }
+  }
+
+  #restore(name: string): void {
+    const calls = JSON.parse(this.#readRow(name)) as StoredCall[];
+    for (const call of calls) this.#calls.set(call[0], call);
+    this.#rows.get(name)!.calls = calls;
+    this.#dropped.delete(name);
+  }
+
+  #find(id: string): StoredCall | undefined {
+    if (this.#dropped.size > 0 && !this.#calls.has(id)) {
+      const hash = hashOf(id);
+      for (const [name, hashes] of this.#dropped) if (hashes.includes(hash)) this.#restore(name);
+    }
+    return this.#calls.get(id);
   }
 
   /** How many of the ids are in rows that are needed beyond `time`. */
   countBeyond(time: number): number {
     let count = 0;
-    for (const { until, calls } of this.#rows.values()) if (until >= time) count += calls.length;
+    for (const [name, { until, calls }] of this.#rows)
+      if (until >= time) count += (this.#dropped.get(name) ?? calls).length;
     return count;
   }
 
   /** The entry by which the call took effect; undefined: none has, or the id is forgotten. */
   indexOf(id: string): LogIndex | undefined {
-    return this.#calls.get(id)?.[1];
+    return this.#find(id)?.[1];
   }
 
   /** null: the call is unknown, or its result is no longer kept. */
   outcomeOf(id: string): FirstOutcome | null {
-    const text = this.#calls.get(id)?.[3] ?? this.#largeResults.get(id);
+    const text = this.#find(id)?.[3] ?? this.#largeResults.get(id);
     return text === undefined ? null : outcomeFromText(text);
   }
 
   /** `now`: by the monotonic clock; absent for an entry that is applied again at a start. */
   add({ id, until }: CallId, entry: LogEntry, result: unknown, now = Number.NEGATIVE_INFINITY): void {
     // A volatile state machine is given its entries again at a start.
-    if (this.#calls.has(id)) return;
+    if (this.#find(id) !== undefined) return;
     const { index, ordinal, term } = entry;
     const text = outcomeToText({ index, ordinal, term, result }, this.#maxResultBytes);
     const isSmall = text !== null && text.length <= MAX_SMALL_OUTCOME;
@@ -121,6 +166,7 @@ export class AppliedCalls {
   /** Results may hold deleted data. The ids stay. */
   eraseResults(): void {
     this.#largeResults.clear();
+    for (const name of this.#dropped.keys()) this.#restore(name);
     for (const row of this.#rows.values()) {
       if (row.state === "stored" && row.calls.some((call) => call.length > 3)) row.state = "changed";
       for (const call of row.calls) call.length = 3;
@@ -136,7 +182,12 @@ export class AppliedCalls {
     this.#open = {};
     for (const [name, row] of this.#rows) {
       if (row.until < replayTime && row.keptUntil <= now) {
+        // The ids of a dropped row are needed only to forget large results.
+        const hashes = this.#dropped.get(name);
+        if (hashes !== undefined && this.#largeResults.ids.some((id) => hashes.includes(hashOf(id))))
+          this.#restore(name);
         for (const [id] of row.calls) this.#forget(id);
+        this.#dropped.delete(name);
         this.#rows.delete(name);
         if (row.state !== "new") changes.set(name, null);
       } else if (row.state !== "stored") {
@@ -153,4 +204,8 @@ export class AppliedCalls {
     this.#calls.delete(id);
     this.#largeResults.remove(id);
   }
+}
+
+function hashOf(id: string): number {
+  return hashText(id) | 0;
 }

@@ -43,30 +43,51 @@ export function outcomeFromText(text: string): FirstOutcome {
 
 /** The outcomes of calls that are too long to be kept with their ids. The newest are in memory, and fewer in the storage. */
 export class LargeResults {
-  /** By the calls' ids, the oldest first. */
-  readonly #results = new Map<string, { readonly text: string; readonly bytes: number }>();
+  /** By the calls' ids, the oldest first. `text` null: it is in the stored row alone. */
+  readonly #results = new Map<string, { text: string | null; readonly bytes: number; isStored: boolean }>();
+  readonly #readStored: () => string;
   readonly #maxBytes: number;
   #bytes = 0;
   #isWritten = true;
 
-  constructor(maxBytes: number) {
+  /** `readStored`: what `takeChanged` has returned last. */
+  constructor(maxBytes: number, readStored: () => string) {
+    this.#readStored = readStored;
     this.#maxBytes = maxBytes;
   }
 
   /** Takes what `takeChanged` has returned. */
   load(stored: string): void {
-    for (const [id, text] of JSON.parse(stored) as [string, string][]) this.add(id, text);
+    for (const [id, text] of JSON.parse(stored) as [string, string][]) this.add(id, text, true);
     this.#isWritten = true;
   }
 
-  get(id: string): string | undefined {
-    return this.#results.get(id)?.text;
+  get ids(): string[] {
+    return [...this.#results.keys()];
   }
 
-  add(id: string, text: string): void {
+  get(id: string): string | undefined {
+    const result = this.#results.get(id);
+    if (result?.text === null) this.#restore();
+    return result?.text ?? undefined;
+  }
+
+  /** Drops from memory the texts that are stored. */
+  dropStored(): void {
+    for (const result of this.#results.values()) if (result.isStored) result.text = null;
+  }
+
+  #restore(): void {
+    for (const [id, text] of JSON.parse(this.#readStored()) as [string, string][]) {
+      const result = this.#results.get(id);
+      if (result !== undefined) result.text ??= text;
+    }
+  }
+
+  add(id: string, text: string, isStored = false): void {
     const bytes = id.length + encoder.encode(text).length;
     if (bytes > this.#maxBytes) return;
-    this.#results.set(id, { text, bytes });
+    this.#results.set(id, { text, bytes, isStored });
     this.#bytes += bytes;
     this.#isWritten = false;
     for (const oldest of this.#results.keys()) {
@@ -93,9 +114,11 @@ export class LargeResults {
     this.#isWritten = true;
     const stored: [string, string][] = [];
     let room = MAX_STORED_BYTES;
-    for (const [id, { text, bytes }] of [...this.#results].reverse()) {
-      if (bytes > room) continue;
-      room -= bytes;
+    for (const [id, result] of [...this.#results].reverse()) {
+      const text = this.get(id)!;
+      result.isStored = result.bytes <= room;
+      if (!result.isStored) continue;
+      room -= result.bytes;
       stored.push([id, text]);
     }
     return JSON.stringify(stored.reverse());

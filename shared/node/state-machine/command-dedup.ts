@@ -19,6 +19,7 @@ export const SESSION_TABLES: readonly TableToRead[] = [
   { table: "sessions_sum", columns: ["id", "checksum"], first: 0, together: 1 },
 ];
 const READ = "SELECT node, boot, applied FROM sessions ORDER BY node";
+const READ_ONE = "SELECT node, boot, applied FROM sessions WHERE node = ?";
 const WRITE = `
   INSERT INTO sessions (node, boot, applied) VALUES (?, ?, ?)
   ON CONFLICT (node) DO UPDATE SET boot = excluded.boot, applied = excluded.applied`;
@@ -43,7 +44,7 @@ export class CommandDedup {
   readonly #changed = new Set<string>();
 
   private constructor(storage: DurableStorage, keptResultBytes: number | undefined) {
-    this.calls = new AppliedCalls(keptResultBytes);
+    this.calls = new AppliedCalls(keptResultBytes, (name) => this.#readCalls(name));
     this.#storage = storage;
   }
 
@@ -64,6 +65,13 @@ export class CommandDedup {
     }
     for (const [node, session] of earlier ?? stored) dedup.#byNode.set(node, session);
     return dedup;
+  }
+
+  /** Throws `storage-damaged` if the row is not as it was written. */
+  #readCalls(name: string): string {
+    const [row] = this.#storage.sql.exec<DedupRow>(READ_ONE, name).toArray();
+    if (row !== undefined && digestOf(row).applied === this.#callRows.get(name)?.applied) return row.applied;
+    throw damaged("sessions", `node=${name}`, "it is missing, or does not match its checksum");
   }
 
   /** Removes what is stored, in the caller's transaction. */

@@ -148,8 +148,11 @@ export interface StateMachine {
    * without.
    */
   neededEntries?(upTo?: number): Generator<void, NeededEntries>;
-  /** The node is quiet, and shares its memory with many others. Frees what can be read from storage again. */
-  dropCaches?(): void;
+  /**
+   * The node is quiet, and shares its memory with many others. Frees what can be read from storage again, where all applied
+   * entries are by now. If later reads call `onRead`, a node that is still quiet calls this again.
+   */
+  dropCaches?(onRead?: () => void): void;
   /** Read after `open`. Left out: the log is compacted when it has grown, or when the disk fills up. */
   readonly reclaimer?: Reclaimer | undefined;
   /**

@@ -7,6 +7,7 @@ import { KeyHash } from "../tables/key-hash.ts";
 import type { RowState } from "../tables/key-row.ts";
 import type { KeyTables } from "../tables/key-tables.ts";
 import { DirtyKeys, sortedUnder } from "./dirty-keys.ts";
+import { DroppedKeys } from "./dropped-keys.ts";
 import { KeyIndex } from "./key-index.ts";
 import type { SavedRecord } from "./key-record.ts";
 import { KeyRecord } from "./key-record.ts";
@@ -38,6 +39,8 @@ export interface KeySpaceLimits {
   readonly trimmedBytes?: number;
   /** The size of the cache of values (entry-values.ts). Left out: 8 MiB. */
   readonly cachedBytes?: number;
+  /** A quiet store keeps its records in memory while they are at most so many. Default: 128. */
+  readonly quietRecords?: number;
 }
 
 export const DEFAULT_LIMITS: KeySpaceLimits = {
@@ -71,6 +74,9 @@ export interface KeyPlaces {
  *
  * The table is written in rounds. A round writes the keys that were dirty when it began, some with each flush. So the table may
  * have older states than the log of changes, and a start reads the changes since the last complete round began.
+ *
+ * A quiet store may drop all records (dropped-keys.ts). A record in memory is then newer than a dropped one, and a dropped one
+ * is newer than the table.
  */
 export class KeyCache {
   /** The newest segment of changes that is in the table with all its keys; 0: none. */
@@ -85,7 +91,7 @@ export class KeyCache {
   readonly #hash = new KeyHash();
   #generation = 1;
   /** The keys that were changed since the last round began. */
-  readonly #dirty = new DirtyKeys();
+  #dirty = new DirtyKeys();
   /** The number of changes since then. */
   #changes = 0;
   /** The keys of the current round, sorted. Those before `#written` are written. Empty: there is no round. */
@@ -93,6 +99,9 @@ export class KeyCache {
   #written = 0;
   /** The newest segment when the round began. */
   #roundSegment = 0;
+  #dropped: DroppedKeys | null = null;
+  /** The next key of a round whose records were dropped. null: there is no such round. */
+  #roundResumesAt: string | null = null;
 
   /** `writtenSegment`: from the table `keys_written`. Call `opening` before all other methods. */
   constructor(tables: KeyTables, log: ChangeLog, writtenSegment: number, limits: KeySpaceLimits) {
@@ -104,12 +113,63 @@ export class KeyCache {
 
   /** Reads the changes that the table does not have yet, in steps. After a snapshot there may be any number. */
   *opening(): Generator<void, void> {
-    for (const change of this.#log.from(this.writtenSegment + 1)) {
-      const record = this.#heldAt(change.keyBytes) ?? new KeyRecord(change.key, change.keyBytes);
-      record.take(change);
-      this.addDirty(record);
-      if (++this.#changes % CHANGES_PER_STEP === 0) yield;
+    let segment = this.writtenSegment;
+    for (const changes of this.#log.from(segment + 1)) {
+      segment++;
+      for (const change of changes) {
+        const record = this.#heldAt(change.keyBytes) ?? new KeyRecord(change.key, change.keyBytes);
+        record.take(change);
+        record.segment = segment;
+        this.addDirty(record);
+        if (++this.#changes % CHANGES_PER_STEP === 0) yield;
+      }
     }
+  }
+
+  /** The number of records in memory. */
+  get size(): number {
+    return this.#young.size + this.#old.size;
+  }
+
+  /** Drops all records. No entry may be staged, and the log's table `entries` must have all their values. */
+  dropRecords(): void {
+    // A round keeps its written keys too, so that an older change of one is never taken for its newest.
+    const dirty = [...this.#dirty.under(""), ...this.#round.filter(({ isDirty }) => !isDirty)];
+    this.#dropped ??= new DroppedKeys(this.#log, this.#hash);
+    this.#dropped.add(dirty);
+    this.#roundResumesAt ??= this.#round[this.#written]?.key ?? null;
+    this.#round = [];
+    this.#written = 0;
+    this.#dirty = new DirtyKeys();
+    this.#young = new KeyIndex();
+    this.#old = new KeyIndex();
+    this.#generation++;
+  }
+
+  /** Drops the segments that were read for dropped records. */
+  dropSegments(): void {
+    this.#dropped?.dropCache();
+  }
+
+  /** Brings the dropped records back into memory, for a round. */
+  #restore(): void {
+    const resumesAt = this.#roundResumesAt;
+    for (const record of this.#droppedUnder("")) {
+      if (resumesAt === null || record.segment > this.#roundSegment) this.addDirty(record);
+      else {
+        this.#index(record);
+        this.#round.push(record);
+        if (record.key < resumesAt) this.#written++;
+      }
+    }
+    this.#dropped = null;
+    this.#roundResumesAt = null;
+  }
+
+  /** Without the keys that have changed since. */
+  #droppedUnder(prefix: string): KeyRecord[] {
+    const isNewest = ({ keyBytes }: KeyRecord) => this.#heldAt(keyBytes) === undefined;
+    return this.#dropped?.under(prefix).filter(isNewest) ?? [];
   }
 
   /** The record of a key, from memory or from the table. Throws like `encodeKey`. */
@@ -124,17 +184,17 @@ export class KeyCache {
     return record;
   }
 
-  /** The record of a key, if it is in memory. */
+  /** The record of a key, if it is in memory or was dropped. */
   held(key: string): KeyRecord | undefined {
     const bytes = heldKey;
     const { length } = key;
-    if (length > bytes.length) return this.#heldAt(encodeKey(key));
+    if (length > bytes.length) return this.#newestAt(encodeKey(key));
     for (let at = 0; at < length; at++) {
       const unit = key.charCodeAt(at);
-      if (unit >= 0x80) return this.#heldAt(encodeKey(key));
+      if (unit >= 0x80) return this.#newestAt(encodeKey(key));
       bytes[at] = unit;
     }
-    return this.#heldAt(bytes, 0, length);
+    return this.#newestAt(bytes, length);
   }
 
   /**
@@ -152,6 +212,10 @@ export class KeyCache {
       located.push(this.#find(hashes[at]!, bytes, offset, length) ?? decodeKey(bytes, offset, length));
     }
     return located;
+  }
+
+  #newestAt(bytes: Uint8Array, length = bytes.length): KeyRecord | undefined {
+    return this.#heldAt(bytes, 0, length) ?? this.#dropped?.find(bytes, 0, length);
   }
 
   #heldAt(bytes: Uint8Array, offset = 0, length = bytes.length): KeyRecord | undefined {
@@ -173,18 +237,20 @@ export class KeyCache {
 
   /** The record of a key whose state was read from the table. */
   recordOf(state: RowState): KeyRecord {
-    return this.#heldAt(state.keyBytes) ?? KeyRecord.of(state);
+    return this.#newestAt(state.keyBytes) ?? KeyRecord.of(state);
   }
 
   /** Notes that a record becomes newer than the table. */
   addDirty(record: KeyRecord): void {
-    if (record.generation !== this.#generation) {
-      record.generation = this.#generation;
-      this.#young.add(this.#hashOf(record), record);
-    }
+    if (record.generation !== this.#generation) this.#index(record);
     if (record.isDirty) return;
     record.isDirty = true;
     this.#dirty.add(record);
+  }
+
+  #index(record: KeyRecord): void {
+    record.generation = this.#generation;
+    this.#young.add(this.#hashOf(record), record);
   }
 
   /** Undoes the last calls of `addDirty`, and restores the records. */
@@ -218,7 +284,7 @@ export class KeyCache {
       // A key that has changed again is in `#dirty` too.
       if (!record.isDirty) found.push(record);
     }
-    return found;
+    return this.#dropped === null ? found : found.concat(this.#droppedUnder(prefix));
   }
 
   /**
@@ -228,9 +294,11 @@ export class KeyCache {
   writeSome(changes: number, rows: number, isForced = false): void {
     this.#changes += changes;
     const { dirtyKeys, dirtyChanges, dirtySegments = Number.POSITIVE_INFINITY } = this.#limits;
-    if (this.#round.length === 0) {
+    if (this.#roundResumesAt !== null) this.#restore();
+    else if (this.#round.length === 0) {
       const isDue = isForced || this.#log.lastId - this.writtenSegment >= dirtySegments;
       if (!isDue && this.#dirty.length < dirtyKeys && this.#changes < dirtyChanges) return;
+      this.#restore();
       this.#beginRound();
     }
     const end = Math.min(this.#round.length, this.#written + rows);

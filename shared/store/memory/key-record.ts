@@ -37,6 +37,8 @@ export class KeyRecord implements KeyChange, KeyPlace {
   isDirty = false;
   /** The generation of the cache to which this record belongs; 0: none. */
   generation = 0;
+  /** The segment of the log of changes that has the key's last change. Without meaning unless the key is dirty. */
+  segment = 0;
 
   /** Throws like `encodeKey`. */
   static named(key: string): KeyRecord {

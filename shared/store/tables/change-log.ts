@@ -81,10 +81,12 @@ export class ChangeLog {
     return this.#lastWritten;
   }
 
-  /** Adds the next change, which `write` will write. */
-  add(change: KeyChange & KeyPlace): void {
+  /** Adds the next change, which `write` will write. Returns the id of its segment. */
+  add(change: KeyChange & KeyPlace): number {
+    const id = this.#lastId + this.#full.length + 1;
     this.#writer.add(change);
     if (this.#writer.isFull) this.#full.push(this.#writer.finish());
+    return id;
   }
 
   /** Writes the added changes, in the caller's transaction. */
@@ -107,8 +109,15 @@ export class ChangeLog {
     return true;
   }
 
-  /** The written changes, from the first one of `segment` on. Throws `storage-damaged` if a row is not as it was written. */
-  *from(segment: number): Generator<KeyChange, void> {
+  /** The changes of one segment, written or not. Throws `storage-damaged` if its row is not as it was written. */
+  changesIn(id: number): KeyChange[] {
+    const { bytes } =
+      id <= this.#lastId ? this.#read(id) : (this.#full[id - this.#lastId - 1] ?? this.#writer);
+    return readSegment(bytes);
+  }
+
+  /** The changes of each written segment, from `segment` on. Throws like `changesIn`. */
+  *from(segment: number): Generator<KeyChange[], void> {
     let before = 0;
     for (let id = segment; id <= this.#lastId; id++) {
       const { first, last, bytes } = this.#read(id);
@@ -116,7 +125,7 @@ export class ChangeLog {
         throw damaged("change_segments", `id=${id}`, "its revisions do not follow those before");
       }
       before = last;
-      yield* readSegment(bytes);
+      yield readSegment(bytes);
     }
   }
 

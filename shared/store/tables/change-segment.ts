@@ -82,6 +82,11 @@ export class SegmentWriter {
     this.#bytes = grown;
   }
 
+  /** A view of the changes since the last `finish`. */
+  get bytes(): Uint8Array {
+    return this.#bytes.subarray(0, this.#length);
+  }
+
   /** Returns the changes since the last call. There must be at least one. */
   finish(): Segment {
     invariant(

@@ -8,12 +8,16 @@ import { AFTER_ALL_KEYS, compareBytes } from "../keys.ts";
 import { ALL, readPages } from "./key-pages.ts";
 import type { KeyRow } from "./key-row.ts";
 import { keyOf, NO_ROW, ROW_SUM, SUM_MODULUS, sumProblem, verifyNext } from "./key-row.ts";
+import type { KeyBlock } from "./packed-blocks.ts";
+import { packBlocks, unpackBlocks } from "./packed-blocks.ts";
 
 /** The rows of a new block at a start, and the most that a block may have later. */
 const FIRST_ROWS = 32;
 const MOST_ROWS = 64;
 /** About how many rows `next` returns at once. */
 const SPAN_ROWS = 256;
+/** Fewer blocks are not worth packing. */
+const MIN_PACKED_BLOCKS = 16;
 
 const SUM = `
   SELECT count(*) AS rows, coalesce(sum(${ROW_SUM}), 0) AS sum, coalesce(max(revision), 0) AS newest
@@ -36,22 +40,6 @@ export interface Span {
   readonly end: Uint8Array;
 }
 
-/** The consecutive rows from the key `first` to before the first key of the next block. */
-interface KeyBlock extends BlockSum {
-  readonly first: Uint8Array;
-  /** The checksum of all keys, one after the other. null: unknown, because a key was added since they were last read. */
-  keysChecksum: number | null;
-  /** The last change of any of these keys that is in the table. */
-  newest: number;
-  /** Whether any of these keys is present. null: unknown. */
-  hasPresent: boolean | null;
-  /**
-   * The entry that deleted a prefix of all these keys: the first one after `newest`, if it is known. 0: there is none. The
-   * rows may still hold the states from before.
-   */
-  deletedAt: number;
-}
-
 /**
  * Sums over the table of keys, one for each block of up to 64 rows. They show that no row is missing. The checksum of a row
  * cannot: one flipped bit in a page of SQLite, or in a key, can hide other rows from a search. So the answers "none" and
@@ -61,7 +49,7 @@ interface KeyBlock extends BlockSum {
  */
 export class KeyBlocks {
   readonly #sql: SqlStorage;
-  readonly #blocks: KeyBlock[];
+  #held: KeyBlock[] | Uint8Array;
   /** One key of each block that may have too many rows. */
   #large: Uint8Array[] = [];
   #rows = 0;
@@ -70,7 +58,18 @@ export class KeyBlocks {
   /** `first`: no row is before it. */
   constructor(sql: SqlStorage, first: Uint8Array = new Uint8Array(0)) {
     this.#sql = sql;
-    this.#blocks = [newBlock(first)];
+    this.#held = [newBlock(first)];
+  }
+
+  get #blocks(): KeyBlock[] {
+    if (!Array.isArray(this.#held)) this.#held = unpackBlocks(this.#held);
+    return this.#held;
+  }
+
+  /** Keeps the blocks as bytes until their next use. */
+  pack(): void {
+    if (Array.isArray(this.#held) && this.#held.length >= MIN_PACKED_BLOCKS)
+      this.#held = packBlocks(this.#held);
   }
 
   /** The number of rows in the table. */

@@ -7,6 +7,8 @@ const BITS_SET = 4;
 /** The first part may be small, because thousands of small stores may share a process. Each part adds false positives. */
 const LEAST_FIRST_KEYS = 256;
 const LEAST_LATER_KEYS = 8192;
+/** 64 KiB, which is the full size for 32,768 keys. With 100,000 keys one in twelve is a false positive. */
+const MAX_SHRUNK_WORDS = 1 << 14;
 
 /**
  * A Bloom filter (1970): it rules out most keys that have no row, so that the table need not be searched. About two in a
@@ -35,6 +37,16 @@ export class KeyFilter {
   mayHave(bytes: Uint8Array): boolean {
     const hash = this.#hash.of(bytes, 0, bytes.length);
     return this.#parts.some((part) => hasAll(part, hash));
+  }
+
+  /** Halves the largest parts of a large filter. That adds false positives. */
+  shrink(): void {
+    const parts = this.#parts;
+    while (parts.reduce((words, { length }) => words + length, 0) > MAX_SHRUNK_WORDS) {
+      const largest = parts.reduce((a, b) => (b.length > a.length ? b : a));
+      const half = new Int32Array(largest.length / 2).map((_, at) => largest[2 * at]! | largest[2 * at + 1]!);
+      parts[parts.indexOf(largest)] = half;
+    }
   }
 
   #grow(): void {

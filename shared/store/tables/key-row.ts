@@ -27,6 +27,8 @@ export interface RowState extends KeyState {
 
 /** The `rowSum` of a key without a row. */
 export const NO_ROW = -1;
+/** That of a key whose row has not been looked up. */
+export const UNKNOWN_ROW = -2;
 
 /** Sums are taken modulo this prime, so that one flipped bit in a column always changes them. */
 export const SUM_MODULUS = 2 ** 31 - 1;

@@ -8,7 +8,7 @@ import { KeyBlocks } from "./key-blocks.ts";
 import { KeyFilter } from "./key-filter.ts";
 import { ALL, NO_LIMIT, RANGES_AT_ONCE, readFirstRows, readPages, readRows } from "./key-pages.ts";
 import type { KeyRow, RowState } from "./key-row.ts";
-import { keyChecksum, NO_ROW, rowSum, stateOf, verifyNext } from "./key-row.ts";
+import { keyChecksum, NO_ROW, rowSum, stateOf, UNKNOWN_ROW, verifyNext } from "./key-row.ts";
 
 /**
  * `keys` has one row for each key, with the key's newest state. A deleted key keeps a tombstone, a row with version 0,
@@ -108,6 +108,13 @@ export class KeyTables {
     this.#filter.add(row);
     this.blocks.append(row, rowSum);
     if (row.version === 0) this.deletedRows++;
+  }
+
+  /** See `StateMachine.dropCaches`. */
+  dropCaches(): void {
+    this.values.dropCache();
+    this.blocks.pack();
+    this.#filter.shrink();
   }
 
   /** The state of a key, which may be deleted. null: it has no row. */
@@ -213,6 +220,10 @@ export class KeyTables {
 
   /** Writes the states of the records from `from` to before `end`, in the caller's transaction. */
   write(records: readonly KeyRecord[], from: number, end: number): void {
+    for (let at = from; at < end; at++) {
+      const record = records[at]!;
+      if (record.rowSum === UNKNOWN_ROW) record.rowSum = this.find(record.keyBytes)?.rowSum ?? NO_ROW;
+    }
     for (let first = from; first < end; first += KEYS_PER_INSERT) {
       const bindings: SqlBinding[] = [];
       const next = Math.min(first + KEYS_PER_INSERT, end);

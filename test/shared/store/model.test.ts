@@ -10,7 +10,7 @@ type Step =
   | { readonly type: "command"; readonly command: string }
   | { readonly type: "operations"; readonly operations: readonly Operation[]; readonly atomic: boolean }
   | { readonly type: "forget"; readonly kept: number }
-  | { readonly type: "flush" | "crash" | "compact" | "open" | "take" };
+  | { readonly type: "flush" | "crash" | "compact" | "open" | "take" | "quiet" };
 
 // Few keys, so that they meet; of several lengths in UTF-8, some prefixes of others.
 const key = fc.constantFrom("a", "ab", "a/1", "b", "ö", "\uffee", "😀", "😀a");
@@ -60,6 +60,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant<Step>({ type: "crash" }) },
   { weight: 5, arbitrary: fc.constant<Step>({ type: "compact" }) },
   { weight: 3, arbitrary: fc.nat(3).map((kept): Step => ({ type: "forget", kept })) },
+  { weight: 4, arbitrary: fc.constant<Step>({ type: "quiet" }) },
   { weight: 1, arbitrary: fc.constant<Step>({ type: "open" }) },
   { weight: 2, arbitrary: fc.constant<Step>({ type: "take" }) },
 );
@@ -72,6 +73,7 @@ const limits = fc.record({
   // More of a prefix than that are deleted by its name alone.
   deletedKeys: fc.constantFrom(0, 1, 2, 1000),
   prefixesLookedUp: fc.constantFrom(1, 256),
+  quietRecords: fc.constantFrom(0, 2),
 });
 
 const simplified = (result: ApplyResult): unknown => (isRefusal(result) ? "refused" : result);
@@ -86,7 +88,7 @@ function compare({ store }: Bench, model: Model): void {
   }
 }
 
-test("whenever it is flushed, shortened, crashed and reopened, the store is the model, and so are open lists", () => {
+test("whenever it is flushed, quiet, shortened, crashed and reopened, the store is the model, and so are open lists", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: "max" }), limits, (steps, few) => {
       const model = new Model();
@@ -108,6 +110,9 @@ test("whenever it is flushed, shortened, crashed and reopened, the store is the 
             break;
           case "compact":
             bench.compact();
+            break;
+          case "quiet":
+            bench.store.dropCaches();
             break;
           case "forget": {
             const upTo = Math.max(0, bench.durable - current.kept);

@@ -216,7 +216,7 @@ export class Bench {
   /** The changes that are in the tables, in their order. */
   changes(): KeyChange[] {
     const [{ id }] = this.storage.sql.exec<{ id: number }>(FIRST_SEGMENT).toArray() as [{ id: number }];
-    return [...new ChangeLog(this.storage.sql, null).from(id)];
+    return [...new ChangeLog(this.storage.sql, null).from(id)].flat();
   }
 
   /** A table's rows, fit for comparison; of all columns when none are named. */

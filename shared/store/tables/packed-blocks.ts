@@ -1,0 +1,61 @@
+import { ByteReader, ByteWriter } from "../bytes.ts";
+
+/** The consecutive rows from the key `first` to before the first key of the next block. */
+export interface KeyBlock {
+  readonly first: Uint8Array;
+  /** The number of these rows, and the sum of their `rowSum`. */
+  rows: number;
+  sum: number;
+  /** The checksum of all keys, one after the other. null: unknown, because a key was added since they were last read. */
+  keysChecksum: number | null;
+  /** The last change of any of these keys that is in the table. */
+  newest: number;
+  /** Whether any of these keys is present. null: unknown. */
+  hasPresent: boolean | null;
+  /**
+   * The entry that deleted a prefix of all these keys: the first one after `newest`, if it is known. 0: there is none. The
+   * rows may still hold the states from before.
+   */
+  deletedAt: number;
+}
+
+const PRESENCE = [null, false, true] as const;
+
+/** Blocks in a sixth of their memory, for a store that is quiet. The bytes are never stored. */
+export function packBlocks(blocks: readonly KeyBlock[]): Uint8Array {
+  const writer = new ByteWriter();
+  let before: Uint8Array = new Uint8Array(0);
+  for (const { first, rows, sum, keysChecksum, newest, hasPresent, deletedAt } of blocks) {
+    let shared = 0;
+    while (shared < before.length && before[shared] === first[shared]) shared++;
+    writer.varint(shared);
+    writer.sized(first.subarray(shared));
+    for (const number of [rows, sum, (keysChecksum ?? -1) + 1, newest, deletedAt]) writer.varint(number);
+    writer.byte(PRESENCE.indexOf(hasPresent));
+    before = first;
+  }
+  // A view would keep a larger buffer in memory.
+  return writer.finish().slice();
+}
+
+export function unpackBlocks(bytes: Uint8Array): KeyBlock[] {
+  const blocks: KeyBlock[] = [];
+  let before = new Uint8Array(0);
+  for (const reader = new ByteReader(bytes); !reader.atEnd; ) {
+    const shared = reader.varint();
+    const rest = reader.sized();
+    const first = new Uint8Array(shared + rest.length);
+    first.set(before.subarray(0, shared));
+    first.set(rest, shared);
+    const rows = reader.varint();
+    const sum = reader.varint();
+    const marked = reader.varint();
+    const keysChecksum = marked === 0 ? null : marked - 1;
+    const newest = reader.varint();
+    const deletedAt = reader.varint();
+    const hasPresent = PRESENCE[reader.byte()] ?? null;
+    blocks.push({ first, rows, sum, keysChecksum, newest, hasPresent, deletedAt });
+    before = first;
+  }
+  return blocks;
+}

@@ -1,0 +1,52 @@
+import { expect, test, vi } from "vitest";
+import { CommandDedup } from "../../../../shared/node/state-machine/command-dedup.ts";
+import { originOfCall } from "../../../../shared/storage/entry.ts";
+import type { KeyValueStore } from "../../../../shared/store/key-value-store.ts";
+import { REGISTERS } from "../../../../sim/groups/registers.ts";
+import { commandEntry, TestStorage } from "../../store/support.ts";
+import { Group } from "../support/groups.ts";
+import { rest } from "../support/objects.ts";
+
+test("a stale read at a quiet member has the caches dropped again, and further ones after a pause", async () => {
+  const group = await Group.start(REGISTERS[0]!, { dropsCachesWhenQuiet: true });
+  await group.swap("k", "v");
+  await rest(group);
+  const store = group.stateMachineOf(group.B) as KeyValueStore;
+  const drops = vi.spyOn(store, "dropCaches");
+  for (const expected of [1, 1, 1]) {
+    store.list("");
+    await group.run(10);
+    expect(drops).toHaveBeenCalledTimes(expected);
+  }
+  await group.run(5000);
+  expect(drops).toHaveBeenCalledTimes(2);
+});
+
+test("calls that were dropped from memory are found in their rows, and new ones read none", () => {
+  const storage = new TestStorage();
+  const dedup = CommandDedup.open(storage);
+  const record = (index: number, until = 1000) => {
+    const entry = commandEntry(index, 0, new Uint8Array(0));
+    const origin = originOfCall({ id: `call-${index}`, until });
+    dedup.record({ ...entry, data: { ...entry.data, origin } }, resultOf(index));
+  };
+  const resultOf = (index: number) => (index % 100 === 0 ? `${index}`.repeat(300) : index);
+  for (let index = 1; index <= 500; index++) record(index);
+  dedup.flush();
+  const exec = vi.spyOn(storage.sql, "exec");
+  const readsOf = (work: () => void) => {
+    dedup.calls.dropStored();
+    exec.mockClear();
+    work();
+    return exec.mock.calls.filter(([query]) => query.startsWith("SELECT")).length;
+  };
+  expect(readsOf(() => expect(dedup.calls.size).toBe(500))).toBe(0);
+  expect(readsOf(() => record(600, 2000))).toBe(0);
+  expect(readsOf(() => expect(dedup.calls.outcomeOf("call-7")?.result).toBe(7))).toBe(1);
+  expect(readsOf(() => expect(dedup.calls.outcomeOf("call-300")?.result).toBe(resultOf(300)))).toBe(2);
+  readsOf(() => dedup.flush());
+  expect(CommandDedup.open(storage).calls.outcomeOf("call-400")?.result).toBe(resultOf(400));
+  readsOf(() => dedup.flush(1500));
+  for (const { calls } of [dedup, CommandDedup.open(storage)])
+    expect([calls.size, calls.outcomeOf("call-400"), calls.indexOf("call-600")]).toEqual([1, null, 600]);
+});

@@ -1,0 +1,107 @@
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { describe, expect, test, vi } from "vitest";
+import { Random } from "../../../../sim/random.ts";
+import { Bench, del, put, text } from "../support.ts";
+
+/** The limits of a group's member. */
+const LIMITS = { dirtySegments: 128, cachedBytes: 256 << 10 };
+
+setFlagsFromString("--expose-gc");
+const collectGarbage = runInNewContext("gc") as () => void;
+
+function liveBytes(): number {
+  collectGarbage();
+  collectGarbage();
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
+}
+
+/** In no order. */
+const keyOf = (number: number) =>
+  `users/${(Math.imul(number, 0x9e3779b1) >>> 0).toString(16).padEnd(36, "-")}`;
+
+function filled(keys: number, limits = {}): Bench {
+  const bench = new Bench({ ...LIMITS, ...limits });
+  for (let first = 0; first < keys; first += 100) {
+    bench.operations(Array.from({ length: 100 }, (_, at) => put(keyOf(first + at), `${first + at}`)));
+    if (bench.store.isFlushDue) bench.flush();
+  }
+  return bench;
+}
+
+/** The statements that `work` runs, and that contain `part`. */
+function statementsOf({ storage }: Bench, part: string, work: () => unknown): unknown[][] {
+  const exec = vi.spyOn(storage.sql, "exec");
+  work();
+  const found = exec.mock.calls.filter(([query]) => query.includes(part));
+  exec.mockRestore();
+  return found;
+}
+
+describe("a quiet store", () => {
+  test.for([
+    ["in the log of changes", {}],
+    ["in the table", { dirtyKeys: 1 }],
+  ] as const)("holds a few bytes for each key that is %s, also after a list", ([, limits]) => {
+    const bench = filled(8000, limits);
+    bench.flush();
+    const stores = Array.from({ length: 4 }, () => {
+      bench.crash();
+      bench.store.list("");
+      bench.store.dropCaches();
+      return bench.store;
+    });
+    const before = liveBytes();
+    for (const store of stores) store.close();
+    expect((before - liveBytes()) / stores.length).toBeLessThan(150_000);
+  });
+
+  test("reads one segment for a dropped key, and none for another key or prefix", () => {
+    const bench = filled(3000);
+    const { store } = bench;
+    const segmentsOf = (work: () => unknown) => {
+      store.dropCaches();
+      return statementsOf(bench, "change_segments", work).length;
+    };
+    expect(segmentsOf(() => expect(text(store.get(keyOf(7))!.value)).toBe("7"))).toBe(1);
+    // One key in some hundred has the mark of another.
+    expect(segmentsOf(() => ["a", "b", "c", "d"].map((key) => store.get(key)))).toBeLessThan(3);
+    expect(segmentsOf(() => store.list("settings/"))).toBe(0);
+    expect(segmentsOf(() => expect(store.list("users/")).toHaveLength(3000))).toBeLessThan(50);
+    expect(store.hasChangedUnder("users/", bench.last - 1)).toBe(true);
+  });
+
+  test("finds its keys after their filter has shrunk", () => {
+    const bench = filled(20_000, { dirtyKeys: 1, keysPerFlush: 1e6 });
+    bench.flush();
+    bench.store.dropCaches();
+    for (let number = 0; number < 20_000; number += 97) expect(bench.store.get(keyOf(number))).not.toBeNull();
+  });
+
+  test.for([1, 2, 3])("writes the same rows as one that drops nothing (%d)", (seed) => {
+    const limits = { dirtySegments: 6, keysPerFlush: 150, changesPerFlush: 300, deletedKeys: 20 };
+    const [kept, dropped] = [filled(1000, limits), filled(1000, limits)];
+    const random = new Random(seed, "keys");
+    const written = new Map([kept, dropped].map((bench) => [bench, 0]));
+    for (let step = 0; step < 60; step++) {
+      const operations = Array.from({ length: 40 }, () => {
+        const key = keyOf(Math.floor(random.between(0, 1500)));
+        if (random.chance(0.005)) return del(key.slice(0, 7), { recurse: true });
+        return random.chance(0.2) ? del(key) : put(key, `${step}`);
+      });
+      const flushes = random.chance(0.4);
+      for (const bench of [kept, dropped]) {
+        bench.operations(operations);
+        const inserts = flushes ? statementsOf(bench, "INTO keys\n", () => bench.flush()) : [];
+        written.set(bench, written.get(bench)! + inserts.flat().length);
+      }
+      dropped.store.dropCaches();
+      if (step % 10 === 0) expect(dropped.store.list("")).toEqual(kept.store.list(""));
+    }
+    expect(written.get(dropped)).toBeLessThanOrEqual(1.05 * written.get(kept)!);
+    dropped.flush();
+    dropped.crash();
+    expect(dropped.store.list("")).toEqual(kept.store.list(""));
+  });
+});
