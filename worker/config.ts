@@ -21,6 +21,8 @@ import {
   LARGEST_QUOTA_BYTES,
   QUIESCE_AFTER_MS,
 } from "./defaults.ts";
+import type { Location } from "./locations.ts";
+import { fillLocations, LOCATIONS } from "./locations.ts";
 import type { Settings } from "./settings.ts";
 
 /** A member of the cluster: an object of this Worker, or a node elsewhere. */
@@ -57,22 +59,6 @@ export interface Config {
   readonly secret: string | undefined;
   readonly token: string | undefined;
 }
-
-/** The platform's location hints. */
-export const LOCATIONS = [
-  "wnam",
-  "enam",
-  "sam",
-  "weur",
-  "eeur",
-  "apac",
-  "apac-ne",
-  "apac-se",
-  "oc",
-  "afr",
-  "me",
-] as const;
-export type Location = (typeof LOCATIONS)[number];
 
 const NAMES: ReadonlySet<string> = new Set<keyof Settings>([
   "RAFT_NODES",
@@ -222,7 +208,14 @@ function parseNodes(text: string, locations = ""): ConfiguredNode[] {
   if (nodes.every(({ url }) => url !== null)) {
     throw usageError(`RAFT_NODES: none of the nodes is a Durable Object: ${NODES_EXAMPLE}`);
   }
-  return nodes;
+  return places.size === 0 ? nodes : withAllLocations(nodes);
+}
+
+/** An object without a hint would be made near its first caller, which is another object. */
+function withAllLocations(nodes: readonly ConfiguredNode[]): ConfiguredNode[] {
+  const objects = nodes.filter(({ url }) => url === null);
+  const locations = fillLocations(objects.map(({ location }) => location));
+  return nodes.map((node) => ({ ...node, location: locations[objects.indexOf(node)] ?? null }));
 }
 
 function parseReplacements(text: string, nodes: readonly ConfiguredNode[]): Map<string, string> {

@@ -45,7 +45,7 @@ export interface RaftObject<Machine extends StateMachine = KeyValueStore> extend
   /** The node's alarm. An object has only one, so a method that overrides this must call it first, and set no alarm. */
   alarm(): Promise<void>;
   /** For the other nodes, by RPC. It cannot be called from outside. */
-  exchange(body: ExchangeBody): Promise<TransportReply | null>;
+  exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null>;
 }
 
 /** What the Worker in front asks an object by RPC. Programs do not call it, so it is no member of `RaftObject`. */
@@ -110,8 +110,8 @@ export function createRaftObject<
       return this.#object.alarm();
     }
 
-    exchange(body: ExchangeBody): Promise<TransportReply | null> {
-      return this.#object.exchange(body);
+    exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null> {
+      return this.#object.exchange(body, from);
     }
 
     raftLeader(): Promise<string | null> {

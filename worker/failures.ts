@@ -85,6 +85,12 @@ export class Failures {
       : null;
   }
 
+  /** Whether the node has failed so lately that a further failure would lengthen its backoff. */
+  hasFailed(object: string, now: number): boolean {
+    const history = this.#histories.get(object);
+    return history !== undefined && history.count > 0 && isWithin(FORGET_FAILURES_MS, history.failedAt, now);
+  }
+
   /** Earlier failures no longer count, for example because the user has stopped or crashed the node on purpose. */
   forget(object: string): void {
     this.#histories.delete(object);

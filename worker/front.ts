@@ -1,4 +1,6 @@
 import { RaftLiteError } from "../shared/errors.ts";
+import type { PlatformErrorKind } from "../shared/groups/platform-error.ts";
+import { classifyError, unreachableError } from "../shared/groups/platform-error.ts";
 import { behindPageRules } from "../shared/http/browser/page-gate.ts";
 import { webHost } from "../shared/http/host.ts";
 import { CLIENT_BODY_LIMIT_BYTES } from "../shared/http/limits.ts";
@@ -11,6 +13,7 @@ import { drain, refuse } from "./drain.ts";
 import { LEADER_HEADER, NOT_RUNNING_HEADER } from "./headers.ts";
 import { NodeChoice } from "./node-choice.ts";
 import { pageRulesOf } from "./page-rules.ts";
+import { logFailedCall } from "./platform-log.ts";
 import { withPage } from "./with-page.ts";
 
 /** Sends a request to a node. Rejects when the node died or cannot be reached. */
@@ -95,7 +98,10 @@ export class Front {
       response = await this.#call(node, request);
     } catch (error) {
       // A client that goes away ends the call too, which is no failure of the node.
-      if (!request.signal.aborted) this.#choice.recordFailure(node.id);
+      if (!request.signal.aborted) {
+        this.#choice.recordFailure(node.id);
+        if (node.url === null) logFailedCall(node.id, classifyError(error));
+      }
       throw unreachable(node.id, error);
     }
     const isRunning = node.url !== null || !response.headers.has(NOT_RUNNING_HEADER);
@@ -150,8 +156,11 @@ export class Front {
         return result;
       } catch (error) {
         failure = error;
-        const askOthers = mayAskOthers(error);
-        if (askOthers !== "no" || isOfPlatform(error)) this.#choice.recordFailure(node.id);
+        const found = isOwnError(error) ? null : classifyError(error);
+        const isOfPlatform = found !== null && found.kind !== "thrown";
+        if (isOfPlatform) logFailedCall(node.id, found);
+        const askOthers = mayAskOthers(error, found?.kind);
+        if (askOthers !== "no") this.#choice.recordFailure(node.id);
         if (askOthers === "no" || (askOthers === "ifRepeatable" && !isRepeatable)) break;
       }
     }
@@ -229,33 +238,28 @@ function isRead({ method }: Request): boolean {
 
 function unreachable(id: string, cause: unknown): RaftLiteError {
   const message = `node ${id} does not answer, or died while it did; it may have carried out what it was asked`;
-  const details = { outcome: "unknown" };
-  return new RaftLiteError("node-unreachable", message, { status: 503, details, cause });
+  return unreachableError(message, "unknown", cause);
 }
 
 /** The node did not run, or is no member, so it has certainly changed nothing. */
 const IDLE_CODES: readonly unknown[] = ["stopped", "failed", "opening", "unknown-node", "not-a-member"];
 
-/**
- * Whether another node may be asked after a program's own method has failed; `ifRepeatable`: only when the call may be
- * carried out twice. An error that came by RPC has lost its class, but not its properties: `code`, `status` and
- * `details` of a RaftLiteError; `remote` when the method threw it, and not the platform; `overloaded` when the object
- * must not be called again now (developers.cloudflare.com, "Durable Objects", "Error handling").
- */
-function mayAskOthers(error: unknown): "yes" | "ifRepeatable" | "no" {
-  const { code, status, details, remote, overloaded } = members(error);
-  if (IDLE_CODES.includes(code)) return "yes";
-  if (typeof code !== "string" || typeof status !== "number") {
-    // The program's own errors would be the same at every node. The platform's do not say how far the method came.
-    return remote === true || overloaded === true ? "no" : "ifRepeatable";
-  }
-  const { outcome, applied } = members(details);
-  if (status < 500 || applied === true) return "no";
-  return outcome === "none" ? "yes" : "ifRepeatable";
+/** A RaftLiteError that came by RPC has lost its class, but not its properties. */
+function isOwnError(error: unknown): boolean {
+  const { code, status } = members(error);
+  return typeof code === "string" && typeof status === "number";
 }
 
-/** Whether the platform blames the object. An object that was reset while it ran a method may have `remote` set too. */
-function isOfPlatform(error: unknown): boolean {
-  const { overloaded, retryable, durableObjectReset } = members(error);
-  return overloaded === true || retryable === true || durableObjectReset === true;
+/**
+ * Whether another node may be asked after a program's own method has failed; `ifRepeatable`: only when the call may be
+ * executed twice. `kind`: undefined for a RaftLiteError.
+ */
+function mayAskOthers(error: unknown, kind: PlatformErrorKind | undefined): "yes" | "ifRepeatable" | "no" {
+  const { code, status, details } = members(error);
+  if (IDLE_CODES.includes(code)) return "yes";
+  // The program's own errors would be the same at every node. The platform's do not say how far the method came.
+  if (kind !== undefined) return kind === "thrown" ? "no" : "ifRepeatable";
+  const { outcome, applied } = members(details);
+  if (Number(status) < 500 || applied === true) return "no";
+  return outcome === "none" ? "yes" : "ifRepeatable";
 }

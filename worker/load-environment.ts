@@ -2,6 +2,7 @@ import { usageError } from "../shared/config/usage-error.ts";
 import { RaftLiteError } from "../shared/errors.ts";
 import type { Config } from "./config.ts";
 import { badConfiguration, readConfig } from "./config.ts";
+import { locationWarning } from "./locations.ts";
 import type { ObjectNamespace, ObjectState } from "./platform.ts";
 import type { Settings } from "./settings.ts";
 
@@ -10,6 +11,8 @@ export interface Environment {
   readonly config: Config;
   /** The cluster's objects. An object's name is its node's id. */
   readonly objects: ObjectNamespace;
+  /** Logs a warning about the settings, unless it was logged for this `env`. */
+  warn(message: string): void;
 }
 
 /** By `env`, and then by the binding's name. */
@@ -43,13 +46,25 @@ function checked(env: object, binding: string): Environment | RaftLiteError {
           `name = "${binding}" and your class's class_name, or the option "binding" must say the name that it has there`,
       );
     }
-    return { config: readConfig(env as Settings), objects };
+    const config = readConfig(env as Settings);
+    const warn = warningOnce();
+    const warning = locationWarning(config.nodes);
+    if (warning !== null) warn(`RAFT_LOCATIONS: ${warning}`);
+    return { config, objects, warn };
   } catch (error) {
     if (!(error instanceof RaftLiteError)) throw error;
     if (!logged.has(error.message)) console.error(`raft-lite: ${error.message}`);
     logged.add(error.message);
     return error;
   }
+}
+
+function warningOnce(): Environment["warn"] {
+  const warned = new Set<string>();
+  return (message) => {
+    if (!warned.has(message)) console.warn(`raft-lite: Warning: ${message}`);
+    warned.add(message);
+  };
 }
 
 function isNamespace(value: unknown): value is ObjectNamespace {

@@ -1,6 +1,7 @@
 import type { NodeOptions } from "../shared/node/node-options.ts";
 import type { Config } from "./config.ts";
 import type { Environment } from "./load-environment.ts";
+import { PeerBackoff } from "./peer-backoff.ts";
 import type { ObjectStub } from "./platform.ts";
 
 /** Which node of which cluster an object is. */
@@ -11,6 +12,8 @@ export interface ObjectIdentity {
   readonly config: Config;
   /** Returns a new stub of a peer. The platform does not repeat its calls. */
   stubOf(id: string): ObjectStub;
+  /** For all calls to peers. */
+  readonly backoff: PeerBackoff;
   /** The options in which a group's member differs from a node of the single cluster. */
   readonly group?: Partial<NodeOptions> & Required<Pick<NodeOptions, "founding">>;
 }
@@ -23,6 +26,7 @@ export function identifyNode({ config, objects }: Environment, name: string): Ob
     id: name,
     label: name,
     config,
+    backoff: new PeerBackoff(),
     stubOf(id) {
       const locationHint = config.nodes.find((node) => node.id === id)?.location;
       return objects.getByName(id, { retry: NO_RETRY, ...(locationHint && { locationHint }) });

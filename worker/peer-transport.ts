@@ -4,11 +4,12 @@ import type { ExchangeBody, Transport, TransportReply } from "../shared/node/por
 import { TransportError } from "../shared/node/ports.ts";
 import type { Addresses } from "./addresses.ts";
 import { MOST_CONNECTIONS } from "./defaults.ts";
+import { PeerBackoff } from "./peer-backoff.ts";
 
 /** The RPC method of a node's object for the other objects. */
 export interface PeerObject {
-  /** Resolves with null when the node does not run, and so has not received the exchange. */
-  exchange(body: ExchangeBody): Promise<TransportReply | null>;
+  /** Resolves with null when the node has not received the exchange. `from`: the caller's id, which older releases omit. */
+  exchange(body: ExchangeBody, from?: string): Promise<TransportReply | null>;
 }
 
 export interface PeerTransportOptions {
@@ -17,6 +18,9 @@ export interface PeerTransportOptions {
   readonly stubOf: (id: string) => PeerObject;
   /** The cluster's secret, sent to nodes elsewhere. */
   readonly secret: string | undefined;
+  /** This node's id. */
+  readonly from?: string;
+  readonly backoff?: PeerBackoff;
 }
 
 /**
@@ -29,10 +33,12 @@ export interface PeerTransportOptions {
 export class ObjectTransport implements Transport {
   readonly #options: PeerTransportOptions;
   readonly #stubs = new Map<string, PeerObject>();
+  readonly #backoff: PeerBackoff;
   readonly #connections = new Permits(MOST_CONNECTIONS);
 
   constructor(options: PeerTransportOptions) {
     this.#options = options;
+    this.#backoff = options.backoff ?? new PeerBackoff();
   }
 
   carriesBytes(address: string): boolean {
@@ -51,7 +57,8 @@ export class ObjectTransport implements Transport {
     this.#stubs.set(id, stub);
     let reply: TransportReply | null;
     try {
-      reply = await withDeadline(address, timeoutMs, stub.exchange(wholeBuffer(body)));
+      const call = this.#backoff.call(id, () => stub.exchange(wholeBuffer(body), this.#options.from));
+      reply = await withDeadline(address, timeoutMs, call);
     } catch (error) {
       if (this.#stubs.get(id) === stub) this.#stubs.delete(id);
       throw broken(address, error);

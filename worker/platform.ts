@@ -1,5 +1,5 @@
 import type { DurableStorage } from "../shared/storage/port.ts";
-import type { Location } from "./config.ts";
+import type { Location } from "./locations.ts";
 import type { PeerObject } from "./peer-transport.ts";
 
 /**

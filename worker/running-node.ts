@@ -41,7 +41,7 @@ export type ProgramRoutes<Machine extends StateMachine> = (
 ) => Response | undefined | Promise<Response | undefined>;
 
 export interface RunningNodeParts<Machine extends StateMachine> {
-  readonly identity: Omit<ObjectIdentity, "stubOf">;
+  readonly identity: Omit<ObjectIdentity, "stubOf" | "backoff">;
   readonly addresses: Addresses;
   readonly storage: DurableStorage;
   readonly transport: Transport;

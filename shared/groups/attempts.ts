@@ -1,9 +1,10 @@
 import { RaftLiteError } from "../errors.ts";
 import type { CallId } from "../storage/entry.ts";
-import { MEMBER_IDS } from "./defaults.ts";
+import { MAX_ERROR_PAUSE_MS, MEMBER_IDS, ROUND_PAUSE_MS } from "./defaults.ts";
+import { classifyError, forbidsRetry, unreachableError } from "./platform-error.ts";
 import type { Stopwatch } from "./stopwatch.ts";
 import type { MemberProblem, ReplyVerdict } from "./verdict.ts";
-import { awaitsDeployment, isInDoubt, verdictOf } from "./verdict.ts";
+import { isInDoubt, isLasting, verdictOf } from "./verdict.ts";
 
 export interface MemberReply<Answer> {
   readonly answer: Answer;
@@ -57,8 +58,12 @@ export class Attempts<Answer> {
   readonly #done = Promise.withResolvers<void>();
   /** The members whose newest attempt has ended with `no-leader`. */
   readonly #leaderless = new Set<string>();
-  /** The members whose newest attempt has ended with an error that only a deployment ends. */
-  readonly #outdated = new Set<string>();
+  /** The members whose newest attempt has ended with an error that outlasts this request. */
+  readonly #lasting = new Set<string>();
+  /** The members that the platform has refused for their load or for a limit. They are not asked again. */
+  readonly #barred = new Set<string>();
+  /** The members whose newest attempts have ended with other errors of the platform. `until`: by the stopwatch. */
+  readonly #pauses = new Map<string, { readonly nextMs: number; readonly until: number }>();
   readonly #refusers = new Set<string>();
   #isClosed = false;
   /** The newest error of an attempt that has changed nothing, and of one that may have. */
@@ -81,7 +86,7 @@ export class Attempts<Answer> {
   }
 
   get needsAnother(): boolean {
-    if (this.#outdated.size === MEMBER_IDS.length) return false;
+    if (MEMBER_IDS.every((id) => this.#lasting.has(id) || this.#barred.has(id))) return false;
     return this.taken === null && this.withoutResult === null && this.misdated === null;
   }
 
@@ -99,6 +104,11 @@ export class Attempts<Answer> {
     return this.#open.has(member);
   }
 
+  mayAsk(member: string): boolean {
+    const isPaused = this.#stopwatch.elapsedMs < (this.#pauses.get(member)?.until ?? 0);
+    return !isPaused && !this.#open.has(member) && !this.#barred.has(member);
+  }
+
   lacksLeader(member: string): boolean {
     return this.#leaderless.has(member);
   }
@@ -114,15 +124,18 @@ export class Attempts<Answer> {
       signal: abort.signal,
     };
     const ended = (async () => await this.#request.send(attempt))().then(
-      (reply) => this.#end(member, reply),
+      (reply) => {
+        this.#pauses.delete(member);
+        this.#end(member, reply);
+      },
       (error: unknown) => {
-        this.#platformError = error;
+        this.#recordPlatformError(member, error);
         this.#end(member, null);
       },
     );
     this.#open.set(member, { abort, ended });
     this.#leaderless.delete(member);
-    this.#outdated.delete(member);
+    this.#lasting.delete(member);
     return ended;
   }
 
@@ -134,6 +147,15 @@ export class Attempts<Answer> {
   async wait(limitMs: number, until: Promise<unknown> = this.#done.promise): Promise<void> {
     if (this.taken === null)
       await this.#stopwatch.wait(Math.max(0, limitMs), Promise.race([this.#done.promise, until]));
+  }
+
+  #recordPlatformError(member: string, error: unknown): void {
+    if (forbidsRetry(classifyError(error))) this.#barred.add(member);
+    // A refusal says more than a lost connection.
+    if (this.#barred.size === 0 || this.#barred.has(member)) this.#platformError = error;
+    const pauseMs = this.#pauses.get(member)?.nextMs ?? 0;
+    const nextMs = Math.min(2 * Math.max(pauseMs, ROUND_PAUSE_MS), MAX_ERROR_PAUSE_MS);
+    this.#pauses.set(member, { nextMs, until: this.#stopwatch.elapsedMs + pauseMs });
   }
 
   /** `reply` null: the platform has failed. */
@@ -162,7 +184,7 @@ export class Attempts<Answer> {
     }
     if (isUnknown) this.#unknown = reply;
     else this.#refused = reply;
-    if (awaitsDeployment(problem)) this.#outdated.add(member);
+    if (isLasting(problem)) this.#lasting.add(member);
     if (problem.code === "no-leader") this.#leaderless.add(member);
     if (verdict === "unavailable") {
       this.#onFailure(member);
@@ -187,11 +209,12 @@ export class Attempts<Answer> {
   /** The outcome is `none` only if it was so for every attempt. */
   conclude(): Answer {
     const { misdated } = this;
-    const reply =
-      this.taken ?? this.withoutResult ?? (this.#hasNotWritten ? (misdated ?? this.#refused) : null);
+    // Without a majority the third member can only say that it has no leader, which would hide the cause.
+    const [refused, unknown] = this.#barred.size > 1 ? [null, null] : [this.#refused, this.#unknown];
+    const reply = this.taken ?? this.withoutResult ?? (this.#hasNotWritten ? (misdated ?? refused) : null);
     if (reply !== null) return reply.answer;
     if (misdated !== null) throw misdatedError(misdated);
-    if (this.#unknown !== null) return this.#unknown.answer;
+    if (unknown !== null) return unknown.answer;
     throw unansweredError(this.#request.isWrite, this.#platformError);
   }
 
@@ -211,6 +234,5 @@ function misdatedError({ problem, time }: MemberReply<unknown>): RaftLiteError {
 
 export function unansweredError(isWrite: boolean, cause: unknown): RaftLiteError {
   const message = `no member that was asked has answered${isWrite ? "; the write may have been carried out" : ""}`;
-  const details = { outcome: isWrite ? "unknown" : "none" };
-  return new RaftLiteError("node-unreachable", message, { status: 503, details, cause });
+  return unreachableError(message, isWrite ? "unknown" : "none", cause);
 }

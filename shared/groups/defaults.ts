@@ -14,6 +14,9 @@ export const LAST_ANSWER_MS = 500;
 /** The pause after all members have failed. */
 export const ROUND_PAUSE_MS = 200;
 
+/** After repeated errors of the platform the pause before a member is asked again doubles, up to this time. */
+export const MAX_ERROR_PAUSE_MS = 1600;
+
 /** A call may reach the log this long after the Worker has given up. It allows for clocks that differ. */
 export const CALL_MARGIN_MS = 10_000;
 

@@ -66,7 +66,7 @@ export class Failover {
         const member = order[turn % order.length]!;
         const startedAt = stopwatch.elapsedMs;
         const leftToWait = Math.max(0, waitMs - startedAt);
-        if (!attempts.isOpenAt(member)) {
+        if (attempts.mayAsk(member)) {
           const ended = attempts.start(member, Math.min(MAX_ATTEMPT_MS, timeoutMs, leftMs()), leftToWait);
           await attempts.wait(leftToWait + Math.min(SILENCE_MS, leftMs()), ended);
           // The time that a blocking read has waited for a change does not count against the limit.

@@ -57,9 +57,10 @@ export function verdictOf(problem: MemberProblem | undefined, hasTime: boolean):
   return isRefusal ? "refused" : "final";
 }
 
-/** Whether the member has changed nothing, and will answer the same until a deployment. */
-export function awaitsDeployment({ code, outcome }: MemberProblem): boolean {
-  return outcome === "none" && ["older-members", "program-too-old", "legacy-missing"].includes(code);
+/** Whether the member has changed nothing, and will answer the same until a deployment, or until a limit ends. */
+export function isLasting({ code, outcome }: MemberProblem): boolean {
+  const codes = ["older-members", "program-too-old", "legacy-missing", "platform-limit"];
+  return outcome === "none" && codes.includes(code);
 }
 
 /** Whether the attempt may have put its write into the log. An unexpected error says nothing about that. */

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftLiteError } from "../../shared/errors.ts";
-import { LOCATIONS, readConfig } from "../../worker/config.ts";
+import { readConfig } from "../../worker/config.ts";
+import { LOCATIONS } from "../../worker/locations.ts";
 import type { Settings } from "../../worker/settings.ts";
 
 const SECRET = "s".repeat(32);

@@ -366,6 +366,19 @@ describe("the leader", () => {
   });
 });
 
+it("shows and logs the platform's reason, and asks each overloaded object once", async () => {
+  const reason = "Durable Object is overloaded. Too many requests queued.";
+  const logged = vi.spyOn(console, "error");
+  const call = vi.fn(() => Promise.reject(Object.assign(new Error(reason), { overloaded: true })));
+  const reply = await new Front(readConfig({}), call).handle(new Request("http://h/v1/kv/key"));
+  expect(await reply.json()).toMatchObject({
+    platform: "overloaded",
+    detail: expect.stringContaining(reason),
+  });
+  expect(call).toHaveBeenCalledTimes(3);
+  expect(logged.mock.calls.join()).toContain(reason);
+});
+
 describe("a method of the program's own", () => {
   const front = () => new Front(readConfig({}), () => Promise.reject(new Error("no request is made")));
   const ours = (code: string, status: number, details = {}) => ({ code, status, details, remote: true });
@@ -391,6 +404,7 @@ describe("a method of the program's own", () => {
   it.each([
     ["an outcome that is unknown", ours("timeout", 503, { outcome: "unknown" })],
     ["an object that died", Object.assign(new Error("reset"), { durableObjectReset: true })],
+    ["an object that is overloaded", Object.assign(new Error("overloaded"), { overloaded: true })],
   ])("is called again after %s only where it may be carried out twice", async (_what, error) => {
     expect(await askedFor(error)).toBe("A");
     expect(await askedFor(error, true)).toBe("ABC");
@@ -400,7 +414,6 @@ describe("a method of the program's own", () => {
     ["a refusal", ours("bad-argument", 400)],
     ["a fault of the state machine", ours("command-failed", 500, { outcome: "unknown", applied: true })],
     ["a fault of the method", Object.assign(new TypeError("x is undefined"), { remote: true })],
-    ["an object that is overloaded", Object.assign(new Error("overloaded"), { overloaded: true })],
   ])("is never called again after %s", async (_what, error) => {
     expect(await askedFor(error, true)).toBe("A");
   });

@@ -211,33 +211,31 @@ function createMemberClass(
       this.#member = new GroupMember(state, env, options);
     }
 
-    async fetch(request: Request): Promise<Response> {
-      const { node } = this.#member;
-      if (node.isNameless) await node.learnName(percentDecoded(request.headers.get(NAME_HEADER) ?? ""));
-      return await node.fetch(request);
+    fetch(request: Request): Promise<Response> {
+      return this.#member.fetch(request, percentDecoded(request.headers.get(NAME_HEADER) ?? ""));
     }
 
-    alarm(): Promise<void> {
-      return this.#member.node.alarm();
+    async alarm(): Promise<void> {
+      await this.#member.node.start();
+      await this.#member.node.alarm();
     }
 
-    async exchange(body: ExchangeBody, name?: string): Promise<TransportReply | null> {
-      const { node } = this.#member;
-      if (node.isNameless) await node.learnName(name);
-      return await node.exchange(body);
+    async exchange(body: ExchangeBody, name?: string, from?: string): Promise<TransportReply | null> {
+      await this.#member.node.start(name);
+      return await this.#member.node.exchange(body, from);
     }
 
     async raftAsk(request: HandleRequest, timeoutMs: number, name?: string): Promise<MemberAnswer> {
-      if (this.#member.node.isNameless) await this.#member.node.learnName(name);
+      await this.#member.node.start(name);
       return await this.#member.ask(request, timeoutMs);
     }
 
     async raftIsBlank(depth: number, name?: string): Promise<boolean | null> {
-      if (this.#member.node.isNameless) await this.#member.node.learnName(name);
+      await this.#member.node.start(name);
       return this.#member.isBlank(depth);
     }
 
-    /** A client has nothing to say on a socket. The platform answers `ping`. */
+    /** Any message is a keep-alive, and opens no node. The platform answers `ping` without this object. */
     webSocketMessage(): void {}
 
     webSocketClose(socket: ObjectSocket): void {

@@ -3,9 +3,6 @@
 export const GROUPS_BINDING = "RAFT_GROUPS";
 export const GROUPS_PATH = "/g";
 
-/** A write waits for the nearest other member, so two of them share a continent. */
-export const DEFAULT_LOCATIONS = ["enam", "wnam", "weur"] as const;
-
 /** Time awake is billed, and most groups get one request at a time. Waking takes no election, so sleep can come early. */
 export const GROUP_QUIESCE_AFTER_MS = 150;
 

@@ -30,7 +30,9 @@ async function problemOf(
   request: Request,
   base: string,
 ): Promise<string | null> {
-  const silent = `member ${id} does not answer`;
+  const { refusals } = target.objects;
+  const silent = () => `member ${id} does not answer${refusals.has(id) ? ` (${refusals.get(id)})` : ""}`;
+  if (refusals.has(id)) return silent();
   const ask = async () => {
     const headers = new Headers(request.headers);
     headers.set("accept", "application/json");
@@ -40,9 +42,6 @@ async function problemOf(
     const why = typeof detail === "string" ? detail : `it answers with status ${reply.status}`;
     return why.startsWith(`member ${id} `) ? why : `member ${id} is not healthy: ${why}`;
   };
-  const problem = await within(
-    SILENCE_MS,
-    ask().catch(() => silent),
-  );
-  return problem === undefined ? silent : problem;
+  const problem = await within(SILENCE_MS, ask().catch(silent));
+  return problem === undefined ? silent() : problem;
 }

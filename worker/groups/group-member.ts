@@ -18,6 +18,7 @@ import type { Environment } from "../load-environment.ts";
 import type { ObjectIdentity } from "../object-identity.ts";
 import { namelessError } from "../object-name.ts";
 import { ObjectNode } from "../object-node.ts";
+import { PeerBackoff } from "../peer-backoff.ts";
 import type { ObjectState, SocketState } from "../platform.ts";
 import { errorLine } from "../running-node.ts";
 import { noGroupError, readEmptyStore } from "./blank-reads.ts";
@@ -37,6 +38,7 @@ import { GroupObjects } from "./places.ts";
 import { platformHost } from "./platform-host.ts";
 import { isForChanges, isForWatch, isRead, waitOf } from "./requests.ts";
 import { closeSockets } from "./sockets.ts";
+import { storedIndex } from "./stored-index.ts";
 import { WatchSockets } from "./watch-sockets.ts";
 import { lookOf, watchedLook } from "./watched-read.ts";
 
@@ -50,6 +52,7 @@ export interface MemberOptions {
 /** One of the three objects of a group. It is the same node as in the single cluster, but for its founding (blank-member.ts). */
 export class GroupMember {
   readonly node: ObjectNode<StateMachine>;
+  readonly #state: ObjectState;
   readonly #options: MemberOptions;
   readonly #sockets: ChangeSockets;
   readonly #watches: WatchSockets;
@@ -60,6 +63,7 @@ export class GroupMember {
 
   constructor(state: ObjectState & SocketState, env: object, options: MemberOptions) {
     const { binding, machine, alarm } = options;
+    this.#state = state;
     this.#options = options;
     this.#sockets = new ChangeSockets(state);
     this.#watches = new WatchSockets(state, machine, {
@@ -74,7 +78,7 @@ export class GroupMember {
       alarm: alarm && (() => alarm(this.#ownHandle(), this.#name)),
       identify: (environment, name) => this.#identify(environment, name, state),
       intercept: (request) => this.#intercept(request),
-      onStopped: () => closeSockets(state, "this member is stopped"),
+      onEnded: (how) => closeSockets(state, `this member ${how}`),
     });
     const { node } = this;
     this.#founding = {
@@ -106,6 +110,7 @@ export class GroupMember {
       label: objectName,
       config,
       stubOf: (peer) => objects.stubOf(peer),
+      backoff: new PeerBackoff((peer) => `${peer}/${name}`),
       group: {
         // Most members of names that are only read never need it.
         get founding() {
@@ -141,6 +146,16 @@ export class GroupMember {
       failover: new Failover(platformHost),
     };
     return createHandle(this.#options.machine!, () => target);
+  }
+
+  /** Answers the Worker. A socket of `v1/changes` needs only the applied index, so it opens no node if that is stored. */
+  async fetch(request: Request, name: string | null): Promise<Response> {
+    const { node } = this;
+    node.identify(name);
+    const index = node.isUnopened && isForChanges(request) ? storedIndex(this.#state.storage.sql) : null;
+    if (index !== null) return this.#sockets.open(request, index);
+    await node.start();
+    return await node.fetch(request);
   }
 
   /** Answers the requests that the node is not needed for. null: the node is to answer. */
@@ -194,7 +209,8 @@ export class GroupMember {
   #askOthers(): Promise<boolean | null>[] {
     const { identity, callDepth, isCutOff } = this.node;
     const others = isCutOff ? [] : MEMBER_IDS.filter((id) => id !== identity.id);
-    return others.map(async (id) => await this.#objects.stubOf(id).raftIsBlank(callDepth.next));
+    const ask = (id: string) => this.#objects.stubOf(id).raftIsBlank(callDepth.next);
+    return others.map((id) => identity.backoff.call(id, () => ask(id)));
   }
 
   /** See `MemberRpc`. */

@@ -1,32 +1,35 @@
 import { RaftLiteError } from "../../shared/errors.ts";
 import { MEMBER_IDS } from "../../shared/groups/defaults.ts";
-import type { MemberRpc } from "../../shared/groups/member-rpc.ts";
+import type { HandleRequest, MemberAnswer, MemberRpc } from "../../shared/groups/member-rpc.ts";
+import { classifyError, forbidsRetry } from "../../shared/groups/platform-error.ts";
 import { members } from "../../shared/json.ts";
 import { OBJECT_BASE } from "../../shared/node/peers/discovery/object-addresses.ts";
+import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { printable } from "../../shared/printable.ts";
 import { makeConfiguration } from "../../shared/raft/configuration.ts";
 import { LEVEL_WITH_GROUPS } from "../../shared/raft/level.ts";
 import type { Configuration } from "../../shared/raft/types.ts";
-import type { Config, Location } from "../config.ts";
-import { badConfiguration, LOCATIONS } from "../config.ts";
+import type { Config } from "../config.ts";
+import { badConfiguration } from "../config.ts";
 import { NAME_HEADER } from "../headers.ts";
 import type { Environment } from "../load-environment.ts";
+import type { Location } from "../locations.ts";
+import { fillLocations, LOCATIONS, locationWarning } from "../locations.ts";
 import { NO_RETRY } from "../object-identity.ts";
-import type { PeerObject } from "../peer-transport.ts";
 import type { GroupNamespace, ObjectStub } from "../platform.ts";
+import { logFailedCall } from "../platform-log.ts";
 import { errorLine } from "../running-node.ts";
-import { DEFAULT_LOCATIONS } from "./defaults.ts";
 
 /** The methods of a member, each with the object's name as a further argument. */
-type NamedCalls<Methods> = {
-  [Name in keyof Methods]: Methods[Name] extends (...given: infer Given) => infer Result
-    ? (...given: [...Given, name: string]) => Result
-    : never;
-};
+interface NamedCalls {
+  exchange(body: ExchangeBody, name: string, from?: string): Promise<TransportReply | null>;
+  raftAsk(request: HandleRequest, timeoutMs: number, name: string): Promise<MemberAnswer>;
+  raftIsBlank(depth: number, name: string): Promise<boolean | null>;
+}
 
 /** Where the members of a group live. */
 export interface GroupPlace {
-  /** The location hints of A, B and C. A leads whenever it can. */
+  /** The location hints of A, B and C. A leads whenever it can. The platform follows hints as a best effort. */
   readonly locations: readonly [Location, Location, Location];
   /** Keeps all three within a jurisdiction of the platform, such as `eu`. Another jurisdiction is another group. */
   readonly jurisdiction?: string | undefined;
@@ -37,17 +40,22 @@ export type PlaceGroup = (name: string) => GroupPlace;
 
 /** The three objects of one group. Member A of NAME is the object `A/NAME`. */
 export class GroupObjects {
+  /** The members that must not be asked again for the Worker's request, each with the platform's reason. */
+  readonly refusals = new Map<string, string>();
   readonly #name: string;
   readonly #namespace: GroupNamespace;
   readonly #locations: readonly Location[];
 
   /** Throws `bad-configuration` for a wrong place. A RaftLiteError that `place` throws passes. */
-  constructor({ config, objects }: Environment, name: string, place: PlaceGroup | undefined) {
+  constructor({ config, objects, warn }: Environment, name: string, place: PlaceGroup | undefined) {
     const namespace = objects as GroupNamespace;
     this.#name = name;
     try {
       const { locations, jurisdiction } = place === undefined ? defaultPlace(config) : checked(place(name));
       this.#locations = locations;
+      const hints = MEMBER_IDS.map((id, at) => ({ id, location: locations[at]! }));
+      const warning = place === undefined ? null : locationWarning(hints, jurisdiction);
+      if (warning !== null) warn(`place: ${warning}`);
       this.#namespace = jurisdiction === undefined ? namespace : namespace.jurisdiction(jurisdiction);
     } catch (error) {
       if (error instanceof RaftLiteError) throw error;
@@ -63,16 +71,31 @@ export class GroupObjects {
     const locationHint = this.#locations[(MEMBER_IDS as readonly string[]).indexOf(id)]!;
     const name = `${id}/${this.#name}`;
     const stub = this.#namespace.getByName(name, { retry: NO_RETRY, locationHint });
-    const methods = stub as unknown as NamedCalls<PeerObject & MemberRpc>;
+    const methods = stub as unknown as NamedCalls;
+    const ask = async <Result>(send: () => Promise<Result>, signal?: AbortSignal) => {
+      try {
+        return await send();
+      } catch (error) {
+        // An attempt that is no longer needed ends with an error too.
+        if (signal?.aborted !== true) this.#recordFailure(id, error);
+        throw error;
+      }
+    };
     return {
       fetch(request) {
         request.headers.set(NAME_HEADER, encodeURIComponent(name));
-        return stub.fetch(request);
+        return ask(() => stub.fetch(request), request.signal);
       },
-      exchange: (body) => methods.exchange(body, name),
-      raftAsk: (request, timeoutMs) => methods.raftAsk(request, timeoutMs, name),
+      exchange: (body, from) => methods.exchange(body, name, from),
+      raftAsk: (request, timeoutMs) => ask(() => methods.raftAsk(request, timeoutMs, name)),
       raftIsBlank: (depth) => methods.raftIsBlank(depth, name),
     };
+  }
+
+  #recordFailure(id: string, error: unknown): void {
+    const found = classifyError(error);
+    if (forbidsRetry(found)) this.refusals.set(id, found.reason);
+    logFailedCall(`${id}/${this.#name}`, found);
   }
 
   objectIdOf(id: string): string {
@@ -98,9 +121,10 @@ export class GroupObjects {
 }
 
 function defaultPlace({ nodes }: Config): GroupPlace {
-  const listed = (id: string) => nodes.find((node) => node.id === id)?.location;
-  const [a, b, c] = DEFAULT_LOCATIONS;
-  return { locations: [listed("A") ?? a, listed("B") ?? b, listed("C") ?? c] };
+  const listed = (id: string) => nodes.find((node) => node.id === id)?.location ?? null;
+  // Two hints leave at least one of the default regions unused.
+  const [a, b, c] = fillLocations(MEMBER_IDS.map(listed));
+  return { locations: [a!, b!, c!] };
 }
 
 function checked(place: GroupPlace): GroupPlace {

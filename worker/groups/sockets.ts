@@ -13,15 +13,12 @@ const platform = globalThis as unknown as {
   ) => { request: string; response: string };
 };
 
-/** Returns the object's end of a new socket, and the reply that has the client's end. */
+/** Returns the object's end of a new socket, and the reply that has the client's end. The platform answers `ping`. */
 export function acceptSocket(state: SocketState, tag: string): { socket: ObjectSocket; reply: Response } {
   const pair = new platform.WebSocketPair();
   state.acceptWebSocket(pair[1], [tag]);
-  return { socket: pair[1], reply: new Response(null, { status: 101, webSocket: pair[0] } as ResponseInit) };
-}
-
-export function answerPings(state: SocketState): void {
   state.setWebSocketAutoResponse(new platform.WebSocketRequestResponsePair("ping", "pong"));
+  return { socket: pair[1], reply: new Response(null, { status: 101, webSocket: pair[0] } as ResponseInit) };
 }
 
 export function useSockets(sockets: readonly ObjectSocket[], use: (socket: ObjectSocket) => void): void {

@@ -9,7 +9,7 @@ import { crc32c } from "../../shared/storage/crc32c.ts";
 import type { ObjectSocket, SocketState } from "../platform.ts";
 import type { RunningObjectNode } from "../running-node.ts";
 import type { GroupMachine } from "./handle.ts";
-import { acceptSocket, answerPings, useSockets } from "./sockets.ts";
+import { acceptSocket, useSockets } from "./sockets.ts";
 import { watchedLook } from "./watched-read.ts";
 
 const TAG = "watch";
@@ -54,7 +54,6 @@ export class WatchSockets {
   open(watched: string, current: StateMachine, index: number): Response {
     const message = this.#makerOf(watched)(current);
     const { socket, reply } = acceptSocket(this.#state, TAG);
-    answerPings(this.#state);
     send(socket, watched, message, index);
     return reply;
   }

@@ -6,6 +6,8 @@ const RETRY_MS = 1000;
 const MAX_RETRY_MS = 30_000;
 /** A member that is cut off from the others keeps its sockets open, and sends nothing. A new socket starts with a fresh read. */
 const RENEW_MS = 180_000;
+/** Cloudflare and proxies close a silent socket. The platform answers `ping`, and does not wake the group. */
+const PING_MS = 30_000;
 
 /** The newest value of the read `seats`. */
 let seats = {};
@@ -49,7 +51,9 @@ function draw() {
 function watch(pauseMs) {
   const socket = new WebSocket(location.origin.replace("http", "ws") + path);
   const renewal = setTimeout(() => socket.close(), RENEW_MS);
+  const pings = setInterval(() => socket.readyState === WebSocket.OPEN && socket.send("ping"), PING_MS);
   socket.addEventListener("message", ({ data }) => {
+    if (data === "pong") return;
     const { value, error } = JSON.parse(data);
     if (error !== undefined) return socket.close();
     pauseMs = RETRY_MS;
@@ -59,6 +63,7 @@ function watch(pauseMs) {
   });
   socket.addEventListener("close", () => {
     clearTimeout(renewal);
+    clearInterval(pings);
     element("#connection").textContent = "Reconnecting…";
     // The pause is random, because a deployment closes all sockets at once.
     setTimeout(() => watch(Math.min(2 * pauseMs, MAX_RETRY_MS)), pauseMs * (0.5 + Math.random()));

@@ -63,6 +63,23 @@ describe("the Worker", () => {
     expect(await run([breaks, stopped, answers])).toMatchObject({ answer: "C", asked, timers: 0 });
   });
 
+  it("asks a member ever more rarely after errors of the platform", async () => {
+    const { asked } = await run([breaks, breaks, breaks], { timeoutMs: 5000 });
+    expect(asked.filter((one) => one[0] === "A")).toEqual(
+      [0, 200, 600, 1400, 3000, 4600].map((at) => `A@${at}`),
+    );
+  });
+
+  it("asks an overloaded member once, and does not know what became of that attempt", async () => {
+    const overloaded: Behaviour = () =>
+      Promise.reject(Object.assign(new Error("busy"), { overloaded: true }));
+    const answer = "node-unreachable unknown";
+    const all = await run([overloaded, overloaded, overloaded]);
+    expect(all).toMatchObject({ answer, asked: ["A@0", "B@0", "C@0"], tookMs: 0 });
+    const one = await run([overloaded, stopped, stopped], { timeoutMs: 300 });
+    expect(one).toMatchObject({ answer, asked: ["A@0", "B@0", "C@0", "B@200", "C@200"] });
+  });
+
   it("goes on after two seconds of silence, and then aborts the silent attempts", async () => {
     const { attempts, ...rest } = await run([silent, silent, answers]);
     expect(rest).toMatchObject({ answer: "C", asked: ["A@0", "B@2000", "C@4000"], timers: 0 });

@@ -92,6 +92,23 @@ describe.concurrent("v1/changes", () => {
     await hears(stage, second, "B");
   });
 
+  it("is closed by a member that cannot open its node, and then opens at the next member", async () => {
+    const stage = new Stage();
+    await stage.put("key", "1");
+    await stage.evict();
+    await stage.inside("A", ({ storage }) => void storage.sql.exec("UPDATE hard_state SET term = term + 1"));
+    const first = await listen(stage, "/g/room/v1/changes");
+    expect(await stage.get("key")).toBe("1");
+    await eventually("it is closed", () => first.closeCode === 1012);
+    await stage.kill("A");
+    expect(problemOf(await stage.ask("/g/room/A/v1/changes", { headers: UPGRADE }))).toBe(
+      "500 storage-damaged",
+    );
+    const second = await listen(stage, "/g/room/v1/changes");
+    await stage.put("key", "2");
+    await hears(stage, second, "B");
+  });
+
   it("opens to any token, also by ?token=, but to no foreign page and no plain request", async () => {
     const token = "shop-".repeat(6);
     const settings = {

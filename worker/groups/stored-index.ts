@@ -1,0 +1,24 @@
+import { rowChecksum } from "../../shared/storage/entry-row.ts";
+import type { SqlStorage } from "../../shared/storage/port.ts";
+
+const READ = `
+  SELECT key, value, checksum, (SELECT max(idx) FROM entries) AS last FROM meta WHERE key IN ('applied', 'committed')`;
+
+type IndexRow = { key: string; value: number; checksum: number; last: number | null };
+
+/**
+ * The index that a member will have applied when its node is open, read from three rows. null: only the node can tell, because
+ * the log goes beyond that index, or the rows are missing or damaged.
+ */
+export function storedIndex(sql: SqlStorage): number | null {
+  let rows: IndexRow[];
+  try {
+    rows = sql.exec<IndexRow>(READ).toArray();
+  } catch {
+    // A blank member has no tables.
+    return null;
+  }
+  if (rows.some(({ key, value, checksum }) => rowChecksum(key, value) !== checksum)) return null;
+  const index = Math.max(...rows.map(({ value }) => value));
+  return rows.length > 0 && (rows[0]!.last ?? 0) <= index ? index : null;
+}

@@ -1,0 +1,75 @@
+/** The platform's location hints (developers.cloudflare.com, "Durable Objects", "Data location"). They are best effort. */
+export const LOCATIONS = [
+  "wnam",
+  "enam",
+  "sam",
+  "weur",
+  "eeur",
+  "apac",
+  "apac-ne",
+  "apac-se",
+  "oc",
+  "afr",
+  "me",
+] as const;
+export type Location = (typeof LOCATIONS)[number];
+
+/** For members without a hint. A write waits for the nearest other member, so the first two share a continent. */
+const DEFAULT_LOCATIONS: readonly Location[] = ["enam", "wnam", "weur", "eeur", "apac", "oc"];
+
+/** The platform makes no object here, but in a region nearby. It names that region only for `sam`. */
+const UNSERVED: readonly Location[] = ["sam", "afr", "me"];
+
+/** The regions in which an object with such a hint is likely to be made, where that is not the hint itself. */
+const LIKELY_REGIONS: Partial<Record<Location, readonly Location[]>> = {
+  sam: ["enam"],
+  afr: ["weur", "eeur"],
+  me: ["weur", "eeur"],
+  apac: ["apac-ne", "apac-se"],
+};
+
+const JURISDICTIONS: ReadonlyMap<string, readonly Location[]> = new Map([
+  ["eu", ["weur", "eeur"]],
+  ["us", ["enam", "wnam"]],
+  ["fedramp", ["enam", "wnam"]],
+  ["fedramp-high", ["enam", "wnam"]],
+]);
+
+function mayShareRegion(a: Location, b: Location): boolean {
+  return (LIKELY_REGIONS[a] ?? [a]).some((region) => (LIKELY_REGIONS[b] ?? [b]).includes(region));
+}
+
+/** Gives each member without a hint an unused region: the default for its position, or else the first. null: none is left. */
+export function fillLocations(given: readonly (Location | null)[]): (Location | null)[] {
+  const hints = [...given];
+  const isUnused = (location: Location) =>
+    hints.every((hint) => hint === null || !mayShareRegion(hint, location));
+  for (const [at, own] of DEFAULT_LOCATIONS.slice(0, hints.length).entries())
+    if (isUnused(own)) hints[at] ??= own;
+  for (const at of hints.keys()) hints[at] ??= DEFAULT_LOCATIONS.find(isUnused) ?? null;
+  return hints;
+}
+
+/** What is wrong with the hints of these members, in one line; null: nothing. */
+export function locationWarning(
+  members: readonly { readonly id: string; readonly location: Location | null }[],
+  jurisdiction?: string,
+): string | null {
+  const hinted = members.flatMap(({ id, location }) => (location === null ? [] : { id, location }));
+  const inside = jurisdiction === undefined ? undefined : JURISDICTIONS.get(jurisdiction);
+  const problems: string[] = [];
+  for (const [at, { id, location }] of hinted.entries()) {
+    if (inside?.includes(location) === false)
+      problems.push(
+        `${location} of ${id} is outside the jurisdiction ${jurisdiction}, which has only ${inside.join(" and ")}`,
+      );
+    else if (UNSERVED.includes(location))
+      problems.push(`the platform makes no object in ${location}, so ${id} will be in a region nearby`);
+    const twin = hinted.slice(0, at).find((other) => mayShareRegion(other.location, location));
+    if (twin?.location === location) problems.push(`${twin.id} and ${id} are both in ${location}`);
+    else if (twin !== undefined)
+      problems.push(`${twin.id} in ${twin.location} and ${id} in ${location} may share a region`);
+  }
+  if (problems.length === 0) return null;
+  return `${problems.join("; ")}. Members in one region can fail together, and objects never move`;
+}
