@@ -28,6 +28,8 @@ const SAMPLES = 5;
 const OLD_KEYS = 100;
 const GROUPS = 10_000;
 const PUTS_A_DAY = 10;
+const ADVISED_KEYS = 10_000;
+const KEYS_PER_TRANSACTION = 125;
 const RENEW_EVERY_MS = 5000;
 
 export async function groupsTable(
@@ -55,6 +57,7 @@ export async function groupsTable(
   ];
   add((await Promise.all(waits)).flat());
   add(await memoryAndFounding(sandbox));
+  add(await memoryWithKeys(sandbox, quick ? 1000 : ADVISED_KEYS));
   return { title: "Groups", head: ["figure", "measured", "goal"], rows };
 }
 
@@ -224,8 +227,29 @@ async function memoryAndFounding(sandbox: Sandbox): Promise<Row[]> {
   const memory = await weighed.bytesOfIdleMember(names);
   const sizes = await groups.stopAndWeigh();
   return [
-    row("memory of an idle member, kB", memory / 1000, 90),
+    row("memory of a quiet member with two keys, kB", memory / 1000, 90),
     row("rows written by a founding with its first put", rowsWritten / names.length, null),
     row("storage of a new member, kB", sum(sizes) / sizes.length / 1000, null),
   ];
+}
+
+export async function memoryWithKeys(sandbox: Sandbox, keys: number): Promise<Row[]> {
+  const weighed = await WeighedGroups.open(sandbox, false);
+  const { groups } = weighed;
+  const names = ["tenant-1", "tenant-2", "tenant-3", "tenant-4"];
+  const set = () => ({
+    KV: { Verb: "set", Key: `users/${crypto.randomUUID()}`, Value: btoa("v".repeat(50)) },
+  });
+  for (const name of names)
+    for (let count = 0; count < keys; count += KEYS_PER_TRANSACTION)
+      await put(
+        `${groups.urlOf(name)}/v1/txn`,
+        JSON.stringify(Array.from({ length: KEYS_PER_TRANSACTION }, set)),
+      );
+  const memory = await weighed.bytesOfIdleMember(names, async (name) => {
+    await groups.put(name, "again");
+    await call(`${groups.urlOf(name)}/v1/kv/users/?recurse`);
+  });
+  await groups.edge.stop();
+  return [row(`the same with ${whole(keys)} keys, after a put and a list, kB`, memory / 1000, 500)];
 }

@@ -28,13 +28,16 @@ export class WeighedGroups {
   }
 
   /**
-   * The memory that an eviction frees of a member, when these groups have each taken a put and are quiet again. NaN: the
+   * The memory that an eviction frees of a member, when these groups have each been used, by default for a put, and are quiet again. NaN: the
    * machine is so busy that some may have been evicted before they were weighed.
    */
-  async bytesOfIdleMember(names: readonly string[]): Promise<number> {
+  async bytesOfIdleMember(
+    names: readonly string[],
+    use = (name: string) => this.groups.put(name, "again", "other"),
+  ): Promise<number> {
     await this.groups.evict(names);
     const startedAt = performance.now();
-    await eachAtOnce(names, 8, (name) => this.groups.put(name, "again", "other"));
+    await eachAtOnce(names, 8, use);
     await this.groups.quiet();
     const inMemory = await this.bytes();
     if (performance.now() - startedAt > EVICTED_AFTER_MS) return Number.NaN;
