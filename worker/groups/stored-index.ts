@@ -7,7 +7,7 @@ const READ = `
 type IndexRow = { key: string; value: number; checksum: number; last: number | null };
 
 /**
- * The index that a member will have applied when its node is open, read from three rows. null: only the node can tell, because
+ * The index that a member will have applied when its node is open, read from a few rows. null: only the node can tell, because
  * the log goes beyond that index, or the rows are missing or damaged.
  */
 export function storedIndex(sql: SqlStorage): number | null {
