@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import type { ReservedPorts } from "../cli/lab/harness/ports.ts";
 import { reservePorts } from "../cli/lab/harness/ports.ts";
+import { createClient } from "../shared/client/client.ts";
 import { until } from "../test/support/process/until.ts";
 import { Child } from "./child.ts";
 import type { Route } from "./relay.ts";
@@ -19,6 +20,12 @@ export const MEMBERS = [0, 1, 2];
 const TMPFS = 0x0102_1994;
 
 type Answer = Readonly<Record<string, unknown>>;
+
+/** One contender for a lock. */
+export interface LockUser {
+  lock(name: string): Promise<{ release(): Promise<unknown> }>;
+  end?(): Promise<unknown>;
+}
 
 /** A cluster of three processes on this machine, which end with it (`await using`). Members are numbers from 0. */
 export abstract class BenchCluster {
@@ -42,6 +49,10 @@ export abstract class BenchCluster {
   protected abstract findLeader(): Promise<number | null>;
   /** The present term: it rises with every election. */
   abstract term(): Promise<number>;
+
+  /** These two exist where the product's own lock is measured. */
+  lockUser?(member: number): Promise<LockUser>;
+  lastIndex?(member: number): Promise<number>;
 
   /** Whether the cluster can take this load. */
   serves(_scenario: Scenario): boolean {
@@ -203,6 +214,14 @@ export class RaftLiteCluster extends BenchCluster {
 
   async term(): Promise<number> {
     return Number((await this.call(0, "/status?log=0")).term);
+  }
+
+  override async lockUser(member: number): Promise<LockUser> {
+    return createClient({ nodes: [`http://127.0.0.1:${this.port(member)}`] });
+  }
+
+  override async lastIndex(member: number): Promise<number> {
+    return ((await this.call(member, "/status?log=0")) as unknown as RaftLiteStatus).raft.lastIndex;
   }
 }
 

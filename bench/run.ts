@@ -7,6 +7,7 @@ import { fillCompileCache, measureStarts } from "./first-write.ts";
 import { readFlags, refuse } from "./flags.ts";
 import { measureGaps } from "./gaps.ts";
 import { judge } from "./goals.ts";
+import { measureLocks } from "./locks.ts";
 import { measureMemory } from "./memory.ts";
 import type { Scenario } from "./requests.ts";
 import { BATCH, KEY_COUNT, PUT, READ, TRANSACTION, VALUE_BYTES } from "./requests.ts";
@@ -15,13 +16,13 @@ import { FLOOR } from "./results.ts";
 import { fillKeys, measureOnce, measureSpeed } from "./speed.ts";
 import { factsOf, printTable, tablesOf } from "./tables.ts";
 
-const PARTS = ["speed", "distance", "gaps", "start", "memory"];
+const PARTS = ["speed", "distance", "gaps", "start", "memory", "locks"];
 
 const USAGE = `npm run bench -- [--quick] [--only ${PARTS.join(",")}] [--beside etcd,consul,floor]
                  [--with COMMIT,FOLDER] [--rounds 4] [--seconds 1] [--runs 5] [--json FILE]
 
 Three nodes with their default settings take turns with etcd over gRPC, with Consul, and with the floor of three bare Node
-processes. It takes under seven minutes. Linux only. A product that is not installed is left out:
+processes. It takes about eight minutes. Linux only. A product that is not installed is left out:
 ${HOW_TO_INSTALL}.
   --quick    less of everything and hardly a warm-up, in about a minute
   --beside   the others to measure, or none
@@ -99,6 +100,14 @@ const measured = {
   starts: has("start") ? await measureStarts(products, fewRounds, progress) : [],
   memory: has("memory") ? await withClusters(products, memory) : [],
 };
+const lockSettings = {
+  rounds,
+  roundMs: 3 * roundMs,
+  warmUpMs: 1000 * warmUpSeconds.puts,
+  sizes: quick ? [16] : [16, 160],
+};
+const lockTable =
+  has("locks") && (await withClusters(products, (all) => measureLocks(all, lockSettings, progress)));
 const results: Results = {
   date: new Date().toISOString(),
   machine: {
@@ -115,4 +124,5 @@ const results: Results = {
 };
 if (flags.json) writeFileSync(flags.json, `${JSON.stringify(results, null, 2)}\n`);
 for (const table of tablesOf(results)) printTable(table);
+if (lockTable) printTable(lockTable);
 console.log(factsOf(results));

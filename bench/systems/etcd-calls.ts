@@ -1,7 +1,7 @@
 import type { GrpcCall } from "./grpc.ts";
-import { bytesField, fieldsOf } from "./protobuf.ts";
+import { bytesField, fieldsOf, numberField } from "./protobuf.ts";
 
-/** Calls of etcd's v3 API. The numbers are those of the fields in its rpc.proto. */
+/** Calls of etcd's v3 API. The numbers are those of the fields in its rpc.proto and v3lock.proto. */
 
 interface Put {
   readonly key: string;
@@ -17,6 +17,20 @@ export const ETCD_CALLS = {
   }),
   /** Linearizable, because `serializable` is not set. */
   read: (key: string): GrpcCall => ({ path: "/etcdserverpb.KV/Range", message: bytesField(1, key) }),
+  grantLease: (id: number, ttlSeconds: number): GrpcCall => ({
+    path: "/etcdserverpb.Lease/LeaseGrant",
+    message: Buffer.concat([numberField(1, ttlSeconds), numberField(2, id)]),
+  }),
+  revokeLease: (id: number): GrpcCall => ({
+    path: "/etcdserverpb.Lease/LeaseRevoke",
+    message: numberField(1, id),
+  }),
+  /** The member waits for the lock. Field 2 of the reply is the key for `unlock`. */
+  lock: (name: string, lease: number): GrpcCall => ({
+    path: "/v3lockpb.Lock/Lock",
+    message: Buffer.concat([bytesField(1, name), numberField(2, lease)]),
+  }),
+  unlock: (key: Buffer): GrpcCall => ({ path: "/v3lockpb.Lock/Unlock", message: bytesField(1, key) }),
 };
 
 function putRequest({ key, value }: Put): Buffer {

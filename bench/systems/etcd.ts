@@ -1,11 +1,16 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
+import type { LockUser } from "../clusters.ts";
 import { BenchCluster, flagsOf, MEMBERS } from "../clusters.ts";
 import { ETCD } from "../results.ts";
 import type { EtcdStatus } from "./etcd-calls.ts";
 import { ETCD_CALLS, STATUS_CALL, statusOf } from "./etcd-calls.ts";
 import type { GrpcCall } from "./grpc.ts";
 import { GrpcConnection } from "./grpc.ts";
+import { fieldsOf } from "./protobuf.ts";
+
+/** Longer than a round, so that no lease needs a renewal. */
+const LEASE_SECONDS = 600;
 
 /** null when etcd is not on the PATH. */
 export function etcdVersion(): string | null {
@@ -18,6 +23,7 @@ export class EtcdCluster extends BenchCluster {
   readonly name = ETCD;
   readonly dialect = "etcd";
   readonly #connections: GrpcConnection[] = [];
+  #leases = 0;
 
   protected commandLine(member: number): readonly [string, readonly string[]] {
     const url = (port: number) => `http://127.0.0.1:${port}`;
@@ -49,6 +55,23 @@ export class EtcdCluster extends BenchCluster {
 
   override async put(member: number, value: number, timeoutMs: number): Promise<void> {
     await this.#call(member, ETCD_CALLS.put({ key: "key", value: String(value) }), timeoutMs);
+  }
+
+  override async lastIndex(member: number): Promise<number> {
+    return (await this.#status(member)).index;
+  }
+
+  override async lockUser(member: number): Promise<LockUser> {
+    const lease = ++this.#leases;
+    const call = (one: GrpcCall) => this.#call(member, one, 1000 * LEASE_SECONDS);
+    await call(ETCD_CALLS.grantLease(lease, LEASE_SECONDS));
+    return {
+      async lock(name) {
+        const key = fieldsOf(await call(ETCD_CALLS.lock(name, lease))).get(2) as Buffer;
+        return { release: () => call(ETCD_CALLS.unlock(key)) };
+      },
+      end: () => call(ETCD_CALLS.revokeLease(lease)),
+    };
   }
 
   async #status(member: number): Promise<EtcdStatus> {

@@ -11,6 +11,11 @@ export function bytesField(number: number, value: string | Buffer): Buffer {
   return Buffer.concat([Buffer.from([...varint(8 * number + BYTES), ...varint(bytes.length)]), bytes]);
 }
 
+/** A field that holds a whole number below 2^31. */
+export function numberField(number: number, value: number): Buffer {
+  return Buffer.from([...varint(8 * number + VARINT), ...varint(value)]);
+}
+
 function varint(value: number): number[] {
   return value < 0x80 ? [value] : [0x80 | (value & 0x7f), ...varint(value >>> 7)];
 }
