@@ -32,7 +32,7 @@ export interface LockOptions {
 }
 
 /** A step without the lock. After `waiting` the next step follows at once, and after `refused` it follows a pause. */
-type Progress = "waiting" | "refused";
+type WaitStep = "waiting" | "refused";
 
 /** With the default lock-delay a holder has this long to stop after `lost`. */
 export const STOP_WITHIN_MS = 3_000;
@@ -151,7 +151,7 @@ export class LockAttempts {
   }
 
   /** Takes the lock or a place in its queue, after the earlier calls of this client have done so. */
-  async #arrive(): Promise<Lock | Progress> {
+  async #arrive(): Promise<Lock | WaitStep> {
     const { signal } = this.#limit;
     const ticket = this.#client.arrivals.enter(this.#keys.name);
     try {
@@ -199,7 +199,7 @@ export class LockAttempts {
   }
 
   /** Waits for a change that concerns this waiter, but not beyond its next renewal. */
-  async #advance(): Promise<Lock | Progress> {
+  async #advance(): Promise<Lock | WaitStep> {
     const waiter = await this.#freshWaiter();
     if (!waiter.isWaiting) return "waiting";
     const holdMs = Math.max(1, renewalPeriodMs(this.#terms.ttlMs) - this.#own!.lease.ageMs());

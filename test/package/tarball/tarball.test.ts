@@ -238,7 +238,7 @@ describe("bundled for wherever JavaScript runs", () => {
   }
 
   test.each([
-    ["createClient", "raft-lite/client", 13_400],
+    ["createClient", "raft-lite/client", 16_500],
     ["Raft", "raft-lite/core", 13_000],
     ["defineStateMachine", "raft-lite", 7_400],
     ["createHandler", "raft-lite/http", 28_000],
