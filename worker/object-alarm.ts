@@ -115,10 +115,7 @@ export class ObjectAlarm implements CallDepth {
     const isDue = (at: number | null) => at !== null && at <= now;
     const isForDepth = this.#resetAt !== null && !isDue(this.#wakeAt) && !isDue(this.#programRingsAt);
     const programAt = this.#programAt === undefined ? 0 : this.#programAt;
-    if (!isForDepth && isDue(programAt)) {
-      const ageMs = now - Math.max(programAt!, since);
-      this.#programRingsAt = now + Math.min(Math.max(ageMs, FIRST_RETRY_MS), MAX_RETRY_MS);
-    }
+    if (!isForDepth && isDue(programAt)) this.#programRingsAt = retryTime(Math.max(programAt!, since));
     this.#depth = DEPTH_OF_ALARM;
     this.#stored = null;
     this.#resetAt = null;
@@ -147,6 +144,12 @@ export class ObjectAlarm implements CallDepth {
   }
 
   #store(): void {
+    // A pause that began while the clock was ahead would last until the clock is there again.
+    if (this.#programAt != null && this.#programRingsAt !== null)
+      this.#programRingsAt = Math.min(
+        this.#programRingsAt,
+        Math.max(this.#programAt, retryTime(this.#programAt)),
+      );
     const times = [this.#wakeAt, this.#programRingsAt].filter((time) => time !== null);
     const at = this.#resetAt ?? (times.length === 0 ? null : Math.min(...times));
     if (at === this.#stored) return;
@@ -157,4 +160,10 @@ export class ObjectAlarm implements CallDepth {
   async #write(at: number | null): Promise<void> {
     await (at === null ? this.#storage.deleteAlarm() : this.#storage.setAlarm(at));
   }
+}
+
+/** When an alarm that is due since `dueAt`, and has rung just now, rings again. */
+function retryTime(dueAt: number): number {
+  const now = Date.now();
+  return now + Math.min(Math.max(now - dueAt, FIRST_RETRY_MS), MAX_RETRY_MS);
 }

@@ -128,6 +128,22 @@ describe("the program's time in an object's alarm", () => {
     expect(pauses).toEqual([10, 10, 20, 40, 80, 160, 320, 640, 1280, 2560, 3600, 3600]);
   });
 
+  it("does not keep a pause that began while the clock was ahead, also after an eviction", () => {
+    const due = now;
+    const { alarm, writes } = alarmOver();
+    alarm.setProgramTime(due);
+    now += 60 * MINUTE;
+    alarm.ring();
+    alarm.follow("none", now);
+    const stored = now + writes.at(-1)!;
+    now = due + 1000;
+    alarm.follow("none", now);
+    expect(writes.at(-1)).toBe(10_000);
+    const next = alarmOver(stored, true);
+    next.alarm.setProgramTime(due);
+    expect(next.writes).toEqual([10_000]);
+  });
+
   it("counts the age of a time long past from the entry that has set it", () => {
     const { alarm, writes } = alarmOver();
     alarm.setProgramTime(0);
