@@ -113,7 +113,7 @@ export async function finish(recovery: Recovery, isAtFirstLevel = false): Promis
   await agree(recovery);
   for (const machine of members(recovery)) {
     for (let request = 0; request < requestsPerNode; request++) {
-      if (machine.process !== null) await serve(recovery, machine, isAtFirstLevel);
+      if (machine.process !== null) await serve(recovery, machine, isAtFirstLevel, true);
     }
   }
   await agree(recovery);
@@ -134,14 +134,30 @@ async function agree(recovery: Recovery): Promise<void> {
   throw stuck(recovery, "liveness", what);
 }
 
-async function serve(recovery: Recovery, machine: SimulatedMachine, isAtFirstLevel: boolean): Promise<void> {
+/**
+ * The requests at other nodes may leave a distant one behind a compacted log. It refuses its waiting clients when it
+ * installs the snapshot, and must serve the next one.
+ */
+async function serve(
+  recovery: Recovery,
+  machine: SimulatedMachine,
+  isAtFirstLevel: boolean,
+  mayInstall: boolean,
+): Promise<void> {
   let heard = "no answer";
+  let isInstalling = false;
   recovery.ask(machine, ({ operation, outcome }) => {
     const isTooNew = outcome.type === "none" && outcome.code === "older-members";
     const isServed = outcome.type === "ok" || (isAtFirstLevel && isTooNew);
+    const health = isServed ? undefined : machine.node?.health();
+    isInstalling = health?.healthy === false && health.reason === "it is starting from a snapshot";
     heard = isServed ? "" : `outcome ${outcome.type} of ${operation.name}`;
   });
   await recovery.runUntil(() => heard !== "no answer", answerMs);
+  if (isInstalling && mayInstall) {
+    await agree(recovery);
+    return serve(recovery, machine, isAtFirstLevel, false);
+  }
   if (heard !== "") throw fail(recovery, "liveness", `${machine.id} does not serve: ${heard}`);
 }
 
