@@ -6,6 +6,8 @@ import type { LogStart } from "../../storage/log-start.ts";
 import type { TableRows } from "../../storage/table-rows.ts";
 import type { SchemaObject } from "../../storage/table-schema.ts";
 import { MessageFields, parseObject } from "../wire/fields.ts";
+import { readFingerprint } from "../wire/message-forms.ts";
+import type { Fingerprint } from "../wire/messages.ts";
 import { PackedReader, PackedWriter } from "../wire/packed.ts";
 import { readRows, writeRows } from "../wire/packed-rows.ts";
 
@@ -31,6 +33,8 @@ export interface SnapshotEnd {
   /** The state contains the entries up to there. A start applies those after it again. */
   readonly contained: LogIndex;
   readonly term: Term;
+  /** Of the entry at `index`. Backups and snapshots of earlier releases have none. */
+  readonly fingerprint?: Fingerprint | undefined;
   readonly clusterId: string;
   /** All of its tables. Some may have no rows. */
   readonly tables: readonly string[];
@@ -159,6 +163,7 @@ function readEnd(fields: MessageFields): SnapshotEnd {
     index: fields.count("index"),
     contained: fields.count("contained"),
     term: fields.count("term"),
+    ...(fields.has("fingerprint") && { fingerprint: readFingerprint(fields.object("fingerprint")) }),
     clusterId: fields.text("clusterId"),
     tables: fields.texts("tables"),
     ...(fields.has("schema") && { schema: fields.list("schema").map(readSchemaObject) }),

@@ -3,6 +3,7 @@ import type { LogIndex, NodeId } from "../../raft/types.ts";
 import { recordInstalledSnapshot } from "../../storage/install-snapshot.ts";
 import { lackingSpaceText } from "../disk-quota.ts";
 import type { NodeContext } from "../node-context.ts";
+import { areSame, EntryFingerprints } from "../peers/identity/entry-fingerprints.ts";
 import type { PeerRpc } from "../peers/transport/peer-rpc.ts";
 import type { SnapshotPart } from "../wire/messages.ts";
 import type { Frame, SnapshotEnd, SnapshotHead } from "./frames.ts";
@@ -269,13 +270,13 @@ export class SnapshotReceiver {
   finish(): (() => void) | null {
     const end = this.#reading?.end ?? null;
     if (end === null) return null;
-    const { log, options, applier } = this.#context;
+    const { options, applier } = this.#context;
     if (end.index < this.#applied || end.index < this.#lastEntry || end.contained < this.#start.index) {
       // An earlier sender has removed entries that this state still needs, or has given later ones.
       this.#giveUp("it is older than the entries that were read before");
       return null;
     }
-    if (end.index <= log.lastIndex && log.termAt(end.index) === end.term) {
+    if (this.#holdsLastEntry(end)) {
       // The log has caught up in another way. It may have later entries that this node has acknowledged.
       this.#reading = null;
       return null;
@@ -285,6 +286,15 @@ export class SnapshotReceiver {
       this.#tables.replaceOwn(end.tables, end.schema);
       recordInstalledSnapshot(options.storage.sql, { ...end, start: this.#start });
     };
+  }
+
+  /** After a leader's storage was set back, this log may have another entry under the same index and term. */
+  #holdsLastEntry({ index, term, fingerprint }: SnapshotEnd): boolean {
+    const { log } = this.#context;
+    if (index > log.lastIndex || log.termAt(index) !== term) return false;
+    if (fingerprint === undefined) return true;
+    const own = new EntryFingerprints(this.#context).at(index);
+    return own === undefined || areSame(own, fingerprint);
   }
 
   #giveUp(problem: string): void {

@@ -1,6 +1,7 @@
 import { joinBytes } from "../../join-bytes.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { NodeContext } from "../node-context.ts";
+import { EntryFingerprints } from "../peers/identity/entry-fingerprints.ts";
 import type { PeerRpc } from "../peers/transport/peer-rpc.ts";
 import { endsOnlyCopy } from "../state-machine/table-copies.ts";
 import type { SnapshotRequest } from "../wire/messages.ts";
@@ -87,9 +88,10 @@ export class SnapshotSender {
     const { storage, host } = options;
     const copy = applier.copyState();
     if (copy === null) return null;
+    const fingerprintAt = (index: LogIndex) => new EntryFingerprints(this.#context).at(index);
     const served: Served = {
       number: host.random32() + 1,
-      frames: readSnapshot({ storage, log, copy }, after),
+      frames: readSnapshot({ storage, log, copy, fingerprintAt }, after),
       made: new Uint8Array(0),
       offset: 0,
       index: null,

@@ -8,6 +8,7 @@ import { readTable } from "../../storage/table-rows.ts";
 import { logChangedError } from "../log-tail.ts";
 import { SESSION_TABLES } from "../state-machine/command-dedup.ts";
 import type { DescribedCopy } from "../state-machine/table-copies.ts";
+import type { Fingerprint } from "../wire/messages.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "./frames.ts";
 
 /** Where a snapshot is read from. */
@@ -20,6 +21,7 @@ export interface SnapshotSource {
   readonly withTail?: boolean;
   /** It gets the entries up to this committed one, also if its state is older. */
   readonly atLeast?: LogIndex;
+  readonly fingerprintAt?: (index: LogIndex) => Fingerprint | undefined;
 }
 
 const ENTRIES = { table: "entries", columns: ENTRY_COLUMNS.split(", ") };
@@ -33,7 +35,7 @@ const TOGETHER_BYTES = 256 << 10;
  * snapshot's applied index.
  */
 export function* readSnapshot(
-  { storage: { sql }, log, copy, withTail = false, atLeast = 0 }: SnapshotSource,
+  { storage: { sql }, log, copy, withTail = false, atLeast = 0, fingerprintAt }: SnapshotSource,
   after: LogIndex,
 ): Generator<Uint8Array, LogIndex> {
   const frames = new FrameWriter();
@@ -54,6 +56,7 @@ export function* readSnapshot(
     // In a cluster that was made from a backup there is nothing to apply before its first entry.
     const contained = Math.max(copy.contains?.() ?? index, log.firstIndex - 1);
     const end = { index, contained, term: log.termAt(index), clusterId: log.clusterId!, tables };
+    const fingerprint = fingerprintAt?.(index);
     const schema = copy.schema?.();
     const last = withTail ? log.lastIndex : Math.max(index, atLeast);
     const lastTerm = log.termAt(last);
@@ -62,7 +65,7 @@ export function* readSnapshot(
     if (last > log.lastIndex || log.termAt(last) !== lastTerm) throw logChangedError();
     for (const rows of late) yield frames.write({ kind: "rows", rows });
     for (const rows of sessions) yield frames.write({ kind: "rows", rows });
-    yield frames.write({ kind: "end", end: { ...end, ...(schema && { schema }) } });
+    yield frames.write({ kind: "end", end: { ...end, fingerprint, ...(schema && { schema }) } });
     return index;
   } finally {
     copy.end();

@@ -126,14 +126,7 @@ function last(name: string, kind: "name" | "count"): MessagePart {
 /** The end of a packed message, as `last`. It has as many of its numbers as are known. */
 const fingerprint: MessagePart = {
   read: (fields, draft) => {
-    if (!fields.has("fingerprint")) return;
-    const given = fields.object("fingerprint");
-    draft.fingerprint = {
-      index: given.count("index"),
-      term: given.count("term"),
-      ...(given.has("time") && { time: given.count("time") }),
-      ...(given.has("time") && given.has("checksum") && { checksum: given.count("checksum") }),
-    };
+    if (fields.has("fingerprint")) draft.fingerprint = readFingerprint(fields.object("fingerprint"));
   },
   pack: ({ type, pastCommit, fingerprint: given }, writer) => {
     // A reader would take its first number for the missing field before it.
@@ -445,4 +438,13 @@ export function unpackMessage(
   const draft: Draft = { type: known.type, from, to };
   for (const { unpack } of known.parts) unpack(reader, draft);
   return draft as unknown as NodeMessage;
+}
+
+export function readFingerprint(given: MessageFields): Fingerprint {
+  return {
+    index: given.count("index"),
+    term: given.count("term"),
+    ...(given.has("time") && { time: given.count("time") }),
+    ...(given.has("time") && given.has("checksum") && { checksum: given.count("checksum") }),
+  };
 }

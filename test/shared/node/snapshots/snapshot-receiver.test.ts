@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { joinBytes } from "../../../../shared/join-bytes.ts";
 import { DiskQuota } from "../../../../shared/node/disk-quota.ts";
 import type { NodeContext } from "../../../../shared/node/node-context.ts";
+import { fingerprintOf } from "../../../../shared/node/peers/identity/entry-fingerprints.ts";
 import type { PeerRpc } from "../../../../shared/node/peers/transport/peer-rpc.ts";
 import type { Frame } from "../../../../shared/node/snapshots/frames.ts";
 import { FrameWriter, SNAPSHOT_FORMAT } from "../../../../shared/node/snapshots/frames.ts";
@@ -19,7 +20,11 @@ class Reader {
   readonly problems: string[] = [];
   readonly storage = new CrashingStorage({});
   readonly log = LogStore.open(this.storage, { id: "F", mintStoreId: () => "store" });
-  readonly raft: { snapshotFrom: string | null } = { snapshotFrom: null };
+  readonly raft = {
+    snapshotFrom: null as string | null,
+    termAt: (index: number) => this.log.termAt(index),
+    untakenEntryAt: (index: number) => noopEntry(index, this.log.termAt(index)),
+  };
   readonly #sent: NodeMessage[] = [];
   readonly #receiver: SnapshotReceiver;
 
@@ -123,6 +128,21 @@ test("does not take the place of a log that has caught up in another way", () =>
   // Entry 3 may be acknowledged.
   reader.append(1, 3);
   expect(reader.isComplete).toBe(false);
+});
+
+test.each([
+  { laterMs: 0, isInstalled: false },
+  { laterMs: 1, isInstalled: true },
+])("replaces an entry of the same index and term only if it is another: %o", ({ laterMs, isInstalled }) => {
+  const reader = new Reader();
+  reader.append(1, 3);
+  reader.raft.snapshotFrom = "A";
+  reader.ask();
+  const own = fingerprintOf(noopEntry(2, 1));
+  const fingerprint = { ...own, time: own.time! + laterMs };
+  const last = { index: 2, contained: 2, term: 1, fingerprint, clusterId: "cluster", tables: ["entries"] };
+  reader.take("A", [head(0, 2), entries(1, 2), { kind: "end", end: last }], true);
+  expect(reader.isComplete).toBe(isInstalled);
 });
 
 test("takes the place of entries that were never committed", () => {
