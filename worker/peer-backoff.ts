@@ -6,7 +6,7 @@ import { logFailedCall } from "./platform-log.ts";
 const FIRST_PAUSE_MS = 500;
 const MAX_PAUSE_MS = 8000;
 
-interface Refusal {
+interface RefusedCall {
   readonly reason: string;
   /** Milliseconds since the epoch. */
   readonly at: number;
@@ -16,7 +16,7 @@ interface Refusal {
 /** One object's calls to the others. It pauses those to an object that the platform refuses for its load or for a limit. */
 export class PeerBackoff {
   readonly #nameOf: (id: string) => string;
-  readonly #refusals = new Map<string, Refusal>();
+  readonly #refusals = new Map<string, RefusedCall>();
 
   /** `nameOf`: the name of a peer's object, for the log. */
   constructor(nameOf: (id: string) => string = (id) => id) {
@@ -53,7 +53,7 @@ export class PeerBackoff {
   }
 
   /** By default within its pause. A clock that was set back does not lengthen that. */
-  #refusalWithin(id: string, limitMs?: number): Refusal | undefined {
+  #refusalWithin(id: string, limitMs?: number): RefusedCall | undefined {
     const refusal = this.#refusals.get(id);
     if (refusal === undefined) return undefined;
     return Math.abs(Date.now() - refusal.at) < (limitMs ?? refusal.pauseMs) ? refusal : undefined;
