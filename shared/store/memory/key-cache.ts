@@ -151,15 +151,17 @@ export class KeyCache {
     this.#dropped?.dropCache();
   }
 
-  /** Brings the dropped records back into memory, for a round. */
+  /**
+   * Brings the dropped records back into memory, for a round. Those that the round has written stay out: a row may show a
+   * deletion by a range tombstone that the log of changes does not, and the sweep would skip that row.
+   */
   #restore(): void {
     const resumesAt = this.#roundResumesAt;
     for (const record of this.#droppedUnder("")) {
       if (resumesAt === null || record.segment > this.#roundSegment) this.addDirty(record);
-      else {
+      else if (record.key >= resumesAt) {
         this.#index(record);
         this.#round.push(record);
-        if (record.key < resumesAt) this.#written++;
       }
     }
     this.#dropped = null;

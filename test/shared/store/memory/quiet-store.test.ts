@@ -79,6 +79,19 @@ describe("a quiet store", () => {
     for (let number = 0; number < 20_000; number += 97) expect(bench.store.get(keyOf(number))).not.toBeNull();
   });
 
+  test("does not bring back a key of a deleted prefix that half a round has written", () => {
+    const bench = new Bench({ dirtyKeys: 1, keysPerFlush: 2, deletedKeys: 1, quietRecords: 0 });
+    bench.operations(["a/1", "a/2", "b", "c"].map((key) => put(key, "old")));
+    bench.operations([del("a/", { recurse: true })]);
+    // The refused put applies the range tombstone to the record, which the log of changes does not show.
+    bench.operations([put("a/2", "new", { cas: 1 })]);
+    bench.flush();
+    bench.store.dropCaches();
+    for (let flush = 0; flush < 4; flush++) bench.flush();
+    expect(bench.rows("prefix_deletions")).toEqual([]);
+    expect(bench.store.get("a/2")).toBeNull();
+  });
+
   test.for([1, 2, 3])("writes the same rows as one that drops nothing (%d)", (seed) => {
     const limits = { dirtySegments: 6, keysPerFlush: 150, changesPerFlush: 300, deletedKeys: 20 };
     const [kept, dropped] = [filled(1000, limits), filled(1000, limits)];
