@@ -28,14 +28,18 @@ export interface Turn {
   readonly handOvers: number;
 }
 
-export async function hasWaiters(
-  caller: Caller,
-  { places }: LockKeys,
-  signal: AbortSignal,
-): Promise<boolean> {
+/** One read. A place may be no waiter's: an import copies keys without their sessions. */
+export async function hasPlaces(caller: Caller, { places }: LockKeys, signal: AbortSignal): Promise<boolean> {
   // With the separator all places are one row.
   const { rows } = await perform(caller, keysCall(places.slice(0, -1), "/"), signal);
   return rows.includes(places);
+}
+
+export async function hasWaiters(caller: Caller, keys: LockKeys, signal: AbortSignal): Promise<boolean> {
+  if (!(await hasPlaces(caller, keys, signal))) return false;
+  // The tail saves the list of a long queue.
+  const [tail] = (await perform(caller, getCall(keys.tail), signal)).rows;
+  return Boolean(tail?.session) || (await listQueue(caller, keys.places, signal)).length > 0;
 }
 
 /** The places or markers of a queue, in its order. */

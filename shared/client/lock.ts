@@ -7,7 +7,7 @@ import { backoffMs, Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
 import type { LockClient } from "./lock-client.ts";
 import type { LockKeys } from "./lock-keys.ts";
 import { keysOfLock } from "./lock-keys.ts";
-import { hasWaiters, LockWaiter } from "./lock-queue.ts";
+import { hasPlaces, hasWaiters, LockWaiter } from "./lock-queue.ts";
 import { giveUp, releaseLock } from "./lock-release.ts";
 import type { Caller } from "./perform.ts";
 import type { SessionRequest } from "./session.ts";
@@ -65,7 +65,7 @@ export class LockAttempts {
   readonly #limit: Limit;
   /** The call's session, and what that has done at the lock. */
   #own: { lease: Lease; readonly waiter: LockWaiter } | null = null;
-  /** An answer has shown another holder or waiter. */
+  /** The cluster has answered, and there is another holder or waiter. */
   #isTaken = false;
   /** False if the token has no right to the queue's keys. */
   #mayQueue = true;
@@ -93,7 +93,7 @@ export class LockAttempts {
 
   /** Resolves with null when the lock is taken or has waiters. */
   once(): Promise<Lock | null> {
-    return this.#finish(this.#takeIfUnwanted());
+    return this.#finish(this.#takeIfUnwanted(hasWaiters));
   }
 
   /** Unless `isPatient`, a cluster that does not answer the first attempt is an error: its address may be wrong. */
@@ -153,11 +153,14 @@ export class LockAttempts {
   /** Takes the lock or a place in its queue, after the earlier calls of this client have done so. */
   async #arrive(): Promise<Lock | WaitStep> {
     const { signal } = this.#limit;
+    const isBehind = this.#client.arrivals.has(this.#keys.name);
     const ticket = this.#client.arrivals.enter(this.#keys.name);
     try {
       const { mayBeQueued } = await this.#freshWaiter();
+      // The cluster answers, and an earlier call wants the lock. The time may end before this call can ask.
+      this.#isTaken ||= isBehind;
       await ticket.untilFirst(signal);
-      const lock = this.#isReturning || mayBeQueued ? null : await this.#takeIfUnwanted();
+      const lock = this.#isReturning || mayBeQueued ? null : await this.#takeIfUnwanted(hasPlaces);
       if (lock !== null) return lock;
       const waiter = await this.#freshWaiter();
       if (!this.#mayQueue) waiter.waitOutside();
@@ -169,11 +172,11 @@ export class LockAttempts {
     }
   }
 
-  async #takeIfUnwanted(): Promise<Lock | null> {
+  async #takeIfUnwanted(check: typeof hasWaiters): Promise<Lock | null> {
     const { signal } = this.#limit;
     for (;;) {
       const waiter = await this.#freshWaiter();
-      const isWanted = !waiter.mayHold && (await this.#hasWaiters());
+      const isWanted = !waiter.mayHold && (await this.#isWanted(check));
       // A copy of the request that arrives when this call has a place must not take the lock out of turn.
       const guards = this.#mayQueue ? [{ verb: "check-not-exists", key: waiter.place } as const] : [];
       const found = isWanted ? "refused" : await waiter.acquire(signal, ...guards);
@@ -187,9 +190,9 @@ export class LockAttempts {
     }
   }
 
-  async #hasWaiters(): Promise<boolean> {
+  async #isWanted(check: typeof hasWaiters): Promise<boolean> {
     try {
-      return await hasWaiters(this.#caller, this.#keys, this.#limit.signal);
+      return await check(this.#caller, this.#keys, this.#limit.signal);
     } catch (error) {
       const isForbidden = error instanceof ClientError && error.code === "forbidden";
       if (!isForbidden || !this.#keys.isShortened) throw error;

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { CallOrder } from "../../../shared/client/call-order.ts";
 import { Client } from "../../../shared/client/client.ts";
+import type { ClientError } from "../../../shared/client/errors.ts";
 import type { LockOptions } from "../../../shared/client/lock.ts";
 import { observe } from "../../page/support.ts";
 import { Waiting } from "../node/support/waiting.ts";
@@ -291,6 +292,20 @@ describe("the queue's keys", () => {
     expect(await remains()).toEqual([]);
   });
 
+  test("are no waiters when they were copied without their sessions, as an import does", async () => {
+    const { get, other, client, contender, enqueue, world } = await contended();
+    const held = await get(other.lock("job"));
+    const { call } = await enqueue(contender().client);
+    const exported = await get(other.list(""));
+    await get(held.release());
+    await get((await world.answer(call)).release());
+    for (const { key, value } of exported) await get(other.put(key, value));
+    const lock = await get(client.tryLock("job"));
+    expect(lock).not.toBeNull();
+    await get(lock!.release());
+    await get((await get(client.lock("job"))).release());
+  });
+
   test("are apart from the user's keys and from those of similar and long names", async () => {
     const { get, other, client, enqueue, world } = await contended();
     const long = "é".repeat(247);
@@ -328,6 +343,18 @@ describe("the queue's keys", () => {
     await world.run(300);
     expect(await remains()).toEqual([]);
   });
+});
+
+test("a call whose time ends behind its client's earlier calls reports a taken lock, not a silent cluster", async () => {
+  const { get, other, contender, counted } = await contended();
+  await get(other.lock("job"));
+  const { client, link } = contender();
+  link.send = async (request) => {
+    await pause(50);
+    return await counted(request);
+  };
+  const codeOf = () => client.lock("job", { timeoutMs: 500 }).catch((error: ClientError) => error.code);
+  expect(new Set(await get(Promise.all(upTo(12).map(codeOf))))).toEqual(new Set(["lock-taken"]));
 });
 
 test("a call that a Worker has cancelled holds up the client's later calls only for a while", async () => {
