@@ -1,6 +1,7 @@
 import { RaftLiteError } from "../shared/errors.ts";
 import { webHost } from "../shared/http/host.ts";
 import { errorReply, publicError } from "../shared/http/reply.ts";
+import { NO_PROBE_HEADER } from "../shared/no-probe.ts";
 import type { ExchangeBody, TransportReply } from "../shared/node/ports.ts";
 import type { EmbeddedNode } from "../shared/node/requests/embedded-node.ts";
 import type { StateMachine } from "../shared/node/state-machine/state-machine.ts";
@@ -202,6 +203,8 @@ export class ObjectNode<Machine extends StateMachine> {
     await drain(request);
     const { leader } = this;
     if (leader !== null) reply.headers.set(LEADER_HEADER, leader);
+    if (reply.headers.has("x-consul-index") || request.url.endsWith("/health"))
+      reply.headers.set(NO_PROBE_HEADER, "1");
     if (this.#supervisor?.running?.node.isOutside) reply.headers.set(NOT_RUNNING_HEADER, "1");
     return reply;
   }

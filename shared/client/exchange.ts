@@ -34,8 +34,8 @@ export type Exchanged =
   | { readonly type: "unsent"; readonly cause: unknown }
   /** The connection failed, and it is not known when. */
   | { readonly type: "lost"; readonly cause: unknown }
-  /** No answer within `patienceMs`. */
-  | { readonly type: "late" }
+  /** No answer within `patienceMs`, or none to a probe after `silentMs` of silence. */
+  | { readonly type: "late"; readonly silentMs?: number }
   /** The call's own limit ended it. */
   | { readonly type: "over" };
 
@@ -48,7 +48,8 @@ const notCached = (): RequestInit => ("cache" in Request.prototype ? { cache: "n
 
 /**
  * Sends one request and reads the whole reply, so that its connection is free for the next one. `patienceMs` is how
- * long the reply may take to begin. Never rejects, and returns in time even if `send` ignores signals.
+ * long the reply may take to begin. Never rejects, and returns in time even if `send` ignores signals. `onProgress` is
+ * called when the reply begins, and with each part of its body.
  */
 export async function exchange(
   connection: Connection,
@@ -56,6 +57,7 @@ export async function exchange(
   { method, target, headers, body }: ClientRequest,
   patienceMs: number,
   limit: Limit,
+  onProgress?: (response: Response) => void,
 ): Promise<Exchanged> {
   if (limit.reason !== null) return { type: "over" };
   const patience = new Limit(patienceMs, limit.signal);
@@ -64,14 +66,19 @@ export async function exchange(
     const init = { method, body: body ?? null, redirect: "manual", signal: patience.signal } as const;
     const allHeaders = { ...connection.headers, ...headers };
     const request = new Request(url + target, { ...notCached(), ...init, headers: allHeaders });
-    const exchanged = await Promise.race([givenUp, received(connection.send, request, patience)]);
+    const exchanged = await Promise.race([givenUp, received(connection.send, request, patience, onProgress)]);
     return exchanged ?? { type: patience.reason === "timeout" ? "late" : "over" };
   } finally {
     patience.dispose();
   }
 }
 
-async function received(send: Send, request: Request, patience: Limit): Promise<Exchanged> {
+async function received(
+  send: Send,
+  request: Request,
+  patience: Limit,
+  onProgress?: (response: Response) => void,
+): Promise<Exchanged> {
   const record = new SendRecord(request.url);
   let hasBegun = false;
   try {
@@ -79,7 +86,8 @@ async function received(send: Send, request: Request, patience: Limit): Promise<
     hasBegun = true;
     record.recordResponse();
     patience.stopTimer();
-    const body = await readBody(response, patience.signal);
+    onProgress?.(response);
+    const body = await readBody(response, patience.signal, () => onProgress?.(response));
     return { type: "reply", reply: { status: response.status, headers: response.headers, body } };
   } catch (cause) {
     return { type: !hasBegun && record.provesUnsent(cause) ? "unsent" : "lost", cause };
@@ -87,13 +95,20 @@ async function received(send: Send, request: Request, patience: Limit): Promise<
 }
 
 /** Ends when the request's own signal fires, even if `send` ignores signals, because an unread body holds its connection. */
-async function readBody({ body }: Response, signal: AbortSignal): Promise<Uint8Array<ArrayBuffer>> {
+async function readBody(
+  { body }: Response,
+  signal: AbortSignal,
+  onPart: () => void,
+): Promise<Uint8Array<ArrayBuffer>> {
   if (body === null) return new Uint8Array();
   const reader = body.getReader();
   const cancel = (): void => void reader.cancel(signal.reason).catch(() => undefined);
   if (signal.aborted) cancel();
   else signal.addEventListener("abort", cancel);
   const parts: Uint8Array[] = [];
-  for (let part = await reader.read(); !part.done; part = await reader.read()) parts.push(part.value);
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    parts.push(part.value);
+    onPart();
+  }
   return joinBytes(parts);
 }

@@ -10,6 +10,14 @@ export interface KnownNode {
   restsUntil: number;
   /** Until this time writes name no call, because the node runs a release that refuses it. */
   plainUntil: number;
+  /** When the node last sent anything. */
+  heardAt: number;
+  /** When the newest probe (probe.ts) was sent. */
+  probedAt: number;
+  /** When a probe last ended without an answer. */
+  silentAt: number;
+  /** The node has asked not to be probed. */
+  refusesProbes: boolean;
 }
 
 export type Preference = "leader" | "anyone";
@@ -42,7 +50,8 @@ export class Nodes {
 
   constructor(urls: readonly string[]) {
     const never = Number.NEGATIVE_INFINITY;
-    this.all = urls.map((url) => ({ url, id: null, failures: 0, restsUntil: never, plainUntil: never }));
+    const times = { restsUntil: never, plainUntil: never, heardAt: never, probedAt: never, silentAt: never };
+    this.all = urls.map((url) => ({ url, id: null, failures: 0, refusesProbes: false, ...times }));
   }
 
   /**

@@ -5,6 +5,7 @@ import type { ClientRequest, Connection, Reply } from "./exchange.ts";
 import { exchange } from "./exchange.ts";
 import { backoffMs, Limit, sleep } from "./limit.ts";
 import type { KnownNode, Preference } from "./nodes.ts";
+import { exchangeWithProbes } from "./probe.ts";
 import { searchLeader } from "./search.ts";
 import type { RetrySafety, RetryVerdict } from "./verdict.ts";
 import { classify } from "./verdict.ts";
@@ -121,7 +122,10 @@ export async function perform<Value>(
     const target = `${message.target}${message.target.includes("?") ? "&" : "?"}timeout=${timeout}`;
     tried.add(node);
     const startedAt = performance.now();
-    const exchanged = await exchange(caller, node.url, { ...message, target }, patienceMs, limit);
+    const request = { ...message, target };
+    const exchanged = await (safety === "read"
+      ? exchangeWithProbes(caller, node, request, { patienceMs, isHeld: holdMs > 0 }, limit)
+      : exchange(caller, node.url, request, patienceMs, limit));
     if (exchanged.type === "over") {
       const outcome = safety === "read" ? "none" : "unknown";
       write?.recordUnknown(named);

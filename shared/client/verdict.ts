@@ -59,7 +59,7 @@ function classifySilence(
 ): RetryVerdict {
   const silence = { again: true, pauseMs: 0, nodeFailed: true, status: 503, replyStatus: null, details: {} };
   if (exchanged.type === "late") {
-    const said = `no answer within ${Math.round(patienceMs)} ms`;
+    const said = `no answer within ${Math.round(exchanged.silentMs ?? patienceMs)} ms`;
     return { ...silence, outcome: "unknown", code: "timeout", said };
   }
   const { cause } = exchanged;

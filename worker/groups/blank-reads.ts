@@ -9,6 +9,7 @@ import { KV_PATH } from "../../shared/http/kv/key-path.ts";
 import { kvReadRoute } from "../../shared/http/kv/read-route.ts";
 import { Pacer } from "../../shared/http/pacer.ts";
 import { createRouter } from "../../shared/http/router.ts";
+import { NO_PROBE_HEADER } from "../../shared/no-probe.ts";
 import type { NodeApi } from "../../shared/node/api.ts";
 import { checkKey } from "../../shared/store/keys.ts";
 import type { Config } from "../config.ts";
@@ -65,5 +66,6 @@ export async function readEmptyStore(request: Request, { secret, token }: Config
   const router = createRouter(webHost, [{ ...route, handler: kvReadRoute(context) }], rightRules(guard, {}));
   const reply = await router.dispatch(request);
   if (reply === undefined) throw noGroupError();
+  reply.headers.set(NO_PROBE_HEADER, "1");
   return reply;
 }

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
+import { createClient } from "../../../shared/client/client.ts";
 import { call, post } from "../../support/process/http.ts";
 import { test } from "../../support/process/sandbox-test.ts";
 import { until } from "../../support/process/until.ts";
@@ -85,4 +86,28 @@ test.concurrent("both followers stand still: nothing is acknowledged meanwhile, 
   const carriedOut = log.filter(({ cmd }) => cmd === "SET x=2").length;
   expect(carriedOut).toBeLessThanOrEqual(outcome === "none" ? 0 : 1);
   expect(await leader.get("x")).toBe(carriedOut === 1 ? "2" : "1");
+});
+
+test.concurrent("a watch leaves a node that stands still long before its wait is over", async ({
+  sandbox,
+}) => {
+  const cluster = await sandbox.cluster("ABC");
+  cluster.start();
+  await (await cluster.leader()).insist("SET x=old");
+  let heldAt = "";
+  const fetch = (request: Request) => {
+    if (request.url.includes("index=")) heldAt = new URL(request.url).origin;
+    return globalThis.fetch(request);
+  };
+  const client = createClient({ nodes: cluster.nodes.map(({ url }) => url), fetch });
+  const states = client.watch("x", { waitMs: 600_000 });
+  await states.next();
+  const next = states.next();
+  await until("the watch waits", async () => heldAt !== "");
+  const frozen = cluster.nodes.find(({ url }) => url === heldAt)!;
+  frozen.process.signal("SIGSTOP");
+  await cluster.others(frozen)[0]!.insist("SET x=new");
+  expect((await next).value?.entry?.text()).toBe("new");
+  await states.return();
+  frozen.process.signal("SIGCONT");
 });

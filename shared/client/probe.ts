@@ -1,0 +1,78 @@
+import { NO_PROBE_HEADER } from "../no-probe.ts";
+import type { ClientRequest, Connection, Exchanged } from "./exchange.ts";
+import { exchange } from "./exchange.ts";
+import { Limit, LONGEST_TIMER_MS } from "./limit.ts";
+import type { KnownNode } from "./nodes.ts";
+
+/** A node is probed when it has sent nothing for this long, to any request of this client. */
+const PROBE_AFTER_MS = 2_000;
+const PROBE_PATIENCE_MS = 2_000;
+/** How often a read looks for the result of another read's probe. */
+const RESULT_POLL_MS = 500;
+
+/** It needs no leader, and wakes no quiet cluster. Any answer shows that the node runs. */
+const PROBE: ClientRequest = { method: "GET", target: "/health" };
+
+/**
+ * `exchange` for a read, which ends as `late` if its node freezes. A frozen node keeps its connections open. So it looks like
+ * one that holds a blocking read (`isHeld`) or is slow with a long list, and only a second request shows the difference.
+ *
+ * All reads that wait at one node share its probes. They share times and no promise, because in Workers a request must not
+ * wait for another one's promise.
+ */
+export async function exchangeWithProbes(
+  connection: Connection,
+  node: KnownNode,
+  request: ClientRequest,
+  { patienceMs, isHeld }: { readonly patienceMs: number; readonly isHeld: boolean },
+  outer: Limit,
+): Promise<Exchanged> {
+  // With one node there is no other to move to.
+  if (connection.nodes.all.length === 1 || node.refusesProbes || outer.reason !== null) {
+    return await exchange(connection, node.url, request, patienceMs, outer, recordReply);
+  }
+  const startedAt = performance.now();
+  const limit = new Limit(LONGEST_TIMER_MS, outer.signal);
+  limit.stopTimer();
+  let silentMs: number | null = null;
+  // Until any other read is answered, its own patience is enough.
+  let timer = setTimeout(look, isHeld ? PROBE_AFTER_MS : patienceMs + PROBE_AFTER_MS);
+  try {
+    const exchanged = await exchange(connection, node.url, request, patienceMs, limit, recordReply);
+    return exchanged.type === "over" && silentMs !== null ? { type: "late", silentMs } : exchanged;
+  } finally {
+    clearTimeout(timer);
+    // Also ends this read's probe.
+    limit.abort();
+  }
+
+  function recordReply({ headers }: Response): void {
+    node.heardAt = performance.now();
+    node.refusesProbes ||= headers.has(NO_PROBE_HEADER);
+  }
+
+  function look(): void {
+    if (limit.reason !== null || node.refusesProbes) return;
+    const now = performance.now();
+    const silentSince = Math.max(startedAt, node.heardAt);
+    const dueInMs = silentSince + PROBE_AFTER_MS - now;
+    if (node.silentAt > silentSince) {
+      silentMs = now - silentSince;
+      limit.abort();
+    } else if (dueInMs > 0) timer = setTimeout(look, dueInMs);
+    else if (node.probedAt > node.heardAt && now - node.probedAt <= PROBE_PATIENCE_MS) {
+      timer = setTimeout(look, RESULT_POLL_MS);
+    } else void probe().then(look);
+  }
+
+  async function probe(): Promise<void> {
+    const sentAt = performance.now();
+    node.probedAt = sentAt;
+    const wait = new Limit(PROBE_PATIENCE_MS, limit.signal);
+    const { type } = await exchange(connection, node.url, PROBE, LONGEST_TIMER_MS, wait, recordReply);
+    wait.dispose();
+    // A refused or broken connection is an answer too. If the node has ended, the read's own connection shows it.
+    if (type !== "over") node.heardAt = performance.now();
+    else if (wait.reason === "timeout" && node.heardAt < sentAt) node.silentAt = performance.now();
+  }
+}

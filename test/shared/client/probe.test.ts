@@ -1,0 +1,107 @@
+import { expect, test } from "vitest";
+import { NO_PROBE_HEADER } from "../../../shared/no-probe.ts";
+import type { Script, ScriptedNetwork, Seen } from "./support.ts";
+import { A, B, C, json, problem, refused, scripted, silent, useVirtualTimeInEachTest } from "./support.ts";
+import { follow, OneKey, pass, texts } from "./watch-support.ts";
+
+/** A node that holds a read is probed, so that the client notices when it freezes. */
+
+useVirtualTimeInEachTest();
+
+const probesOf = ({ seen }: ScriptedNetwork) => seen.filter(({ path }) => path === "/health");
+const readsOf = ({ seen }: ScriptedNetwork) => seen.filter(({ path }) => path.startsWith("/v1/kv/"));
+
+/** Nodes with one key. A frozen node answers nothing, also no request that it has got before. */
+function cluster(nodes = [A, B, C], health: Script = () => json({ ok: true })) {
+  const store = new OneKey();
+  store.set("old");
+  const frozen = new Set<string>();
+  const script = async (seen: Seen) => {
+    const reply = await (seen.path === "/health" ? health(seen) : store.answer(seen));
+    return frozen.has(seen.node) ? await silent(seen) : reply;
+  };
+  return { store, frozen, ...scripted(script, { nodes }) };
+}
+
+test.each([100, 1900, 13_000])(
+  "a watch whose node freezes after %i ms moves on within five seconds",
+  async (ms) => {
+    const { store, frozen, client, network } = cluster();
+    const errors: string[] = [];
+    const watch = follow(client.watch("x", { onRetry: ({ code }) => errors.push(code) }));
+    await pass(ms);
+    frozen.add(readsOf(network).at(-1)!.node);
+    store.set("new");
+    await pass(5000);
+    expect(texts(watch.seen)).toEqual(["old", "new"]);
+    expect(errors).toEqual(["timeout"]);
+    await watch.stop();
+  },
+);
+
+test("so does one whose node freezes in the middle of a response", async () => {
+  const { store, frozen, client, network } = cluster();
+  const { script } = network;
+  network.script = async (seen) => {
+    const reply = await script(seen);
+    if (frozen.size > 0 || !seen.query.has("index")) return reply;
+    frozen.add(seen.node);
+    return new Response(new ReadableStream({ start: (body) => body.enqueue(Uint8Array.of(0x5b)) }), reply);
+  };
+  const watch = follow(client.watch("x"));
+  await pass(100);
+  store.set("new");
+  await pass(5000);
+  expect(texts(watch.seen)).toEqual(["old", "new"]);
+  await watch.stop();
+});
+
+test("all watches of a client share the probes of a node, and all move on", async () => {
+  const { store, frozen, client, network } = cluster([A, B]);
+  const watches = Array.from({ length: 20 }, () => follow(client.watch("x")));
+  await pass(11_000);
+  expect(probesOf(network)).toHaveLength(2 * 5);
+  expect(readsOf(network)).toHaveLength(2 * 20);
+  frozen.add(A);
+  store.set("new");
+  await pass(5000);
+  for (const watch of watches) {
+    expect(texts(watch.seen)).toEqual(["old", "new"]);
+    await watch.stop();
+  }
+});
+
+test.each([
+  ["is unhealthy", problem(503, "unhealthy")],
+  ["takes no further connection", refused],
+])("a node that %s keeps the read that it holds", async (_what, health) => {
+  const { client, network } = cluster([A, B], health);
+  const watch = follow(client.watch("x"));
+  await pass(9000);
+  expect([readsOf(network).length, probesOf(network).length]).toEqual([2, 4]);
+  await watch.stop();
+});
+
+test("a node that keeps answering is not probed", async () => {
+  const { store, client, network } = cluster();
+  const watch = follow(client.watch("x"));
+  for (let change = 0; change < 5; change++) {
+    await pass(1500);
+    store.set(String(change));
+  }
+  expect(probesOf(network)).toEqual([]);
+  await watch.stop();
+});
+
+test("neither is the only node, or one that asks for no probes", async () => {
+  const [alone, billed] = [cluster([A]), cluster()];
+  billed.network.script = async (seen) => {
+    const reply = await billed.store.answer(seen);
+    reply.headers.set(NO_PROBE_HEADER, "1");
+    return reply;
+  };
+  const watches = [alone, billed].map(({ client }) => follow(client.watch("x")));
+  await pass(9000);
+  expect([...probesOf(alone.network), ...probesOf(billed.network)]).toEqual([]);
+  for (const watch of watches) await watch.stop();
+});
