@@ -58,6 +58,34 @@ export const heavyRequests: readonly HeavyRequest[] = [
       return () => ask(port, "GET", "/v1/kv/large/?recurse");
     },
   },
+  ...(["sorted", "unsorted"] as const).map(
+    (order): HeavyRequest => ({
+      name: `a list of 32,000 keys with 400 bytes, imported in ${order} batches`,
+      async prepare(port, scale) {
+        const ids = Array.from({ length: 32_000 * scale }, (_, at) =>
+          (Math.imul(at, 2654435761) >>> 0).toString(16),
+        );
+        if (order === "sorted") ids.sort();
+        await putMany(port, ids.length, (at) => `ids/${ids[at]}`, "x".repeat(400));
+        return () => ask(port, "GET", "/v1/kv/ids/?recurse");
+      },
+    }),
+  ),
+  {
+    name: "ten names by a separator, over 100,000 keys",
+    async prepare(port, scale) {
+      await putMany(port, 100_000 * scale, (at) => `tree/${at % 10}/${at}`, "");
+      return () => ask(port, "GET", "/v1/kv/tree/?keys&separator=/");
+    },
+  },
+  {
+    name: "500 watchers woken at once, of a prefix of 400 keys",
+    async prepare(port, scale) {
+      await putMany(port, 400 * scale, (at) => `watched/${at}`, "x".repeat(100));
+      const answered = await watch(port, 500, "/v1/kv/watched/?recurse&", await indexAt(port));
+      return () => Promise.all([ask(port, "PUT", "/v1/kv/watched/0", "new"), answered()]);
+    },
+  },
   {
     name: "1,000 readers woken at once, 100 kB each",
     async prepare(port, scale) {

@@ -68,8 +68,11 @@ export const FLUSH_AFTER_MS = 30_000;
  */
 export const EDGE_COMPACTION: Partial<CompactionLimits> = { leastEntries: 1000, keptEntries: 128 };
 
-/** A start also reads the store's changes, a row for each flush, until the table of keys is written. */
-export const EDGE_STORE_LIMITS = { dirtySegments: 128 } as const;
+/**
+ * A start also reads the store's changes, a row for each flush, until the table of keys is written. Lists read less far ahead
+ * than on a machine, because an isolate has 128 MB.
+ */
+export const EDGE_STORE_LIMITS = { dirtySegments: 128, readAheadBytes: 18 << 20 } as const;
 
 /** A state in memory is stored after some hundred small commands. The log can be compacted only up to there. */
 export const SNAPSHOT_AFTER_BYTES = 16 << 10;

@@ -114,7 +114,7 @@ export async function listen(options: ListenOptions): Promise<HttpServer> {
         }
         // The connection ends with this answer: no next request is expected.
         if (closing !== undefined) res.shouldKeepAlive = false;
-        const admitted = unread.admit(response);
+        const admitted = unread.admit(response, req.socket);
         return unread.during(send(req, res, admitted), req.socket, admitted);
       })
       .catch((error: unknown) => res.destroy(error instanceof Error ? error : undefined));

@@ -1,6 +1,7 @@
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../../shared/errors.ts";
+import type { ListStream } from "../../shared/http/kv/shared-list.ts";
 import { problemReply } from "../../shared/http/reply.ts";
 import { nodeHttpHost } from "./http-host.ts";
 import type { Content } from "./plain-response.ts";
@@ -41,7 +42,12 @@ export class UnreadAnswers {
   /** Bytes reserved for pieces of lists that are being made. */
   #reserved = 0;
   #countedAt = Number.NEGATIVE_INFINITY;
-  #lastAdmitted: Content = null;
+  /** The bytes that are part of `#bytes`. Many clients may get the same bytes, which are in memory once. */
+  #counted = new WeakSet<Uint8Array>();
+  /** The piece that each stream has sent last, if other connections can share its memory. */
+  readonly #lastPieces = new WeakMap<ReadableStream, Uint8Array>();
+  /** The pieces of lists for which bytes are reserved. */
+  readonly #expected = new Set<object>();
   #pollTimer: NodeJS.Timeout | undefined;
 
   constructor(limits: Partial<UnreadLimits> = {}) {
@@ -49,50 +55,87 @@ export class UnreadAnswers {
   }
 
   /** The response, or a refusal if it is large and too much waits already. */
-  admit(response: Response): Response {
+  admit(response: Response, socket?: Socket): Response {
     if (!(response instanceof PlainResponse) || !isLarge(response.content)) return response;
     const { content, code, fields } = response;
     // A refusal would say that the request was not carried out.
     const isOfWrite = fields["raft-outcome"] === "applied";
-    if (!isOfWrite && this.#areTooMany(content instanceof ReadableStream ? STREAMS_PART : 1)) {
-      if (content instanceof ReadableStream) content.cancel().catch(() => undefined);
-      const message = `answers of ${Math.round(this.#bytes / 1e6)} MB wait for clients to read them: try again later`;
-      return problemReply(nodeHttpHost, new RaftLiteError("overloaded", message, { status: 429 }));
-    }
     if (content instanceof ReadableStream) {
-      return nodeHttpHost.respond(this.#paced(content), { status: code, headers: fields });
+      // A watcher did not choose the moment. Its list waits for memory like any list that has begun.
+      const hasWaited = (content as Partial<ListStream>).hasWaited === true;
+      if (isOfWrite || hasWaited || !this.#areTooMany(STREAMS_PART)) {
+        return nodeHttpHost.respond(this.#paced(content, !isEncrypted(socket)), {
+          status: code,
+          headers: fields,
+        });
+      }
+      content.cancel().catch(() => undefined);
+      return this.#refusal();
     }
-    // Many may get the same bytes, which are in memory once.
-    if (content !== this.#lastAdmitted) this.#bytes += content.length;
-    this.#lastAdmitted = content;
+    if (!isOfWrite && this.#areTooMany(1)) return this.#refusal();
+    this.#add(content, content.length);
     return response;
   }
 
-  /** The same stream, whose next piece is not made while too much waits. */
-  #paced(stream: ReadableStream<Uint8Array>): ReadableStream<Uint8Array> {
+  #refusal(): Response {
+    const message = `answers of ${Math.round(this.#bytes / 1e6)} MB wait for clients to read them: try again later`;
+    return problemReply(nodeHttpHost, new RaftLiteError("overloaded", message, { status: 429 }));
+  }
+
+  /** Counts `bytes` of `content`, unless another connection waits with the same memory. */
+  #add(content: Content | undefined, bytes: number): void {
+    if (content instanceof Uint8Array) {
+      if (this.#counted.has(content)) return;
+      this.#counted.add(content);
+    }
+    this.#bytes += bytes;
+  }
+
+  /** The same stream, whose next piece is not made while too much waits. `canShare`: the connection copies no piece. */
+  #paced(
+    stream: ReadableStream<Uint8Array> & Partial<ListStream>,
+    canShare: boolean,
+  ): ReadableStream<Uint8Array> {
     const reader = stream.getReader();
     let expected = LARGE_BYTES;
-    return new ReadableStream(
+    let isCancelled = false;
+    const paced = new ReadableStream<Uint8Array>(
       {
         pull: async (controller) => {
-          while (this.#areTooMany(STREAMS_PART)) await sleep(POLL_MS);
-          const reserved = expected;
-          this.#reserved += reserved;
-          const { done, value } = await reader.read().finally(() => {
-            this.#reserved -= reserved;
-          });
+          for (let ms = COUNTED_MS; this.#areTooMany(STREAMS_PART); ms = Math.min(POLL_MS, 2 * ms)) {
+            await sleep(ms);
+            if (isCancelled) return;
+          }
+          const release = this.#reserve((canShare && stream.nextPiece?.()) || stream, expected);
+          const { done, value } = await reader.read().finally(release);
           if (done) {
             controller.close();
             return;
           }
           expected = value.length;
-          this.#bytes += value.length;
+          if (canShare) this.#lastPieces.set(paced, value);
+          this.#add(canShare ? value : null, value.length);
           controller.enqueue(value);
         },
-        cancel: (reason) => reader.cancel(reason),
+        cancel: (reason) => {
+          isCancelled = true;
+          return reader.cancel(reason);
+        },
       },
       { highWaterMark: 0 },
     );
+    return paced;
+  }
+
+  /** Reserves memory for a piece, once for all that wait for it. Returns a function that ends the reservation. */
+  #reserve(piece: object, bytes: number): () => void {
+    if (this.#expected.has(piece)) return () => undefined;
+    this.#expected.add(piece);
+    this.#reserved += bytes;
+    return () => {
+      this.#expected.delete(piece);
+      this.#reserved -= bytes;
+    };
   }
 
   #areTooMany(part: number): boolean {
@@ -137,17 +180,21 @@ export class UnreadAnswers {
   }
 
   #count(): void {
-    const counted = new Set<Content>();
+    this.#counted = new WeakSet();
     this.#bytes = 0;
     for (const [socket, { content }] of this.#open) {
       const { writableLength } = socket;
       if (socket.destroyed) this.end(socket);
-      if (socket.destroyed || writableLength === 0 || counted.has(content)) continue;
-      this.#bytes += writableLength;
-      if (content instanceof Uint8Array) counted.add(content);
+      if (socket.destroyed || writableLength === 0) continue;
+      this.#add(content instanceof ReadableStream ? this.#lastPieces.get(content) : content, writableLength);
     }
     this.#countedAt = performance.now();
   }
+}
+
+/** Such a connection keeps an encrypted copy of what it has yet to send. */
+function isEncrypted(socket: Socket | undefined): boolean {
+  return socket !== undefined && "encrypted" in socket;
 }
 
 function isLarge(content: Content): content is NonNullable<Content> {

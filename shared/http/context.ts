@@ -19,7 +19,9 @@ export type StoreReader = Pick<
   | "onChange"
   | "onChangeUnder"
 > &
-  Partial<LockReader>;
+  Partial<LockReader> &
+  // Without these the clients of a list share no work, and reading is paced by keys alone.
+  Partial<Pick<KeyValueStore, "openList" | "readBytes">>;
 
 /** Without these a store has no routes for sessions and transactions. */
 type LockReader = Pick<

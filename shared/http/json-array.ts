@@ -2,21 +2,14 @@ import type { Pacer } from "./pacer.ts";
 
 /** A piece is about this long, in characters, which keeps the buffers small even for a very long array. */
 export const PIECE_LENGTH = 128 * 1024;
-const PIECE_STEPS = 256;
+export const PIECE_STEPS = 256;
 /** Producing this many characters takes about as long as a step. */
-const CHARACTERS_PER_STEP = 1024;
+export const CHARACTERS_PER_STEP = 1024;
 
 const encoder = new TextEncoder();
 
-/** An item that is longer than a piece. It is made when it is sent, so a reply that the host refuses has cost little. */
-interface LongItem {
-  /** Its approximate length in characters. */
-  readonly length: number;
-  make(): string;
-}
-
 /** The next item, as JSON; null where a step has brought none. The first step brings one. */
-export type JsonItems = Iterator<string | LongItem | null, void>;
+export type JsonItems = Iterator<string | null, void>;
 
 /** Steps that bring no item: they account for work that a short item does not show. */
 export function idleSteps(count: number): null[] {
@@ -40,21 +33,18 @@ export function jsonArrayBody(
 ): string | ReadableStream<Uint8Array> | null {
   let isEmpty = true;
   let isOver = false;
-  /** It follows `text`. */
-  let long: LongItem | null = null;
   let text = take(`${around?.before ?? ""}[`);
   if (isOver) return isEmpty && around === undefined ? null : text;
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
         // A stream does not call `pull` again if nothing was enqueued.
-        while (text === "" && long === null) {
+        while (text === "") {
           await pacer.turn();
           text = take("");
         }
-        controller.enqueue(encoder.encode(text + (long?.make() ?? "")));
+        controller.enqueue(encoder.encode(text));
         text = "";
-        long = null;
         if (isOver) controller.close();
       },
       cancel() {
@@ -70,7 +60,7 @@ export function jsonArrayBody(
     let piece = opening;
     let steps = 0;
     try {
-      for (; steps < PIECE_STEPS && piece.length < PIECE_LENGTH && long === null; steps++) {
+      for (; steps < PIECE_STEPS && piece.length < PIECE_LENGTH; steps++) {
         const { value, done } = items.next();
         if (done) {
           isOver = true;
@@ -79,13 +69,12 @@ export function jsonArrayBody(
         }
         if (value === null) continue;
         if (!isEmpty) piece += ",";
-        if (typeof value === "string") piece += value;
-        else long = value;
+        piece += value;
         isEmpty = false;
       }
       return piece;
     } finally {
-      pacer.done(steps + Math.floor((piece.length + (long?.length ?? 0)) / CHARACTERS_PER_STEP));
+      pacer.done(steps + Math.floor(piece.length / CHARACTERS_PER_STEP));
     }
   }
 }

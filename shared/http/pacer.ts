@@ -1,5 +1,7 @@
 /** Steps that may run before the pacer yields to the event loop: a few milliseconds of work. */
 const STEPS_PER_TASK = 512;
+/** Reading this many bytes from the store's tables takes about as long as a step. */
+export const READ_BYTES_PER_STEP = 4096;
 
 /**
  * Shares the event loop between many long pieces of work: ten thousand readers may be woken at once, and each may want
@@ -22,12 +24,21 @@ export class Pacer {
 
   done(steps: number): void {
     this.#isTaken = false;
-    this.#left -= Math.max(1, steps);
-    if (!this.#roundIsDue) {
-      this.#roundIsDue = true;
-      setTimeout(() => this.#newRound(), 0);
-    }
+    this.spend(Math.max(1, steps));
     this.#next();
+  }
+
+  /** Whether `turn` would not have to wait. */
+  get isFree(): boolean {
+    return !this.#isTaken && this.#left > 0;
+  }
+
+  /** Counts work that was done without a turn. */
+  spend(steps: number): void {
+    this.#left -= steps;
+    if (this.#roundIsDue) return;
+    this.#roundIsDue = true;
+    setTimeout(() => this.#newRound(), 0);
   }
 
   #newRound(): void {

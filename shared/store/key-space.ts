@@ -1,15 +1,17 @@
+import { getOrAdd } from "../get-or-add.ts";
 import { damaged } from "../storage/entry-row.ts";
 import type { NeededEntries } from "../storage/log-sweep.ts";
 import { checksumsAreKept } from "../storage/meta.ts";
 import type { DurableStorage, SqlStorage } from "../storage/port.ts";
-import type { KeyState, KeyValue } from "./key-state.ts";
+import type { KeyValue } from "./key-state.ts";
 import { isAbsent } from "./key-state.ts";
 import { checkKey, encodeKey } from "./keys.ts";
+import { ReadAhead } from "./lists/read-ahead.ts";
 import type { KeyPlaces, KeySpaceLimits } from "./memory/key-cache.ts";
 import { DEFAULT_LIMITS, KeyCache } from "./memory/key-cache.ts";
 import type { KeyRecord } from "./memory/key-record.ts";
 import { OpenScan, OpenScans } from "./memory/open-scans.ts";
-import { scan } from "./memory/scan.ts";
+import { Scan } from "./memory/scan.ts";
 import { StagedChanges } from "./memory/staged-changes.ts";
 import type { Subscriptions } from "./memory/subscriptions.ts";
 import { FreedBytes } from "./snapshot/freed-bytes.ts";
@@ -30,6 +32,7 @@ import { TombstoneGc } from "./tombstones/tombstone-gc.ts";
  * check.
  */
 const MOST_CHECKED_SUBSCRIPTIONS = 256;
+const MAX_CACHED_PREFIXES = 64;
 
 /** The share of the due rows that one flush writes. It keeps a large entry from blocking the event loop for long. */
 const PART_PER_FLUSH = 1 / 4;
@@ -75,6 +78,7 @@ export class KeySpace {
   readonly #tombstoneGc: TombstoneGc;
   readonly #freed = new FreedBytes();
   readonly values: EntryValues;
+  readonly readAhead: ReadAhead;
   /** Copies for other nodes. */
   readonly copies: StateCopies;
   /** The changes of the entry that is being applied. */
@@ -85,7 +89,8 @@ export class KeySpace {
   #listedBefore: number | null = null;
   /** The next search is that of a compaction for space. */
   #wantsSpace = false;
-  #askedLast = { prefix: "", at: -1, found: 0 };
+  /** Results of `lastChangeUnder` since the last change. */
+  readonly #lastChanges = new Map<string, number>();
   /** The changes since the last flush, in the order of revisions. A key is here once for each entry that changed it. */
   #unflushed: KeyRecord[] = [];
   /** The revision of each of these changes. */
@@ -105,6 +110,7 @@ export class KeySpace {
     this.subscriptions = subscriptions;
     this.#tables = tables;
     this.values = tables.values;
+    this.readAhead = new ReadAhead(tables.values, limits.readAheadBytes);
     this.#log = log;
     this.#cache = cache;
     this.#written = written;
@@ -158,14 +164,12 @@ export class KeySpace {
 
   /**
    * The same for the keys that begin with `prefix`. The result is never below `TombstoneGc.upTo`, because older tombstones
-   * may be gone. The last result is cached, because many clients may ask for one prefix.
+   * may be gone. The last results are cached, because many clients may ask for one prefix.
    */
   lastChangeUnder(prefix: string): number {
-    const asked = this.#askedLast;
-    if (asked.prefix === prefix && asked.at === this.#lastChange) return asked.found;
-    const found = this.#findLastChangeUnder(prefix);
-    this.#askedLast = { prefix, at: this.#lastChange, found };
-    return found;
+    if (this.#lastChanges.size > MAX_CACHED_PREFIXES) this.#lastChanges.clear();
+    const found = getOrAdd(this.#lastChanges, prefix, () => this.#findLastChangeUnder(prefix));
+    return Math.max(found, this.#tombstoneGc.upTo);
   }
 
   #findLastChangeUnder(prefix: string): number {
@@ -184,9 +188,8 @@ export class KeySpace {
   }
 
   #wasAnyUnder(prefix: string, first: Uint8Array, revision: number): boolean {
-    const own = new OpenScan(prefix, revision, first);
-    const parts = this.#read(own);
-    for (const states of parts) if (states.length > 0) return true;
+    const scan = this.#scanOf(new OpenScan(prefix, revision, first));
+    for (const states of scan.pages()) if (states.length > 0) return true;
     return false;
   }
 
@@ -225,32 +228,20 @@ export class KeySpace {
     return hasValue(state) ? state : { ...state, value: this.#tables.values.read(state) };
   }
 
-  /** The keys under a prefix as they are now. The pages are read one by one, while keys may change (see `scan`). */
-  scan(prefix: string): Generator<readonly KeyState[], void> {
+  /** The keys under a prefix as they are now. The caller must close the scan. */
+  scan(prefix: string): Scan {
     const own = new OpenScan(prefix, this.#lastChange, encodeKey(prefix, true));
     this.#scans.add(own);
-    return this.#read(own);
+    return this.#scanOf(own);
   }
 
-  /** The same for one prefix after the other, all as they are when the first page is asked for. */
-  *scanEach(prefixes: readonly string[]): Generator<readonly KeyState[], void> {
-    const all = prefixes.map((prefix) => new OpenScan(prefix, this.#lastChange, encodeKey(prefix, true)));
-    for (const own of all) this.#scans.add(own);
-    try {
-      for (const pages of all.map((own) => this.#read(own))) yield* pages;
-    } finally {
-      for (const own of all) this.#scans.remove(own);
-    }
-  }
-
-  #read(own: OpenScan): Generator<readonly KeyState[], void> {
+  #scanOf(own: OpenScan): Scan {
     const { prefixes } = this.#deletions;
-    const newest = this.#cache.dirtyUnder(own.prefix).map((record) => {
+    own.newest = this.#cache.dirtyUnder(own.prefix).map((record) => {
       const state = record.snapshot();
       return prefixes.of(state, own.revision) === 0 ? state : { ...state, version: 0 };
     });
-    own.newest = newest;
-    return scan(this.#tables, this.#scans, own, newest, prefixes);
+    return new Scan(this.#tables, this.#scans, own, prefixes);
   }
 
   /** Whether any key under the prefix has changed after `revision`. Fast if that was not long ago. */
@@ -343,6 +334,7 @@ export class KeySpace {
       this.#unflushedRevisions.push(revision);
     }
     this.#lastChange = revision;
+    if (this.#lastChanges.size > 0) this.#lastChanges.clear();
     const deleted = this.#deletions.commit();
     for (const [prefix] of deleted) this.#tables.markDeleted(prefix, revision);
     if (this.subscriptions.isEmpty) return;

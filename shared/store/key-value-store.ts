@@ -11,8 +11,9 @@ import type { FormatResult, StoreState } from "./commands/command-format.ts";
 import { describeCommand, formatOf, onlyDeletes } from "./commands/formats.ts";
 import { acceptCommand } from "./commands/text-commands.ts";
 import { KeySpace } from "./key-space.ts";
-import type { KeyState, KeyValue } from "./key-state.ts";
-import { checkKey } from "./keys.ts";
+import { checkKey, encodeKey } from "./keys.ts";
+import type { KeyList } from "./lists/key-list.ts";
+import { namesOf, readOnce, rowsOf } from "./lists/key-list.ts";
 import type { Session } from "./locks/lock-sessions.ts";
 import type { TakenKey } from "./locks/locks.ts";
 import { Locks } from "./locks/locks.ts";
@@ -21,7 +22,7 @@ import type { KeySpaceLimits } from "./memory/key-cache.ts";
 import type { Wake } from "./memory/subscriptions.ts";
 import { Subscriptions } from "./memory/subscriptions.ts";
 import type { StoredKey, StoredValue } from "./stored-key.ts";
-import { toStored, toStoredKey } from "./stored-key.ts";
+import { toStored } from "./stored-key.ts";
 import { eraseStore } from "./tables/erase.ts";
 
 /** A flush is due when this many rows of sessions and locks are unwritten. */
@@ -214,34 +215,33 @@ export class KeyValueStore implements StateMachine {
    * change meanwhile. A hundred thousand keys take a second to read.
    */
   scan(prefix: string): Generator<StoredKey, void> {
-    const space = this.#space;
-    return this.#withValues(
-      space,
-      this.#read(() => space.scan(prefix)),
-    );
+    const list = this.openList(prefix);
+    return readOnce(list, list.rows(null), ({ key }) => key);
   }
 
   /** Like `scan`, without the values. */
   scanKeys(prefix: string): Generator<string, void> {
+    const list = this.openList(prefix);
+    return readOnce(list, list.names("", null), (key) => key);
+  }
+
+  /** The keys that begin with `prefix` as they are now, for any number of readers. Throws like `encodeKey`. */
+  openList(prefix: string): KeyList {
     const space = this.#space;
-    return this.#keysOf(
-      space,
-      this.#read(() => space.scan(prefix)),
-    );
+    const scan = this.#read(() => space.scan(prefix));
+    return {
+      rows: (after) => this.#reading(space, rowsOf(scan, space.readAhead, after)),
+      names: (separator, after) => this.#reading(space, namesOf(scan, separator, after)),
+      releaseUpTo: (key) => scan.releaseBefore(encodeKey(key)),
+      close: () => {
+        scan.close();
+        this.#onRead?.();
+      },
+    };
   }
 
-  *#withValues(space: KeySpace, pages: Iterator<readonly KeyState[], void>): Generator<StoredKey, void> {
-    for (const page of this.#reading(space, pages)) {
-      for (const some of this.#reading(space, space.values.readEach(page))) {
-        // Yielded keys are dropped at once, because the caller may ask for the next key much later.
-        while (some.length > 0) yield withOwnValue(some.shift()!);
-      }
-    }
-  }
-
-  *#keysOf(space: KeySpace, pages: Iterator<readonly KeyState[], void>): Generator<string, void> {
-    for (const page of this.#reading(space, pages)) for (const { key } of page) yield key;
-  }
+  /** A measure of what the store has read from its tables. The difference across a call is the cost of that call. */
+  readonly readBytes = (): number => this.#opened?.space.values.readBytes ?? 0;
 
   /** Yields `items` as long as `space`, which they come from, is the open one. */
   *#reading<Item>(space: KeySpace, items: Iterator<Item, void>): Generator<Item, void> {
@@ -254,7 +254,7 @@ export class KeyValueStore implements StateMachine {
         yield value as Item;
       }
     } finally {
-      // The caller may stop before the end. Without this the store would keep earlier states for the scan for ever.
+      // The caller may stop before the end. Without this the store would never free what it keeps for `items`.
       items.return?.();
       this.#onRead?.();
     }
@@ -341,8 +341,4 @@ export class KeyValueStore implements StateMachine {
 
 function startingError(): RaftLiteError {
   return new RaftLiteError("starting", "this node is starting from a snapshot: ask again", { status: 503 });
-}
-
-function withOwnValue(found: KeyValue): StoredKey {
-  return toStoredKey(found, found.value);
 }

@@ -9,6 +9,7 @@ import { checkedCommand, unchecked } from "../access/checks.ts";
 import type { HttpContext, RouteContext, RoutedRequest, RouteHandler } from "../context.ts";
 import { withBody } from "../context.ts";
 import { badField, bodyText, kindOf, parseObject } from "../json.ts";
+import { pacedValueReads } from "../kv/value-reads.ts";
 import { refuseStrayFields, refuseStrayParameters } from "../kv/write-guards.ts";
 import { jsonReply } from "../reply.ts";
 import { clientCommand } from "./client-command.ts";
@@ -20,13 +21,16 @@ const COMMAND: GuardPlace = { reads: [], advice: "a command's condition is in it
 /** POST /command: the lab's route. A GET is a linearizable read and leaves no entry; all else is committed first. */
 export function commandRoute(context: HttpContext): RouteHandler {
   const { node, store } = context;
+  const paced = pacedValueReads(store);
   return textRoute(context, async (request, options) => {
     const { text, body } = await readCommand(context, request, '{"cmd":"SET x=5"}');
     const { command, bytes } = checkedCommand(request, parseCommand(request, text, body));
     if (command.verb !== "GET") return bytes;
     const point = await node.read(options);
-    const found = store.get(command.key);
-    return answer(context, { ...point, result: found === null ? null : showValue(found.value) });
+    return paced(() => {
+      const found = store.get(command.key);
+      return answer(context, { ...point, result: found === null ? null : showValue(found.value) });
+    });
   });
 }
 

@@ -23,19 +23,41 @@ export function firstIndex(node: IndexContext["node"]): number {
   return node?.firstIndex ?? 1;
 }
 
-/**
- * The index of a read's answer, which changes only when what was read does. `modifyIndex`: that of the one key that was found.
- * What was read has not changed since the index that this returns, so a client may wait from there.
- */
-export function readIndex(context: IndexContext, asked: ReadRequest, modifyIndex?: number): number {
-  const { store, node } = context;
+/** The store's indexes at the moment of a read. */
+export interface ReadMoment {
+  readonly current: number;
+  /** The last change of the key or prefix. null: the answer has the store's index. */
+  readonly changed: number | null;
+  /** One key was asked for, and it is present. */
+  readonly isPresent: boolean;
+}
+
+/** `modifyIndex`: that of the one key that was found. */
+export function readMoment(
+  context: IndexContext,
+  { key, form }: ReadRequest,
+  modifyIndex?: number,
+): ReadMoment {
+  const { store } = context;
   const current = currentIndex(context);
-  if (!store.hasLocks || asked.wantsStoreIndex) return current;
-  if (modifyIndex !== undefined) return Math.max(firstIndex(node), modifyIndex);
-  const isPrefix = isList(asked.form);
-  const changed = isPrefix ? (store.lastChangeUnder?.(asked.key) ?? current) : store.lastChangeOf(asked.key);
+  const isPresent = modifyIndex !== undefined;
+  if (!store.hasLocks) return { current, changed: null, isPresent };
+  const changed =
+    modifyIndex ?? (isList(form) ? (store.lastChangeUnder?.(key) ?? current) : store.lastChangeOf(key));
+  return { current, changed, isPresent };
+}
+
+/**
+ * The index of a read's answer, which changes only when what was read does. What was read has not changed between this index
+ * and the moment, so a client may wait from there.
+ */
+export function readIndex({ node }: IndexContext, asked: ReadRequest, moment: ReadMoment): number {
+  const { current, changed, isPresent } = moment;
+  if (changed === null || asked.wantsStoreIndex) return current;
+  const earliest = Math.max(firstIndex(node), changed);
+  if (isPresent) return earliest;
   const known = asked.blocking?.index ?? 0;
   // A wait without a change gives the client's own index back.
-  if (known >= Math.max(changed, firstIndex(node)) && known <= current) return known;
-  return isPrefix && changed > 0 ? Math.max(firstIndex(node), changed) : current;
+  if (known >= earliest && known <= current) return known;
+  return isList(asked.form) && changed > 0 ? earliest : current;
 }

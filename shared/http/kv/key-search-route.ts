@@ -6,6 +6,7 @@ import { idleSteps, jsonArrayBody } from "../json-array.ts";
 import type { KeySearchItem } from "../observe/observe-reply.ts";
 import { parameter } from "../parameters.ts";
 import { freshReply, jsonText } from "../reply.ts";
+import { readMeter } from "./value-reads.ts";
 
 const MOST_FOUND = 50;
 /** The most keys scanned for a substring match. Prefix matches are found among any number of keys. */
@@ -32,6 +33,7 @@ function* previews(store: StoreReader, search: string, access: Access): Generato
       yield jsonText("more" satisfies KeySearchItem);
       return;
     }
+    const stepsRead = readMeter(store);
     const stored = key === null ? null : store.get(key);
     if (key === null || stored === null) {
       yield null;
@@ -41,8 +43,9 @@ function* previews(store: StoreReader, search: string, access: Access): Generato
     const shown = value.length > MOST_VALUE_BYTES ? null : showValue(value);
     const text = typeof shown === "string" ? shown : null;
     const preview: KeySearchItem = { key, value: text, bytes: value.length, flags, exactFlags, modifyIndex };
+    const steps = STEPS_PER_VALUE + stepsRead();
     yield jsonText(preview);
-    yield* idleSteps(STEPS_PER_VALUE);
+    yield* idleSteps(steps);
   }
 }
 

@@ -5,14 +5,17 @@ import { checkedRead } from "../access/checks.ts";
 import type { HttpContext, RouteHandler } from "../context.ts";
 import { httpError } from "../http-error.ts";
 import { requestOptions } from "../parameters.ts";
-import { answerOne, pacedAnswers } from "./answers.ts";
+import { answerOne } from "./answers.ts";
 import { currentIndex, firstIndex } from "./consul-index.ts";
 import type { Blocking, ReadRequest } from "./kv-parameters.ts";
 import { isList, readRequest } from "./kv-parameters.ts";
+import { SharedAnswers } from "./shared-answers.ts";
+import { pacedValueReads } from "./value-reads.ts";
 
 /** GET /v1/kv/KEY, as Consul: a row, its bytes, or all rows or keys below; at once or after the next change. */
 export function kvReadRoute(context: HttpContext): RouteHandler {
-  const answer = pacedAnswers(context);
+  const answers = new SharedAnswers(context);
+  const paced = pacedValueReads(context.store);
   return async (request) => {
     const named = readRequest(context.host, request);
     const options = requestOptions(request);
@@ -23,8 +26,8 @@ export function kvReadRoute(context: HttpContext): RouteHandler {
     const hasWaited = await untilReadable(context, asked, options, signal);
     if (hasWaited) context.accessOf(request).check("read", asked.key);
     // Thousands may have waited for the same key, or the same leader.
-    if (hasWaited || isList(asked.form)) return await answer(asked);
-    return answerOne(context, asked);
+    if (hasWaited || isList(asked.form)) return await answers.reply(asked, hasWaited);
+    return paced(() => answerOne(context, asked));
   };
 }
 

@@ -2,6 +2,7 @@ import { RaftLiteError } from "../../errors.ts";
 import type { KeySpace } from "../key-space.ts";
 import type { KeyState, KeyValue } from "../key-state.ts";
 import { compareBytes } from "../keys.ts";
+import type { Scan } from "../memory/scan.ts";
 import { hasValue } from "../tables/entry-values.ts";
 import { valueEntry } from "../tables/key-extra.ts";
 import type { TransactionStep } from "./transaction.ts";
@@ -40,23 +41,48 @@ export class TransactionReads {
   *readAhead(): Generator<void, void> {
     yield* this.#readValues();
     if (this.#steps.every(isRead)) this.#keepSingle();
+    const scans = treesOf(this.#steps).map((prefix) => this.#space.scan(prefix));
+    try {
+      yield* this.#readTrees(scans);
+    } finally {
+      for (const scan of scans) scan.close();
+    }
+  }
+
+  *#readTrees(scans: readonly Scan[]): Generator<void, void> {
     const { values } = this.#space;
-    for (const page of this.#space.scanEach(treesOf(this.#steps))) {
-      if (!page.every((state) => this.#reserve(state))) return;
-      for (const state of page) {
-        this.#trees.push({ ...state, value: values.of(state) });
+    const states: KeyState[] = [];
+    for (const scan of scans) {
+      for (const page of scan.pages()) {
+        if (!page.every((state) => this.#reserve(state))) return;
+        states.push(...page);
+        values.countRows(Math.max(ROWS_PER_PAGE, page.length));
         if (values.needsPause()) yield;
       }
-      values.countRows(Math.max(ROWS_PER_PAGE, page.length));
-      if (values.needsPause()) yield;
     }
+    const gathering = values.gather(states);
+    let step = gathering.next();
+    for (; !step.done; step = gathering.next()) {
+      if (values.needsPause()) yield;
+      for (const scan of scans) scan.check();
+    }
+    const valueAt = step.value;
+    this.#trees = states.map((state, at) => ({ ...state, value: valueAt(at) }));
   }
 
   *#readValues(): Generator<void, void> {
     const { staged, values } = this.#space;
+    const entryOf = ({ key }: TransactionStep): number => {
+      const state = staged.present(key);
+      return state === null ? 0 : valueEntry(state);
+    };
+    const steps = this.#steps.filter((step) => isGet(step) || isPut(step));
+    // In the order of their entries, so that each entry is read once.
+    const entries = new Map(steps.length > 2 ? steps.map((step) => [step, entryOf(step)]) : []);
+    steps.sort((a, b) => (entries.get(a) ?? 0) - (entries.get(b) ?? 0));
     let bytes = 0;
-    for (const step of this.#steps) {
-      const state = isGet(step) || isPut(step) ? staged.present(step.key) : null;
+    for (const step of steps) {
+      const state = staged.present(step.key);
       if (state === null || (isPut(step) && state.valueLength !== step.value.length)) continue;
       bytes += state.valueLength;
       if (bytes > 2 * MOST_BYTES) return;

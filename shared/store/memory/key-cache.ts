@@ -41,6 +41,8 @@ export interface KeySpaceLimits {
   readonly cachedBytes?: number;
   /** A quiet store keeps its records in memory while they are at most so many. Default: 128. */
   readonly quietRecords?: number;
+  /** The memory in which all lists together collect scattered values (read-ahead.ts). Default: 48 MiB. */
+  readonly readAheadBytes?: number;
 }
 
 export const DEFAULT_LIMITS: KeySpaceLimits = {

@@ -16,14 +16,12 @@ export class OpenScan {
   readonly prefix: string;
   /** The last change at that time. */
   readonly revision: number;
-  /** The first key that is still to be read. */
+  /** The first key whose state or value may still be read. */
   from: Uint8Array;
   /** The earlier states of keys that have changed since and are still to be read. */
   readonly before = new Map<string, Kept>();
   /** The states, as of the beginning, that were newer than the table of keys. */
   newest: readonly KeyState[] = [];
-  /** The keys that were read last. Their values may still be asked for. */
-  page: readonly KeyState[] = [];
   isBrokenOff = false;
 
   constructor(prefix: string, revision: number, from: Uint8Array) {
@@ -75,9 +73,8 @@ export class OpenScans {
 
   /** All states whose values may still be read for a list. */
   *heldStates(): Generator<Kept, void> {
-    for (const { newest, page, before } of this.#open) {
+    for (const { newest, before } of this.#open) {
       yield* newest;
-      yield* page;
       yield* before.values();
     }
   }
@@ -107,7 +104,7 @@ export class OpenScans {
     if (this.#kept > this.#mostKept) this.#breakOff();
   }
 
-  /** Ends the list for which most states are kept. Its last page may still be read, so it stays among the open ones. */
+  /** Ends the list for which most states are kept. */
   #breakOff(): void {
     const [largest] = [...this.#open].sort((a, b) => b.before.size - a.before.size);
     if (largest === undefined) return;

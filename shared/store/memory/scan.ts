@@ -1,6 +1,7 @@
 import type { KeyState } from "../key-state.ts";
 import { overlay } from "../key-state.ts";
 import { compareBytes, endOfPrefix } from "../keys.ts";
+import { SPAN_ROWS } from "../tables/key-blocks.ts";
 import type { RowState } from "../tables/key-row.ts";
 import type { KeyTables } from "../tables/key-tables.ts";
 import type { PrefixDeletions } from "../tombstones/prefix-deletions.ts";
@@ -36,26 +37,75 @@ export function* readParts<State extends KeyState>(
   }
 }
 
+/** Reading a page costs as much as finding this many single rows, and one more for every few keys. */
+const ROWS_PER_PAGE = 16;
+const KEYS_PER_ROW = 4;
+
 /**
- * The keys of a list as they were when it began. Keys may change while it is read. `newest`: the states at the beginning that
- * are newer than the table's. Throws `list-overtaken` if too many keys change meanwhile.
+ * The keys under a prefix as they were when the scan began. Keys may change while it is open. It can be read from any key on
+ * and any number of times, until it is closed. Reading throws `list-overtaken` if too many keys have changed.
  */
-export function* scan(
-  tables: KeyTables,
-  open: OpenScans,
-  own: OpenScan,
-  newest: readonly KeyState[],
-  deletions: PrefixDeletions,
-): Generator<readonly KeyState[], void> {
-  const choose = (rows: readonly KeyState[]) => own.statesThen(rows, deletions);
-  try {
-    for (const part of readParts(tables, own.from, own.revision, newest, choose)) {
-      own.from = part.end;
-      own.page = part.states;
-      yield part.states;
-      if (own.isBrokenOff) throw overtakenError();
-    }
-  } finally {
-    open.remove(own);
+export class Scan {
+  readonly prefix: string;
+  /** The bytes of the prefix. */
+  readonly first: Uint8Array;
+  readonly #end: Uint8Array;
+  readonly #tables: KeyTables;
+  readonly #open: OpenScans;
+  readonly #own: OpenScan;
+  readonly #deletions: PrefixDeletions;
+
+  constructor(tables: KeyTables, open: OpenScans, own: OpenScan, deletions: PrefixDeletions) {
+    this.prefix = own.prefix;
+    this.first = own.from;
+    this.#end = endOfPrefix(own.from);
+    this.#tables = tables;
+    this.#open = open;
+    this.#own = own;
+    this.#deletions = deletions;
+    tables.values.countRows(Math.floor(own.newest.length / KEYS_PER_ROW));
   }
+
+  /** The next keys from `from` on, which may be none. Reads about `wantedRows`. null: `from` is past the prefix. */
+  page(from: Uint8Array, wantedRows: number = SPAN_ROWS): ScanPart<KeyState> | null {
+    this.check();
+    if (compareBytes(from, this.#end) >= 0) return null;
+    const { newest, revision } = this.#own;
+    const first = positionOf(newest, from);
+    const upTo = newest[first + wantedRows]?.keyBytes ?? this.#end;
+    const { states: rows, end } = this.#tables.findPage(from, upTo, revision, wantedRows);
+    const then = this.#own.statesThen(rows, this.#deletions);
+    const states = overlay(then, newest.slice(first, positionOf(newest, end)));
+    this.#tables.values.countRows(ROWS_PER_PAGE + Math.floor(states.length / KEYS_PER_ROW));
+    return { states, end };
+  }
+
+  *pages(from: Uint8Array = this.first): Generator<readonly KeyState[], void> {
+    for (let page = this.page(from); page !== null; page = this.page(page.end)) yield page.states;
+  }
+
+  /** Must be called before the values of a page are read in a later turn, because an overtaken scan keeps no entries. */
+  check(): void {
+    if (this.#own.isBrokenOff) throw overtakenError();
+  }
+
+  /** No key before `from` will be read again, so the changes of those keys cost no memory. */
+  releaseBefore(from: Uint8Array): void {
+    this.#own.from = from;
+  }
+
+  close(): void {
+    this.#open.remove(this.#own);
+  }
+}
+
+/** The position of the first state whose key is not before `key`. */
+function positionOf(states: readonly KeyState[], key: Uint8Array): number {
+  let low = 0;
+  for (let high = states.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (compareBytes(states[middle]!.keyBytes, key) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
 }

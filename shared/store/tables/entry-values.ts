@@ -1,4 +1,6 @@
 import { invariant } from "../../errors.ts";
+import { getOrAdd } from "../../get-or-add.ts";
+import type { LogEntry } from "../../storage/entry.ts";
 import { ENTRIES_AT_ONCE, entriesAt } from "../../storage/log-pages.ts";
 import type { SqlStorage } from "../../storage/port.ts";
 import type { EntryBody } from "../../storage/trimmed-entry.ts";
@@ -9,8 +11,10 @@ import { valueEntry } from "./key-extra.ts";
 const DEFAULT_CACHED_BYTES = 8 << 20;
 /** The memory that a kept body takes in addition to its bytes. */
 const OVERHEAD_BYTES = 256;
-/** `readEach` reads values together until they have this size. */
-const TOGETHER_BYTES = 64 << 10;
+/** `gather` reads entries with one statement until they are known to have this size. */
+const STATEMENT_BYTES = 256 << 10;
+/** `gather` does not copy a single value above this size. */
+const COPIED_BYTES = 64 << 10;
 /** Reading so much takes a few milliseconds. Finding a row takes as long as reading BYTES_PER_ROW. */
 const BYTES_PER_TURN = 2 << 20;
 const BYTES_PER_ROW = 4096;
@@ -34,7 +38,9 @@ export class EntryValues {
   #young = new Map<number, EntryBody>();
   #old = new Map<number, EntryBody>();
   #youngBytes = 0;
-  #readBytes = 0;
+  #entryBytes = 0;
+  #rows = 0;
+  #pausedAt = 0;
 
   /** `cachedBytes`: of both generations. A body above half of that is a generation by itself, or a list would read it for each key. */
   constructor(sql: SqlStorage, cachedBytes = DEFAULT_CACHED_BYTES) {
@@ -50,7 +56,7 @@ export class EntryValues {
 
   /** A copy of the value. Throws `storage-damaged` if the entry is not as it was written. */
   read(state: KeyState): Uint8Array {
-    return this.#view(state).slice();
+    return valueIn(this.#body(valueEntry(state)), state).slice();
   }
 
   /** The value, from memory where it is there. */
@@ -70,53 +76,68 @@ export class EntryValues {
 
   /** Counts rows that were read in another way. */
   countRows(rows: number): void {
-    this.#readBytes += rows * BYTES_PER_ROW;
+    this.#rows += rows;
+  }
+
+  /** A measure of all reading so far, which only rises: the bytes of entries, and a few thousand for each row. */
+  get readBytes(): number {
+    return this.#entryBytes + this.#rows * BYTES_PER_ROW;
+  }
+
+  /** The same for the entries alone. */
+  get entryBytes(): number {
+    return this.#entryBytes;
   }
 
   /** Whether the caller should yield to the event loop, by the amount read since this last returned true. */
   needsPause(): boolean {
-    if (this.#readBytes < BYTES_PER_TURN) return false;
-    this.#readBytes = 0;
+    if (this.readBytes - this.#pausedAt < BYTES_PER_TURN) return false;
+    this.#pausedAt = this.readBytes;
     return true;
   }
 
-  #view(state: KeyState): Uint8Array {
-    const { valueOffset, valueLength } = state;
-    const revision = valueEntry(state);
-    const body = this.#held(revision) ?? this.#load([revision])[0]!;
-    const value = partOf(body, valueOffset, valueLength);
-    // The log must keep an entry as long as a key refers to it. Otherwise reads would show a key as absent that is not.
-    invariant(
-      value !== null,
-      "a key's value is in its entry",
-      () => `entry ${revision} does not hold ${valueLength} bytes at ${valueOffset}`,
-    );
-    return value;
-  }
-
-  /** The states with their values, a few at a time, because one statement reads several entries at half the cost. */
-  *readEach(states: readonly KeyState[]): Generator<KeyValue[], void> {
-    for (let from = 0; from < states.length; ) {
-      const wanted = new Set<number>();
-      let bytes = 0;
-      let end = from;
-      do {
-        const { valueLength } = states[end]!;
-        const revision = valueEntry(states[end]!);
-        if (!hasValue(states[end]!) && this.#held(revision) === undefined) wanted.add(revision);
-        bytes += valueLength;
-        end++;
-      } while (end < states.length && wanted.size < ENTRIES_AT_ONCE && bytes < TOGETHER_BYTES);
-      if (wanted.size > 0) this.#load([...wanted]);
-      yield states.slice(from, end).map((state) => this.#withValue(state));
-      from = end;
+  /**
+   * Reads the values of `states`, and each of their entries once. Yields before each statement. Returns a function that gives
+   * the value of the state at a position.
+   */
+  *gather(states: readonly KeyState[]): Generator<void, (at: number) => Uint8Array> {
+    const [first] = states;
+    if (states.length === 1 && !hasValue(first!) && first!.valueLength > COPIED_BYTES) {
+      yield;
+      // A thousand lists may come to the same large value at once.
+      const value = valueIn(this.#body(valueEntry(first!)), first!);
+      return () => value;
     }
+    const starts = new Uint32Array(states.length + 1);
+    const byEntry = new Map<number, number[]>();
+    for (const [at, state] of states.entries()) {
+      const length = hasValue(state) ? 0 : state.valueLength;
+      starts[at + 1] = starts[at]! + length;
+      if (length > 0) getOrAdd(byEntry, valueEntry(state), () => []).push(at);
+    }
+    // One buffer, because a buffer for each value would take more memory than a short value.
+    const bytes = new Uint8Array(starts[states.length]!);
+    const copyFrom = (revision: number, body: EntryBody): void => {
+      for (const at of byEntry.get(revision)!) bytes.set(valueIn(body, states[at]!), starts[at]!);
+      byEntry.delete(revision);
+    };
+    // The cached entries come first, because reading the others evicts them.
+    for (const revision of byEntry.keys()) {
+      const body = this.#held(revision);
+      if (body !== undefined) copyFrom(revision, body);
+    }
+    for (const revisions of statementsFor(byEntry, states)) {
+      yield;
+      for (const { index, data } of this.#load(revisions)) copyFrom(index, data);
+    }
+    return (at) => {
+      const state = states[at]!;
+      return hasValue(state) ? state.value : bytes.slice(starts[at]!, starts[at + 1]!);
+    };
   }
 
-  #withValue(state: KeyState): KeyValue {
-    if (hasValue(state)) return state;
-    // A thousand lists may come to the same large value at once.
-    return { ...state, value: state.valueLength > TOGETHER_BYTES ? this.#view(state) : this.read(state) };
+  #body(revision: number): EntryBody {
+    return this.#held(revision) ?? this.#load([revision])[0]!.data;
   }
 
   #held(revision: number): EntryBody | undefined {
@@ -127,12 +148,14 @@ export class EntryValues {
     return old;
   }
 
-  #load(revisions: readonly number[]): EntryBody[] {
-    return entriesAt(this.#sql, revisions).map(({ index, data }) => {
+  #load(revisions: readonly number[]): LogEntry[] {
+    const entries = entriesAt(this.#sql, revisions);
+    for (const { index, data } of entries) {
       this.#keep(index, data);
-      this.#readBytes += data.bytes.length + BYTES_PER_ROW;
-      return data;
-    });
+      this.#entryBytes += data.bytes.length;
+    }
+    this.#rows += entries.length;
+    return entries;
   }
 
   #keep(revision: number, body: EntryBody): void {
@@ -145,6 +168,40 @@ export class EntryValues {
     this.#young.set(revision, body);
     this.#youngBytes += bytes;
   }
+}
+
+/** The entries in groups, because one statement reads several small entries at half the cost. */
+function* statementsFor(
+  byEntry: ReadonlyMap<number, readonly number[]>,
+  states: readonly KeyState[],
+): Generator<number[], void> {
+  let revisions: number[] = [];
+  let bytes = 0;
+  for (const [revision, positions] of byEntry) {
+    revisions.push(revision);
+    bytes += positions.reduce(
+      (end, at) => Math.max(end, states[at]!.valueOffset + states[at]!.valueLength),
+      0,
+    );
+    if (revisions.length < ENTRIES_AT_ONCE && bytes < STATEMENT_BYTES) continue;
+    yield revisions;
+    revisions = [];
+    bytes = 0;
+  }
+  if (revisions.length > 0) yield revisions;
+}
+
+/** A view of the state's value in the body of its entry. */
+function valueIn(body: EntryBody, state: KeyState): Uint8Array {
+  const { valueOffset, valueLength } = state;
+  const value = partOf(body, valueOffset, valueLength);
+  // The log must keep an entry as long as a key refers to it. Otherwise reads would show a key as absent that is not.
+  invariant(
+    value !== null,
+    "a key's value is in its entry",
+    () => `entry ${valueEntry(state)} does not hold ${valueLength} bytes at ${valueOffset}`,
+  );
+  return value;
 }
 
 export function hasValue(state: KeyState): state is KeyValue {

@@ -15,9 +15,11 @@ import { packBlocks, unpackBlocks } from "./packed-blocks.ts";
 const FIRST_ROWS = 32;
 const MOST_ROWS = 64;
 /** About how many rows `next` returns at once. */
-const SPAN_ROWS = 256;
+export const SPAN_ROWS = 256;
 /** Fewer blocks are not worth packing. */
 const MIN_PACKED_BLOCKS = 16;
+/** `next` reads at most this many blocks only to learn that none of their keys is present. */
+const MAX_EMPTY_BLOCKS = 32;
 
 const SUM = `
   SELECT count(*) AS rows, coalesce(sum(${ROW_SUM}), 0) AS sum, coalesce(max(revision), 0) AS newest
@@ -149,15 +151,20 @@ export class KeyBlocks {
 
   /**
    * The first part of the range from `from` to before `end` where a key may be present, or may have changed after `revision`.
-   * It has a few hundred rows at most. null: there is no such part.
+   * It has whole blocks until it has `wantedRows`, or is empty if the search has taken long. null: there is no such part.
    */
-  next(from: Uint8Array, end: Uint8Array, revision: number): Span | null {
+  next(from: Uint8Array, end: Uint8Array, revision: number, wantedRows: number = SPAN_ROWS): Span | null {
     let at = this.#indexOf(from);
     const isOver = () => at === this.#blocks.length || compareBytes(this.#blocks[at]!.first, end) >= 0;
-    while (!isOver() && !this.#mayHave(at, revision)) at++;
+    for (let read = 0; !isOver(); at++) {
+      const { first, hasPresent } = this.#blocks[at]!;
+      if (read === MAX_EMPTY_BLOCKS) return { from: first, end: first };
+      if (this.#mayHave(at, revision)) break;
+      if (hasPresent !== this.#blocks[at]!.hasPresent) read++;
+    }
     if (isOver()) return null;
     const first = this.#blocks[at]!.first;
-    for (let rows = 0; !isOver() && rows < SPAN_ROWS && this.#mayHave(at, revision); at++) {
+    for (let rows = 0; !isOver() && rows < wantedRows && this.#mayHave(at, revision); at++) {
       rows += this.#blocks[at]!.rows;
     }
     return { from: later(first, from), end: sooner(this.#endOf(at - 1), end) };

@@ -152,14 +152,14 @@ export class KeyTables {
 
   /**
    * The first rows from `from` to before `end` whose keys are present, or have changed after `revision`. The next page begins
-   * at the `end` of this one.
+   * at the `end` of this one. `wantedRows`: see `KeyBlocks.next`.
    */
-  findPage(from: Uint8Array, end: Uint8Array, revision: number): KeyPage {
+  findPage(from: Uint8Array, end: Uint8Array, revision: number, wantedRows?: number): KeyPage {
     for (const [prefix, deletedAt] of this.#unmarked.splice(0)) {
       const first = encodeKey(prefix, true);
       this.blocks.markDeleted(first, endOfPrefix(first), deletedAt);
     }
-    const span = this.blocks.next(from, end, revision);
+    const span = this.blocks.next(from, end, revision, wantedRows);
     if (span === null) return { states: [], end };
     const states = readRows(this.#sql, span.from, span.end, revision, NO_LIMIT).map(stateOf);
     this.blocks.check(span.from, span.end);

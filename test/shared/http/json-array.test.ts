@@ -31,14 +31,6 @@ describe("a JSON array in pieces", () => {
     expect(await read(jsonArrayBody(from(many), new Pacer(), around))).toBe(`{"log":[${many}],"end":1}`);
   });
 
-  test("makes a long item only when it is sent", async () => {
-    const make = vi.fn(() => '"long"');
-    const items = () => [{ length: 1 << 20, make }, "1", { length: 1 << 20, make }].values();
-    await (jsonArrayBody(items(), new Pacer()) as ReadableStream).cancel();
-    expect(make).not.toHaveBeenCalled();
-    expect(await read(jsonArrayBody(items(), new Pacer()))).toBe('["long",1,"long"]');
-  });
-
   test("takes as many steps as it is long: large items do not go by the hundred", () => {
     const pacer = new Pacer();
     const done = vi.spyOn(pacer, "done");

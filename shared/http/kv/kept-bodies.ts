@@ -1,0 +1,28 @@
+const MAX_KEPT_BYTES = 8 << 20;
+
+/** Holds bytes that can be made again. */
+export interface Evictable {
+  /** Drops the bytes. */
+  evict(): void;
+}
+
+/** Limits the memory of the responses, and pieces of responses, that are kept for further clients. The oldest go first. */
+export class KeptBodies {
+  readonly #sizes = new Map<Evictable, number>();
+  #bytes = 0;
+
+  add(kept: Evictable, bytes: number): void {
+    for (const oldest of this.#sizes.keys()) {
+      if (this.#bytes + bytes <= MAX_KEPT_BYTES) break;
+      this.evict(oldest);
+    }
+    this.#sizes.set(kept, bytes);
+    this.#bytes += bytes;
+  }
+
+  evict(kept: Evictable): void {
+    this.#bytes -= this.#sizes.get(kept) ?? 0;
+    this.#sizes.delete(kept);
+    kept.evict();
+  }
+}

@@ -1,0 +1,80 @@
+import type { KeyList } from "../../store/lists/key-list.ts";
+import type { StoredKey } from "../../store/stored-key.ts";
+import type { StoreReader } from "../context.ts";
+import { CHARACTERS_PER_STEP, PIECE_LENGTH, PIECE_STEPS } from "../json-array.ts";
+import { jsonText } from "../reply.ts";
+import type { ReadForm } from "./kv-parameters.ts";
+import { rowText } from "./kv-reply.ts";
+import { readMeter } from "./value-reads.ts";
+
+/** The first piece ends early after this many steps, because a client gives up on a response that does not begin. */
+const FIRST_PIECE_STEPS = 16 * PIECE_STEPS;
+
+const encoder = new TextEncoder();
+
+/** A part of a list's JSON. */
+export interface Piece {
+  readonly bytes: Uint8Array;
+  /** The last key or name so far; null: the list is empty. */
+  readonly last: string | null;
+  readonly endsList: boolean;
+}
+
+/** Makes the pieces of a list, from the key or name after `after` on. */
+export class PieceMaker {
+  readonly #store: StoreReader;
+  readonly #hasLocks: boolean;
+  readonly #items: Generator<StoredKey | string | null, void>;
+  #last: string | null;
+  #text: string;
+  /** The steps that the first piece of the list may still take. */
+  #stepsLeft: number;
+
+  constructor(store: StoreReader, list: KeyList, form: ReadForm, hasLocks: boolean, after: string | null) {
+    this.#store = store;
+    this.#hasLocks = hasLocks;
+    this.#items = form.type === "keys" ? list.names(form.separator, after) : list.rows(after);
+    this.#last = after;
+    this.#text = after === null ? "[" : "";
+    this.#stepsLeft = after === null ? FIRST_PIECE_STEPS : Number.POSITIVE_INFINITY;
+  }
+
+  /**
+   * Works on the next piece for one turn of a pacer. `end`: where the piece ended when it was made before, at a key or name,
+   * or with the list (null).
+   */
+  work(end?: string | null): { readonly piece: Piece | null; readonly steps: number } {
+    const stepsRead = readMeter(this.#store);
+    const lengthBefore = this.#text.length;
+    let items = 0;
+    let steps = 0;
+    let endsList = false;
+    let isFull = false;
+    while (!isFull && steps < PIECE_STEPS) {
+      const { done, value } = this.#items.next();
+      endsList = done === true;
+      if (endsList) this.#text += "]";
+      else if (value) this.#add(value);
+      steps = ++items + stepsRead() + Math.floor((this.#text.length - lengthBefore) / CHARACTERS_PER_STEP);
+      const isLong = this.#text.length >= PIECE_LENGTH || steps > this.#stepsLeft;
+      isFull = endsList || (this.#last !== null && (end === undefined ? isLong : this.#last === end));
+    }
+    this.#stepsLeft -= steps;
+    if (!isFull) return { piece: null, steps };
+    const piece = { bytes: encoder.encode(this.#text), last: this.#last, endsList };
+    this.#text = "";
+    this.#stepsLeft = Number.POSITIVE_INFINITY;
+    return { piece, steps };
+  }
+
+  close(): void {
+    this.#items.return();
+  }
+
+  #add(item: StoredKey | string): void {
+    const isName = typeof item === "string";
+    this.#text +=
+      (this.#last === null ? "" : ",") + (isName ? jsonText(item) : rowText(item, this.#hasLocks));
+    this.#last = isName ? item : item.key;
+  }
+}

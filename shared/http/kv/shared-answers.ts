@@ -1,0 +1,185 @@
+import { getOrAdd } from "../../get-or-add.ts";
+import type { HttpContext } from "../context.ts";
+import { answerUnshared, findOne, readReply } from "./answers.ts";
+import type { ReadMoment } from "./consul-index.ts";
+import { readMoment } from "./consul-index.ts";
+import type { Evictable } from "./kept-bodies.ts";
+import { KeptBodies } from "./kept-bodies.ts";
+import type { ReadRequest } from "./kv-parameters.ts";
+import { isList } from "./kv-parameters.ts";
+import type { Piece } from "./list-pieces.ts";
+import { PieceMaker } from "./list-pieces.ts";
+import { ListReader, SharedList, stepsToSend } from "./shared-list.ts";
+import { readMeter } from "./value-reads.ts";
+
+const encoder = new TextEncoder();
+
+/** What the store held for a question at one moment. */
+interface Answer {
+  /** null: there is nothing to show. A list of one piece becomes its bytes. */
+  body: SharedList | Uint8Array | null;
+  /** Of the one key that was found. */
+  readonly modifyIndex: number | undefined;
+  readonly hasLocks: boolean;
+  /** The store's last change when the answer was last known to be current, and the indexes then. */
+  lastChange: number;
+  moment: ReadMoment;
+}
+
+/** A key or prefix in one form. It exists while clients ask it. */
+class Question implements Evictable {
+  readonly text: string;
+  users = 0;
+  answer: Answer | null = null;
+
+  constructor(text: string) {
+    this.text = text;
+  }
+
+  evict(): void {
+    this.answer = null;
+  }
+}
+
+/** A client's part after its first turn: a whole body, or a list that it has joined and perhaps the first piece. */
+type TakenAnswer = { readonly answer: Answer; readonly moment: ReadMoment } & (
+  | { readonly reader: null; readonly body: Uint8Array | null }
+  | { readonly reader: ListReader; readonly piece: Piece | null }
+);
+
+/**
+ * Replies in the pacer's turns: with lists, and to readers that a change has woken. A change wakes all readers of a key or a
+ * prefix, and all of them ask for the same. They get the same bytes, which are read and encoded once. Rights do not enter into
+ * the bytes: a client may read all keys under its prefix, or has been refused before.
+ */
+export class SharedAnswers {
+  readonly #context: HttpContext;
+  readonly #questions = new Map<string, Question>();
+  readonly #kept = new KeptBodies();
+  /** The last question with a whole body. It stays for the clients that come one after the other. */
+  #newest: Question | null = null;
+
+  constructor(context: HttpContext) {
+    this.#context = context;
+  }
+
+  /** To be called when the store may be read for `asked`. The reply shows the store as of now or later. */
+  async reply(asked: ReadRequest, hasWaited: boolean): Promise<Response> {
+    const context = this.#context;
+    const { store, pacer } = context;
+    if (isList(asked.form) && store.openList === undefined) return await answerUnshared(context, asked);
+    const needed = store.lastChange;
+    const text = JSON.stringify([asked.key, asked.form]);
+    const question = getOrAdd(this.#questions, text, () => new Question(text));
+    question.users++;
+    try {
+      await pacer.turn();
+      const taken = this.#take(question, asked, needed);
+      const { answer, moment, reader } = taken;
+      if (reader === null) return readReply(context, asked, taken.body, moment);
+      const piece = taken.piece ?? (await reader.piece(pacer))!;
+      if (!piece.endsList)
+        return readReply(context, asked, this.#stream(question, reader, hasWaited), moment);
+      const body = piece.last === null ? null : piece.bytes;
+      if (question.answer === answer && answer.body !== body) this.#keep(question, { ...answer, body });
+      reader.leave();
+      return readReply(context, asked, body, moment);
+    } finally {
+      this.#release(question);
+    }
+  }
+
+  /** Ends the pacer's turn, also when the store throws. */
+  #take(question: Question, asked: ReadRequest, needed: number): TakenAnswer {
+    const stepsRead = readMeter(this.#context.store);
+    let steps = 0;
+    try {
+      const known = question.answer;
+      const answer =
+        known !== null && this.#serves(known, asked, needed) ? known : this.#find(question, asked);
+      const { body, moment } = answer;
+      steps = stepsRead();
+      if (!(body instanceof SharedList)) {
+        // Encoding takes about twice as long as sending.
+        steps += stepsToSend(body) * (answer === known ? 1 : 3);
+        return { answer, moment, reader: null, body };
+      }
+      const reader = new ListReader(body);
+      const worked = reader.work();
+      steps += worked.steps;
+      return { answer, moment, reader, piece: worked.piece };
+    } finally {
+      this.#context.pacer.done(steps);
+    }
+  }
+
+  /**
+   * Whether the answer was current at the change `needed` or later. A later change need not be in it: the client will learn
+   * of that by the answer's index.
+   */
+  #serves(answer: Answer, asked: ReadRequest, needed: number): boolean {
+    const { store } = this.#context;
+    const { body, lastChange } = answer;
+    if (answer.hasLocks !== (store.hasLocks ?? false) || (body instanceof SharedList && !body.isJoinable))
+      return false;
+    const hasChanged =
+      lastChange !== store.lastChange &&
+      (isList(asked.form)
+        ? store.hasChangedUnder(asked.key, lastChange)
+        : store.lastChangeOf(asked.key) > lastChange);
+    if (hasChanged) return lastChange >= needed;
+    answer.lastChange = store.lastChange;
+    answer.moment = readMoment(this.#context, asked, answer.modifyIndex);
+    return true;
+  }
+
+  /** Nothing else runs meanwhile, so body and indexes are of one moment. */
+  #find(question: Question, asked: ReadRequest): Answer {
+    const context = this.#context;
+    const { store } = context;
+    const { hasLocks = false, lastChange } = store;
+    if (!isList(asked.form)) {
+      const { body, modifyIndex } = findOne(context, asked);
+      const moment = readMoment(context, asked, modifyIndex);
+      const bytes = typeof body === "string" ? encoder.encode(body) : body;
+      return this.#keep(question, { body: bytes, modifyIndex, hasLocks, lastChange, moment });
+    }
+    const moment = readMoment(context, asked);
+    const list = store.openList!(asked.key);
+    const { form } = asked;
+    const body = new SharedList(
+      list,
+      this.#kept,
+      (after) => new PieceMaker(store, list, form, hasLocks, after),
+    );
+    this.#kept.evict(question);
+    question.answer = { body, modifyIndex: undefined, hasLocks, lastChange, moment };
+    return question.answer;
+  }
+
+  #keep(question: Question, answer: Answer & { readonly body: Uint8Array | null }): Answer {
+    this.#kept.evict(question);
+    this.#kept.add(question, answer.body?.length ?? 0);
+    question.answer = answer;
+    question.users++;
+    if (this.#newest !== null) this.#release(this.#newest);
+    this.#newest = question;
+    return answer;
+  }
+
+  /** The question stays while its list is read, so that further clients can join. */
+  #stream(question: Question, reader: ListReader, hasWaited: boolean): ReadableStream<Uint8Array> {
+    let isOver = false;
+    question.users++;
+    return reader.stream(this.#context.pacer, hasWaited, () => {
+      if (!isOver) this.#release(question);
+      isOver = true;
+    });
+  }
+
+  #release(question: Question): void {
+    if (--question.users > 0) return;
+    this.#kept.evict(question);
+    this.#questions.delete(question.text);
+  }
+}

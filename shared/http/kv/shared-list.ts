@@ -1,0 +1,209 @@
+import type { KeyList } from "../../store/lists/key-list.ts";
+import type { Pacer } from "../pacer.ts";
+import type { Evictable, KeptBodies } from "./kept-bodies.ts";
+import type { Piece, PieceMaker } from "./list-pieces.ts";
+
+/** Clients can join a list until all its readers have passed this many pieces. */
+const JOINABLE_PIECES = 8;
+
+/** The body of a long list, with what a host needs to account for its memory. */
+export interface ListStream extends ReadableStream<Uint8Array> {
+  /** The client has waited for a change. */
+  readonly hasWaited: boolean;
+  /** The same object for all streams whose next piece is the same. */
+  nextPiece(): object;
+}
+
+/** Sending finished bytes is work, too. */
+export function stepsToSend(bytes: Uint8Array | null): number {
+  return 8 + Math.floor((bytes?.length ?? 0) / 2048);
+}
+
+/** The place of a piece in a list. */
+class Place implements Evictable {
+  /** The last key or name before the piece; null: there is none. */
+  readonly after: string | null;
+  /** The number of readers that take this piece next. */
+  readers = 0;
+  piece: Piece | null = null;
+  maker: PieceMaker | null = null;
+  /** undefined: the piece has never been made. null: it ends the list. */
+  next: Place | null | undefined;
+
+  constructor(after: string | null) {
+    this.after = after;
+  }
+
+  evict(): void {
+    this.piece = null;
+  }
+
+  closeMaker(): void {
+    this.maker?.close();
+    this.maker = null;
+  }
+}
+
+/**
+ * The JSON of a list at one moment, in pieces that are made once for all its readers. A reader that needs a missing piece
+ * makes it, so no reader waits for a slower one. A reader that falls behind the kept pieces makes them again from the same
+ * moment, together with the readers near it.
+ */
+export class SharedList {
+  /** false: a new reader needs a new list. Otherwise a succession of readers could hold back the store's cleanup without end. */
+  isJoinable = true;
+  readonly #list: KeyList;
+  readonly #kept: KeptBodies;
+  readonly #makerAfter: (after: string | null) => PieceMaker;
+  /** No reader is before it. */
+  #first = new Place(null);
+  #readers = 0;
+
+  /** Closes `list` when the last reader has left. */
+  constructor(list: KeyList, kept: KeptBodies, makerAfter: (after: string | null) => PieceMaker) {
+    this.#list = list;
+    this.#kept = kept;
+    this.#makerAfter = makerAfter;
+  }
+
+  /** Adds a reader, and returns its place. */
+  join(): Place {
+    this.#readers++;
+    this.#first.readers++;
+    return this.#first;
+  }
+
+  /** One turn of a reader's work. Returns the piece at its place, or null if that needs more turns. */
+  work(place: Place): { readonly piece: Piece | null; readonly steps: number } {
+    if (place.piece !== null) return { piece: place.piece, steps: stepsToSend(place.piece.bytes) };
+    const maker = place.maker ?? this.#makerAfter(place.after);
+    // A maker that throws is not used again.
+    place.maker = null;
+    const { piece, steps } = this.#orEnd(() => maker.work(place.next === null ? null : place.next?.after));
+    if (piece === null) {
+      place.maker = maker;
+      return { piece, steps };
+    }
+    place.piece = piece;
+    this.#kept.add(place, piece.bytes.length);
+    place.next ??= piece.endsList ? null : new Place(piece.last);
+    if (place.next?.piece === null && place.next.maker === null) place.next.maker = maker;
+    else maker.close();
+    return { piece, steps: steps + stepsToSend(piece.bytes) };
+  }
+
+  #orEnd<Result>(work: () => Result): Result {
+    try {
+      return work();
+    } catch (error) {
+      this.isJoinable = false;
+      throw error;
+    }
+  }
+
+  /** Moves a reader past the piece that `work` has returned. null: the list has ended, and the reader has left. */
+  advance(place: Place): Place | null {
+    const next = place.next ?? null;
+    if (next === null) {
+      this.isJoinable = false;
+      this.leave(place);
+      return null;
+    }
+    next.readers++;
+    place.readers--;
+    this.#trim();
+    return next;
+  }
+
+  leave(place: Place): void {
+    if (--place.readers === 0) place.closeMaker();
+    if (--this.#readers > 0) {
+      this.#trim();
+      return;
+    }
+    this.isJoinable = false;
+    for (let one: Place | null | undefined = this.#first; one; one = one.next) this.#drop(one);
+    this.#list.close();
+  }
+
+  /** Drops what is behind all readers. */
+  #trim(): void {
+    let slowest = this.#first;
+    let passed = 0;
+    for (; slowest.readers === 0; passed++) slowest = slowest.next!;
+    if (passed === 0 || (this.isJoinable && passed < JOINABLE_PIECES)) return;
+    this.isJoinable = false;
+    for (; this.#first !== slowest; this.#first = this.#first.next!) this.#drop(this.#first);
+    this.#list.releaseUpTo(slowest.after!);
+  }
+
+  #drop(place: Place): void {
+    place.closeMaker();
+    this.#kept.evict(place);
+  }
+}
+
+/** One client of a shared list. */
+export class ListReader {
+  readonly #list: SharedList;
+  /** null: the reader has left. */
+  #place: Place | null;
+
+  constructor(list: SharedList) {
+    this.#list = list;
+    this.#place = list.join();
+  }
+
+  /** The piece at this reader's place, in as many turns as that takes. null: the reader has left meanwhile. */
+  async piece(pacer: Pacer): Promise<Piece | null> {
+    for (;;) {
+      await pacer.turn();
+      let spent = 0;
+      try {
+        if (this.#place === null) return null;
+        const { piece, steps } = this.work();
+        spent = steps;
+        if (piece !== null) return piece;
+      } finally {
+        pacer.done(spent);
+      }
+    }
+  }
+
+  /** See `SharedList.work`. The reader leaves if that throws. */
+  work(): ReturnType<SharedList["work"]> {
+    try {
+      return this.#list.work(this.#place!);
+    } catch (error) {
+      this.leave();
+      throw error;
+    }
+  }
+
+  leave(): void {
+    if (this.#place !== null) this.#list.leave(this.#place);
+    this.#place = null;
+  }
+
+  /** The whole list. `onEnd` is called when the reader has left, perhaps twice. */
+  stream(pacer: Pacer, hasWaited: boolean, onEnd: () => void): ListStream {
+    const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+      try {
+        const piece = await this.piece(pacer);
+        if (piece === null || this.#place === null) return;
+        this.#place = this.#list.advance(this.#place);
+        controller.enqueue(piece.bytes);
+        if (piece.endsList) controller.close();
+      } finally {
+        if (this.#place === null) onEnd();
+      }
+    };
+    const cancel = (): void => {
+      this.leave();
+      onEnd();
+    };
+    // No piece is made before the connection takes it.
+    const stream = new ReadableStream<Uint8Array>({ pull, cancel }, { highWaterMark: 0 });
+    return Object.assign(stream, { hasWaited, nextPiece: () => this.#place ?? this });
+  }
+}

@@ -1,0 +1,38 @@
+import type { StoreReader } from "../context.ts";
+import { Pacer, READ_BYTES_PER_STEP } from "../pacer.ts";
+
+/** A read of at most this many steps costs less than the rest of its request, and is not counted. */
+const FREE_STEPS = 8;
+
+/** Returns a function that gives the steps which the store has spent on reading since this call. */
+export function readMeter(store: StoreReader): () => number {
+  const before = store.readBytes?.() ?? 0;
+  return () => Math.floor(((store.readBytes?.() ?? 0) - before) / READ_BYTES_PER_STEP);
+}
+
+/**
+ * Returns a function that runs the read of one key, at once if it can. One read index may release thousands of reads, and
+ * each value may lie in another large entry. These reads have their own pacer, so that they never wait behind lists.
+ */
+export function pacedValueReads(
+  store: StoreReader,
+): <Result>(read: () => Result) => Result | Promise<Result> {
+  const pacer = new Pacer();
+  return (read) => {
+    if (!pacer.isFree) return inTurn(read);
+    const stepsRead = readMeter(store);
+    const result = read();
+    if (stepsRead() > FREE_STEPS) pacer.spend(stepsRead());
+    return result;
+  };
+
+  async function inTurn<Result>(read: () => Result): Promise<Result> {
+    await pacer.turn();
+    const stepsRead = readMeter(store);
+    try {
+      return read();
+    } finally {
+      pacer.done(stepsRead());
+    }
+  }
+}

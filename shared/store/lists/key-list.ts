@@ -1,0 +1,86 @@
+import { compareBytes, encodeKey, endOfPrefix, keyAfter } from "../keys.ts";
+import type { Scan } from "../memory/scan.ts";
+import type { StoredKey } from "../stored-key.ts";
+import { SPAN_ROWS } from "../tables/key-blocks.ts";
+import type { ReadAhead } from "./read-ahead.ts";
+
+/**
+ * The keys under a prefix at one moment. Each reading begins after a key or name that an earlier one has yielded, or at the
+ * start (null). A reading yields null after a step that has brought nothing, so that its caller can pause. A caller that
+ * stops early calls `return`.
+ */
+export interface KeyList {
+  rows(after: string | null): Generator<StoredKey | null, void>;
+  /** Each distinct `nameOf` the keys. */
+  names(separator: string, after: string | null): Generator<string | null, void>;
+  /** No reading will need a key or name up to this one again. */
+  releaseUpTo(key: string): void;
+  /** Must be called. Until then the store keeps the earlier state of each key that changes. */
+  close(): void;
+}
+
+/** A page after a seek has this many rows for each name of the page before. */
+const ROWS_PER_NAME = 8;
+
+/** The key up to and including the first separator after the prefix; the whole key if there is none. */
+export function nameOf(key: string, prefix: string, separator: string): string {
+  const at = separator === "" ? -1 : key.indexOf(separator, prefix.length);
+  return at < 0 ? key : key.slice(0, at + separator.length);
+}
+
+export function rowsOf(
+  scan: Scan,
+  readAhead: ReadAhead,
+  after: string | null,
+): Generator<StoredKey | null, void> {
+  return readAhead.rows(scan, after === null ? scan.first : keyAfter(encodeKey(after)));
+}
+
+/** Seeks past the other keys of each name, so the cost follows the number of names. */
+export function* namesOf(
+  scan: Scan,
+  separator: string,
+  after: string | null,
+): Generator<string | null, void> {
+  const { prefix } = scan;
+  const past = (name: string): Uint8Array =>
+    separator !== "" && name.includes(separator, prefix.length)
+      ? endOfPrefix(encodeKey(name))
+      : keyAfter(encodeKey(name));
+  let last = after;
+  let from = after === null ? scan.first : past(after);
+  for (let rows = separator === "" ? SPAN_ROWS : ROWS_PER_NAME; ; ) {
+    const page = scan.page(from, rows);
+    if (page === null) return;
+    let names = 0;
+    for (const { key } of page.states) {
+      const name = nameOf(key, prefix, separator);
+      if (name === last) continue;
+      last = name;
+      names++;
+      yield name;
+    }
+    from = last === null || compareBytes(past(last), page.end) < 0 ? page.end : past(last);
+    rows = Math.min(SPAN_ROWS, names === 0 ? 2 * rows : ROWS_PER_NAME * names);
+    yield null;
+  }
+}
+
+/** The items of the only reading of a list, which is closed afterwards. */
+export function* readOnce<Item>(
+  list: KeyList,
+  items: Iterable<Item | null>,
+  keyOf: (item: Item) => string,
+): Generator<Item, void> {
+  try {
+    let last: string | null = null;
+    for (const item of items) {
+      if (item !== null) {
+        last = keyOf(item);
+        yield item;
+      } else if (last !== null) list.releaseUpTo(last);
+    }
+  } finally {
+    list.close();
+  }
+}

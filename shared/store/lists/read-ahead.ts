@@ -1,0 +1,137 @@
+import type { KeyState } from "../key-state.ts";
+import type { Scan } from "../memory/scan.ts";
+import type { StoredKey } from "../stored-key.ts";
+import { toStoredKey } from "../stored-key.ts";
+import type { EntryValues } from "../tables/entry-values.ts";
+import { hasValue } from "../tables/entry-values.ts";
+import { valueEntry } from "../tables/key-extra.ts";
+
+const DEFAULT_READ_AHEAD_BYTES = 48 << 20;
+/** One list takes at most this share of the memory that the others leave. */
+const LIST_SHARE = 2 / 3;
+/** Every list may have a window of this size. */
+const MIN_WINDOW_BYTES = 64 << 10;
+/** A window is costly if it reads this many times its own size. */
+const COSTLY_FACTOR = 4;
+/** The memory that a state takes in addition to its key and value. */
+const STATE_BYTES = 320;
+
+/** Consecutive keys of a list, whose values are read together. */
+class Window {
+  readonly states: KeyState[] = [];
+  /** The memory of the states and their values. */
+  bytes = 0;
+  /** The highest offset of a value in each entry, which is a lower bound for the entry's size. */
+  readonly #offsets = new Map<number, number>();
+  #excessBytes = 0;
+
+  add(state: KeyState): void {
+    this.states.push(state);
+    this.bytes += memoryOf(state);
+    this.#excessBytes -= state.keyBytes.length + state.valueLength;
+    if (hasValue(state)) return;
+    const entry = valueEntry(state);
+    const more = state.valueOffset - (this.#offsets.get(entry) ?? 0);
+    if (more <= 0) return;
+    this.#offsets.set(entry, state.valueOffset);
+    this.#excessBytes += more;
+  }
+
+  /** Whether its entries hold more than its keys and values. Later keys of the list may need the rest. */
+  get isWasteful(): boolean {
+    return this.#excessBytes > 0;
+  }
+}
+
+/**
+ * Reads the values of lists. An entry can only be read and verified whole. After an import in the order of ids or hashes,
+ * neighbouring keys lie in different large entries, and no cache holds them all. A list of such keys therefore takes a large
+ * window of keys, and reads each entry once for the whole window. All other lists take small windows.
+ */
+export class ReadAhead {
+  readonly #values: EntryValues;
+  #freeBytes: number;
+
+  /** `maxBytes`: of all large windows together. */
+  constructor(values: EntryValues, maxBytes: number = DEFAULT_READ_AHEAD_BYTES) {
+    this.#values = values;
+    this.#freeBytes = maxBytes;
+  }
+
+  /** The keys of a scan from `from` on, with their values. Yields null between steps. */
+  *rows(scan: Scan, from: Uint8Array): Generator<StoredKey | null, void> {
+    const pages = scan.pages(from);
+    let page: readonly KeyState[] = [];
+    let at = 0;
+    let isLarge = false;
+    /** Windows in a row that have read far more than they needed, for example because other lists evict their entries. */
+    let costly = 0;
+    for (let isFirst = true; ; isFirst = false) {
+      const window = new Window();
+      let reserved = 0;
+      isLarge ||= costly > 1;
+      try {
+        for (;;) {
+          const isEmpty = window.states.length === 0;
+          const state = page[at];
+          if (state === undefined) {
+            if (!isEmpty && !(isLarge && window.isWasteful)) break;
+            const next = pages.next();
+            if (next.done) break;
+            [page, at] = [next.value, 0];
+            if (isEmpty) isLarge = costly > 1 || isScattered(page);
+            yield null;
+            continue;
+          }
+          const allowed = Math.max(MIN_WINDOW_BYTES, isLarge ? LIST_SHARE * (this.#freeBytes + reserved) : 0);
+          // The first key does not wait for a large window, so that a response can begin.
+          if (!isEmpty && ((isFirst && isLarge) || window.bytes + memoryOf(state) > allowed)) break;
+          window.add(state);
+          at++;
+          if (!isLarge) continue;
+          this.#freeBytes -= window.bytes - reserved;
+          reserved = window.bytes;
+        }
+        if (window.states.length === 0) return;
+        const readBytes = yield* this.#withValues(scan, window.states);
+        costly = readBytes > COSTLY_FACTOR * Math.max(MIN_WINDOW_BYTES, window.bytes) ? costly + 1 : 0;
+      } finally {
+        this.#freeBytes += reserved;
+      }
+    }
+  }
+
+  /** Returns the size of the entries that it has read. */
+  *#withValues(scan: Scan, states: readonly KeyState[]): Generator<StoredKey | null, number> {
+    const gathering = this.#values.gather(states);
+    let readBytes = 0;
+    let step = gathering.next();
+    while (!step.done) {
+      yield null;
+      scan.check();
+      const before = this.#values.entryBytes;
+      step = gathering.next();
+      readBytes += this.#values.entryBytes - before;
+    }
+    for (const [at, state] of states.entries()) yield toStoredKey(state, step.value(at));
+    return readBytes;
+  }
+}
+
+function memoryOf({ keyBytes, valueLength }: KeyState): number {
+  return STATE_BYTES + 2 * keyBytes.length + valueLength;
+}
+
+/** Whether these keys, read one by one, would jump into the middle of large entries again and again. */
+function isScattered(states: readonly KeyState[]): boolean {
+  let excessBytes = 0;
+  let last: number | null = null;
+  for (const state of states) {
+    if (hasValue(state) || state.valueLength === 0) continue;
+    const entry = valueEntry(state);
+    if (last !== null && entry !== last) excessBytes += state.valueOffset;
+    excessBytes -= state.keyBytes.length + state.valueLength;
+    last = entry;
+  }
+  return excessBytes > MIN_WINDOW_BYTES;
+}

@@ -1,0 +1,182 @@
+import { describe, expect, test } from "vitest";
+import { LEVEL_WITH_TRIMMING } from "../../../../shared/raft/level.ts";
+import type { KeySpaceLimits } from "../../../../shared/store/memory/key-cache.ts";
+import type { StoredKey } from "../../../../shared/store/stored-key.ts";
+import { step, transaction } from "../locks/commands.ts";
+import { Bench, put, text, utf8 } from "../support.ts";
+import { batchesOf, countReads, hashedIds } from "./support.ts";
+
+/** The cache holds a small part of every import here. */
+const LIMITS = { dirtyKeys: 1, dirtyChanges: 1, keysPerFlush: 1e6, cachedBytes: 64 << 10 };
+
+const valueFor = (key: string, length: number) => key.padEnd(length, ".");
+
+function imported(
+  keys: readonly string[],
+  perBatch: number,
+  length: number,
+  limits: Partial<KeySpaceLimits> = {},
+) {
+  const bench = new Bench({ ...LIMITS, ...limits }).atLevel(LEVEL_WITH_TRIMMING);
+  for (const batch of batchesOf(keys, perBatch))
+    bench.operations(batch.map((key) => put(key, valueFor(key, length))));
+  bench.flush();
+  // The first scan of new rows reads them twice, to verify their blocks.
+  expect([...bench.store.scanKeys("")]).toHaveLength(keys.length);
+  return bench;
+}
+
+function logBytes({ storage }: Bench): number {
+  return storage.sql.exec<{ bytes: number }>("SELECT total(length(body)) AS bytes FROM entries").one().bytes;
+}
+
+function expectRows(rows: readonly StoredKey[], keys: readonly string[], length: number): void {
+  expect(rows.map(({ key }) => key).join()).toBe(keys.toSorted().join());
+  expect(rows.filter(({ key, value }) => text(value) !== valueFor(key, length))).toEqual([]);
+}
+
+describe("a list reads each entry about once", () => {
+  test.each([
+    [4000, 500, 200],
+    [4000, 2000, 10],
+    [2000, 20, 400],
+    [60, 6, 100_000],
+  ])("%i keys in unsorted batches of %i, with values of %i bytes", (count, perBatch, length) => {
+    const keys = hashedIds(count);
+    const bench = imported(keys, perBatch, length);
+    const read = countReads(bench.storage.sql);
+    for (const prefix of ["", "7"]) {
+      read.bytes = 0;
+      expectRows(
+        bench.store.list(prefix),
+        keys.filter((key) => key.startsWith(prefix)),
+        length,
+      );
+      expect(read.bytes).toBeLessThan(1.6 * logBytes(bench));
+    }
+  });
+
+  test("after a restart, from keys that the table does not have yet", () => {
+    const keys = hashedIds(3000);
+    const bench = imported(keys, 300, 200, { dirtyKeys: 1e6, dirtyChanges: 1e6 });
+    bench.crash();
+    const read = countReads(bench.storage.sql);
+    expectRows(bench.store.list(""), keys, 200);
+    expect(read.bytes).toBeLessThan(1.2 * logBytes(bench));
+  });
+
+  test("after transactions have written the keys", () => {
+    const keys = hashedIds(1280);
+    const bench = imported([], 1, 0);
+    for (const batch of batchesOf(keys, 128)) {
+      bench.execute(
+        transaction(...batch.map((key) => step("set", key, { value: utf8(valueFor(key, 500)) }))),
+      );
+    }
+    bench.flush();
+    const read = countReads(bench.storage.sql);
+    expectRows(bench.store.list(""), keys, 500);
+    expect(read.bytes).toBeLessThan(1.2 * logBytes(bench));
+  });
+
+  test("while other reads evict the entries of a sorted import", () => {
+    const keys = hashedIds(6000).toSorted();
+    const bench = imported(keys, 1500, 600);
+    const read = countReads(bench.storage.sql);
+    const rows: StoredKey[] = [];
+    for (const row of bench.store.scan("")) {
+      rows.push(row);
+      if (rows.length % 60 > 0) continue;
+      const { bytes } = read;
+      for (const away of [1500, 3000]) bench.store.get(keys[(rows.length + away) % keys.length]!);
+      read.bytes = bytes;
+    }
+    expectRows(rows, keys, 600);
+    expect(read.bytes).toBeLessThan(2 * logBytes(bench));
+  });
+
+  test.each([
+    ["get-tree", () => [step("get-tree", "7"), step("get-tree", "8")]],
+    [
+      "many gets",
+      () =>
+        hashedIds(3000)
+          .toSorted()
+          .slice(0, 128)
+          .map((key) => step("get", key)),
+    ],
+  ])("%s in a transaction", (_what, steps) => {
+    const bench = imported(hashedIds(3000), 300, 200);
+    const read = countReads(bench.storage.sql);
+    const { rows } = [...bench.store.readTransaction(steps())].at(-1)!;
+    expect(rows.length).toBeGreaterThan(100);
+    expectRows(
+      rows,
+      rows.map(({ key }) => key),
+      200,
+    );
+    expect(read.bytes).toBeLessThanOrEqual(logBytes(bench));
+  });
+});
+
+describe("the memory for reading ahead", () => {
+  const keys = hashedIds(4000);
+
+  test("is limited: a longer list reads the entries once for each window", () => {
+    const bench = imported(keys, 400, 200, { readAheadBytes: 900_000 });
+    const read = countReads(bench.storage.sql);
+    expectRows(bench.store.list(""), keys, 200);
+    expect(read.bytes / logBytes(bench)).toBeGreaterThan(2.5);
+    expect(read.bytes / logBytes(bench)).toBeLessThan(4.5);
+  });
+
+  test("is shared by all lists, and comes back from one that is given up", () => {
+    const bench = imported(keys, 400, 200, { readAheadBytes: 1_500_000 });
+    const read = countReads(bench.storage.sql);
+    const begin = () => {
+      const scan = bench.store.scan("");
+      read.keyRows = 0;
+      scan.next();
+      scan.next();
+      return { scan, rowsAhead: read.keyRows };
+    };
+    const begun = [begin(), begin(), begin()];
+    expect(begun[0]!.rowsAhead).toBeGreaterThan(1500);
+    expect(begun[2]!.rowsAhead).toBeLessThan(600);
+    for (const { scan } of begun) scan.return();
+    expect(begin().rowsAhead).toBe(begun[0]!.rowsAhead);
+  });
+
+  test("is not taken for a sorted import", () => {
+    const bench = imported(keys.toSorted(), 400, 200);
+    const read = countReads(bench.storage.sql);
+    const scan = bench.store.scan("");
+    for (let taken = 0; taken < 1000; taken++) scan.next();
+    expect(read.keyRows).toBeLessThan(1400);
+  });
+});
+
+test("a list pauses between large entries", () => {
+  const bench = imported(hashedIds(3000), 500, 1000);
+  const read = countReads(bench.storage.sql);
+  for (const _ of bench.store.openList("").rows(null)) {
+    expect(read.bytes).toBeLessThan(600_000);
+    read.bytes = 0;
+  }
+});
+
+test("compaction keeps the values that a list has yet to collect", () => {
+  const keys = hashedIds(2000);
+  const bench = imported(keys, 200, 200);
+  const rows = bench.store.openList("").rows(null);
+  const seen: (StoredKey | null)[] = [];
+  // All pages are read by then, and few of the entries.
+  for (let steps = 0; steps < 11; steps++) seen.push(rows.next().value ?? null);
+  for (const batch of batchesOf(keys, 200)) bench.operations(batch.map((key) => put(key, "later")));
+  for (let steps = 0; steps < 30; steps++) bench.compact();
+  expectRows(
+    [...seen, ...rows].filter((row) => row !== null),
+    keys,
+    200,
+  );
+});
