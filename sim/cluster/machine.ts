@@ -37,6 +37,7 @@ export interface MachineOptions<Machine extends StateMachine = StateMachine> {
   readonly isObject?: boolean;
   /** It is a member of a group, and blank until it is called. */
   readonly founding?: Configuration;
+  readonly dropsCachesWhenQuiet?: boolean;
   readonly timings: Timings;
   readonly limits: Partial<RaftLimits>;
   readonly electionPriority: ElectionPriority;

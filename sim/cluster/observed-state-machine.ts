@@ -56,6 +56,7 @@ export function observeStateMachine(
       return result;
     },
     flush: () => inner.flush(),
+    dropCaches: (onRead) => inner.dropCaches?.(onRead),
     ...(snapshot && { snapshot: () => snapshot.call(inner) }),
     ...(neededEntries && { neededEntries: (upTo) => neededEntries.call(inner, upTo) }),
     ...(forgetSome && { forgetSome: (upTo) => forgetSome.call(inner, upTo) }),

@@ -58,6 +58,7 @@ export function createGroup(
         peers: peers.map((peer) => ({ id: peer, address: addressOf(peer) })),
         isObject: true,
         founding: foundingOf(addressOf),
+        dropsCachesWhenQuiet: true,
         timings: defaultTimings,
         limits: { quiesceAfterMs },
         electionPriority: id === "A" ? "normal" : "low",
