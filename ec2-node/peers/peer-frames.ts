@@ -17,6 +17,18 @@ export const PEER_PROTOCOL = "raft-lite-exchange/1";
  */
 export const PIPELINE_HEADER = "raft-lite-pipeline";
 
+/**
+ * A header of the upgrade's request and of its response: the called side sends receipts. Earlier releases send no such
+ * header, and neither send receipts nor get any.
+ */
+export const RECEIPTS_HEADER = "raft-lite-receipts";
+
+/**
+ * The status of a receipt, which is no reply. It is sent while a request has arrived only in part. Its text is the number
+ * of bytes that have been read from the stream.
+ */
+export const RECEIPT_STATUS = 102;
+
 const HEADER_BYTES = 7;
 const TEXT = 0;
 const BYTES = 1;

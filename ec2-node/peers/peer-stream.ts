@@ -4,8 +4,17 @@ import type { Socket } from "node:net";
 import type { SecureContext } from "node:tls";
 import type { ExchangeBody, TransportReply } from "../../shared/node/ports.ts";
 import { MAX_PIPELINED_CALLS, TransportError } from "../../shared/node/ports.ts";
+import type { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
-import { encodeFrame, PEER_PROTOCOL, PeerFrameReader, PIPELINE_HEADER } from "./peer-frames.ts";
+import {
+  encodeFrame,
+  PEER_PROTOCOL,
+  PeerFrameReader,
+  PIPELINE_HEADER,
+  RECEIPT_STATUS,
+  RECEIPTS_HEADER,
+} from "./peer-frames.ts";
+import { processClock, SendWindow } from "./send-window.ts";
 import type { PeerEndpoint } from "./transport.ts";
 import { CONNECT_WITHIN_MS, noReply, REPLY_LIMIT_BYTES, TCP_KEEP_ALIVE_MS, verifiedBy } from "./transport.ts";
 
@@ -20,6 +29,9 @@ interface StreamCall {
   resolve(reply: TransportReply): void;
   reject(error: TransportError): void;
   readonly timeoutMs: number;
+  readonly bytes: number;
+  /** The offset in the stream after its frame; 0 without a window. */
+  readonly end: number;
 }
 
 /** A connection whose upgrade has succeeded. */
@@ -27,39 +39,61 @@ export interface UpgradedSocket {
   readonly socket: Socket;
   /** The peer takes several calls at once on it. */
   readonly pipelines: boolean;
+  /** The peer reports how much of a large call has arrived. */
+  readonly sendsReceipts: boolean;
+  /** How long this process has waited for the connection and its upgrade. */
+  readonly openMs: number;
 }
 
 /**
  * A connection kept for exchanges with one peer: HTTP's upgrade, then frames. Its calls are answered in order, so
  * it serves one lane at a time. Compared with HTTP it saves the headers of requests and replies, and the objects that
  * are built from them.
+ *
+ * A call times out when nothing has come from the peer for its timeout: no receipt, and no byte of a reply.
  */
 export class PeerStream {
   readonly pipelines: boolean;
   readonly #socket: Socket;
   readonly #address: string;
   readonly #hooks: StreamHooks;
+  readonly #answering: AnsweringPeers;
+  /** null: the peer sends no receipts, so frames are written whole. */
+  readonly #window: SendWindow | null;
   /** In flight, oldest first. */
   readonly #calls: StreamCall[] = [];
-  /** Of the oldest call, by `performance.now()`. */
-  #deadline = 0;
-  /** Not set anew for each call. When it fires too early, it is set for `#deadline`. */
+  /** When the oldest call began to wait, or last made progress, by `performance.now()`. */
+  #movedAt = 0;
+  /** Not set anew for each call. When it fires too early, it is set for the rest of the time. */
   #timer: NodeJS.Timeout | null = null;
   #timerAt = 0;
   #failure: TransportError | null = null;
 
-  constructor({ socket, pipelines }: UpgradedSocket, address: string, hooks: StreamHooks) {
+  constructor(
+    { socket, pipelines, sendsReceipts, openMs }: UpgradedSocket,
+    address: string,
+    answering: AnsweringPeers,
+    hooks: StreamHooks,
+  ) {
     this.pipelines = pipelines;
     this.#socket = socket;
     this.#address = address;
     this.#hooks = hooks;
+    this.#answering = answering;
+    this.#window = sendsReceipts ? new SendWindow((bytes) => socket.write(bytes), openMs) : null;
     const reader = new PeerFrameReader(REPLY_LIMIT_BYTES, {
-      frame: (status, body) => this.#finish(status, body),
+      frame: (status, body) => {
+        if (status === RECEIPT_STATUS && sendsReceipts) this.#window?.confirm(Number(body) || 0, "receipt");
+        else this.#finish(status, body);
+      },
       badText: () => this.#fail("broken", "the reply is not UTF-8"),
       tooLarge: () => this.#fail("broken", `the reply is larger than ${REPLY_LIMIT_BYTES} bytes`),
     });
     socket.setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS).setTimeout(0);
-    socket.on("data", (chunk: Buffer) => reader.push(chunk));
+    socket.on("data", (chunk: Buffer) => {
+      this.#movedAt = performance.now();
+      reader.push(chunk);
+    });
     socket.on("error", (error) => this.#fail("broken", error.message));
     socket.on("close", () => this.#fail("broken", "the connection closed before the whole reply came"));
   }
@@ -73,19 +107,21 @@ export class PeerStream {
   post(body: ExchangeBody, timeoutMs: number): Promise<TransportReply> {
     return new Promise((resolve, reject) => {
       if (this.#failure !== null) throw this.#failure;
-      if (this.#calls.push({ resolve, reject, timeoutMs }) === 1) this.#awaitReply(timeoutMs);
-      this.#socket.write(encodeFrame(0, body));
+      const frame = encodeFrame(0, body);
+      const call = { resolve, reject, timeoutMs, bytes: frame.length, end: this.#window?.add(frame) ?? 0 };
+      if (this.#calls.push(call) === 1) this.#awaitReply(timeoutMs);
+      if (this.#window === null) this.#socket.write(frame);
     });
   }
 
   #awaitReply(timeoutMs: number): void {
-    this.#deadline = performance.now() + timeoutMs;
-    if (this.#timer === null || this.#timerAt > this.#deadline) this.#arm(this.#deadline, timeoutMs);
+    this.#movedAt = performance.now();
+    if (this.#timer === null || this.#timerAt > this.#movedAt + timeoutMs) this.#arm(timeoutMs);
   }
 
-  #arm(at: number, delayMs: number): void {
+  #arm(delayMs: number): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
-    this.#timerAt = at;
+    this.#timerAt = performance.now() + delayMs;
     this.#timer = setTimeout(this.#onTimer, Math.ceil(delayMs));
   }
 
@@ -93,8 +129,10 @@ export class PeerStream {
     this.#timer = null;
     const [call] = this.#calls;
     if (call === undefined) return;
-    const leftMs = this.#deadline - performance.now();
-    if (leftMs > 0) this.#arm(this.#deadline, leftMs);
+    let leftMs = this.#movedAt + call.timeoutMs - performance.now();
+    if (leftMs <= 0 && this.#window === null)
+      leftMs = this.#answering.extraMs(this.#address, call.bytes, this.#movedAt);
+    if (leftMs > 0) this.#arm(leftMs);
     else this.#fail("timeout", `no reply within ${call.timeoutMs} ms`);
   };
 
@@ -109,6 +147,8 @@ export class PeerStream {
       return;
     }
     call.resolve({ status, body });
+    this.#answering.record(this.#address);
+    this.#window?.confirm(call.end, "reply");
     const [next] = this.#calls;
     if (next === undefined) this.#hooks.onIdle(this);
     else this.#awaitReply(next.timeoutMs);
@@ -143,7 +183,7 @@ export function openStream(
 ): Promise<UpgradedSocket | NoStream> {
   const openMs = Math.min(timeoutMs, CONNECT_WITHIN_MS);
   return new Promise((resolve, reject) => {
-    const headers = { connection: "upgrade", upgrade: PEER_PROTOCOL, ...credentials };
+    const headers = { connection: "upgrade", upgrade: PEER_PROTOCOL, [RECEIPTS_HEADER]: "1", ...credentials };
     const { lookup } = peerNames;
     const options = { agent: false, host, port, lookup, path, method: "GET", headers, signal };
     const call = tls ? requestHttps({ ...options, ...verifiedBy(secureContext) }) : requestHttp(options);
@@ -155,11 +195,13 @@ export function openStream(
       } else if (leftMs > 0) timer = setTimeout(giveUp, leftMs);
       else call.destroy(noReply(address, host, openMs));
     };
+    const idleAt = processClock.idle();
     const end = performance.now() + openMs;
     let timer = setTimeout(giveUp, openMs / 2);
     call.on("upgrade", (reply, socket) => {
       const pipelines = Number(reply.headers[PIPELINE_HEADER]) >= MAX_PIPELINED_CALLS;
-      resolve({ socket: socket as Socket, pipelines });
+      const sendsReceipts = RECEIPTS_HEADER in reply.headers;
+      resolve({ socket: socket as Socket, pipelines, sendsReceipts, openMs: processClock.idle() - idleAt });
     });
     call.on("response", (reply) => {
       resolve("plain");

@@ -8,7 +8,14 @@ import type { ExchangeReply } from "../../shared/node/api.ts";
 import { problemReply } from "../../shared/node/peers/transport/problem-reply.ts";
 import type { ExchangeBody } from "../../shared/node/ports.ts";
 import { MAX_PIPELINED_CALLS } from "../../shared/node/ports.ts";
-import { encodeFrame, PEER_PROTOCOL, PeerFrameReader, PIPELINE_HEADER } from "./peer-frames.ts";
+import {
+  encodeFrame,
+  PEER_PROTOCOL,
+  PeerFrameReader,
+  PIPELINE_HEADER,
+  RECEIPT_STATUS,
+  RECEIPTS_HEADER,
+} from "./peer-frames.ts";
 import { TCP_KEEP_ALIVE_MS } from "./transport.ts";
 
 export interface PeerStreamsInOptions {
@@ -20,8 +27,8 @@ export interface PeerStreamsInOptions {
   readonly onPeer: (socket: Socket, peer: string) => void;
 }
 
-/** A frame that has begun must be whole within this time, as an HTTP request must. */
-const FRAME_WITHIN_MS = 60_000;
+/** A caller that sends nothing for this time in the middle of a frame is gone. */
+const FRAME_SILENCE_MS = 60_000;
 /** A refused caller has this long to read why. */
 const LINGER_MS = 2_000;
 
@@ -30,7 +37,7 @@ const UPGRADED = [
   "connection: upgrade",
   `upgrade: ${PEER_PROTOCOL}`,
   `${PIPELINE_HEADER}: ${MAX_PIPELINED_CALLS}`,
-  "\r\n",
+  "",
 ].join("\r\n");
 
 /** A call whose reply has not been written. `isLast`: the stream ends after this reply. */
@@ -46,6 +53,8 @@ export class PeerStreamsIn {
   readonly #guard: Guard;
   /** The header with which each connection was opened. */
   readonly #shown = new WeakMap<Socket, string>();
+  /** The connections whose callers have asked for receipts. */
+  readonly #wantReceipts = new WeakSet<Socket>();
   #closed = false;
 
   constructor(options: PeerStreamsInOptions) {
@@ -58,6 +67,7 @@ export class PeerStreamsIn {
     if (request.headers.upgrade?.toLowerCase() !== PEER_PROTOCOL) return false;
     if (request.method !== "GET" || request.url !== "/raft") return false;
     this.#shown.set(request.socket, request.headers.authorization ?? "");
+    if (RECEIPTS_HEADER in request.headers) this.#wantReceipts.add(request.socket);
     return this.#knowsSecret(request.socket);
   }
 
@@ -124,12 +134,26 @@ export class PeerStreamsIn {
       badText: refuse,
       tooLarge: () => refuse(bodyTooLarge(RAFT_BODY_LIMIT_BYTES)),
     });
+    const wantsReceipts = this.#wantReceipts.has(socket);
+    let bytesRead = 0;
+    let isReceiptDue = false;
+    const writeReceipt = () => {
+      isReceiptDue = false;
+      if (wantsReceipts && reader.isBetween && socket.writable && !socket.writableNeedDrain)
+        socket.write(encodeFrame(RECEIPT_STATUS, String(bytesRead)));
+    };
     const read = (chunk: Buffer) => {
+      bytesRead += chunk.length;
       reader.push(chunk);
-      if (reader.isBetween) timer ??= setTimeout(() => socket.destroy(), FRAME_WITHIN_MS);
+      if (!reader.isBetween) return;
+      timer = timer?.refresh() ?? setTimeout(() => socket.destroy(), FRAME_SILENCE_MS);
+      if (!wantsReceipts || isReceiptDue) return;
+      // One receipt covers all chunks that have arrived together.
+      isReceiptDue = true;
+      setImmediate(writeReceipt);
     };
     socket.setTimeout(0).setNoDelay(true).setKeepAlive(true, TCP_KEEP_ALIVE_MS);
-    socket.on("data", read).on("drain", writeReplies);
+    socket.on("data", read).on("drain", writeReplies).on("drain", writeReceipt);
     // A server's connections may be half open; this one has nothing more to say to a caller that has gone.
     socket.on("end", () => socket.destroy());
     socket.on("error", () => socket.destroy());
@@ -137,7 +161,7 @@ export class PeerStreamsIn {
       clearTimeout(timer);
       this.#open.delete(socket);
     });
-    socket.write(UPGRADED);
+    socket.write(`${UPGRADED}${wantsReceipts ? `${RECEIPTS_HEADER}: 1\r\n` : ""}\r\n`);
     if (head.length > 0) read(head);
   }
 

@@ -5,7 +5,7 @@ import { TransportError } from "../../shared/node/ports.ts";
 import type { UpgradedSocket } from "./peer-stream.ts";
 import { openStream, PeerStream } from "./peer-stream.ts";
 import type { HttpTransportOptions, PeerEndpoint } from "./transport.ts";
-import { classify, HttpTransport, parseTarget } from "./transport.ts";
+import { classify, HttpTransport, noReply, parseTarget } from "./transport.ts";
 
 /** A peer that speaks plain HTTP only is asked again for a stream after this time: it may have been replaced. */
 const PLAIN_FOR_MS = 60_000;
@@ -17,6 +17,8 @@ interface Peer {
   readonly idle: PeerStream[];
   /** A lane keeps its stream while it has calls in flight. */
   readonly busy: Map<Lane, PeerStream>;
+  /** The number of its open streams. */
+  streams: number;
   /** Calls go over plain HTTP until then, by `performance.now()`. */
   plainUntil: number;
 }
@@ -38,10 +40,10 @@ export class PeerTransport implements Transport {
     this.#secureContext = options.secureContext;
   }
 
-  /** Over a stream, whose protocol knows packed exchanges. */
+  /** Over a stream, whose protocol knows packed exchanges. A peer that has given one stream gives another. */
   carriesBytes(address: string): boolean {
     const peer = this.#peers.get(address);
-    return peer !== undefined && peer.idle.length > 0;
+    return peer !== undefined && (peer.idle.length > 0 || (peer.streams > 0 && performance.now() >= peer.plainUntil));
   }
 
   pipelines(address: string, lane: Lane): boolean {
@@ -75,20 +77,25 @@ export class PeerTransport implements Transport {
     const leftMs = Math.max(1, Math.ceil(startedAt + timeoutMs - performance.now()));
     if (typeof opened !== "string") return await this.#streamOn(opened, address, peer).post(body, leftMs);
     peer.plainUntil = performance.now() + (opened === "plain" ? PLAIN_FOR_MS : SILENT_FOR_MS);
+    if (opened === "silent" && typeof body !== "string")
+      throw noReply(address, peer.target.host, performance.now() - startedAt);
     return await this.#plain.post(address, body, leftMs);
   }
 
-  #streamOn(opened: UpgradedSocket, address: string, { idle, busy }: Peer): PeerStream {
+  #streamOn(opened: UpgradedSocket, address: string, peer: Peer): PeerStream {
+    const { idle, busy } = peer;
+    peer.streams++;
     const release = (stream: PeerStream) => {
       for (const [lane, used] of busy) if (used === stream) busy.delete(lane);
     };
-    const stream = new PeerStream(opened, address, {
+    const stream = new PeerStream(opened, address, this.#plain.answering, {
       onIdle: (free) => {
         release(free);
         idle.push(free);
       },
       onEnd: (ended) => {
         release(ended);
+        peer.streams--;
         this.#streams.delete(ended);
         const position = idle.indexOf(ended);
         if (position >= 0) idle.splice(position, 1);
@@ -120,5 +127,5 @@ function newPeer(address: string, hasTls: boolean): Peer {
   const target = parseTarget(address);
   // No stream is asked of a proxy. A path prefix is a proxy's, and so is TLS where the nodes have none.
   const isNodeItself = (hasTls || !target.tls) && target.path === "/raft";
-  return { target, idle: [], busy: new Map(), plainUntil: isNodeItself ? 0 : Number.POSITIVE_INFINITY };
+  return { target, idle: [], busy: new Map(), streams: 0, plainUntil: isNodeItself ? 0 : Number.POSITIVE_INFINITY };
 }

@@ -9,6 +9,7 @@ import { followed, parseSecrets } from "../../shared/http/access/credentials.ts"
 import { RAFT_BODY_LIMIT_BYTES } from "../../shared/http/limits.ts";
 import type { ExchangeBody, Transport, TransportReply } from "../../shared/node/ports.ts";
 import { TransportError } from "../../shared/node/ports.ts";
+import { AnsweringPeers } from "./answering-peers.ts";
 import { peerNames } from "./name-lookup.ts";
 
 /** A reply may be a little larger than the largest request: it carries a batch of its own. */
@@ -46,6 +47,7 @@ export interface PeerEndpoint {
  * whether sending again is safe, and whether the messages are still worth sending.
  */
 export class HttpTransport implements Transport {
+  readonly answering = new AnsweringPeers();
   readonly #agent = new Agent({ keepAlive: true, keepAliveMsecs: TCP_KEEP_ALIVE_MS });
   readonly #tlsAgent: TlsAgent;
   readonly #targets = new Map<string, PeerEndpoint>();
@@ -91,7 +93,12 @@ export class HttpTransport implements Transport {
       });
       this.#open.add(call);
       const giveUp = () => call.destroy(noReply(address, target.host, performance.now() - startedAt));
-      const timer = setTimeout(giveUp, timeoutMs);
+      const onTimeout = () => {
+        const extraMs = this.answering.extraMs(address, body.length, startedAt);
+        if (extraMs > 0) timer = setTimeout(onTimeout, Math.ceil(extraMs));
+        else giveUp();
+      };
+      let timer = setTimeout(onTimeout, timeoutMs);
       call.on("socket", (socket) => {
         if (!socket.connecting || timeoutMs <= CONNECT_WITHIN_MS) return;
         const connecting = setTimeout(giveUp, CONNECT_WITHIN_MS);
@@ -99,8 +106,14 @@ export class HttpTransport implements Transport {
       });
       let answered = false;
       call.on("response", (reply) => {
+        reply.on("data", () => {
+          if (reply.complete) return;
+          clearTimeout(timer);
+          timer = setTimeout(giveUp, timeoutMs);
+        });
         collect(reply, call, (whole) => {
           answered = true;
+          if (whole.status === 200) this.answering.record(address);
           resolve(whole);
         });
       });

@@ -43,8 +43,8 @@ export interface Transport {
   /**
    * Posts one exchange to `/raft` under the base URL `address`, and resolves with the reply, whatever its status.
    * Rejects with a TransportError only; the request may still have arrived. An intermediary may retry the request, but
-   * the transport must not. `timeoutMs` bounds the whole call. For a pipelined call it counts from the reply to the call
-   * before it.
+   * the transport must not. `timeoutMs` bounds the time without progress, or the whole call where a transport sees none.
+   * For a pipelined call it counts from the reply to the call before it.
    */
   post(address: string, body: ExchangeBody, timeoutMs: number, lane?: Lane): Promise<TransportReply>;
   /** Whether this peer can be sent binary bodies now. Absent: text only. */

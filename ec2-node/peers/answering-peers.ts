@@ -1,0 +1,27 @@
+/** A smaller call crosses any usable link within its timeout. */
+const MIN_BYTES = 32 << 10;
+/** The slowest link that is waited for, 128 kbit/s. A proxy may also swallow large calls, and pass small ones. */
+const MIN_BYTES_PER_MS = 16;
+/** Longer than the pause between two calls of a follower to its leader, with one of them lost. */
+const SILENCE_MS = 3_000;
+
+/**
+ * Stands in for receipts where a peer sends none: over plain HTTP, and at earlier releases. The sender cannot see there
+ * how far a call has come, because the kernel has accepted all of it. So a large call stays open while its peer answers
+ * other calls.
+ */
+export class AnsweringPeers {
+  /** By address, and by `performance.now()`. */
+  readonly #answeredAt = new Map<string, number>();
+
+  record(address: string): void {
+    this.#answeredAt.set(address, performance.now());
+  }
+
+  /** How much longer to wait for a call of `bytes` whose timeout has passed. Zero or less: no longer. */
+  extraMs(address: string, bytes: number, startedAt: number): number {
+    const answeredAt = this.#answeredAt.get(address) ?? Number.NEGATIVE_INFINITY;
+    if (bytes < MIN_BYTES || answeredAt <= startedAt) return 0;
+    return Math.min(answeredAt + SILENCE_MS, startedAt + bytes / MIN_BYTES_PER_MS) - performance.now();
+  }
+}

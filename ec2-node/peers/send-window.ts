@@ -1,0 +1,128 @@
+import { performance } from "node:perf_hooks";
+
+/**
+ * Limits the bytes that a stream has on the link. The kernel accepts megabytes at once, and a slow link then queues
+ * heartbeats behind them for seconds. So a large frame leaves in slices, as the peer confirms the earlier ones. The
+ * window grows while the slices do not queue, and shrinks when they do, as in LEDBAT (RFC 6817).
+ */
+
+/** About TCP's own initial window (RFC 6928). Smaller calls are never held back. */
+const INITIAL_BYTES = 16 << 10;
+const MIN_BYTES = 4 << 10;
+/** The window is steered to this delay on top of the round trip. It is what a heartbeat loses on a full link. */
+const TARGET_QUEUE_MS = 30;
+/** For each confirmed byte the window changes within these limits: in a round trip it halves, or grows fourfold. */
+const MIN_GAIN = -0.5;
+const MAX_GAIN = 3;
+/** The gain while this process is too busy to see whether the slices queue. */
+const BLIND_GAIN = 0.5;
+/** A window that was not used for this time starts again, because the link may have changed. */
+const VALID_MS = 1_000;
+
+export interface WindowClock {
+  now(): number;
+  /** Advances only while this process waits for input. The time of its own work must not look like a slow link. */
+  idle(): number;
+}
+
+export const processClock: WindowClock = {
+  now: () => performance.now(),
+  idle: () => performance.nodeTiming.idleTime,
+};
+
+interface Slice {
+  /** The offset in the stream after its last byte. */
+  readonly end: number;
+  readonly sentAt: number;
+  readonly idleAt: number;
+}
+
+export class SendWindow {
+  readonly #write: (bytes: Buffer) => void;
+  readonly #clock: WindowClock;
+  /** What is left to send of the frames, oldest first. */
+  readonly #waiting: Buffer[] = [];
+  /** Sent and not wholly confirmed, oldest first. */
+  readonly #slices: Slice[] = [];
+  #isInFrame = false;
+  #added = 0;
+  #sent = 0;
+  #confirmed = 0;
+  #bytes = INITIAL_BYTES;
+  #roundTripMs: number;
+  /** The next confirmation may raise `#roundTripMs`. */
+  #measuresAgain = false;
+  #usedAt = Number.NEGATIVE_INFINITY;
+
+  /** `roundTripMs`: a first estimate, which may be too long. */
+  constructor(write: (bytes: Buffer) => void, roundTripMs: number, clock = processClock) {
+    this.#roundTripMs = roundTripMs;
+    this.#write = write;
+    this.#clock = clock;
+  }
+
+  /** Sends a frame, as far as the window allows. Returns the offset in the stream after its last byte. */
+  add(frame: Buffer): number {
+    if (this.#added === this.#confirmed) this.#restart();
+    this.#added += frame.length;
+    if (this.#waiting.push(frame) === 1) this.#send();
+    return this.#added;
+  }
+
+  /** Nothing is on the link, so the next slice can measure the round trip, which may have grown. */
+  #restart(): void {
+    const isStale = this.#clock.now() - this.#usedAt > VALID_MS;
+    this.#measuresAgain = isStale || this.#bytes < INITIAL_BYTES;
+    if (isStale) this.#bytes = INITIAL_BYTES;
+  }
+
+  /**
+   * The peer has read the stream up to `offset`. `by`: a receipt leaves at once. A reply may have waited for a disk, so
+   * its delay says nothing about the link.
+   */
+  confirm(offset: number, by: "receipt" | "reply"): void {
+    if (offset <= this.#confirmed || offset > this.#sent) return;
+    while (this.#slices[0]!.end < offset) this.#slices.shift();
+    const { end, sentAt, idleAt } = this.#slices[0]!;
+    if (end === offset) this.#slices.shift();
+    const now = this.#clock.now();
+    const idleMs = this.#clock.idle() - idleAt;
+    if (this.#measuresAgain && by === "receipt") this.#roundTripMs = Math.max(this.#roundTripMs, idleMs);
+    this.#measuresAgain = false;
+    this.#roundTripMs = Math.min(this.#roundTripMs, now - sentAt);
+    if (this.#added - this.#confirmed > Math.min(INITIAL_BYTES, this.#bytes)) this.#usedAt = now;
+    if (by === "receipt") this.#resize(offset, idleMs, now - sentAt);
+    this.#confirmed = offset;
+    this.#send();
+  }
+
+  /** The slice at `offset` took between `minMs` and `maxMs`. In the difference this process was busy. */
+  #resize(offset: number, minMs: number, maxMs: number): void {
+    const gainAt = (ms: number) =>
+      Math.max(MIN_GAIN, Math.min(MAX_GAIN, TARGET_QUEUE_MS / Math.max(1, ms - this.#roundTripMs) - 1));
+    const gain = Math.max(gainAt(maxMs), Math.min(BLIND_GAIN, gainAt(minMs)));
+    // A window that holds nothing back has not been tested. One that arrives all at once waited for a busy peer.
+    if (gain > 0 ? this.#waiting.length === 0 : offset === this.#sent) return;
+    this.#bytes = Math.max(MIN_BYTES, this.#bytes + Math.round(gain * (offset - this.#confirmed)));
+  }
+
+  /** Never stops between two frames, because the peer sends receipts only in the middle of one. */
+  #send(): void {
+    for (let frame = this.#waiting[0]; frame !== undefined; frame = this.#waiting[0]) {
+      const room = this.#bytes - (this.#sent - this.#confirmed);
+      // Small slices would fill the link with the headers of their packets.
+      if (this.#isInFrame && room < Math.min(frame.length, this.#bytes / 3)) return;
+      const length = Math.min(frame.length, Math.max(1, room));
+      this.#sent += length;
+      this.#slices.push({ end: this.#sent, sentAt: this.#clock.now(), idleAt: this.#clock.idle() });
+      this.#isInFrame = length < frame.length;
+      if (this.#isInFrame) {
+        this.#waiting[0] = frame.subarray(length);
+        this.#write(frame.subarray(0, length));
+        return;
+      }
+      this.#waiting.shift();
+      this.#write(frame);
+    }
+  }
+}

@@ -1,0 +1,118 @@
+import { expect, test } from "vitest";
+import { SendWindow } from "../../../ec2-node/peers/send-window.ts";
+import { Scheduler } from "../../../sim/cluster/scheduler.ts";
+
+const PACKET_BYTES = 1448;
+const MEGABYTE = Buffer.alloc(1_000_000);
+
+/** A link in virtual time, with a queue of any length before it. The peer confirms every packet. */
+class Link {
+  readonly scheduler = new Scheduler();
+  bytesPerMs: number;
+  roundTripMs: number;
+  /** The longest wait of a packet before the link. */
+  maxQueueMs = 0;
+  /** The share of the time in which the sender waits for input. */
+  idleShare = 1;
+  writes = 0;
+  #freeAt = 0;
+
+  constructor(bytesPerMs: number, roundTripMs: number) {
+    this.bytesPerMs = bytesPerMs;
+    this.roundTripMs = roundTripMs;
+  }
+
+  /** Opens a stream. The function sends frames, and resolves with the time until all have arrived. */
+  stream(): (...frames: Buffer[]) => Promise<number> {
+    const { scheduler } = this;
+    let sent = 0;
+    let arrived = 0;
+    let arrivedAt = 0;
+    const write = ({ length }: Buffer) => {
+      this.writes++;
+      for (let left = length; left > 0; left -= PACKET_BYTES) {
+        const bytes = Math.min(left, PACKET_BYTES);
+        sent += bytes;
+        const offset = sent;
+        this.#freeAt = Math.max(this.#freeAt, scheduler.now) + bytes / this.bytesPerMs;
+        this.maxQueueMs = Math.max(this.maxQueueMs, this.#freeAt - scheduler.now);
+        scheduler.at(this.#freeAt + this.roundTripMs, () => {
+          arrived = offset;
+          arrivedAt = scheduler.now;
+          window.confirm(offset, "receipt");
+        });
+      }
+    };
+    const window = new SendWindow(write, 2 * this.roundTripMs, {
+      now: () => scheduler.now,
+      idle: () => scheduler.now * this.idleShare,
+    });
+    return async (...frames) => {
+      const startedAt = scheduler.now;
+      const end = frames.map((frame) => window.add(frame)).at(-1)!;
+      while (arrived < end) if (!(await scheduler.step())) expect(arrived).toBe(end);
+      return arrivedAt - startedAt;
+    };
+  }
+
+  async pause(ms: number): Promise<void> {
+    this.scheduler.after(ms, () => undefined);
+    while (await this.scheduler.step());
+  }
+}
+
+test.each([
+  ["2 Mbit/s", 250, 2, 200],
+  ["2 Mbit/s, far away", 250, 100, 300],
+  ["512 kbit/s", 64, 20, 400],
+])("at %s a large frame fills the link, and not its queue", async (_link, bytesPerMs, roundTripMs, maxMs) => {
+  const link = new Link(bytesPerMs, roundTripMs);
+  expect(await link.stream()(MEGABYTE)).toBeLessThan((1.1 * MEGABYTE.length) / bytesPerMs);
+  expect(link.maxQueueMs).toBeLessThan(maxMs);
+});
+
+test("many small frames are held back like one large frame", async () => {
+  const link = new Link(250, 2);
+  expect(await link.stream()(...Array.from({ length: 100 }, () => Buffer.alloc(10_000)))).toBeLessThan(4400);
+  expect(link.maxQueueMs).toBeLessThan(200);
+});
+
+test("on a fast link a small frame is one write, and so is a large one while the window is in use", async () => {
+  const link = new Link(1_000_000, 0.2);
+  const send = link.stream();
+  await send(Buffer.alloc(16_000));
+  expect(link.writes).toBe(1);
+  expect(await send(MEGABYTE)).toBeLessThan(2);
+  await send(MEGABYTE);
+  link.writes = 0;
+  await send(MEGABYTE);
+  expect(link.writes).toBeLessThanOrEqual(2);
+});
+
+test("a window that was learned on a fast link is not used after a pause", async () => {
+  const link = new Link(1_000_000, 0.2);
+  const send = link.stream();
+  await send(MEGABYTE);
+  await link.pause(1100);
+  link.bytesPerMs = 250;
+  await send(MEGABYTE);
+  expect(link.maxQueueMs).toBeLessThan(200);
+});
+
+test("a round trip that has grown is measured again", async () => {
+  const link = new Link(100_000, 1);
+  const send = link.stream();
+  await send(MEGABYTE);
+  link.roundTripMs = 100;
+  for (let frame = 0; frame < 8; frame++) await send(MEGABYTE);
+  expect(await send(MEGABYTE)).toBeLessThan(500);
+});
+
+test("the sender's own work does not count as the link's delay", async () => {
+  const link = new Link(100_000, 1);
+  link.idleShare = 0.01;
+  const send = link.stream();
+  const sending = send(MEGABYTE);
+  link.roundTripMs = 100;
+  expect(await sending).toBeLessThan(1200);
+});

@@ -1,0 +1,98 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo, Socket } from "node:net";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { TestContext } from "vitest";
+import { describe, test } from "vitest";
+import { RECEIPTS_HEADER } from "../../../ec2-node/peers/peer-frames.ts";
+import { PeerStreamsIn } from "../../../ec2-node/peers/peer-streams-in.ts";
+import { PeerTransport } from "../../../ec2-node/peers/peer-transport.ts";
+import { Throttle } from "../../support/process/throttle.ts";
+
+const TIMEOUT_MS = 1500;
+const LONG_MS = 30_000;
+/** It takes two seconds at least. */
+const LARGE = "x".repeat(500_000);
+
+type Kind = "a stream" | "a stream of an earlier release" | "plain HTTP";
+
+/** A peer behind 2 Mbit/s, which answers with the length of each call. */
+async function slowPeer(kind: Kind, { onTestFinished }: TestContext) {
+  const streams = new PeerStreamsIn({
+    secret: undefined,
+    exchange: async ({ length }) => ({ status: 200, body: String(length), peer: null }),
+    onPeer: () => undefined,
+  });
+  const server = createServer((request, response) => {
+    text(request).then(
+      ({ length }) => response.end(String(length)),
+      () => undefined,
+    );
+  });
+  if (kind !== "plain HTTP") {
+    server.on("upgrade", (request, socket, head) => {
+      if (kind !== "a stream") delete request.headers[RECEIPTS_HEADER];
+      if (streams.accepts(request)) streams.take(socket as Socket, head);
+    });
+  }
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const link = new Throttle(250);
+  const transport = new PeerTransport();
+  onTestFinished(() => {
+    for (const part of [transport, link, streams, server]) part.close();
+  });
+  const url = await link.before(port);
+  // Two connections, as for the two lanes.
+  await Promise.all([transport.post(url, "", LONG_MS), transport.post(url, "", LONG_MS)]);
+  return { transport, link, url };
+}
+
+describe.concurrent("over a slow link", () => {
+  test("a call outlasts its timeout while it makes progress, and little of it queues", async (context) => {
+    const { transport, link, url } = await slowPeer("a stream", context);
+    context.expect((await transport.post(url, LARGE, TIMEOUT_MS)).body).toBe("500000");
+    context.expect(link.accepted).toBeLessThan(501_000);
+    context.expect(link.maxQueued).toBeLessThan(LARGE.length / 2);
+  });
+
+  test("a call that stops making progress times out, and the rest of it is not sent", async (context) => {
+    const { transport, link, url } = await slowPeer("a stream", context);
+    link.bytesPerMs = 0;
+    await context.expect(transport.post(url, LARGE, 100)).rejects.toMatchObject({ failure: "timeout" });
+    context.expect(link.accepted).toBeLessThan(20_000);
+  });
+
+  test("bytes need no text encoding while all streams are busy", async (context) => {
+    const { transport, url } = await slowPeer("a stream", context);
+    const busy = [transport.post(url, "", LONG_MS), transport.post(url, "", LONG_MS)];
+    context.expect(transport.carriesBytes(url)).toBe(true);
+    context.expect((await transport.post(url, new Uint8Array(3), LONG_MS)).body).toBe("3");
+    await Promise.all(busy);
+  });
+
+  for (const kind of ["a stream of an earlier release", "plain HTTP"] as const) {
+    test(`on ${kind} a large call stays open while the peer answers other calls`, async (context) => {
+      const { transport, link, url } = await slowPeer(kind, context);
+      link.bytesPerMs = 0;
+      // The small call is first in the queue, and is answered after the large one has begun.
+      const before = link.accepted;
+      const small = transport.post(url, "", LONG_MS);
+      while (link.accepted === before) await sleep(1);
+      const large = transport.post(url, LARGE, TIMEOUT_MS);
+      link.bytesPerMs = 250;
+      await small;
+      // No other answer follows, so the rest must not take long.
+      await sleep(TIMEOUT_MS + 100);
+      link.bytesPerMs = LARGE.length;
+      context.expect((await large).body).toBe("500000");
+    });
+
+    test(`on ${kind} a large call to a silent peer times out`, async (context) => {
+      const { transport, link, url } = await slowPeer(kind, context);
+      link.bytesPerMs = 0;
+      await context.expect(transport.post(url, LARGE, 100)).rejects.toMatchObject({ failure: "timeout" });
+    });
+  }
+});
