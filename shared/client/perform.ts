@@ -2,7 +2,7 @@ import { timeoutWithCall } from "../call-id.ts";
 import type { Attempt } from "./errors.ts";
 import { ClientError, UnknownOutcomeError } from "./errors.ts";
 import type { ClientRequest, Connection, Reply } from "./exchange.ts";
-import { exchange } from "./exchange.ts";
+import { exchangeWrite } from "./large-request.ts";
 import { backoffMs, Limit, sleep } from "./limit.ts";
 import type { KnownNode, Preference } from "./nodes.ts";
 import { exchangeWithProbes } from "./probe.ts";
@@ -125,7 +125,7 @@ export async function perform<Value>(
     const request = { ...message, target };
     const exchanged = await (safety === "read"
       ? exchangeWithProbes(caller, node, request, { patienceMs, isHeld: holdMs > 0 }, limit)
-      : exchange(caller, node.url, request, patienceMs, limit));
+      : exchangeWrite(caller, node.url, request, patienceMs, limit));
     if (exchanged.type === "over") {
       const outcome = safety === "read" ? "none" : "unknown";
       write?.recordUnknown(named);

@@ -1,0 +1,41 @@
+import type { ClientRequest, Connection, Exchanged } from "./exchange.ts";
+import { exchange } from "./exchange.ts";
+import { Limit, LONGEST_TIMER_MS, sleep } from "./limit.ts";
+
+/** A smaller body crosses any usable link in a moment. */
+const MIN_BODY_LENGTH = 64 << 10;
+const PROBE: ClientRequest = { method: "GET", target: "/v1/status/leader" };
+
+/**
+ * As `exchange`, for a request that may be large. `fetch` does not show how much of a body has left, and another attempt
+ * would begin at the first byte. So a large request stays open while its node answers a small one, in the second half of
+ * each `patienceMs`.
+ */
+export async function exchangeWrite(
+  connection: Connection,
+  url: string,
+  request: ClientRequest,
+  patienceMs: number,
+  limit: Limit,
+): Promise<Exchanged> {
+  if ((request.body?.length ?? 0) < MIN_BODY_LENGTH)
+    return await exchange(connection, url, request, patienceMs, limit);
+  const open = new Limit(LONGEST_TIMER_MS, limit.signal);
+  const watch = async () => {
+    for (let answers = true; answers; ) {
+      await sleep(patienceMs / 2, open.signal);
+      const probed = await exchange(connection, url, PROBE, patienceMs / 2, open);
+      answers = probed.type === "reply" && probed.reply.status < 500;
+      // A node that stops refuses new connections, and may still answer the request that it has.
+      if (!answers && probed.type !== "late") await sleep(patienceMs / 2, open.signal);
+    }
+    open.abort();
+  };
+  void watch();
+  try {
+    const exchanged = await exchange(connection, url, request, LONGEST_TIMER_MS, open);
+    return exchanged.type === "over" && limit.reason === null ? { type: "late" } : exchanged;
+  } finally {
+    open.abort();
+  }
+}
