@@ -9,10 +9,8 @@ import type { SnapshotPart } from "../wire/messages.ts";
 import type { Frame, SnapshotEnd, SnapshotHead } from "./frames.ts";
 import { damagedSnapshot, SNAPSHOT_FORMAT, SnapshotFrameReader } from "./frames.ts";
 import { IncomingTables } from "./incoming-tables.ts";
+import { MAX_PART_BYTES, PartSize } from "./part-size.ts";
 
-/** What is asked for at once. Less after a failed call, so that a part gets through a slow link in time. */
-const MOST_BYTES = 256 << 10;
-const LEAST_BYTES = 16 << 10;
 /** The pause after a failed call. */
 const RETRY_MS = 100;
 /** A part that has not come by then is asked for again. So is a snapshot that this node could not use. */
@@ -64,7 +62,7 @@ export class SnapshotReceiver {
   readonly #rpc: PeerRpc;
   readonly #tables: IncomingTables;
   #reading: Reading | null = null;
-  #maxBytes = MOST_BYTES;
+  readonly #partSize = new PartSize();
   /** The last entry that is written. */
   #lastEntry: LogIndex = 0;
   /** The start of the log that these entries form: the latest start among the snapshots that they came from. */
@@ -117,8 +115,8 @@ export class SnapshotReceiver {
     const isWaiting = reading.askedAt !== null && now < reading.askedAt + PATIENCE_MS;
     if (isWaiting || reading.arrived.length > 0 || reading.end !== null) return;
     // Writing rows to a full disk would make the node fail.
-    if (reading.offset > 0 && diskQuota.lacking(MOST_BYTES) > 0) {
-      this.#waitForSpace(reading, Math.max(MOST_BYTES, reading.bytes - reading.offset));
+    if (reading.offset > 0 && diskQuota.lacking(MAX_PART_BYTES) > 0) {
+      this.#waitForSpace(reading, Math.max(MAX_PART_BYTES, reading.bytes - reading.offset));
       return;
     }
     if (this.#busySince !== null) {
@@ -129,7 +127,7 @@ export class SnapshotReceiver {
     }
     reading.askedAt = now;
     const { number: snapshot, offset } = reading;
-    const part = { snapshot, offset, maxBytes: this.#maxBytes, after: this.#lastEntry };
+    const part = { snapshot, offset, maxBytes: this.#partSize.bytes, after: this.#lastEntry };
     this.#rpc.post({ type: "SnapshotRequest", from: id, to: from, ...part }, false);
   }
 
@@ -158,7 +156,8 @@ export class SnapshotReceiver {
     if (reading === null || reading.from !== from || offset !== reading.offset) return;
     // The sender has none to give now, and is asked again after a while.
     if (snapshot === 0 && reading.number === 0) return;
-    if (bytes.length === MOST_BYTES) this.#busySince = reading.askedAt;
+    if (bytes.length === this.#partSize.bytes) this.#busySince = reading.askedAt;
+    if (reading.askedAt !== null) this.#partSize.recordPart(this.#context.clock.now() - reading.askedAt);
     reading.askedAt = null;
     if (snapshot === 0 || (reading.number !== 0 && snapshot !== reading.number)) {
       // The sender has been started again, or this node did not ask for too long.
@@ -167,7 +166,6 @@ export class SnapshotReceiver {
     }
     reading.number = snapshot;
     reading.offset += bytes.length;
-    this.#maxBytes = Math.min(MOST_BYTES, 2 * this.#maxBytes);
     try {
       for (const frame of reading.frames.read(bytes)) {
         if (frame.kind === "head") this.#checkHead(frame.head);
@@ -188,7 +186,7 @@ export class SnapshotReceiver {
     const { diskQuota } = this.#context;
     const [first] = reading.arrived;
     if (first?.kind === "head" && first.head.after === 0) reading.bytes = first.head.bytes ?? 0;
-    const needed = SIZE_MARGIN * reading.bytes + MOST_BYTES;
+    const needed = SIZE_MARGIN * reading.bytes + MAX_PART_BYTES;
     if (first?.kind === "head" && diskQuota.lacking(needed) > 0) {
       this.#waitForSpace(reading, needed);
       return;
@@ -219,7 +217,7 @@ export class SnapshotReceiver {
   recordFailure(now: number): void {
     this.#notBefore = now + RETRY_MS;
     if (this.#reading !== null) this.#reading.askedAt = null;
-    this.#maxBytes = Math.max(LEAST_BYTES, this.#maxBytes / 2);
+    this.#partSize.halve();
   }
 
   /** Writes what has arrived, or removes what is not needed, in the transaction of a write. */

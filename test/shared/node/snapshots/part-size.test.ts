@@ -1,0 +1,26 @@
+import { expect, test } from "vitest";
+import { MAX_PART_BYTES, PartSize } from "../../../../shared/node/snapshots/part-size.ts";
+
+/** The sizes of the next twenty parts over a link. */
+function sizes(size: PartSize, bytesPerMs: number, roundTripMs: number): number[] {
+  return Array.from({ length: 20 }, () => {
+    const { bytes } = size;
+    size.recordPart(roundTripMs + bytes / bytesPerMs);
+    return bytes;
+  });
+}
+
+test.each([1, 200])("on a fast link with a round trip of %i ms the fifth part is full", (roundTripMs) => {
+  expect(sizes(new PartSize(), 100_000, roundTripMs).indexOf(MAX_PART_BYTES)).toBe(4);
+});
+
+test("at 2 Mbit/s no part holds a heartbeat up for long", () => {
+  expect(Math.max(...sizes(new PartSize(), 250, 1))).toBe(32 << 10);
+});
+
+test("the size follows a link that becomes slow, and one whose round trip grows", () => {
+  const size = new PartSize();
+  sizes(size, 100_000, 1);
+  expect(sizes(size, 250, 1).at(-1)).toBeLessThanOrEqual(32 << 10);
+  expect(sizes(size, 100_000, 300).at(-1)).toBe(MAX_PART_BYTES);
+});
