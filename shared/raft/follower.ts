@@ -17,7 +17,8 @@ export function onAppendEntries(core: Core, message: AppendEntries): void {
   const { state } = core;
   if (message.term < state.term) {
     // The response carries the later term. Without it a node with a later term could not rejoin (check-quorum).
-    rejectAppend(core, message, state.log.lastIndex);
+    // The sender may lead that term too by now, and must not take the old round for one of its new rounds.
+    rejectAppend(core, { ...message, round: 0 }, state.log.lastIndex);
     return;
   }
   // A term has one leader at most (election safety, paper 5.2), so a second one is not of this cluster.

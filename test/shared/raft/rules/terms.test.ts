@@ -46,6 +46,11 @@ describe.each(Object.entries(roles))("a %s in term 3", (_role, make) => {
     const { send } = make().receive(append("A", 2, [1, 1]));
     expect(send).toMatchObject([{ type: "AppendEntriesResponse", success: false, term: 3 }]);
   });
+
+  test("does not name the round of an earlier term's append, which its sender may be using again", () => {
+    const { send } = make().receive({ ...append("A", 2, [1, 1]), round: 7 });
+    expect(send).toMatchObject([{ success: false, round: 0 }]);
+  });
 });
 
 test("says nothing that depends on a new term before that is durable", () => {
