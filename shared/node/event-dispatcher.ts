@@ -1,6 +1,7 @@
 import type { Message } from "../raft/types.ts";
 import type { CallFailed, LoopEvent, NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers/peers.ts";
+import { hasPayload } from "./peers/transport/peer-link.ts";
 import type { PersistAndSend } from "./persist-and-send.ts";
 import type { ClientRequests } from "./requests/client-requests.ts";
 import type { SnapshotReceiver } from "./snapshots/snapshot-receiver.ts";
@@ -124,7 +125,11 @@ export class EventDispatcher {
       if (message.type === "SnapshotRequest") this.#snapshotReceiver.recordFailure(now);
       if (message.type === "Forward") this.#clients.commands.recordFailedCall(message, neverArrived, now);
     }
-    if (!isSameLoss) this.#context.raft.step({ type: "unreachable", peer }, now);
+    const { raft } = this.#context;
+    // A heartbeat may be lost behind entries on a slow link. Those entries are lost only if their own call fails.
+    const isBesideEntries =
+      raft.role === "Leader" && this.#peers.rpc.isSendingTo(peer) && !hasPayload(messages);
+    if (!isSameLoss && !isBesideEntries) raft.step({ type: "unreachable", peer }, now);
   }
 
   /**

@@ -19,7 +19,7 @@ export class GroupCommit {
   readonly #storage: DurableStorage;
   readonly #log: LogStore;
   readonly #flushApplied: (all: boolean) => void;
-  readonly #written: (number: number, startedAt: number) => void;
+  readonly #written: (number: number, startedAt: number, waitedFrom: number) => void;
   readonly #failed: (error: unknown) => void;
   #queue: QueuedWrite[] = [];
   #startedAt: number | null = null;
@@ -34,8 +34,8 @@ export class GroupCommit {
        * Called inside the transaction, after the entries. Flushes the applied state if that is due, or if `all` is set.
        */
       readonly flushApplied: (all: boolean) => void;
-      /** Everything up to this number is durable. */
-      readonly written: (number: number, startedAt: number) => void;
+      /** Everything up to this number is durable. `waitedFrom`: `startedAt`, moved by `excludeBusyTime`. */
+      readonly written: (number: number, startedAt: number, waitedFrom: number) => void;
       readonly failed: (error: unknown) => void;
     },
   ) {
@@ -99,8 +99,9 @@ export class GroupCommit {
       return;
     }
     this.#storage.sync().then(() => {
+      const waitedFrom = this.#startedAt ?? now;
       this.#startedAt = null;
-      this.#written(group.at(-1)?.number ?? 0, now);
+      this.#written(group.at(-1)?.number ?? 0, now, waitedFrom);
     }, this.#failed);
   }
 }

@@ -15,6 +15,7 @@ import type { NodeOptions } from "./node-options.ts";
 import { NodeReporter } from "./observe/node-reporter.ts";
 import { describeResumption } from "./peers/identity/resumed-term.ts";
 import type { Clock } from "./ports.ts";
+import { SlowDisk } from "./slow-disk.ts";
 import { Applier } from "./state-machine/applier.ts";
 import type { NodeMessage, ResumedTerm } from "./wire/messages.ts";
 
@@ -45,6 +46,8 @@ interface Loop {
   fail(error: unknown): void;
   /** See `ApplierHooks.erasing`. */
   erasing(index: LogIndex): void;
+  /** See `GroupCommit.startedAt`. */
+  syncStartedAt(): number | null;
 }
 
 /**
@@ -63,6 +66,7 @@ export class NodeContext {
   readonly raft: Raft;
   readonly diskQuota: DiskQuota;
   readonly catchUp: CatchUp;
+  readonly slowDisk: SlowDisk;
   /** Set if this node has resumed its term as leader. */
   readonly resumed: ResumedTerm | undefined;
   /** See hibernation.ts. It ends when a process joins. The core keeps its rules until the next start, which is safe. */
@@ -114,6 +118,7 @@ export class NodeContext {
     this.view = this.raft.view();
     this.applier.commitTo(this.view.commitIndex);
     this.catchUp = new CatchUp(this);
+    this.slowDisk = new SlowDisk(this, () => loop.syncStartedAt());
   }
 
   get id(): NodeId {

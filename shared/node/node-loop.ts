@@ -75,14 +75,16 @@ export class NodeLoop {
       turn: () => this.#runOnce(),
       fail: (error) => this.#fail(error),
       erasing: (index) => this.#onErasing(index),
+      syncStartedAt: () => this.#groupCommit.startedAt,
     });
     this.context = context;
     this.peers = new Peers(context);
     this.clients = new ClientRequests(context, this.peers);
     this.#groupCommit = new GroupCommit(options.storage, log, {
       flushApplied: (all) => this.#flush(all),
-      written: (number, startedAt) => {
+      written: (number, startedAt, waitedFrom) => {
         context.reporter.syncTimes.add(context.clock.now() - startedAt);
+        context.slowDisk.recordSync(waitedFrom);
         this.#onWritten(number);
       },
       failed: (error) => this.#fail(error),
@@ -238,7 +240,11 @@ export class NodeLoop {
   #step(now: number): void {
     const { raft, options } = this.context;
     // Deadlines come after messages: a deadline that passed while this node was paused proves nothing.
-    if (now >= this.#deadline) raft.step({ type: "deadline" }, now);
+    if (now >= this.#deadline) {
+      for (const { id: peer } of this.context.view.peers)
+        if (this.peers.rpc.isSendingTo(peer)) raft.step({ type: "sending", peer }, now);
+      raft.step({ type: "deadline" }, now);
+    }
     if (this.#persistAndSend.takeStall(now)) {
       options.recorder?.stalled();
       raft.step({ type: "storage-stalled" }, now);

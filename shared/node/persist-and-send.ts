@@ -128,8 +128,7 @@ export class PersistAndSend {
     const { startedAt } = this.#groupCommit;
     const isCores = this.#issued > this.#durable;
     if (startedAt === null || this.#stallReported || !isCores) return Number.POSITIVE_INFINITY;
-    // A leader must be able to write, so a write may not take longer than an election timeout.
-    return startedAt + this.#context.options.timings.electionTimeoutMinMs;
+    return startedAt + this.#context.slowDisk.stallMs;
   }
 
   /** Whether a stall is to be reported now; true once for each. */

@@ -134,14 +134,16 @@ export class StatusReader {
 
   health(): Health {
     const health = this.#ownHealth();
-    const absent = this.#peers.absentMembers();
-    if (absent === null || !health.healthy) return health;
-    return { ...health, warning: health.warning === undefined ? absent : `${health.warning}; ${absent}` };
+    const slowDisk = this.#context.slowDisk.problem;
+    if (!health.healthy)
+      return slowDisk === null ? health : { ...health, reason: `${health.reason}; ${slowDisk}` };
+    const warnings = [health.warning, slowDisk, this.#peers.absentMembers()].filter(Boolean);
+    return warnings.length === 0 ? health : { ...health, warning: warnings.join("; ") };
   }
 
   #ownHealth(): Health {
     const { clock, raft, applier, view, diskQuota, catchUp } = this.#context;
-    const { directory, dataProblem, commits } = this.#peers;
+    const { directory, dataProblem, commits, rpc } = this.#peers;
     if (dataProblem !== null) return { healthy: false, reason: dataProblem };
     if (applier.problem !== null) return { healthy: false, reason: oldProgramText(applier.problem) };
     const unfit = this.#clients.fitness.problem;
@@ -153,7 +155,8 @@ export class StatusReader {
     if (view.quiet && !raft.hasGivenUp)
       return { healthy: true, quiet: true, ...disk, ...(clockWarning !== null && { warning: clockWarning }) };
     const callProblem = commits.callProblem();
-    const cause = directory.problem() ?? callProblem;
+    const unreached = rpc.leaderReach.problem();
+    const cause = directory.problem() ?? unreached ?? callProblem;
     const because = cause === null ? "" : ` (${cause})`;
     // When the leader, or at a leader its majority, was last heard.
     const contactAt = raft.contactAt();
@@ -163,6 +166,8 @@ export class StatusReader {
       const whom = view.role === "Leader" ? "no majority" : `nothing of leader ${view.leader}`;
       return { healthy: false, reason: `${whom} was heard for ${(silentMs / 1000).toFixed(1)} s${because}` };
     }
+    if (unreached !== null)
+      return { healthy: false, reason: cause === unreached ? unreached : unreached + because };
     const writeProblem = commits.writeProblem();
     if (writeProblem !== null && view.role === "Leader") return { healthy: false, reason: writeProblem };
     const behind = catchUp.problem;

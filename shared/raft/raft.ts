@@ -30,6 +30,7 @@ import {
   advanceCommit,
   flushLeader,
   onAppendEntriesResponse,
+  onSending,
   onUnreachable,
   propose,
   quorumContactDeadline,
@@ -220,6 +221,9 @@ export class Raft {
         onUnreachable(core, event.peer);
         onLeaderAbsent(core, event.peer);
         onVoterUnreachable(core, event.peer);
+        return accepted;
+      case "sending":
+        onSending(core, event.peer);
         return accepted;
       case "storage-stalled":
         onStorageStalled(core);

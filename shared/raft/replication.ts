@@ -231,6 +231,13 @@ export function onUnreachable(core: Core, peer: NodeId): void {
   if (progress) recordLost(progress);
 }
 
+/** Entries that are still on their way over a slow link are not lost. The host reports it if their call fails. */
+export function onSending({ state }: Core, peer: NodeId): void {
+  if (state.role.type !== "leader") return;
+  const progress = state.role.progress.find(({ id }) => id === peer);
+  if (progress) progress.movedAt = state.now;
+}
+
 /** Returns whether a heartbeat is due. */
 export function onLeaderDeadline(core: Core): boolean {
   const { state, settings } = core;

@@ -230,6 +230,8 @@ export type RaftEvent =
   | { readonly type: "peer-lost"; readonly peer: NodeId }
   /** A call to this peer failed, so its messages may not have arrived. */
   | { readonly type: "unreachable"; readonly peer: NodeId }
+  /** A call with entries to this peer is in flight, so they do not count as lost yet. */
+  | { readonly type: "sending"; readonly peer: NodeId }
   /** A write has been pending for longer than the minimum election timeout. */
   | { readonly type: "storage-stalled" };
 

@@ -15,6 +15,7 @@ import { CommitWatch } from "./transport/commit-watch.ts";
 import { MajorityWatch } from "./transport/majority-watch.ts";
 import { PeerHealth } from "./transport/peer-health.ts";
 import { PeerRpc } from "./transport/peer-rpc.ts";
+import { unacknowledged } from "./transport/unacknowledged.ts";
 
 /** What a node knows of its peers, and its exchanges with them. */
 export class Peers {
@@ -37,7 +38,14 @@ export class Peers {
     this.health = new PeerHealth(context, this.directory);
     this.majority = new MajorityWatch(context, this.directory, this.health, this.rollbackDetector);
     this.commits = new CommitWatch(context, this.directory, this.health);
-    this.rpc = new PeerRpc(context, this.directory, this.health, this.rollbackDetector, this.commits);
+    this.rpc = new PeerRpc(
+      context,
+      this.directory,
+      this.health,
+      this.rollbackDetector,
+      this.commits,
+      (message) => unacknowledged(context, this.divergence, message),
+    );
     this.divergence = new DivergenceDetector(context, this.rollbackDetector, (message) =>
       this.rpc.post(message, false),
     );
@@ -109,8 +117,17 @@ export class Peers {
       this.divergence.problem ??
       logProblem(this.#context.view) ??
       this.directory.problem() ??
+      this.rpc.leaderReach.problem() ??
       this.majority.cause()
     );
+  }
+
+  /** Why a request has timed out, as far as this node can tell. */
+  whyNoAnswer(): string | null {
+    const { view, slowDisk } = this.#context;
+    const cause = view.leader === null ? this.whyNoLeader() : this.rpc.leaderReach.problem();
+    const { problem } = slowDisk;
+    return cause === null || problem === null ? (cause ?? problem) : `${cause}; ${problem}`;
   }
 }
 

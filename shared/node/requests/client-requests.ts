@@ -67,9 +67,9 @@ export class ClientRequests {
     this.#context = context;
     this.#peers = peers;
     const { id, options } = context;
-    const whyNoLeader = () => peers.whyNoLeader();
-    this.commands = new PendingProposals(id, null, whyNoLeader);
-    this.reads = new ReadIndexQueue(context.callBase, whyNoLeader);
+    const whyNoAnswer = () => peers.whyNoAnswer();
+    this.commands = new PendingProposals(id, null, whyNoAnswer);
+    this.reads = new ReadIndexQueue(context.callBase, whyNoAnswer);
     this.blockingQueries = new BlockingQueries(options.maxWaits ?? DEFAULT_MAX_WAITS);
     this.members = new MemberRequests(context, peers);
     this.timers = new LeaderTimers(context, this.reads);
@@ -218,7 +218,7 @@ export class ClientRequests {
   expire(now: number): void {
     const { leader } = this.#context.view;
     this.commands.expire(now, leader);
-    this.commands.retry(now);
+    this.commands.retry(now, this.#peers.rpc.isForwarding);
     this.reads.expire(now, leader);
     this.blockingQueries.expire(now);
     this.members.poll(now);

@@ -59,7 +59,7 @@ export class CommandRouter {
     if (!hasUnsent) return Number.POSITIVE_INFINITY;
     const { role, leader } = this.#context.raft;
     const forwards = role !== "Leader" && leader !== null;
-    const until = Math.max(holdUntil, forwards ? this.#peers.rpc.opensAt(leader) : this.#batcher.until);
+    const until = Math.max(holdUntil, forwards ? this.#peers.rpc.forwardsAt(leader) : this.#batcher.until);
     return until > this.#routedAt ? until : Number.POSITIVE_INFINITY;
   }
 
@@ -78,7 +78,8 @@ export class CommandRouter {
     if (known !== null && known.term === term && known.leader === leader && known.leads === leads) return;
     this.#noticed = { term, leader, leads };
     if (leader !== null) this.#served = { term, leader };
-    commands.recordLeaderChange();
+    // A follower may miss heartbeats on a slow link, and find the same leader again.
+    commands.recordLeaderChange(known?.term === term ? this.#peers.rpc.isForwarding : undefined);
     reads.recordLeaderChange();
     blockingQueries.endAll("leader-change");
     this.#appender.recordLeaderChange();
@@ -113,7 +114,7 @@ export class CommandRouter {
       return deposedError(outcome, leader, address, () => this.#peers.whyNoLeader());
     });
     // Commands wait here until a call can leave, so that it takes all of them.
-    if (leader === null || commands.boot === null || now < rpc.opensAt(leader)) return;
+    if (leader === null || commands.boot === null || now < rpc.forwardsAt(leader)) return;
     // The last batch may have been too large for a proxy, and a leader of an earlier release accepts no call in parts.
     const share = this.#peers.health.problemAt(directory.addressOf(leader) ?? "") === null ? 1 : 1 / 4;
     const batch = commands.takeUnsent(share * raft.settings.maxMessageBytes);

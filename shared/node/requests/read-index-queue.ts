@@ -1,7 +1,7 @@
 import { RaftLiteError } from "../../errors.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
 import type { NodeRecorder } from "../observe/recorder.ts";
-import { noLeaderError } from "./refusals.ts";
+import { noLeaderError, withCause } from "./refusals.ts";
 
 /**
  * Linearizable reads that wait for a read index. All reads of one turn share one attempt. The leader must confirm its
@@ -41,12 +41,12 @@ export class ReadIndexQueue {
   /** The present leader has refused an attempt since then. */
   #isRefused = false;
 
-  readonly #whyNoLeader: () => string | null;
+  readonly #whyNoAnswer: () => string | null;
 
   /** `boot` keeps a response to an earlier incarnation from confirming a read of this one. */
-  constructor(boot: number, whyNoLeader: () => string | null) {
+  constructor(boot: number, whyNoAnswer: () => string | null) {
     this.#nextId = boot * 2 ** 30;
-    this.#whyNoLeader = whyNoLeader;
+    this.#whyNoAnswer = whyNoAnswer;
   }
 
   get count(): number {
@@ -150,15 +150,16 @@ export class ReadIndexQueue {
         continue;
       }
       this.#count--;
-      read.reject(unconfirmedError(leader, this.#whyNoLeader));
+      read.reject(unconfirmedError(leader, this.#whyNoAnswer));
     }
     return left;
   }
 }
 
-function unconfirmedError(leader: NodeId | null, whyNoLeader: () => string | null): RaftLiteError {
+function unconfirmedError(leader: NodeId | null, whyNoAnswer: () => string | null): RaftLiteError {
   if (leader === null)
-    return noLeaderError("no leader was known in time to confirm the read", "none", whyNoLeader());
+    return noLeaderError("no leader was known in time to confirm the read", "none", whyNoAnswer());
   const details = { outcome: "none", leader };
-  return new RaftLiteError("timeout", "no majority confirmed the read in time", { status: 503, details });
+  const message = withCause("no majority confirmed the read in time", whyNoAnswer());
+  return new RaftLiteError("timeout", message, { status: 503, details });
 }

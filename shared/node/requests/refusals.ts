@@ -22,8 +22,11 @@ export function noLeaderError(
   outcome: "none" | "unknown",
   cause: string | null,
 ): RaftLiteError {
-  const full = cause === null ? message : `${message} (${cause})`;
-  return new RaftLiteError("no-leader", full, { status: 503, details: { outcome } });
+  return new RaftLiteError("no-leader", withCause(message, cause), { status: 503, details: { outcome } });
+}
+
+export function withCause(message: string, cause: string | null): string {
+  return cause === null ? message : `${message} (${cause})`;
 }
 
 /** For a command that must not be forwarded, at a node that has lost leadership. */

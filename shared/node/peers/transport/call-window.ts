@@ -5,8 +5,8 @@ import { MAX_PIPELINED_CALLS } from "../../ports.ts";
 const FAR_ROUND_TRIP_MS = 4;
 /** A lane spreads its calls over the round trip, so a message waits an eighth of it at most. */
 const CALLS_PER_ROUND_TRIP = 8;
-/** Behind more payload no call is pipelined. On a slow link it would wait so long that its commands are sent again. */
-const MAX_BYTES_AHEAD = 256 << 10;
+/** Behind more payload no call is pipelined. On a slow link it would wait for seconds. */
+export const MAX_BYTES_AHEAD = 256 << 10;
 /** The round trip is that of the quickest call in this period and the one before. Slower calls waited for a disk or a processor. */
 const ROUND_TRIP_PERIOD_MS = 1000;
 
@@ -36,6 +36,10 @@ export class CallWindow {
 
   get isEmpty(): boolean {
     return this.#lanes.entries.calls === 0 && this.#lanes.control.calls === 0;
+  }
+
+  hasCalls(lane: Lane): boolean {
+    return this.#lanes[lane].calls > 0;
   }
 
   /** From when on the lane may begin a call. Infinity: only after one has ended. */

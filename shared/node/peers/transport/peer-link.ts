@@ -1,7 +1,7 @@
-import type { AppendEntries } from "../../../raft/types.ts";
+import type { AppendEntries, Term } from "../../../raft/types.ts";
 import type { Lane } from "../../ports.ts";
 import type { NodeMessage } from "../../wire/messages.ts";
-import { CallWindow } from "./call-window.ts";
+import { CallWindow, MAX_BYTES_AHEAD } from "./call-window.ts";
 
 export interface ReplySlot {
   readonly lane: Lane;
@@ -20,6 +20,8 @@ export class PeerLink {
   readonly window = new CallWindow();
   readonly #queues: Record<Lane, NodeMessage[]> = { entries: [], control: [] };
   readonly #slots: ReplySlot[] = [];
+  /** The lanes of the Forward messages that are queued or in flight, by their numbers. */
+  readonly #forwards = new Map<number, Lane>();
 
   /**
    * Queues a message on its lane. A heartbeat or a vote request replaces an older one of its kind. `afterWrite`: the
@@ -27,7 +29,9 @@ export class PeerLink {
    */
   add(message: NodeMessage, afterWrite: boolean): void {
     if (isAnswer(message) && this.#answer(message, afterWrite)) return;
-    const queue = this.#queues[laneOf(message)];
+    const lane = laneOf(message);
+    const queue = this.#queues[lane];
+    if (message.type === "Forward") this.#forwards.set(message.call, lane);
     if (message.type === "AppendEntries" && message.entries.length > 0) dropRepeated(queue, message);
     if (
       message.type === "RenewRequest" &&
@@ -64,6 +68,29 @@ export class PeerLink {
       count++;
     }
     return queue.splice(0, count);
+  }
+
+  /** The call with these messages has ended, in any way. */
+  recordEnd(messages: readonly NodeMessage[]): void {
+    for (const message of messages) if (message.type === "Forward") this.#forwards.delete(message.call);
+  }
+
+  isForwarding(call: number): boolean {
+    return this.#forwards.has(call);
+  }
+
+  /**
+   * From when on a Forward leaves at once. Infinity: only after a call has ended. No Forward may overtake a large one on
+   * the other lane, because the leader would ignore the older one.
+   */
+  get forwardsAt(): number {
+    for (const lane of this.#forwards.values()) if (lane === "entries") return Number.POSITIVE_INFINITY;
+    return this.window.opensAt("control");
+  }
+
+  /** Replaces each queued message with entries by `rest` of it, and drops it where that is null. */
+  trimEntries(rest: (message: NodeMessage) => NodeMessage | null): void {
+    this.#queues.entries = this.#queues.entries.flatMap((message) => rest(message) ?? []);
   }
 
   /** When the lane's queued messages may leave. Infinity: there are none, or they wait for a call to end. */
@@ -124,6 +151,16 @@ export function payloadBytes(message: NodeMessage): number {
   return 0;
 }
 
+/**
+ * Whether a follower of this node's `term` rejects a message that this node sent in an earlier term. Followers of b6b6f25
+ * and earlier name that message's round. A leader would take it for a round of its new term, and the rejection for proof of
+ * lost entries.
+ */
+export function rejectsOldTerm(answer: NodeMessage, sent: readonly NodeMessage[], term: Term): boolean {
+  if (answer.type !== "AppendEntriesResponse" || answer.success || answer.term !== term) return false;
+  return sent.some((one) => one.type === "AppendEntries" && one.term < term && one.round === answer.round);
+}
+
 /** When the leader resends from an index, the queued messages from that index on are dropped. */
 function dropRepeated(queue: NodeMessage[], { prevLogIndex }: AppendEntries): void {
   for (let at = queue.length - 1; at >= 0; at--) {
@@ -150,6 +187,8 @@ function isAnswer({ type }: NodeMessage): boolean {
 }
 
 export function laneOf(message: NodeMessage): Lane {
+  // Reads and renewals of sessions must not wait behind it.
+  if (message.type === "Forward") return payloadBytes(message) > MAX_BYTES_AHEAD ? "entries" : "control";
   const hasEntries = message.type === "AppendEntries" && message.entries.length > 0;
   // Its answer is as large as a message with entries.
   return hasEntries || message.type === "SnapshotRequest" ? "entries" : "control";

@@ -29,11 +29,12 @@ import {
 import type { RollbackDetector } from "../identity/rollback-detector.ts";
 import { PartReceiver } from "./call-parts.ts";
 import type { CommitWatch } from "./commit-watch.ts";
+import { LeaderReach } from "./leader-reach.ts";
 import { OpenReplies } from "./open-replies.ts";
 import type { CallEnd } from "./peer-calls.ts";
 import { encode, PeerCalls } from "./peer-calls.ts";
 import type { PeerHealth } from "./peer-health.ts";
-import { PeerLink, payloadBytes } from "./peer-link.ts";
+import { PeerLink, payloadBytes, rejectsOldTerm } from "./peer-link.ts";
 import { probe } from "./probe.ts";
 import { problemReply } from "./problem-reply.ts";
 
@@ -45,11 +46,13 @@ const lanes: readonly Lane[] = ["control", "entries"];
  */
 export class PeerRpc {
   readonly admissions: Admissions;
+  readonly leaderReach: LeaderReach;
   readonly #context: NodeContext;
   readonly #directory: PeerDirectory;
   readonly #calls: PeerCalls;
   readonly #commits: CommitWatch;
   readonly #rollbackDetector: RollbackDetector;
+  readonly #unacknowledged: (message: NodeMessage) => NodeMessage | null;
   /** Of one call on the control lane; entries may take twice as long. */
   readonly #callTimeoutMs: number;
   readonly #self: Introduction;
@@ -70,7 +73,12 @@ export class PeerRpc {
     health: PeerHealth,
     rollbackDetector: RollbackDetector,
     commits: CommitWatch,
+    unacknowledged: (message: NodeMessage) => NodeMessage | null,
   ) {
+    this.#unacknowledged = unacknowledged;
+    this.leaderReach = new LeaderReach(context, directory, health, (leader) =>
+      this.#ask(leader, 2 * this.#callTimeoutMs),
+    );
     this.#context = context;
     this.#directory = directory;
     this.#calls = new PeerCalls(context, health);
@@ -100,9 +108,18 @@ export class PeerRpc {
     return link;
   }
 
-  /** From when on a message without entries leaves for `peer` at once. Infinity: only after a call has ended. */
-  opensAt(peer: NodeId): number {
-    return this.#links.get(peer)?.window.opensAt("control") ?? Number.NEGATIVE_INFINITY;
+  /** See `PeerLink.forwardsAt`. */
+  forwardsAt(peer: NodeId): number {
+    return this.#links.get(peer)?.forwardsAt ?? Number.NEGATIVE_INFINITY;
+  }
+
+  /** Whether the Forward with this number is queued or in flight. */
+  readonly isForwarding = (call: number): boolean =>
+    [...this.#links.values()].some((link) => link.isForwarding(call));
+
+  /** Whether a call with entries to `peer` is in flight. */
+  isSendingTo(peer: NodeId): boolean {
+    return this.#links.get(peer)?.window.hasCalls("entries") ?? false;
   }
 
   /** Whether entries leave for `peer` while earlier ones are in flight. */
@@ -125,7 +142,9 @@ export class PeerRpc {
   /** Starts a call on every lane that has queued messages and may begin one. */
   flush(now: number): void {
     if (this.#closed) return;
+    this.leaderReach.poll(now);
     for (const [peer, link] of this.#links) {
+      if (link.callAt("entries") <= now) link.trimEntries(this.#unacknowledged);
       for (const lane of lanes) if (link.callAt(lane) <= now) this.#call(peer, link, lane, now);
     }
   }
@@ -134,6 +153,7 @@ export class PeerRpc {
     const messages = link.take(lane);
     const address = this.#directory.addressOf(peer);
     if (address === null) {
+      link.recordEnd(messages);
       this.#context.enqueue({ type: "call-failed", peer, messages, neverArrived: true });
       return;
     }
@@ -142,6 +162,8 @@ export class PeerRpc {
     const call = { lane, startedAt, bytes: messages.reduce((sum, one) => sum + payloadBytes(one), 0) };
     const end = (failed: { neverArrived: boolean } | null) => {
       const isSameLoss = failed !== null && link.window.hasFailed(lane);
+      link.recordEnd(messages);
+      this.leaderReach.recordCall(peer, failed === null);
       link.window.end(call, failed === null, this.#context.clock.now());
       if (!isSameLoss) this.#directory.moved.recordOutcome(peer, failed === null);
       if (failed) this.#context.enqueue({ type: "call-failed", peer, messages, ...failed, isSameLoss });
@@ -154,6 +176,20 @@ export class PeerRpc {
       (error: unknown) => end({ neverArrived: isOut || wasNeverSent(error) }),
     );
     link.window.begin(call, this.#context.options.host.transport.pipelines?.(address, lane) ?? false);
+  }
+
+  /** Calls a member without messages. Resolves with whether it has answered itself. `asksFor`: see `#exchange`. */
+  async #ask(
+    id: NodeId,
+    timeoutMs: number,
+    storeId = this.#directory.storeIdOf(id),
+    asksFor?: string,
+  ): Promise<boolean> {
+    const address = this.#directory.addressOf(id);
+    if (address === null) return false;
+    const reached = await this.#exchange(address, [], timeoutMs, storeId, id, { asksFor }).catch(() => false);
+    this.#directory.moved.recordOutcome(id, reached);
+    return reached;
   }
 
   /**
@@ -173,7 +209,7 @@ export class PeerRpc {
     const head = asksFor === undefined ? known : { ...known, asksFor };
     return this.#calls
       .post(head, messages, timeoutMs, lane)
-      .then((end) => this.#takeReply(head, end, peer, messages.length > 0, discoveries));
+      .then((end) => this.#takeReply(head, end, peer, messages, discoveries));
   }
 
   #headTo(address: string, toStoreId: string | null): RequestHead {
@@ -207,15 +243,16 @@ export class PeerRpc {
     return host.callDepth && isDurableObject?.(address) ? { depth: host.callDepth.next } : undefined;
   }
 
-  /** Whether the reply was accepted. `carried`: the call had messages. */
+  /** Whether the reply was accepted. `sent`: the messages of the call. */
   #takeReply(
     call: RequestHead,
     end: CallEnd,
     peer: NodeId | null,
-    carried: boolean,
+    sent: readonly NodeMessage[],
     discoveries: number,
   ): boolean {
     if (this.#closed) return false;
+    const carried = sent.length > 0;
     const address = call.to;
     if (end.type !== "exchange") {
       this.#recordRefusedBy(address, end, peer, carried, discoveries);
@@ -246,7 +283,8 @@ export class PeerRpc {
     this.#directory.recordStart(response.storeId, true);
     if (response.denied && call.asksFor !== undefined)
       this.#rollbackDetector.recordCopy(response.storeId, call.asksFor);
-    for (const message of response.messages) this.#context.enqueue(message);
+    for (const message of response.messages)
+      if (!rejectsOldTerm(message, sent, this.#context.raft.term)) this.#context.enqueue(message);
     return true;
   }
 
@@ -412,15 +450,13 @@ export class PeerRpc {
    */
   async #askBack(request: ExchangeRequest): Promise<ExchangeReply | null> {
     const { id, storeId, run } = request;
-    const address = this.#directory.addressOf(id);
-    if (address !== null) {
-      const asked = this.#exchange(address, [], this.#callTimeoutMs / 2, storeId, id, { asksFor: run });
-      this.#directory.moved.recordOutcome(id, await asked.catch(() => false));
-    }
+    const reached = await this.#ask(id, this.#callTimeoutMs / 2, storeId, run);
     // The id may have passed to another member in the meantime.
     const refusal = this.#directory.refusalOf(request, null) ?? this.#rollbackDetector.refusalOf(request);
     if (refusal !== null) return this.#refuse(request, refusal);
     if (this.#rollbackDetector.isKnown(request) && !this.#closed) return null;
+    if (!reached && request.messages.some(({ type }) => type === "AppendEntries"))
+      this.leaderReach.recordUnconfirmed(id);
     const message = `node ${this.#self.id} could not ask node ${id} at its address whether this call is its own`;
     return problemReply(new RaftLiteError("not-confirmed", message, { status: 503 }));
   }

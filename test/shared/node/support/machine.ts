@@ -38,7 +38,6 @@ export interface Surroundings {
 
 /** What a turn of the node loop takes: that it is not nothing keeps a loop that never rests from hanging a test. */
 const turnMs = 0.01;
-const syncMs = 0.5;
 
 /** A computer with one node on it, whose disk outlives its crashes. */
 export class Machine {
@@ -78,6 +77,7 @@ export class Machine {
   /** Why the node has given up; null while it has not. */
   fatal: unknown = null;
   turns = 0;
+  syncMs = 0.5;
   /** What turns have taken beyond that, by this machine's clock: a test adds to it in the midst of one. */
   workedMs = 0;
   /** The clock on the wall moves by so much whenever it is read. */
@@ -118,7 +118,7 @@ export class Machine {
   #afterSync(done: () => void): void {
     // A node is opened between two events: virtual time cannot pass there.
     if (this.#opening) queueMicrotask(done);
-    else this.#world.scheduler.after(syncMs, done);
+    else this.#world.scheduler.after(this.syncMs, done);
   }
 
   /** Its next start finds what the other's disk holds now. */

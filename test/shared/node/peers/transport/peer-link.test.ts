@@ -75,7 +75,7 @@ describe("lanes", () => {
 
   test.each<[string, NodeMessage[], Lane]>([
     ["entries", Array.from({ length: 5 }, (_, i) => entries(6 + i, 1, 700_000)), "entries"],
-    ["forwards", Array.from({ length: 5 }, (_, i) => forward(i, 700_000)), "control"],
+    ["forwards", Array.from({ length: 5 }, (_, i) => forward(i, 700_000)), "entries"],
   ])("a call takes as many %s as fit, but at least one", (_what, messages, lane) => {
     const made = link(...messages);
     const taken = [];

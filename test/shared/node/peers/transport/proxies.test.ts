@@ -163,7 +163,7 @@ describe.each<[string, Fate]>([
 test("a follower whose forwarded commands are refused warns, and stops when they are given up", async () => {
   const world = await cluster();
   const [node] = world.followers as [Machine];
-  world.fate = ({ from }) => (from === node ? answer(403) : "arrives");
+  world.fate = ({ from, body }) => (from === node && body.includes('"Forward"') ? answer(403) : "arrives");
   node.execute("SET x=1");
   await world.run(3000);
   expect(node.node.health()).toEqual({ healthy: true, warning: expect.stringContaining("status 403") });

@@ -1,0 +1,32 @@
+import type { NodeContext } from "../../node-context.ts";
+import type { NodeMessage } from "../../wire/messages.ts";
+import type { DivergenceDetector } from "../identity/divergence-detector.ts";
+import { payloadBytes } from "./peer-link.ts";
+
+/** A smaller message is cheap, and still brings its round and the commit index. */
+const MIN_BYTES = 16 << 10;
+
+/**
+ * A queued message without the entries that its follower has acknowledged meanwhile; null if none is left. A leader
+ * repeats its probe's entries when a heartbeat overtakes that probe, as it does on a slow link.
+ */
+export function unacknowledged(
+  { raft, view }: NodeContext,
+  divergence: DivergenceDetector,
+  message: NodeMessage,
+): NodeMessage | null {
+  if (message.type !== "AppendEntries" || message.term !== raft.term || message.term !== view.term)
+    return message;
+  const matchIndex = view.peers.find(({ id }) => id === message.to)?.matchIndex ?? 0;
+  const count = matchIndex - message.prevLogIndex;
+  if (count <= 0 || payloadBytes(message) < MIN_BYTES) return message;
+  if (count >= message.entries.length) return null;
+  const rest = {
+    ...message,
+    prevLogIndex: matchIndex,
+    prevLogTerm: message.entries[count - 1]!.term,
+    entries: message.entries.slice(count),
+    fingerprint: divergence.fingerprintAt(matchIndex),
+  };
+  return rest;
+}

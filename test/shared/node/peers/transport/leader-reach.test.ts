@@ -1,0 +1,88 @@
+import { expect, test } from "vitest";
+import type { Machine } from "../../support/machine.ts";
+import { isQuiet, quietCluster } from "../../support/quiet.ts";
+import type { Fate, World } from "../../support/world.ts";
+import { cluster } from "../../support/world.ts";
+
+const isHealthy = (machine: Machine) => machine.node.health().healthy;
+
+function block(world: World, caller: Machine, fate: Fate): void {
+  const { leader } = world;
+  world.fate = ({ from }, to) => (from === caller && to === leader ? fate : "arrives");
+}
+
+test.each<[string, Fate]>([
+  ["refuses connections", { failure: "refused" }],
+  ["does not answer", "lost"],
+  ["has a name that cannot be resolved", { failure: "unresolved" }],
+  ["answers with status 502", { reply: { status: 502, body: "Bad Gateway" } }],
+])("a follower without clients says that its leader's address %s, and recovers", async (problem, fate) => {
+  const world = await cluster();
+  const { leader } = world;
+  const [node, other] = world.followers as [Machine, Machine];
+  block(world, node, fate);
+  await world.until(() => !isHealthy(node), 4000);
+  const reason = `this node hears leader ${leader.id} but cannot call it: ${leader.address} ${problem}`;
+  expect(node.node.health()).toEqual({ healthy: false, reason });
+  expect([leader, other].map(isHealthy)).toEqual([true, true]);
+  await expect(world.answer(node.execute("SET x=1", { timeoutMs: 500 }))).rejects.toThrow(reason);
+  await expect(world.answer(node.read({ timeoutMs: 500 }))).rejects.toThrow(reason);
+  world.heal();
+  await world.until(() => isHealthy(node), 2500);
+});
+
+test("a follower whose leader's address leads to another node is not healthy", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [node, other] = world.followers as [Machine, Machine];
+  world.balancers.set(leader.address, () => other.address);
+  await world.until(() => !isHealthy(node), 4000);
+  expect(node.node.health()).toMatchObject({ reason: expect.stringContaining(leader.address) });
+  world.balancers.clear();
+  await world.until(() => isHealthy(node), 2500);
+});
+
+test("a follower that starts behind such a firewall names the leader's address too", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [node] = world.followers as [Machine];
+  node.crash();
+  block(world, node, { failure: "refused" });
+  await node.start();
+  await world.run(4000);
+  const reason = expect.stringContaining(`cannot call it: ${leader.address} refuses connections`);
+  expect(node.node.health()).toEqual({ healthy: false, reason });
+  world.heal();
+  await world.until(() => isHealthy(node), 2500);
+});
+
+test("one lost probe is no reason, and a follower that forwards commands sends none", async () => {
+  const world = await cluster();
+  const [node] = world.followers as [Machine];
+  let probes = 0;
+  world.fate = ({ from, body }) =>
+    from === node && body.includes('"messages":[]') && ++probes === 1 ? "lost" : "arrives";
+  await world.until(() => probes === 3 || !isHealthy(node));
+  expect(isHealthy(node)).toBe(true);
+  for (let put = 0; put < 10; put++) {
+    await world.answer(node.execute("SET x=1"));
+    await world.run(300);
+  }
+  expect(probes).toBe(3);
+});
+
+test("a quiet cluster makes no call, and is healthy, also after a follower could not call its leader", async () => {
+  const world = await quietCluster();
+  const [node] = world.followers as [Machine];
+  block(world, node, { failure: "refused" });
+  await world.answer(world.leader.execute("SET x=1"));
+  await world.until(() => world.machines.every(isQuiet), 3000);
+  let calls = 0;
+  world.fate = () => {
+    calls++;
+    return "arrives";
+  };
+  expect(node.node.health()).toEqual({ healthy: true, quiet: true });
+  await world.run(60_000);
+  expect(calls).toBe(0);
+});

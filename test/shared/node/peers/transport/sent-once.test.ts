@@ -1,0 +1,114 @@
+import { expect, test } from "vitest";
+import { exchangeAs } from "../../support/by-hand.ts";
+import type { Machine } from "../../support/machine.ts";
+import type { World } from "../../support/world.ts";
+import { cluster, isCaughtUp } from "../../support/world.ts";
+
+/** 2 Mbit/s. */
+const BYTES_PER_MS = 250;
+const VALUE = "v".repeat(600_000);
+
+/** Slows the calls of one direction, and returns how many values of the size of VALUE they have carried. */
+function throttle(world: World, sender: Machine, receiver: Machine, isLost = (_body: string) => false) {
+  let bytes = 0;
+  world.fate = ({ from, body }, to) => {
+    if (from !== sender || to !== receiver) return "arrives";
+    if (body.length > 10_000) bytes += body.length;
+    return isLost(body) ? "lost" : { afterMs: body.length / BYTES_PER_MS };
+  };
+  return () => bytes / VALUE.length;
+}
+
+test("entries that take seconds to a follower are sent once, also when a heartbeat is lost beside them", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [slow] = world.followers as [Machine];
+  let calls = 0;
+  const carried = throttle(world, leader, slow, (body) => body.length < 10_000 && ++calls === 3);
+  // The follower's acknowledgement comes after its reply.
+  slow.syncMs = 300;
+  await world.answer(leader.execute(`SET x=${VALUE}`));
+  await world.until(() => isCaughtUp(world, slow));
+  await world.run(1000);
+  expect(carried()).toBeLessThan(1.5);
+});
+
+test("a follower that returns gets the entries of its probe once", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [slow] = world.followers as [Machine];
+  slow.crash();
+  await world.answer(leader.execute(`SET x=${VALUE}`));
+  // The new leader begins with a probe.
+  leader.crash();
+  await leader.start();
+  const other = world.machines.find((machine) => machine !== slow && machine !== leader)!;
+  await world.until(() => world.leaders.length > 0 && isCaughtUp(world, other) && isCaughtUp(world, leader));
+  await slow.start();
+  const carried = throttle(world, world.leader, slow);
+  await world.run(1000);
+  await world.answer(world.leader.execute("SET y=1"));
+  await world.until(() => isCaughtUp(world, slow));
+  await world.run(1000);
+  expect(slow.log).toHaveLength(2);
+  expect(carried()).toBeLessThan(1.5);
+});
+
+test("a forwarded value is sent once, and neither holds reads up nor is overtaken", async () => {
+  const world = await cluster();
+  const [slow] = world.followers as [Machine];
+  const carried = throttle(world, slow, world.leader);
+  const large = slow.execute(`SET x=${VALUE}`, { timeoutMs: 20_000 });
+  await world.run(100);
+  const small = slow.execute("SET y=1", { timeoutMs: 20_000 });
+  await world.answer(slow.read());
+  expect(world.leader.log).toHaveLength(0);
+  expect((await world.answer(small)).index).toBe((await world.answer(large)).index + 1);
+  await world.run(3000);
+  expect(carried()).toBeLessThan(1.5);
+});
+
+test("a forwarded value is not sent again when the follower loses its leader and finds it again", async () => {
+  const world = await cluster();
+  const { leader } = world;
+  const [slow] = world.followers as [Machine];
+  const carried = throttle(world, slow, leader);
+  const large = slow.execute(`SET x=${VALUE}`, { timeoutMs: 20_000 });
+  const { fate } = world;
+  world.fate = (call, to) => (call.from === leader && to === slow ? "lost" : fate(call, to));
+  await world.until(() => slow.status.leader === null);
+  world.fate = fate;
+  await world.answer(large);
+  await world.run(3000);
+  expect(carried()).toBeLessThan(1.5);
+});
+
+test.each([
+  ["this release", false],
+  ["an earlier release", true],
+])("entries that reach a follower of %s in their leader's next term prove no loss", async (_release, isOld) => {
+  const world = await cluster();
+  const { leader } = world;
+  const [slow, other] = world.followers as [Machine, Machine];
+  await world.answer(leader.execute("SET x=1"));
+  await world.run(1000);
+  let round = 0;
+  world.fate = ({ from, body }, to) => {
+    if (from !== leader || to !== slow || body.length < VALUE.length) return "arrives";
+    round ||= JSON.parse(body).messages[0].round;
+    return { afterMs: 3500 };
+  };
+  const receive = slow.receive.bind(slow);
+  slow.receive = async (body) => {
+    const reply = await receive(body);
+    if (!isOld || reply === null) return reply;
+    return { ...reply, body: String(reply.body).replace('"round":0', `"round":${round}`) };
+  };
+  await world.answer(leader.execute(`SET x=${VALUE}`));
+  exchangeAs(leader, other, [{ type: "TimeoutNow", term: leader.status.term }]);
+  await world.until(() => other.leads && leader.status.leader === other.id);
+  exchangeAs(other, leader, [{ type: "TimeoutNow", term: other.status.term }]);
+  await world.until(() => leader.leads);
+  await world.run(5000);
+  expect(leader.eventsOf("follower-lost-entries")).toEqual([]);
+});
