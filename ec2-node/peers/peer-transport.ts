@@ -43,7 +43,10 @@ export class PeerTransport implements Transport {
   /** Over a stream, whose protocol knows packed exchanges. A peer that has given one stream gives another. */
   carriesBytes(address: string): boolean {
     const peer = this.#peers.get(address);
-    return peer !== undefined && (peer.idle.length > 0 || (peer.streams > 0 && performance.now() >= peer.plainUntil));
+    return (
+      peer !== undefined &&
+      (peer.idle.length > 0 || (peer.streams > 0 && performance.now() >= peer.plainUntil))
+    );
   }
 
   pipelines(address: string, lane: Lane): boolean {
@@ -127,5 +130,11 @@ function newPeer(address: string, hasTls: boolean): Peer {
   const target = parseTarget(address);
   // No stream is asked of a proxy. A path prefix is a proxy's, and so is TLS where the nodes have none.
   const isNodeItself = (hasTls || !target.tls) && target.path === "/raft";
-  return { target, idle: [], busy: new Map(), streams: 0, plainUntil: isNodeItself ? 0 : Number.POSITIVE_INFINITY };
+  return {
+    target,
+    idle: [],
+    busy: new Map(),
+    streams: 0,
+    plainUntil: isNodeItself ? 0 : Number.POSITIVE_INFINITY,
+  };
 }
