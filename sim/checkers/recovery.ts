@@ -149,7 +149,7 @@ async function serve(
   recovery.ask(machine, ({ operation, outcome }) => {
     const isTooNew = outcome.type === "none" && outcome.code === "older-members";
     const isServed = outcome.type === "ok" || (isAtFirstLevel && isTooNew);
-    const health = isServed ? undefined : machine.node?.health();
+    const health = "code" in outcome && outcome.code === "stopping" ? machine.node?.health() : undefined;
     isInstalling = health?.healthy === false && health.reason === "it is starting from a snapshot";
     heard = isServed ? "" : `outcome ${outcome.type} of ${operation.name}`;
   });

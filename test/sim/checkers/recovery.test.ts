@@ -169,6 +169,22 @@ test.each([
   },
 );
 
+test.each([
+  ["it is starting from a snapshot", 1, true],
+  ["it is starting from a snapshot", 2, false],
+  ["this node has stopped", 1, false],
+])("a node that says '%s' and refuses %i times is well: %s", async (reason, refusals, isWell) => {
+  let asked = 0;
+  const ask: Recovery["ask"] = (machine, heard) => {
+    Object.assign(machine.node!, { health: () => ({ healthy: false, reason }) });
+    const outcome = asked++ < refusals ? { type: "none", code: "stopping" } : { type: "ok" };
+    heard({ operation: { name: "GET x" }, outcome } as HistoryRecord<{ name: string }>);
+  };
+  const end = finish({ ...recoveryOf(well), ask });
+  if (isWell) await end;
+  else await expect(end).rejects.toMatchObject(named("liveness", "A does not serve"));
+});
+
 /** Each wait commits 1000 entries, of which the learner C takes `taken`. It gets its vote once it has no lag. */
 test.each([
   ["grows has the clients stopped", 500, "stopped"],
