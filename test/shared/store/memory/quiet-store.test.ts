@@ -46,15 +46,24 @@ describe("a quiet store", () => {
   ] as const)("holds a few bytes for each key that is %s, also after a list", ([, limits]) => {
     const bench = filled(8000, limits);
     bench.flush();
-    const stores = Array.from({ length: 4 }, () => {
+    const stores = Array.from({ length: 5 }, () => {
       bench.crash();
       bench.store.list("");
       bench.store.dropCaches();
       return bench.store;
     });
-    const before = liveBytes();
-    for (const store of stores) store.close();
-    expect((before - liveBytes()) / stores.length).toBeLessThan(150_000);
+    let before = liveBytes();
+    const freed = stores.map((store) => {
+      store.close();
+      const after = liveBytes();
+      const bytes = before - after;
+      before = after;
+      return bytes;
+    });
+    // The median, because any one collection may also free code that V8 has not run for a while.
+    const median = freed.sort((a, b) => a - b)[2];
+    expect(median).toBeGreaterThan(8000);
+    expect(median).toBeLessThan(150_000);
   });
 
   test("reads one segment for a dropped key, and none for another key or prefix", () => {
