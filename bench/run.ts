@@ -22,7 +22,7 @@ const USAGE = `npm run bench -- [--quick] [--only ${PARTS.join(",")}] [--beside 
                  [--with COMMIT,FOLDER] [--rounds 4] [--seconds 1] [--runs 5] [--json FILE]
 
 Three nodes with their default settings take turns with etcd over gRPC, with Consul, and with the floor of three bare Node
-processes. It takes about eight minutes. Linux only. A product that is not installed is left out:
+processes. It takes under seven minutes, and the locks some more. Linux only. A product that is not installed is left out:
 ${HOW_TO_INSTALL}.
   --quick    less of everything and hardly a warm-up, in about a minute
   --beside   the others to measure, or none
