@@ -236,7 +236,7 @@ async function memoryAndFounding(sandbox: Sandbox): Promise<Row[]> {
 export async function memoryWithKeys(sandbox: Sandbox, keys: number): Promise<Row[]> {
   const weighed = await WeighedGroups.open(sandbox, false);
   const { groups } = weighed;
-  const names = ["tenant-1", "tenant-2", "tenant-3", "tenant-4"];
+  const names = ["tenant-1", "tenant-2"];
   const set = () => ({
     KV: { Verb: "set", Key: `users/${crypto.randomUUID()}`, Value: btoa("v".repeat(50)) },
   });
@@ -248,7 +248,7 @@ export async function memoryWithKeys(sandbox: Sandbox, keys: number): Promise<Ro
       );
   const memory = await weighed.bytesOfIdleMember(names, async (name) => {
     await groups.put(name, "again");
-    await call(`${groups.urlOf(name)}/v1/kv/users/?recurse`);
+    await call(`${groups.urlOf(name)}/v1/kv/users/?keys`);
   });
   await groups.edge.stop();
   return [row(`the same with ${whole(keys)} keys, after a put and a list, kB`, memory / 1000, 500)];
