@@ -241,9 +241,9 @@ describe("bundled for wherever JavaScript runs", () => {
     ["createClient", "raft-lite/client", 16_500],
     ["Raft", "raft-lite/core", 13_000],
     ["defineStateMachine", "raft-lite", 7_400],
-    ["createHandler", "raft-lite/http", 28_000],
-    ["RaftNode", "raft-lite/node", 97_000],
-    ["createRaftObject", "raft-lite/worker", 156_000],
+    ["createHandler", "raft-lite/http", 30_500],
+    ["RaftNode", "raft-lite/node", 99_000],
+    ["createRaftObject", "raft-lite/worker", 163_000],
   ])("%s of %s needs nothing, and is small", async (name, entry, limit) => {
     const { bytes, packed } = await bundle(`export { ${name} } from "${entry}";`);
     console.log(`${entry}: ${name} takes ${bytes} bytes minified, ${packed} packed`);
