@@ -83,12 +83,12 @@ export class Admissions {
 
   /** Calls the node back. Returns the refusal that earlier calls have led to. */
   #apply(request: ExchangeRequest, from: string | undefined): PeerRefusal | null {
-    const { id, storeId, run } = request;
+    const { id, storeId } = request;
     const candidates = candidatesOf(this.#directory, request, from);
     if (candidates.length === 0)
       return joinRefused(id, "it does not say where it is reached; start it with --advertise URL");
     let applicant = this.#applicants.get(storeId);
-    if (applicant === undefined || applicant.request.run !== run) {
+    if (applicant === undefined || !isSameApplication(applicant.request, request)) {
       applicant = {
         request,
         since: this.#context.clock.now(),
@@ -169,6 +169,13 @@ export class Admissions {
       }
     }
   }
+}
+
+/** A Durable Object keeps its incarnation over a deployment, which may change what it asks for. */
+function isSameApplication(known: ExchangeRequest, { run, joins }: ExchangeRequest): boolean {
+  return (
+    known.run === run && known.joins?.replaces === joins?.replaces && known.joins?.stays === joins?.stays
+  );
 }
 
 function removalRefusal(id: NodeId, result: StepResult): PeerRefusal | null {
