@@ -430,13 +430,16 @@ export class PeerDirectory extends KnownPeers {
   }
 
   /** The address has served for joining only, or its node was removed. */
-  #isOutdated({ expectedId, found, problem, isHint }: ListedAddress): boolean {
+  #isOutdated({ address, expectedId, found, problem, isHint }: ListedAddress): boolean {
     if (!this.own.isTakenIn) return false;
     if (isHint || problem?.code === REMOVED) return true;
     // An earlier member with this node's id was there, and had not heard of its removal.
     if (this.own.generation && problem?.code === "duplicate-id") return true;
     const id = found?.id ?? expectedId;
     if (id === null || !this.wasRemoved(id)) return false;
+    // The earlier member with that id was refused here, and the later one is stored with another address.
+    const stored = this.configuration && findNode(this.configuration, id)?.address;
+    if (problem?.code === "wrong-store" && stored && this.asCalled(stored) !== address) return true;
     // A later member with that id may be elsewhere.
     return !this.isMember(id) || problem?.code === "wrong-id" || problem?.code === "two-ids-at-one-address";
   }
