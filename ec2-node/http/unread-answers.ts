@@ -1,5 +1,4 @@
 import type { Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { RaftLiteError } from "../../shared/errors.ts";
 import type { ListStream } from "../../shared/http/kv/shared-list.ts";
 import { problemReply } from "../../shared/http/reply.ts";
@@ -48,6 +47,9 @@ export class UnreadAnswers {
   readonly #lastPieces = new WeakMap<ReadableStream, Uint8Array>();
   /** The pieces of lists for which bytes are reserved. */
   readonly #expected = new Set<object>();
+  /** The streams that wait for memory, in order of arrival. Each function starts on a piece. */
+  readonly #queue = new Set<() => void>();
+  #queueTimer: NodeJS.Timeout | undefined;
   #pollTimer: NodeJS.Timeout | undefined;
 
   constructor(limits: Partial<UnreadLimits> = {}) {
@@ -98,33 +100,50 @@ export class UnreadAnswers {
   ): ReadableStream<Uint8Array> {
     const reader = stream.getReader();
     let expected = LARGE_BYTES;
-    let isCancelled = false;
+    let start = (): void => undefined;
+    const forward = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+      const release = this.#reserve((canShare && stream.nextPiece?.()) || stream, expected);
+      const { done, value } = await reader.read().finally(release);
+      if (done) {
+        controller.close();
+        return;
+      }
+      expected = value.length;
+      if (canShare) this.#lastPieces.set(paced, value);
+      this.#add(canShare ? value : null, value.length);
+      controller.enqueue(value);
+    };
     const paced = new ReadableStream<Uint8Array>(
       {
-        pull: async (controller) => {
-          for (let ms = COUNTED_MS; this.#areTooMany(STREAMS_PART); ms = Math.min(POLL_MS, 2 * ms)) {
-            await sleep(ms);
-            if (isCancelled) return;
-          }
-          const release = this.#reserve((canShare && stream.nextPiece?.()) || stream, expected);
-          const { done, value } = await reader.read().finally(release);
-          if (done) {
-            controller.close();
-            return;
-          }
-          expected = value.length;
-          if (canShare) this.#lastPieces.set(paced, value);
-          this.#add(canShare ? value : null, value.length);
-          controller.enqueue(value);
-        },
+        pull: (controller) =>
+          new Promise((resolve) => {
+            start = () => resolve(forward(controller));
+            this.#queue.add(start);
+            this.#serveQueue();
+          }),
         cancel: (reason) => {
-          isCancelled = true;
+          this.#queue.delete(start);
           return reader.cancel(reason);
         },
       },
       { highWaterMark: 0 },
     );
     return paced;
+  }
+
+  /** Starts as many waiting streams as there is memory for. The rest wait for the next count. */
+  #serveQueue(): void {
+    for (const start of this.#queue) {
+      if (this.#areTooMany(STREAMS_PART)) break;
+      this.#queue.delete(start);
+      start();
+    }
+    if (this.#queue.size === 0) return;
+    this.#queueTimer ??= setTimeout(() => {
+      this.#queueTimer = undefined;
+      this.#count();
+      this.#serveQueue();
+    }, COUNTED_MS);
   }
 
   /** Reserves memory for a piece, once for all that wait for it. Returns a function that ends the reservation. */
